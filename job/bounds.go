@@ -72,6 +72,7 @@ func Bounds() []Bound {
 		{"run_size", MaxRunSize, UnitSize, "A run with all that its steps have handed on."},
 		{"run_signals", MaxRunSignals, UnitCount, "Signals that no step of a run has waited for yet."},
 		{"run_depth", MaxRunDepth, UnitCount, "Runs in each other."},
+		{"agent_history", MaxAgentHistory, UnitCount, "Entries of the history of an agent; older ones are dropped."},
 		{"twin", MaxTwin, UnitSize, "The desired state of an agent, and the reported one."},
 		{"twin_error", MaxTwinError, UnitSize, "What an agent says when it can't be as it is desired."},
 	}
