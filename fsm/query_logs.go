@@ -110,10 +110,7 @@ func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64
 func (m *Machine) Agents() []*job.Agent {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	var list []*job.Agent
-	m.state.agents.each(func(_ job.Key, a *job.Agent) { list = append(list, a) })
-	slices.SortFunc(list, func(a, b *job.Agent) int { return a.Key().Compare(b.Key()) })
-	return list
+	return slices.Collect(m.state.agents.order.from(""))
 }
 
 // Agent returns one agent, or job.ErrAgentNotFound.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/orrery-io/orrery/job"
@@ -10,13 +11,13 @@ import (
 const sqlTicks = "SELECT doc FROM ticks WHERE schedule = ? AND seq < ? ORDER BY seq DESC LIMIT ?"
 
 // Schedules returns every schedule, in the order of their keys.
-func (m *Machine) Schedules() []*job.Schedule {
+func (m *Machine) Schedules() []*job.Schedule { return slices.Collect(m.SchedulesFrom("")) }
+
+// SchedulesFrom returns the schedules from a key on, by namespace and name.
+func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	var list []*job.Schedule
-	m.state.schedules.each(func(_ job.Key, s *job.Schedule) { list = append(list, s) })
-	slices.SortFunc(list, func(a, b *job.Schedule) int { return a.Key().Compare(b.Key()) })
-	return list
+	return m.state.schedules.order.from(key)
 }
 
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.

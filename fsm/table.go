@@ -30,6 +30,7 @@ type table[K comparable, V any] struct {
 	held   atomic.Int64
 	large  atomic.Bool // some row was
 	shards [shards]shard[K, V]
+	order  *rowOrder[K, V]
 
 	// Of the apply goroutine, and of swap, which excludes it.
 	dirty []*slot[K, V]
@@ -129,6 +130,7 @@ func (t *table[K, V]) fill(key K, row *V) *V {
 	t.held.Add(int64(e.weight))
 	t.sized(e.weight)
 	s.add(e)
+	t.order.set(key, row)
 	if t.limit > 0 && (len(s.ring) > t.limit+t.limit/8 || t.heavy()) {
 		t.evict(s)
 	}
@@ -156,6 +158,7 @@ func (t *table[K, V]) set(key K, row *V, stored bool) {
 	old, fresh := e.weight, e.gen != t.gen
 	e.row, e.gen, e.weight = row, t.gen, weight
 	s.mu.Unlock()
+	t.order.set(key, row)
 	t.held.Add(int64(weight - old))
 	t.sized(weight)
 	if fresh {

@@ -153,15 +153,13 @@ func (a *API) listSchedules(w *response, r *http.Request, q *query) error {
 	if err := a.fresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	all := slices.DeleteFunc(a.machine.Schedules(), func(s *job.Schedule) bool { return s.Namespace != w.namespace })
-	from, found := slices.BinarySearchFunc(all, after, func(s *job.Schedule, name string) int { return strings.Compare(s.Name, name) })
-	if found {
-		from++
-	}
 	list := ScheduleList{Schedules: []*Schedule{}}
 	now, size := job.At(time.Now()), 0
-	for _, row := range all[from:] {
-		if !f.keeps(row) {
+	for row := range a.machine.SchedulesFrom(w.key(after)) {
+		if row.Namespace != w.namespace {
+			break
+		}
+		if row.Name == after || !f.keeps(row) {
 			continue
 		}
 		if n := len(list.Schedules); n == limit || size >= maxPageBytes {
