@@ -34,9 +34,10 @@ type AgentHistory struct {
 	Changes []job.AgentChange `json:"changes" doc:"The newest 32, oldest first."`
 }
 
-// AgentList is all agents.
+// AgentList is all agents, or a page of them.
 type AgentList struct {
-	Agents []AgentInfo `json:"agents"`
+	Agents     []AgentInfo `json:"agents"`
+	NextCursor string      `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
 }
 
 // agentResource is all of the API that is about agents.
@@ -73,11 +74,14 @@ func (a *API) agentRoutes() []route {
 		{
 			method: http.MethodGet, path: "/v1/agents", id: "listAgents", tag: "agents", permission: access.View,
 			summary: "List agents with their load",
-			params:  append(readParams(), selectorParam),
+			params: append(readParams(), selectorParam,
+				param{name: "limit", kind: "integer", doc: "How many a page has at most; without it, all agents are listed."},
+				param{name: "cursor", kind: "string", doc: "The next_cursor of the page before."}),
 			answers: []answer{{status: http.StatusOK, doc: "The agents that are known, connected or not.", body: typeOf[AgentList]()}},
 			curl:    `"$ORRERY/v1/agents?selector=env=prod"`,
 			handle:  a.listAgents,
 		},
+		a.agentGroupsRoute(),
 		{
 			method: http.MethodGet, path: "/v1/agents/{id}", id: "getAgent", tag: "agents", permission: access.View,
 			summary: "Get an agent with its load",
@@ -148,12 +152,26 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	s := q.selector("selector")
+	limit, scope, after := int(q.number("limit", 0, 1, maxPage)), q.scope("agents"), ""
+	if text, ok := q.text("cursor"); ok {
+		if after, ok = decodeNameCursor(text, scope); !ok {
+			q.badCursor()
+		}
+	}
 	if err := a.fresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list, all := AgentList{Agents: []AgentInfo{}}, a.agentsIn(w.namespace)
 	newest := newestVersions(all)
-	for _, agent := range a.selected(s, all) {
+	for _, agent := range all {
+		if agent.ID <= after || !s.Fits(a.known(s, agent)) {
+			continue
+		}
+		if limit > 0 && len(list.Agents) == limit {
+			list.NextCursor = encodeNameCursor(list.Agents[limit-1].ID, scope)
+			link(w, r, list.NextCursor)
+			break
+		}
 		list.Agents = append(list.Agents, a.showAgentAmong(agent, newest))
 	}
 	return a.reply(w, http.StatusOK, &list)

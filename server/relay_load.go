@@ -1,8 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
+	"encoding/gob"
 	"sync"
 	"time"
 
@@ -55,7 +56,7 @@ func (r *relay) askLoads(leader string) map[job.Key]scheduler.AgentLoad {
 	b, err := r.mesh.Call(ctx, leader, methodLoad, nil)
 	var all map[job.Key]scheduler.AgentLoad
 	if err == nil {
-		err = json.Unmarshal(b, &all)
+		err = gob.NewDecoder(bytes.NewReader(b)).Decode(&all)
 	}
 	if err != nil {
 		r.log.DebugContext(ctx, "load of agents not known", obs.Node(leader), obs.Err(err))
@@ -64,11 +65,13 @@ func (r *relay) askLoads(leader string) map[job.Key]scheduler.AgentLoad {
 	return all
 }
 
-// serveLoad tells another node.
+// serveLoad tells another node, as a gob: JSON is too slow for the loads of 10,000 agents.
 func (r *relay) serveLoad(context.Context, string, []byte) ([]byte, error) {
 	all, ok := r.sched.AgentLoads()
 	if !ok {
 		return nil, job.ErrNotLeader
 	}
-	return json.Marshal(all)
+	var b bytes.Buffer
+	err := gob.NewEncoder(&b).Encode(all)
+	return b.Bytes(), err
 }

@@ -63,11 +63,11 @@ export function merge(s, part, answer, { items, key }) {
 /**
  * A list of the API with next_cursor.
  * @param {string} path
- * @param {{items: string, key: (row: any) => string, kind?: string, query?: import("./api.js").Call["query"], size?: number}} options
- *   items names the field of the answer that has the rows, kind is that of the feed that they are.
+ * @param {{items: string, key: (row: any) => string, kind?: string, query?: import("./api.js").Call["query"], size?: number, every?: number}} options
+ *   items names the field of the answer that has the rows, kind is that of the feed that they are; every is as for useResource.
  * @returns {List}
  */
-export function useList(path, { items, key, kind, query, size = 100 }) {
+export function useList(path, { items, key, kind, query, size = 100, every }) {
   const of = JSON.stringify([path, query, namespace.value]);
   /** @type {ListState} */
   const none = { of, rows: [], parts: [], next: undefined, ended: false, scanned: 0, error: undefined };
@@ -110,17 +110,21 @@ export function useList(path, { items, key, kind, query, size = 100 }) {
       for (const part of visible.length ? visible : [{ after: null, cursor: undefined }]) await load(part);
       more.current();
     };
-    const keeper = keepCurrent(refresh, (c) => {
-      if (!kind) return false;
-      if (c.all || c.partial?.includes(kind)) return true;
-      const changed = c.changed[kind];
-      if (!changed) return false;
-      // At its top a list shows what is new; further down only what is there matters.
-      if (seen.current.first === 0) return true;
-      return state.current.rows
-        .slice(seen.current.first, seen.current.last + 1)
-        .some((row) => changed.includes(key(row)));
-    });
+    const keeper = keepCurrent(
+      refresh,
+      (c) => {
+        if (!kind) return false;
+        if (c.all || c.partial?.includes(kind)) return true;
+        const changed = c.changed[kind];
+        if (!changed) return false;
+        // At its top a list shows what is new; further down only what is there matters.
+        if (seen.current.first === 0) return true;
+        return state.current.rows
+          .slice(seen.current.first, seen.current.last + 1)
+          .some((row) => changed.includes(key(row)));
+      },
+      every,
+    );
     again.current = () => {
       state.current = { ...state.current, error: undefined };
       keeper.again();

@@ -11,9 +11,8 @@ import { may } from "../lib/session.js";
 import { Card, Failure, State } from "../lib/states.js";
 import { duration, number } from "../lib/units.js";
 
-/** @param {{agents: any[], selector: string}} props */
-export function Call({ agents, selector }) {
-  const types = [...new Set(agents.flatMap((a) => a.capabilities.map((/** @type {any} */ c) => c.type)))].sort();
+/** @param {{types: string[], total: number, first?: string, selector: string}} props  first is the id of one of them. */
+export function Call({ types, total, first, selector }) {
   const [type, setType] = useState(types.includes("exec") ? "exec" : (types[0] ?? ""));
   const [payload, setPayload] = useState(/** @type {any} */ (type === "exec" ? { argv: ["uptime"] } : undefined));
   const [result, setResult] = useState(/** @type {any} */ (null));
@@ -63,7 +62,7 @@ export function Call({ agents, selector }) {
         <${AnyField} key=${type + !!schema} schema=${schema} value=${payload ?? (schema && initial(schema))} onChange=${setPayload} title="Payload" errors=${problem?.errors ?? []} />
         ${problem && html`<${Failure} error=${problem} />`}
         <div class="actions">
-          <button class="primary" disabled=${busy || !agents.length}>${busy ? "They are asked …" : `Call ${agents.length === 1 ? agents[0].id : `all ${number(agents.length)}`}`}</button>
+          <button class="primary" disabled=${busy || !total}>${busy ? "They are asked …" : `Call ${total === 1 ? first : `all ${number(total)}`}`}</button>
           <button type="button" class="plain" onClick=${() => showCommands([{ label: "Call", call, cli }])}>As a command</button>
         </div>
       </form>

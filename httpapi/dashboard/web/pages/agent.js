@@ -119,7 +119,7 @@ function Shown({ agent: a }) {
       </>
     </div>
     <${Twin} id=${a.id} />
-    ${!gone && html`<${Call} agents=${[a]} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
+    ${!gone && html`<${Call} types=${a.capabilities.map((/** @type {any} */ c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
 }
 
 /** What it should be, and what it says it is. @param {{id: string}} props */

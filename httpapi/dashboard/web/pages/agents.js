@@ -4,6 +4,7 @@ import { html } from "../lib/ui.js";
 import { Actions, perform } from "../lib/action.js";
 import { send } from "../lib/api.js";
 import { Icon } from "../lib/icons.js";
+import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { go, link, setQuery } from "../lib/router.js";
 import { Head, Loaded, State } from "../lib/states.js";
@@ -11,13 +12,18 @@ import { Table } from "../lib/table.js";
 import { failed, toast } from "../lib/toast.js";
 import { Time, count, number } from "../lib/units.js";
 import { Call } from "./agent-call.js";
-import { AgentMap, colors, groupers } from "./agent-map.js";
+import { AgentMap } from "./agent-map.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Agents({ query }) {
   const selector = query["select"] ?? "";
-  const agents = useResource("/v1/agents", { query: { selector }, watch: ["agent"], every: 5000 });
-  return html`<${Head} title="Agents" note=${agents.data && count(agents.data.agents.length, "agent")}><${Many} selector=${selector} /></>
+  const gauge = query["color"] === "busy" ? undefined : query["color"];
+  const agents = useResource("/v1/agent-groups", {
+    query: { selector, by: query["by"], gauge },
+    watch: ["agent"],
+    every: 5000,
+  });
+  return html`<${Head} title="Agents" note=${agents.data && count(agents.data.total, "agent")}><${Many} selector=${selector} /></>
     <form
       class="bar"
       role="search"
@@ -42,8 +48,8 @@ export default function Agents({ query }) {
     </form>
     <${Loaded} of=${agents}>
       ${(/** @type {any} */ all) =>
-        all.agents.length || selector
-          ? html`<${Shown} agents=${all.agents} query=${query} selector=${selector} />`
+        all.total || selector
+          ? html`<${Shown} fleet=${all} query=${query} selector=${selector} />`
           : html`<div class="empty">
               <p>No agent has connected yet. One begins with:</p>
               <code>orrery agent --server ${location.origin}</code>
@@ -51,8 +57,8 @@ export default function Agents({ query }) {
     </>`;
 }
 
-/** @param {{agents: any[], query: Record<string, string>, selector: string}} props */
-function Shown({ agents, query, selector }) {
+/** @param {{fleet: any, query: Record<string, string>, selector: string}} props */
+function Shown({ fleet, query, selector }) {
   const by = query["by"] ?? "group";
   const color = query["color"] ?? "busy";
   const view = query["view"] ?? "map";
@@ -70,27 +76,35 @@ function Shown({ agents, query, selector }) {
         html`<label
             >by
             <select onChange=${pick("by")}>
-              ${groupers(agents).map((g) => option(g, by))}
+              ${["group", "node", "version", "status", ...fleet.labels].map((g) => option(g, by))}
             </select></label
           >
           <label
             >in the colour of
             <select onChange=${pick("color")}>
-              ${colors(agents).map((c) => option(c, color))}
+              ${["busy", ...fleet.gauges].map((c) => option(c, color))}
             </select></label
           >`
       }
     </div>
-    ${view === "map" && html`<${AgentMap} agents=${agents} by=${by} color=${color} selector=${selector} />`}
-    ${view === "list" && html`<${List} agents=${agents} />`}
-    ${view === "call" && html`<${Call} agents=${agents} selector=${selector} />`}`;
+    ${view === "map" && html`<${AgentMap} fleet=${fleet} by=${by} color=${color} selector=${selector} />`}
+    ${view === "list" && html`<${List} selector=${selector} />`}
+    ${view === "call" && html`<${Call} types=${fleet.types} total=${fleet.total} first=${fleet.groups[0]?.agents[0].id} selector=${selector} />`}`;
 }
 
-/** @param {{agents: any[]}} props */
-const List = ({ agents }) =>
-  html`<${Table}
+/** @param {{selector: string}} props */
+function List({ selector }) {
+  const list = useList("/v1/agents", {
+    items: "agents",
+    key: (a) => a.id,
+    kind: "agent",
+    query: { selector },
+    every: 5000,
+  });
+  return html`<${Table}
     label="Agents"
-    rows=${agents}
+    list=${list}
+    rows=${list.rows}
     rowKey=${(/** @type {any} */ a) => a.id}
     onOpen=${(/** @type {any} */ a) => go(link(["agents", a.id]))}
     empty="No agent fits."
@@ -123,6 +137,7 @@ const List = ({ agents }) =>
       },
     ]}
   />`;
+}
 
 /**
  * What is done to all agents that fit, after they were counted.

@@ -1,0 +1,168 @@
+package httpapi
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/scheduler"
+)
+
+// AgentGroups sums up a fleet, in an answer whose size does not depend on that of the fleet.
+type AgentGroups struct {
+	Total      int           `json:"total" doc:"How many agents fit the selector."`
+	Groups     []*AgentGroup `json:"groups" doc:"The 50 largest groups, by name."`
+	MoreGroups int           `json:"more_groups,omitempty" doc:"How many groups are left out."`
+	Max        float64       `json:"max" doc:"The greatest value of an agent, at least 0."`
+	Labels     []string      `json:"labels" doc:"The keys of the agents' labels, 500 at most."`
+	Gauges     []string      `json:"gauges" doc:"The gauges that they report, 500 at most."`
+	Types      []string      `json:"types" doc:"The types that they handle, 500 at most."`
+}
+
+// AgentGroup is the agents that have something in common.
+type AgentGroup struct {
+	Name   string       `json:"name" doc:"What they have in common; empty for those that lack it."`
+	Count  int          `json:"count" doc:"How many they are."`
+	Away   int          `json:"away" doc:"How many of them are not connected."`
+	Mean   float64      `json:"mean" doc:"The average of all of them that have a value."`
+	Agents []AgentValue `json:"agents" doc:"The first of them by id: all groups together show 1,000 at most."`
+
+	valued int // agents in Mean
+}
+
+// AgentValue is one agent of a group.
+type AgentValue struct {
+	ID    string   `json:"id"`
+	State string   `json:"state" doc:"How it stands, in a word." enum:"ready,draining,cordoned,disconnected,lost,left"`
+	Value *float64 `json:"value,omitempty" doc:"The gauge that was asked for, or else its jobs divided by its slots; absent when that is not known."`
+}
+
+// The bounds of AgentGroups.
+const (
+	mostAgentGroups = 50
+	mostAgentValues = 1000
+	mostAgentNames  = 500
+)
+
+func (a *API) agentGroupsRoute() route {
+	return route{
+		method: http.MethodGet, path: "/v1/agent-groups", id: "groupAgents", tag: "agents", permission: access.View,
+		summary: "Sum up agents by group or label",
+		params: append(readParams(), selectorParam,
+			param{name: "by", kind: "string", def: "group", doc: "What a group has in common: group, node, version, status, or the key of a label."},
+			param{name: "gauge", kind: "string", doc: "The gauge that is an agent's value; without it, how busy the agent is."}),
+		answers: []answer{{status: http.StatusOK, doc: "The groups.", body: typeOf[AgentGroups]()}},
+		curl:    `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
+		handle:  a.groupAgents,
+	}
+}
+
+func (a *API) groupAgents(w *response, r *http.Request, q *query) error {
+	if _, err := accept(r, typeJSON); err != nil {
+		return err
+	}
+	s, by, gauge := q.selector("selector"), q.value("by", job.MaxName), q.value("gauge", job.MaxName)
+	if err := a.fresh(r.Context(), w, q, false); err != nil {
+		return err
+	}
+	return a.reply(w, http.StatusOK, a.groupsOf(a.selected(s, a.agentsIn(w.namespace)), cmp.Or(by, "group"), gauge))
+}
+
+// groupsOf returns the groups of agents, which are sorted by id.
+func (a *API) groupsOf(agents []*job.Agent, by, gauge string) *AgentGroups {
+	sum, groups := &AgentGroups{Total: len(agents)}, map[string]*AgentGroup{}
+	labels, gauges, types := agentNames{}, agentNames{}, agentNames{}
+	for _, x := range agents {
+		name := groupName(x, by)
+		g := groups[name]
+		if g == nil {
+			g = &AgentGroup{Name: name}
+			groups[name] = g
+		}
+		load, known := a.scheduler.AgentLoad(x.Key())
+		var value *float64
+		if v, ok := agentValue(x, &load, gauge); known && ok {
+			value, sum.Max = &v, max(sum.Max, v)
+		}
+		g.add(x, value)
+		for _, l := range x.AllLabels() {
+			labels.add(l.Key)
+		}
+		for name := range load.Gauges {
+			gauges.add(name)
+		}
+		for _, c := range x.Capabilities {
+			types.add(c.Type)
+		}
+	}
+	sum.Groups, sum.MoreGroups = largestGroups(groups), max(0, len(groups)-mostAgentGroups)
+	sum.Labels, sum.Gauges, sum.Types = labels.sorted(), gauges.sorted(), types.sorted()
+	return sum
+}
+
+func (g *AgentGroup) add(x *job.Agent, value *float64) {
+	g.Count++
+	if x.Status.Gone() {
+		g.Away++
+	}
+	if value != nil { // without a sum, which huge gauges would make infinite
+		g.valued++
+		g.Mean += *value/float64(g.valued) - g.Mean/float64(g.valued)
+	}
+	if len(g.Agents) < mostAgentValues {
+		g.Agents = append(g.Agents, AgentValue{ID: x.ID, State: x.State(), Value: value})
+	}
+}
+
+// largestGroups returns the groups that are shown, by name. Each shows an equal share of agents, and what
+// small ones leave of theirs goes to the larger ones.
+func largestGroups(groups map[string]*AgentGroup) []*AgentGroup {
+	list := slices.AppendSeq([]*AgentGroup{}, maps.Values(groups))
+	slices.SortFunc(list, func(x, y *AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
+	list = list[:min(len(list), mostAgentGroups)]
+	room := mostAgentValues
+	for i, g := range slices.Backward(list) {
+		g.Agents = g.Agents[:min(len(g.Agents), room/(i+1))]
+		room -= len(g.Agents)
+	}
+	slices.SortFunc(list, func(x, y *AgentGroup) int { return cmp.Compare(x.Name, y.Name) })
+	return list
+}
+
+func groupName(x *job.Agent, by string) string {
+	switch by {
+	case "group":
+		return x.Group
+	case "node":
+		return x.Node
+	case "version":
+		return x.Version
+	case "status":
+		return x.Status.String()
+	}
+	value, _ := x.Label(by)
+	return value
+}
+
+// agentValue returns a gauge of an agent that is connected; for "" how busy it is.
+func agentValue(x *job.Agent, load *scheduler.AgentLoad, gauge string) (float64, bool) {
+	if gauge == "" {
+		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Gone()
+	}
+	value, ok := load.Gauges[gauge]
+	return value, ok && !x.Status.Gone()
+}
+
+// agentNames is a set of at most mostAgentNames.
+type agentNames map[string]struct{}
+
+func (s agentNames) add(name string) {
+	if len(s) < mostAgentNames {
+		s[name] = struct{}{}
+	}
+}
+
+func (s agentNames) sorted() []string { return append([]string{}, slices.Sorted(maps.Keys(s))...) }

@@ -1,0 +1,62 @@
+package httpapi
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/scheduler"
+)
+
+func TestLargeFleet(t *testing.T) {
+	const size = 1100
+	b := setup(t)
+	var fleet []command.Command
+	for i := range size {
+		id, group := fmt.Sprintf("a%04d", i), "web"
+		if i < 10 {
+			group = "db"
+		}
+		fleet = append(fleet, &command.SetAgent{Agent: job.Agent{
+			ID: id, Name: id, Group: group, Labels: job.Labels{{Key: "host", Value: id}}, Slots: 4, Status: job.AgentReady, Session: id,
+		}})
+	}
+	b.propose(fleet...)
+	b.loads["a0010"] = scheduler.AgentLoad{Held: 1}
+	b.loads["a1099"] = scheduler.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
+	groups := func(query string) (sum AgentGroups) {
+		b.get("/v1/agent-groups" + query).want(200).into(&sum)
+		return sum
+	}
+
+	sum := groups("")
+	if sum.Total != size || len(sum.Groups) != 2 || !slices.Equal(sum.Labels, []string{"host"}) || !slices.Equal(sum.Gauges, []string{"cpu"}) {
+		t.Fatalf("%+v", sum)
+	}
+	if db, web := sum.Groups[0], sum.Groups[1]; len(db.Agents) != 10 || len(web.Agents) != 990 || web.Count != 1090 || web.Mean != 0.5 {
+		t.Errorf("db shows %d, web %d of %d with a mean of %v", len(db.Agents), len(web.Agents), web.Count, web.Mean)
+	}
+	if sum := groups("?gauge=cpu&selector=group=web"); sum.Total != 1090 || sum.Max != 7 || sum.Groups[0].Mean != 7 {
+		t.Errorf("by a gauge: %+v", sum)
+	}
+	if sum := groups("?by=host"); len(sum.Groups) != mostAgentGroups || sum.MoreGroups != size-mostAgentGroups {
+		t.Errorf("by a label: %d groups, and %d more", len(sum.Groups), sum.MoreGroups)
+	}
+
+	var ids []string
+	for cursor, more := "", true; more; {
+		var page AgentList
+		if b.get("/v1/agents?selector=group=web&limit=400" + cursor).want(200).into(&page); len(page.Agents) > 400 {
+			t.Fatalf("a page of %d", len(page.Agents))
+		}
+		for i := range page.Agents {
+			ids = append(ids, page.Agents[i].ID)
+		}
+		cursor, more = "&cursor="+page.NextCursor, page.NextCursor != ""
+	}
+	if len(ids) != 1090 || !slices.IsSorted(ids) || len(slices.Compact(ids)) != 1090 {
+		t.Errorf("the pages have %d agents, or not each once in order", len(ids))
+	}
+}
