@@ -6,6 +6,11 @@
 #   scripts/dashboard.sh            all of it
 #   scripts/dashboard.sh --static   without the browser
 #   scripts/dashboard.sh --vendor   copy the modules of others to web/vendor, in the versions of package.json
+#   scripts/dashboard.sh --scale    measure each page with 10 million jobs, 100,000 schedules and 10,000 agents (6 minutes)
+#   scripts/dashboard.sh --live     measure the memory of open tabs over an hour of 1,000 events/s
+#
+# The last two need Linux and a quiet machine, print each figure beside its bound, and fail when one is missed. After them
+# may follow --jobs N, --schedules N, --agents N, --nodes 3, --minutes N (of --live), --pages A,B and --dir DIR (for data).
 #
 # ORRERY_BINARY is the program to test with; without it, it is built from the tree. ORRERY_SCREENSHOTS is a folder for a
 # picture of each page in both themes.
@@ -20,7 +25,7 @@ fi
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-if [[ ${1-} != --* && -z ${ORRERY_BINARY-} ]]; then
+if [[ ${1-} != --static && ${1-} != --vendor && -z ${ORRERY_BINARY-} ]]; then
 	export ORRERY_BINARY=$tmp/orrery
 	CGO_ENABLED=0 go build -trimpath -o "$ORRERY_BINARY" .
 fi
@@ -34,6 +39,10 @@ if ! cmp -s package-lock.json node_modules/.installed; then
 fi
 case ${1-} in
 --vendor) exec node vendor.js ;;
+--scale | --live)
+	ORRERY_CHROMIUM=${ORRERY_CHROMIUM-$(command -v chromium)} node test/scale/main.js "$@"
+	exit
+	;;
 esac
 npm run --silent check
 if [[ ${1-} != --static ]]; then

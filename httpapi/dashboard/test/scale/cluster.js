@@ -1,0 +1,98 @@
+// A cluster with very much in it, and a thousand events each second.
+
+import { once } from "node:events";
+import { request } from "node:http";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { pages } from "../../web/pages.js";
+import { makeExamples } from "../examples.js";
+import { api, freePort, until } from "../world.js";
+import { launch } from "./processes.js";
+
+/** @typedef {{dir: string, url: string, pid: number, urls: string[]}} Cluster  url and pid are of the node that serves the pages. */
+
+/** @param {(string | number)[]} args */
+const orrery = (...args) => launch(process.env["ORRERY_BINARY"] ?? "orrery", args);
+
+/**
+ * Starts the nodes. Of several, a follower serves the pages.
+ * @param {string} dir
+ * @param {number} count
+ * @returns {Promise<Cluster>}
+ */
+export async function startNodes(dir, count) {
+  const key = join(dir, "key");
+  await orrery("cluster", "key", "--out", key).ended;
+  const free = await Promise.all(Array.from({ length: 2 * count }, async () => `127.0.0.1:${await freePort()}`));
+  const peers = free.slice(count);
+  const together = ["--cluster-key-file", key, "--bootstrap-expect", count, "--join", peers.join(",")];
+  const nodes = peers.map((peer, i) => {
+    const args = ["--data", join(dir, `n${i + 1}`), `--http=${free[i]}`, "--backup-every", "off"];
+    const { pid } = orrery("server", ...args, ...(count > 1 ? ["--cluster", peer, ...together] : []));
+    return { url: `http://${free[i]}`, pid };
+  });
+  for (const { url } of nodes) await until(async () => (await fetch(url + "/readyz")).ok);
+  for (const { url, pid } of nodes) {
+    const { node, leader } = await api(url, "GET", "/v1/cluster");
+    if (count === 1 || node !== leader) return { dir, url, pid, urls: nodes.map((n) => n.url) };
+  }
+  throw new Error("there is no node");
+}
+
+/**
+ * Makes a request, at a fraction of what fetch costs.
+ * @param {string} url
+ * @param {string} [method]
+ * @param {unknown} [body]
+ */
+export async function ask(url, method = "GET", body) {
+  const sent = request(url, { method, headers: { "Content-Type": "application/json", Accept: "application/json" } });
+  const [answer] = await once(sent.end(JSON.stringify(body)), "response");
+  const said = await text(answer);
+  if (answer.statusCode >= 300) throw new Error(`${method} ${url}: ${said}`);
+}
+
+/**
+ * Fills the cluster and keeps it busy for so many minutes. Returns the address of each page, and of some searches.
+ * Of the jobs, 2 % wait and 0.1 % are dead letters; each schedule fires once a day.
+ * @param {Cluster} cluster
+ * @param {{jobs: number, schedules: number, agents: number}} sizes
+ * @param {number} minutes
+ */
+export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) {
+  const began = Date.now();
+  const done = (/** @type {string} */ what) =>
+    console.log(`${what} after ${Math.round((Date.now() - began) / 1000)} s`);
+  const addr = "--addr=" + urls.join(",");
+  orrery("agent", addr, "--id", "ant", "--exec", "--slots", 64);
+  const examples = await makeExamples((method, path, body) => api(url, method, path, body));
+
+  const [waiting, dead] = [Math.ceil(jobs / 50), Math.ceil(jobs / 1000)];
+  const failing = { type: "fail", payload: { message: "no such customer", permanent: true } };
+  for (let left = dead; left > 0; left -= 500) {
+    await api(url, "POST", "/v1/jobs/batch", Array(Math.min(left, 500)).fill(failing));
+  }
+  await orrery("bench", "e2e", addr, "--keep", "--slots", 500, "--jobs", jobs - waiting - dead).ended;
+  await orrery("bench", "submit", addr, "--keep", "--batch", 500, "--connections", 4, "--jobs", waiting).ended;
+  done(`${jobs} jobs`);
+
+  let next = 0;
+  const define = async () => {
+    for (let i = next++; i < schedules; i = next++) {
+      const daily = `${i % 60} ${Math.floor(i / 60) % 24} * * *`;
+      await ask(`${url}/v1/schedules/report-${i}`, "PUT", { expressions: [daily], template: { type: "echo" } });
+    }
+  };
+  await Promise.all(Array.from({ length: 64 }, define));
+  done(`${schedules} schedules`);
+
+  const duration = `--duration=${minutes}m`;
+  orrery("bench", "idle-agents", addr, duration, "--agents", agents);
+  await until(async () => (await api(url, "GET", "/v1/overview")).agents.ready > agents);
+  done(`${agents} agents`);
+  // A job is three events: submitted, dispatched, completed.
+  orrery("bench", "e2e", addr, duration, "--keep", "--agents", 1, "--rate", 340, "--batch", 34);
+
+  const searches = ["jobs?filter=state=failed", "jobs?filter=type=echo", "agents?view=list"];
+  return [...pages.map(({ path }) => examples[path] ?? path), ...searches];
+}

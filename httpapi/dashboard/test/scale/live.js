@@ -1,0 +1,94 @@
+// What becomes of the memory of tabs that stay open.
+//
+// Each tab has a browser of its own, so that it is in front. No debugger is attached between two samples: the tab would
+// keep every answer for it.
+
+import { once } from "node:events";
+import { get } from "node:http";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { chromium } from "playwright-core";
+import { freePort, until } from "../world.js";
+import { footprint, launch } from "./processes.js";
+import { atMost, row } from "./report.js";
+
+/** How many samples there are. Growth is counted from the first one on, by which a page is full. */
+const samples = 6;
+
+/** Opens a page, and returns the address of its browser's debugger. @param {string} url @param {string} dir */
+async function openTab(url, dir) {
+  const port = await freePort();
+  launch(process.env["ORRERY_CHROMIUM"] ?? "chromium", [
+    ...["--headless", "--no-sandbox", "--disable-gpu", "--window-size=1280,800", "--no-first-run"],
+    ...["--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+    ...[`--remote-debugging-port=${port}`, `--user-data-dir=${join(dir, "browser-" + port)}`, url],
+  ]);
+  await until(async () => (await fetch(`http://127.0.0.1:${port}/json/version`)).ok);
+  return `http://127.0.0.1:${port}`;
+}
+
+/**
+ * Returns the memory of a tab as it is, then what its scripts hold; with collect, after a garbage collection.
+ * @param {string} address
+ * @param {boolean} collect
+ */
+async function sample(address, collect) {
+  const timeout = 300_000;
+  const browser = await chromium.connectOverCDP(address, { timeout });
+  const { processInfo } = await (await browser.newBrowserCDPSession()).send("SystemInfo.getProcessInfo");
+  const memory = Math.max(...processInfo.filter((p) => p.type === "renderer").map((p) => footprint(p.id)));
+  const page = browser.contexts()[0]?.pages()[0];
+  if (!page) throw new Error("the tab is gone");
+  await page.getByText("live", { exact: true }).waitFor({ timeout });
+  if (await page.evaluate("document.hidden")) throw new Error("the tab is hidden, and so reads nothing");
+  const tab = await page.context().newCDPSession(page);
+  if (collect) await tab.send("HeapProfiler.collectGarbage");
+  const { usedSize } = await tab.send("Runtime.getHeapUsage");
+  const { nodes, jsEventListeners } = await tab.send("Memory.getDOMCounters");
+  await browser.close(); // only the connection
+  return { memory, heap: usedSize / 1e6, nodes, listeners: jsEventListeners };
+}
+
+/** Counts the cluster's events from now on; the function returns their rate. @param {string} url */
+export async function countEvents(url) {
+  const [input] = await once(get(url + "/v1/changes", { headers: { Accept: "application/x-ndjson" } }), "response");
+  const began = Date.now();
+  let events = 0;
+  createInterface({ input }).on("line", (line) => {
+    for (const n of Object.values(JSON.parse(line || "{}").events ?? {})) events += n;
+  });
+  return () => Math.round((events / (Date.now() - began)) * 1000);
+}
+
+/**
+ * @param {import("./cluster.js").Cluster} cluster
+ * @param {string[]} paths
+ * @param {number} minutes
+ */
+export async function measureLive({ url, dir, pid }, paths, minutes) {
+  /** @type {{path: string, address: string, taken: Awaited<ReturnType<typeof sample>>[]}[]} */
+  const tabs = [];
+  for (const path of paths) tabs.push({ path, address: await openTab(`${url}/#/${path}`, dir), taken: [] });
+  const rate = await countEvents(url);
+  const began = Date.now();
+  for (let n = 1; n <= samples; n++) {
+    const minute = (minutes * n) / samples;
+    await sleep(Math.max(0, began + minute * 60_000 - Date.now()));
+    for (const tab of tabs) tab.taken.push(await sample(tab.address, n === 1 || n === samples));
+    const sizes = tabs.map(({ path, taken }) => `/${path} ${taken.at(-1)?.memory.toFixed(0)} MB`).join(", ");
+    console.log(`minute ${minute.toFixed(1)}, ${rate()} events/s: ${sizes}; node ${footprint(pid).toFixed(0)} MB`);
+  }
+  row("page", "memory at most", "growth: script heap", "DOM nodes", "listeners");
+  for (const { path, taken } of tabs) {
+    const grown = (/** @type {"heap" | "nodes" | "listeners"} */ of) =>
+      Number(taken.at(-1)?.[of]) - Number(taken[0]?.[of]);
+    row(
+      "/" + path,
+      atMost(Math.max(...taken.map((s) => s.memory)), 150, "MB"),
+      atMost(grown("heap"), 2, "MB"),
+      atMost(grown("nodes"), 1000, ""), // the charts fill up for an hour
+      atMost(grown("listeners"), 100, ""),
+    );
+  }
+}

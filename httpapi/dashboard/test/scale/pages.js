@@ -1,0 +1,125 @@
+// How long each page takes, and what it costs the node while it is open.
+//
+// One tab costs less than the load varies by. So the browser shows which requests a page makes, and these are made
+// again, often enough to be measured.
+
+import { once } from "node:events";
+import { get } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+import { openBrowser } from "../world.js";
+import { ask } from "./cluster.js";
+import { countEvents } from "./live.js";
+import { cpuTime } from "./processes.js";
+import { atMost, percentile, row } from "./report.js";
+
+/** For how many milliseconds open tabs are watched: two rounds of what is read every five seconds. */
+const watchFor = 11_000;
+
+/** How many tabs are watched at once: so few that none of them is slowed down. */
+const together = 10;
+
+/**
+ * Opens a page with an empty cache. Returns when it was drawn with nothing left to load, and the list of its requests,
+ * which goes on growing.
+ * @param {import("playwright-core").Browser} browser
+ * @param {string} url
+ */
+async function open(browser, url) {
+  const page = await browser.newPage();
+  /** @type {string[]} */
+  const requests = [];
+  page.on("response", (r) => {
+    if (r.status() >= 500) throw new Error(`${r.url()}: ${r.status()}`);
+    const json = r.headers()["content-type"]?.startsWith("application/json");
+    if (r.ok() && json && r.request().method() === "GET") requests.push(r.url());
+  });
+  await page.goto(url, { waitUntil: "commit" });
+  const interactive = await page.evaluate(async () => {
+    const loading = () => document.querySelector("main")?.textContent?.includes("Loading …");
+    while (!document.querySelector("main h1") || loading()) await new Promise(requestAnimationFrame);
+    await new Promise((drawn) => setTimeout(drawn));
+    return performance.now();
+  });
+  return { page, interactive, requests };
+}
+
+/** Returns the milliseconds that requests take, one after the other. @param {Iterable<string>} requests */
+async function replay(requests) {
+  const began = performance.now();
+  for (const url of requests) await ask(url);
+  return performance.now() - began;
+}
+
+/** Returns the share of a core that the node uses in the next seconds. @param {number} pid */
+async function usage(pid) {
+  const before = cpuTime(pid);
+  await sleep(5000); // a round of heartbeats
+  return (cpuTime(pid) - before) / 5000;
+}
+
+/** Returns the share of a core that a tab's stream of changes costs. @param {import("./cluster.js").Cluster} cluster */
+async function streamCost({ url, pid }) {
+  const without = await usage(pid);
+  const headers = { Accept: "text/event-stream" };
+  const streams = Array.from({ length: 100 }, () => get(url + "/v1/changes", { headers }, (r) => r.resume()));
+  await Promise.all(streams.map((s) => once(s, "response")));
+  const cost = ((await usage(pid)) - without) / streams.length;
+  for (const s of streams) s.destroy();
+  return Math.max(0, cost);
+}
+
+/**
+ * Returns the share of a core for the requests of an open tab, with whatever else the node does while it answers.
+ * @param {number} pid
+ * @param {string[]} requests
+ */
+async function requestCost(pid, requests) {
+  const rounds = 3;
+  const before = cpuTime(pid);
+  for (let i = 0; i < rounds; i++) await replay(requests);
+  return (cpuTime(pid) - before) / rounds / watchFor;
+}
+
+/**
+ * @param {import("./cluster.js").Cluster} cluster
+ * @param {string[]} paths
+ */
+export async function measurePages(cluster, paths) {
+  const browser = await openBrowser();
+  await (await open(browser, cluster.url)).page.close(); // the browser's own start is not the page's
+  const rate = await countEvents(cluster.url);
+  const stream = await streamCost(cluster);
+  row("page", "all its requests, p95", "interactive, no cache", "open tab, of a core");
+  for (let at = 0; at < paths.length; at += together) {
+    const tabs = [];
+    for (const path of paths.slice(at, at + together)) {
+      tabs.push({ path, ...(await open(browser, `${cluster.url}/#/${path}`)) });
+    }
+    await sleep(1000);
+    // A page that follows the feed has asked several times by now, each time from further on.
+    const loads = tabs.map(
+      (t) =>
+        new Map(
+          t.requests
+            .splice(0)
+            .reverse()
+            .map((url) => [url.replace(/after=[^&]*/, ""), url]),
+        ),
+    );
+    await sleep(watchFor);
+    await Promise.all(tabs.map((t) => t.page.close()));
+    for (const [i, { path, interactive, requests }] of tabs.entries()) {
+      const times = [];
+      while (times.length < 20) times.push(await replay(loads[i]?.values() ?? []));
+      const cost = stream + (await requestCost(cluster.pid, requests));
+      row(
+        "/" + path,
+        atMost(percentile(times, 95), 200, "ms"),
+        atMost(interactive, 1000, "ms"),
+        atMost(cost * 100, 1, "%"),
+      );
+    }
+  }
+  console.log(`at ${rate()} events/s; of each tab's cost, ${(stream * 100).toFixed(2)} % is its stream of changes`);
+  await browser.close();
+}
