@@ -34,15 +34,15 @@ async function openTab(url, dir) {
  * @param {boolean} collect
  */
 async function sample(address, collect) {
-  const timeout = 300_000;
-  const browser = await chromium.connectOverCDP(address, { timeout });
+  const browser = await chromium.connectOverCDP(address, { timeout: 300_000 });
   const { processInfo } = await (await browser.newBrowserCDPSession()).send("SystemInfo.getProcessInfo");
   const memory = Math.max(...processInfo.filter((p) => p.type === "renderer").map((p) => footprint(p.id)));
   const page = browser.contexts()[0]?.pages()[0];
   if (!page) throw new Error("the tab is gone");
-  await page.getByText("live", { exact: true }).waitFor({ timeout });
-  if (await page.evaluate("document.hidden")) throw new Error("the tab is hidden, and so reads nothing");
   const tab = await page.context().newCDPSession(page);
+  // Not by a locator, whose scripts and listeners would stay in the page. A hidden tab would read nothing.
+  const expression = String.raw`!document.hidden && /\blive\b/.test(document.body.innerText)`;
+  await until(async () => (await tab.send("Runtime.evaluate", { expression })).result.value);
   if (collect) await tab.send("HeapProfiler.collectGarbage");
   const { usedSize } = await tab.send("Runtime.getHeapUsage");
   const { nodes, jsEventListeners } = await tab.send("Memory.getDOMCounters");
