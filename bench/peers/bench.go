@@ -30,19 +30,19 @@ type measurement struct {
 
 // loads are what each system is measured with, in the order of the table.
 var loads = []measurement{
-	{"one by one", func(ctx context.Context, l *load) (figures, error) {
+	{"single", func(ctx context.Context, l *load) (figures, error) {
 		perSecond, err := l.submit(ctx, callers, 1)
 		return figures{single: perSecond}, err
 	}},
-	{"in batches", func(ctx context.Context, l *load) (figures, error) {
+	{"batches", func(ctx context.Context, l *load) (figures, error) {
 		perSecond, err := l.submit(ctx, batchCallers, batchSize)
 		return figures{batched: perSecond}, err
 	}},
-	{"with 1,000 slots", func(ctx context.Context, l *load) (figures, error) {
+	{"1000-slots", func(ctx context.Context, l *load) (figures, error) {
 		perSecond, cpu, err := l.process(ctx, 1000)
 		return figures{manySlots: perSecond, serverCPU: float64(cpu) / float64(time.Microsecond)}, err
 	}},
-	{"with 100 slots", func(ctx context.Context, l *load) (figures, error) {
+	{"100-slots", func(ctx context.Context, l *load) (figures, error) {
 		perSecond, _, err := l.process(ctx, 100)
 		return figures{fewSlots: perSecond}, err
 	}},
