@@ -168,6 +168,10 @@ func (m *Machine) take(f *flush, why flushReason) bool {
 	if s.index == m.stored.Load() && s.migrate == 0 && !why.force && !s.jobs.young {
 		return false
 	}
+	select {
+	case <-m.urgent: // it was about these rows, and another flush at once would write the young ones
+	default:
+	}
 	f.gen = m.gen
 	m.gen++
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime

@@ -106,7 +106,9 @@ type itemRows struct {
 }
 
 func beginItems(s *state, k *kind, m *memory) rowKind {
-	spread := func(ref job.StepRef) uint32 { return uint32(ref.Run) ^ uint32(ref.Item) } //nolint:gosec // only spreads
+	spread := func(ref job.StepRef) uint32 {
+		return m.spread(job.Key(ref.Step)) + uint32(ref.Run)*0x9e3779b1 + uint32(ref.Item)
+	} //nolint:gosec // only spreads
 	t := newTable(spread, func(x *job.RunItem) int { return 300 + len(x.Output) }, cachedItems, m.load.item)
 	t.most = int64(m.cfg.CachedBytes) / 16
 	t.cold = func(x *job.RunItem) bool { return x.State.Ended() }

@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 )
 
-const shards = 64
-
 // table is the overlay over one SQLite table: the rows that SQLite does not have
 // yet, and a cache of those it has, which is bounded in rows and in bytes. Over the
 // bound, rows that are clean leave memory; what is dirty is bounded by whoever applies.
@@ -18,7 +16,7 @@ const shards = 64
 // newest version; a row is clean, and may be evicted, once that generation is
 // complete and no reader is under way that began before.
 type table[K comparable, V any] struct {
-	hash   func(K) uint32
+	hash   func(K) uint32 // few keys may have the same; an id is its own
 	weight func(*V) int
 	// cold tells rows that nobody is likely to ask for again: they leave memory with
 	// the flush that writes them. Nil means none.
@@ -43,24 +41,6 @@ type table[K comparable, V any] struct {
 	misses   atomic.Int64
 }
 
-type shard[K comparable, V any] struct {
-	mu   sync.Mutex
-	rows map[K]*slot[K, V]
-	ring []*slot[K, V] // all of rows, for eviction
-	hand int
-}
-
-// slot holds the newest version of a row; a nil row is a deleted one.
-type slot[K comparable, V any] struct {
-	key    K
-	row    *V
-	gen    uint64
-	weight int // of row
-	at     int // in the shard's ring
-	used   bool
-	stored bool // SQLite may have a version of it, as far as is known
-}
-
 // change is a row to be written, nil to be deleted.
 type change[K comparable, V any] struct {
 	key    K
@@ -73,9 +53,6 @@ func newTable[K comparable, V any](hash func(K) uint32, weight func(*V) int, lim
 	t := &table[K, V]{hash: hash, weight: weight, load: load, gen: 1}
 	if limit > 0 {
 		t.limit = max(1, limit/shards)
-	}
-	for i := range t.shards {
-		t.shards[i].rows = make(map[K]*slot[K, V])
 	}
 	return t
 }
@@ -100,9 +77,8 @@ func (t *table[K, V]) get(ctx context.Context, key K) (*V, error) {
 
 // peek returns the version in memory, if any.
 func (t *table[K, V]) peek(key K) (*V, bool) {
-	s := &t.shards[t.hash(key)%shards]
-	s.mu.Lock()
-	e := s.rows[key]
+	s, hash := t.lock(key)
+	e := s.find(hash, key)
 	if e == nil {
 		s.mu.Unlock()
 		t.misses.Add(1)
@@ -120,13 +96,12 @@ func (t *table[K, V]) peek(key K) (*V, bool) {
 // version already, and returns the newest. The caller must have held a pin since
 // before it began to read.
 func (t *table[K, V]) fill(key K, row *V) *V {
-	s := &t.shards[t.hash(key)%shards]
-	s.mu.Lock()
+	s, hash := t.lock(key)
 	defer s.mu.Unlock()
-	if e := s.rows[key]; e != nil {
+	if e := s.find(hash, key); e != nil {
 		return e.row
 	}
-	e := &slot[K, V]{key: key, row: row, weight: t.weight(row), stored: true}
+	e := &slot[K, V]{key: key, hash: hash, row: row, weight: t.weight(row), stored: true}
 	t.held.Add(int64(e.weight))
 	t.sized(e.weight)
 	s.add(e)
@@ -148,11 +123,10 @@ func (t *table[K, V]) set(key K, row *V, stored bool) {
 	if row != nil {
 		weight = t.weight(row)
 	}
-	s := &t.shards[t.hash(key)%shards]
-	s.mu.Lock()
-	e := s.rows[key]
+	s, hash := t.lock(key)
+	e := s.find(hash, key)
 	if e == nil {
-		e = &slot[K, V]{key: key, stored: stored}
+		e = &slot[K, V]{key: key, hash: hash, stored: stored}
 		s.add(e)
 	}
 	old, fresh := e.weight, e.gen != t.gen
@@ -171,20 +145,17 @@ func (t *table[K, V]) set(key K, row *V, stored bool) {
 // remove deletes a row. Only apply calls it.
 func (t *table[K, V]) remove(key K) { t.put(key, nil) }
 
-func (s *shard[K, V]) add(e *slot[K, V]) {
-	s.rows[e.key] = e
-	e.at = len(s.ring)
-	s.ring = append(s.ring, e)
+// lock locks the shard of a key, and returns it with the key's hash.
+func (t *table[K, V]) lock(key K) (*shard[K, V], uint32) {
+	hash := t.hash(key)
+	s := &t.shards[hash%shards]
+	s.mu.Lock()
+	return s, hash
 }
 
 func (t *table[K, V]) drop(s *shard[K, V], e *slot[K, V]) {
 	t.held.Add(-int64(e.weight))
-	end := len(s.ring) - 1
-	last := s.ring[end]
-	s.ring[e.at], last.at = last, e.at
-	s.ring[end] = nil
-	s.ring = s.ring[:end]
-	delete(s.rows, e.key)
+	s.remove(e)
 }
 
 // swap takes what is dirty for a flush and begins the next generation. The caller
@@ -212,7 +183,7 @@ func (t *table[K, V]) swap(into []change[K, V], young func(*V) bool) []change[K,
 
 // renew makes a row one of the next flush.
 func (t *table[K, V]) renew(e *slot[K, V]) {
-	s := &t.shards[t.hash(e.key)%shards]
+	s := &t.shards[e.hash%shards]
 	s.mu.Lock()
 	e.gen = t.gen
 	s.mu.Unlock()
@@ -250,10 +221,9 @@ func (t *table[K, V]) sized(weight int) {
 
 // weigh returns the weight of a row, if it is in memory.
 func (t *table[K, V]) weigh(key K) (int, bool) {
-	s := &t.shards[t.hash(key)%shards]
-	s.mu.Lock()
+	s, hash := t.lock(key)
 	defer s.mu.Unlock()
-	if e := s.rows[key]; e != nil {
+	if e := s.find(hash, key); e != nil {
 		return e.weight, true
 	}
 	return 0, false
@@ -264,9 +234,8 @@ func (t *table[K, V]) heavy() bool { return t.most > 0 && t.held.Load() > t.most
 
 // release removes a row from memory, unless it has changed again.
 func (t *table[K, V]) release(key K, safe uint64) {
-	s := &t.shards[t.hash(key)%shards]
-	s.mu.Lock()
-	if e := s.rows[key]; e != nil && e.gen <= safe {
+	s, hash := t.lock(key)
+	if e := s.find(hash, key); e != nil && e.gen <= safe {
 		t.drop(s, e)
 	}
 	s.mu.Unlock()

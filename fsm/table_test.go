@@ -95,7 +95,7 @@ func TestTable(t *testing.T) {
 			tab.put(i, &rec{i})
 		}
 		d.flush(tab)
-		if n := len(tab.shards[0].ring); n != 10 || len(tab.shards[0].rows) != 10 {
+		if n := len(tab.shards[0].ring); n != 10 {
 			t.Errorf("%d rows in memory", n)
 		}
 		for i := range 100 {
