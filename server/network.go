@@ -23,6 +23,7 @@ const foundingName = "founding.json"
 // network is what joins this node with others: the cluster port, and what runs over
 // it. A node alone has none.
 type network struct {
+	node      string // the id of this one
 	ring      *keyring.Ring
 	port      *port.Port
 	mesh      *link.Mesh
@@ -37,7 +38,7 @@ func (s *Server) joinNetwork() (err error) {
 	if err := s.checkNetwork(); err != nil {
 		return err
 	}
-	n := &network{}
+	n := &network{node: s.data.id.Node}
 	s.net = n
 	if n.ring, err = keyring.Load(cfg.KeyFile); err != nil {
 		return err
@@ -174,6 +175,9 @@ func (s *Server) meta() gossip.Meta {
 func (s *Server) addressOf(node string) string {
 	if s.net == nil || s.node == nil {
 		return ""
+	}
+	if node == s.net.node {
+		return s.net.port.Advertise() // raft asks for it with each message
 	}
 	if p, ok := s.net.gossip.Peer(node); ok && p.Address != "" {
 		return p.Address
