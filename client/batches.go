@@ -104,9 +104,9 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []Submission, o
 	if len(jobs) == 0 {
 		return &BatchResult{}, nil
 	}
-	body := make([]submissionJSON, len(jobs))
-	for i := range jobs {
-		body[i] = jobs[i].json()
+	body, err := encodeSubmissions(jobs)
+	if err != nil {
+		return nil, err
 	}
 	r := request{method: http.MethodPost, path: batchPath(id) + "/jobs", query: url.Values{}, body: body, repeat: true}
 	opts.From.set(r.query)

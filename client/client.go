@@ -128,6 +128,8 @@ func newHTTP(secure *tls.Config) *http.Client {
 			IdleConnTimeout:     90 * time.Second,
 			TLSHandshakeTimeout: 10 * time.Second,
 			ForceAttemptHTTP2:   true,
+			// Shared submissions and their answers take one system call each.
+			WriteBufferSize: 32 << 10, ReadBufferSize: 32 << 10,
 			// For large bodies: how long a node gets to refuse one before it is sent.
 			ExpectContinueTimeout: 2 * time.Second,
 		},

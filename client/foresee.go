@@ -35,7 +35,7 @@ type Foreseen struct {
 // moment. Nothing is submitted. That it would be refused is no error.
 func (c *Client) ExplainSubmission(ctx context.Context, s Submission) (*Foreseen, error) {
 	x := new(Foreseen)
-	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/explain", body: s.json(), repeat: true}, x); err != nil {
+	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/explain", body: s, repeat: true}, x); err != nil {
 		return nil, err
 	}
 	return x, nil

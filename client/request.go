@@ -69,7 +69,7 @@ func (c *Client) call(ctx context.Context, r request, out any) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(data, out); err != nil {
+	if err := decode(resp.Header.Get("Content-Type"), data, out); err != nil {
 		return &Error{
 			Status: resp.StatusCode, Code: CodeBadAnswer, cause: err,
 			Detail: fmt.Sprintf("the answer of %s to %s %s cannot be read: %v", base(resp), r.method, r.path, err),
@@ -79,12 +79,22 @@ func (c *Client) call(ctx context.Context, r request, out any) error {
 	return nil
 }
 
+// decode reads an answer of a media type into out.
+func decode(media string, data []byte, out any) error {
+	if res, ok := out.(*BatchResult); ok && media == job.RowsMediaType {
+		return res.decodeRows(data)
+	}
+	return json.Unmarshal(data, out)
+}
+
 // read returns all of an answer.
 func read(ctx context.Context, resp *http.Response) ([]byte, error) {
-	data, err := io.ReadAll(resp.Body)
+	const believed = 1 << 20 // of Content-Length, before the bytes have come
+	data := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), believed)+bytes.MinRead))
+	_, err := data.ReadFrom(resp.Body)
 	switch {
 	case err == nil:
-		return data, nil
+		return data.Bytes(), nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, context.Canceled):

@@ -1,21 +1,23 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net/http"
 	"runtime"
-	"slices"
 	"sync"
+	"time"
 
 	"github.com/orrery-io/orrery/job"
 )
 
 const (
-	// shareRequests is how many requests with submissions are under way at most. What
-	// comes meanwhile waits for the first of them to return, and shares the next request:
-	// nobody waits for others to come.
+	// What is submitted while a request is under way waits for it to return, and shares the next
+	// one: nobody waits for others to come. It leaves sooner when shareEnough wait or the first
+	// of them has waited for sharePatience, as with a node that is far away. Up to
+	// shareRequests are under way then.
+	shareEnough   = 128
+	sharePatience = 5 * time.Millisecond
 	shareRequests = 4
 	// shareJobs and shareBytes bound what goes in one request. A submission of more than
 	// shareLargest goes alone.
@@ -32,6 +34,9 @@ type sharing struct {
 	mu      sync.Mutex
 	busy    int // requests under way
 	waiting []*submitting
+	// since is when the first of them came; patience calls another sharePatience later.
+	since    time.Time
+	patience *time.Timer
 }
 
 // submitting is a call of Submit that shares a request with others.
@@ -57,19 +62,29 @@ func (s *sharing) submit(ctx context.Context, body encoded) (*job.Job, error) {
 	}
 	x := &submitting{ctx: ctx, body: body, done: make(chan struct{})}
 	s.waiting = append(s.waiting, x)
-	free := s.busy < shareRequests
-	if free {
-		s.busy++
+	n := len(s.waiting)
+	if n == 1 {
+		s.since, s.patience = time.Now(), time.AfterFunc(sharePatience, s.another)
 	}
 	s.mu.Unlock()
-	if free {
-		go s.work()
+	if n%shareEnough == 0 {
+		s.another()
 	}
 	select {
 	case <-x.done:
 		return x.job, x.err
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
+	}
+}
+
+// another begins one more request for those who wait, if one more is allowed.
+func (s *sharing) another() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.waiting) > 0 && s.busy < shareRequests {
+		s.busy++
+		go s.work()
 	}
 }
 
@@ -84,24 +99,38 @@ func (s *sharing) next() {
 	go s.work()
 }
 
-// work makes one request after the other, until nobody waits.
+// work makes one request after the other, until there is no need for it.
 func (s *sharing) work() {
-	for {
-		// Those who were answered together submit again together: the first of them lets the
-		// others come, who are about to.
-		runtime.Gosched()
-		batch := s.take()
-		if len(batch) == 0 {
-			return
-		}
+	for batch := s.take(); len(batch) > 0; batch = s.take() {
 		s.send(batch)
 	}
 }
 
-// take returns who shares the next request; with nobody, it is over.
+// gather lets those callers come who can run at once: who were answered together submit again
+// together. The caller holds mu.
+func (s *sharing) gather() {
+	const rounds = 8
+	for range rounds {
+		before := len(s.waiting)
+		s.mu.Unlock()
+		runtime.Gosched()
+		s.mu.Lock()
+		if len(s.waiting) == before {
+			return
+		}
+	}
+}
+
+// take returns who shares the next request. With nobody, there is one request less.
 func (s *sharing) take() (batch []*submitting) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.gather()
+	if s.busy > 1 && len(s.waiting) < shareEnough && time.Since(s.since) < sharePatience {
+		s.busy-- // another request is under way, and they can wait for it
+		return nil
+	}
+	batch = make([]*submitting, 0, min(len(s.waiting), shareJobs))
 	size, n := 0, 0
 	for n < len(s.waiting) && len(batch) < shareJobs && size < shareBytes {
 		x := s.waiting[n]
@@ -113,6 +142,9 @@ func (s *sharing) take() (batch []*submitting) {
 	clear(s.waiting[:n])
 	if s.waiting = s.waiting[n:]; len(s.waiting) == 0 {
 		s.waiting = nil
+		s.patience.Stop()
+	} else {
+		s.patience.Reset(0) // the rest need not wait for this request
 	}
 	if len(batch) == 0 {
 		s.busy--
@@ -171,36 +203,37 @@ func refused(err error) bool {
 
 // submitShared submits a batch of which each gets its own answer.
 func (c *Client) submitShared(ctx context.Context, batch []*submitting) (*BatchResult, error) {
-	bodies := make([][]byte, len(batch))
-	for i, x := range batch {
-		bodies[i] = x.body
+	size := len("]")
+	for _, x := range batch {
+		size += len(",") + len(x.body)
 	}
-	body := slices.Concat([]byte("["), bytes.Join(bodies, []byte(",")), []byte("]"))
+	body := append(make([]byte, 0, size), '[')
+	for _, x := range batch {
+		body = append(append(body, x.body...), ',')
+	}
+	body[len(body)-1] = ']'
 	return c.submitBatch(ctx, len(batch), request{
 		method: http.MethodPost, path: "/v1/jobs/batch", body: encoded(body), repeat: true,
-		header: http.Header{"Prefer": {"return=representation"}},
+		header: http.Header{"Prefer": {"return=representation"}, "Accept": {job.RowsMediaType + ", application/json"}},
 	})
 }
 
-// together returns a context that ends when all callers have left.
+// together returns a context that ends when all callers have left. It watches one of them at a
+// time: while that one stays, the others don't matter.
 func together(batch []*submitting) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(batch[0].ctx))
-	var mu sync.Mutex
-	left := len(batch)
-	stops := make([]func() bool, len(batch))
-	for i, x := range batch {
-		stops[i] = context.AfterFunc(x.ctx, func() {
-			mu.Lock()
-			defer mu.Unlock()
-			if left--; left == 0 {
-				cancel()
+	stop := context.AfterFunc(batch[0].ctx, func() {
+		defer cancel()
+		for _, x := range batch[1:] {
+			select {
+			case <-x.ctx.Done():
+			case <-ctx.Done():
+				return
 			}
-		})
-	}
-	return ctx, func() {
-		for _, stop := range stops {
-			stop()
 		}
+	})
+	return ctx, func() {
+		stop()
 		cancel()
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/job"
@@ -61,7 +62,18 @@ func (n *sharedNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		for _, raw := range list {
 			res.Items = append(res.Items, n.answer(raw, true))
 		}
-		_ = json.NewEncoder(w).Encode(&res)
+		var jobs []*job.Job
+		for _, item := range res.Items {
+			if item.Job != nil && strings.HasPrefix(item.Job.Type, "row") {
+				jobs = append(jobs, item.Job)
+			}
+		}
+		if rows, _ := job.AppendRows(nil, jobs); len(jobs) > 0 {
+			w.Header().Set("Content-Type", job.RowsMediaType)
+			_, _ = w.Write(rows)
+		} else {
+			_ = json.NewEncoder(w).Encode(&res)
+		}
 	}
 	resp := w.Result()
 	resp.Request = r
@@ -83,10 +95,10 @@ func (n *sharedNode) answer(raw []byte, shared bool) client.BatchItem {
 	return client.BatchItem{Status: 201, ID: j.ID, Job: j}
 }
 
-// TestSubmit_shared lets sixty submit at once: the first goes alone, and the others share up to
-// three requests that leave meanwhile, and one.
+// TestSubmit_shared lets sixty submit at once: the first goes alone, and the others share the
+// next request.
 func TestSubmit_shared(t *testing.T) {
-	const callers, shared = 60, 4
+	const callers, shared = 60, 1
 	for _, tt := range []struct {
 		name, typ string
 		whole     bool
@@ -94,6 +106,7 @@ func TestSubmit_shared(t *testing.T) {
 		refused   bool
 	}{
 		{"each gets its own job", "a", false, 1 + shared, false},
+		{"also from a node that answers with rows", "row", false, 1 + shared, false},
 		{"each gets its own refusal", "bad", false, 1 + shared, true},
 		{"what a busy node did not record is sent again", "busy", false, callers + shared, false},
 		{"a batch that is refused as a whole is sent one by one", "a", true, callers + shared, false},
@@ -122,6 +135,22 @@ func TestSubmit_shared(t *testing.T) {
 			})
 		})
 	}
+	t.Run("a slow request holds others up for a moment only, and ends when all have left", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := &sharedNode{t: t, hold: make(chan struct{})}
+			c := n.client()
+			for round := range int64(3) {
+				for range 5 {
+					go func() { _, _ = c.Submit(t.Context(), client.Submission{Type: "a"}) }()
+				}
+				<-time.After(10 * time.Millisecond)
+				if got := n.requests.Load(); got != round+2 {
+					t.Errorf("%d requests are under way, want %d", got, round+2)
+				}
+			}
+			// The bubble fails the test if a request outlives the context of its callers.
+		})
+	})
 	t.Run("who leaves does not take the others along", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := &sharedNode{t: t, hold: make(chan struct{})}

@@ -88,7 +88,7 @@ const (
 // error, the job is durable. Calls that are made at the same time share requests to the
 // node, and each gets its own answer.
 func (c *Client) Submit(ctx context.Context, s Submission) (*job.Job, error) {
-	body, err := encode(s.json())
+	body, err := s.appendJSON(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (c *Client) SubmitOrJoin(ctx context.Context, s Submission) (*job.Job, job.
 	var heads http.Header
 	var how job.Joined
 	j := emptyJob()
-	err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s.json(), repeat: true, heads: &heads}, j)
+	err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, repeat: true, heads: &heads}, j)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -151,6 +151,16 @@ type BatchResult struct {
 	Refused  int         `json:"refused"`
 }
 
+// decodeRows reads the answer of a batch of which each submission has made a new job.
+func (r *BatchResult) decodeRows(data []byte) error {
+	jobs, err := job.DecodeRows(data)
+	r.Items, r.Accepted = make([]BatchItem, len(jobs)), len(jobs)
+	for i, j := range jobs {
+		r.Items[i] = BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j}
+	}
+	return err
+}
+
 // BatchItem says what became of one job of a batch.
 type BatchItem struct {
 	// Status is the HTTP status that the job alone would have had: 201 for a new
@@ -173,9 +183,9 @@ func (c *Client) SubmitBatch(ctx context.Context, jobs []Submission, opts BatchO
 	if len(jobs) == 0 {
 		return &BatchResult{}, nil
 	}
-	body := make([]submissionJSON, len(jobs))
-	for i := range jobs {
-		body[i] = jobs[i].json()
+	body, err := encodeSubmissions(jobs)
+	if err != nil {
+		return nil, err
 	}
 	r := request{method: http.MethodPost, path: "/v1/jobs/batch", body: body, repeat: true}
 	if opts.Atomic {

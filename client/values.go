@@ -98,16 +98,6 @@ type submissionJSON struct {
 	Retention job.Duration `json:"retention,omitempty"`
 }
 
-func (s *Submission) json() submissionJSON {
-	return submissionJSON{
-		plainSubmission(*s),
-		job.For(s.Delay), job.For(s.Timeout), job.For(s.ExpiresIn), job.For(s.Lease), job.For(s.Retention),
-	}
-}
-
-// MarshalJSON writes the body of POST /v1/jobs.
-func (s Submission) MarshalJSON() ([]byte, error) { return encode(s.json()) }
-
 // UnmarshalJSON reads what MarshalJSON writes.
 func (s *Submission) UnmarshalJSON(b []byte) error {
 	var w submissionJSON

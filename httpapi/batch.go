@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
@@ -38,6 +39,8 @@ type batch struct {
 	places  []int
 	to      addition
 	reads   submission // one job after the other
+	// unchecked means that the text of a job may not be JSON.
+	unchecked bool
 }
 
 func (b *batch) refuse(place int, p *Problem) {
@@ -66,52 +69,17 @@ func (a *API) submitMany(w *response, r *http.Request, q *query, to addition) er
 	if atomic {
 		limit = maxAtomic
 	}
-	raw, err := a.readBatch(w, r, limit)
+	media, err := contentType(r, typeJSON, typeNDJSON)
 	if err != nil {
 		return err
 	}
-	if len(raw) == 0 {
-		return invalid("empty_batch", "the batch has no jobs")
+	body, err := a.read(w, r, limit)
+	if err != nil {
+		return err
 	}
-	b := &batch{to: to}
-	b.answer.Items = make([]BatchItem, len(raw))
-	now := job.At(time.Now())
-	var wrong []job.FieldError
-	var first error
-	for i := range raw {
-		p := path{"", strconv.Itoa(i)}
-		if !atomic {
-			// Each job is answered for on its own: what is wrong with it stands at
-			// its own pointers.
-			p = path{}
-		}
-		submit, err := a.decodeBatchItem(w, &b.reads, b.to, p, raw[i], now)
-		raw[i] = nil
-		if err == nil && !atomic {
-			err = errItems(p, submit)
-		}
-		if err == nil {
-			err = a.dependencies(r.Context(), w, p, submit)
-		}
-		if err != nil && submit != nil && a.knew(w, r, part(atomic, i), submit.Spec.IdempotencyKey) {
-			err = nil
-		}
-		switch {
-		case err == nil:
-			b.submits, b.places = append(b.submits, submit), append(b.places, i)
-		case atomic:
-			if first == nil {
-				first = err
-			}
-			wrong = append(wrong, fieldsOf(err, p)...)
-		default:
-			b.refuse(i, a.problem(r.Context(), err))
-		}
-	}
-	if first != nil {
-		return atomicRefusal(first, wrong)
-	}
-	if err := errDependencies(b.submits); err != nil {
+	b, err := a.decodeMany(w, r, manyJobs{body.Bytes(), media == typeNDJSON, atomic}, to)
+	a.buffers.put(body)
+	if err != nil {
 		return err
 	}
 	request, err := w.request(r)
@@ -128,8 +96,96 @@ func (a *API) submitMany(w *response, r *http.Request, q *query, to addition) er
 	}
 	if wantsRepresentation(r) {
 		a.addJobs(r.Context(), w, &b.answer)
+		if jobs := b.answer.created(); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
+			return a.replyRows(w, jobs)
+		}
 	}
 	return a.reply(w, http.StatusOK, &b.answer)
+}
+
+// created returns the jobs when they are all that there is to say: each submission has made a
+// new one. Otherwise it returns nil.
+func (b *BatchAnswer) created() []*job.Job {
+	jobs := make([]*job.Job, len(b.Items))
+	for i, item := range b.Items {
+		if item.Status != http.StatusCreated || item.Job == nil {
+			return nil
+		}
+		jobs[i] = item.Job
+	}
+	return jobs
+}
+
+// replyRows answers with jobs as job.RowsMediaType.
+func (a *API) replyRows(w *response, jobs []*job.Job) error {
+	b := a.buffers.get()
+	defer a.buffers.put(b)
+	rows, err := job.AppendRows(b.AvailableBuffer(), jobs)
+	if err != nil {
+		return err
+	}
+	b.Write(rows)
+	w.send(http.StatusOK, job.RowsMediaType, b)
+	return nil
+}
+
+// manyJobs is the body of a request with many jobs.
+type manyJobs struct {
+	text   []byte
+	lines  bool // it is NDJSON, not an array
+	atomic bool
+}
+
+// decodeMany makes the commands of a batch, which share no memory with its text.
+func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to addition) (*batch, error) {
+	raw, err := body.split()
+	if err != nil {
+		return nil, err
+	}
+	if len(raw) == 0 {
+		return nil, invalid("empty_batch", "the batch has no jobs")
+	}
+	b := &batch{to: to, unchecked: body.lines, submits: make([]*command.Submit, 0, len(raw)), places: make([]int, 0, len(raw))}
+	b.answer.Items = make([]BatchItem, len(raw))
+	now := job.At(time.Now())
+	var wrong []job.FieldError
+	var first error
+	for i := range raw {
+		p := path{"", strconv.Itoa(i)}
+		if !body.atomic {
+			// Each job is answered for on its own: what is wrong with it stands at
+			// its own pointers.
+			p = path{}
+		}
+		submit, err := a.decodeBatchItem(w, b, p, raw[i], now)
+		if err == nil && !body.atomic {
+			err = errItems(p, submit)
+		}
+		if err == nil {
+			err = a.dependencies(r.Context(), w, p, submit)
+		}
+		if err != nil && submit != nil && a.knew(w, r, part(body.atomic, i), submit.Spec.IdempotencyKey) {
+			err = nil
+		}
+		switch {
+		case err == nil:
+			b.submits, b.places = append(b.submits, submit), append(b.places, i)
+		case body.atomic:
+			if first == nil {
+				first = err
+			}
+			wrong = append(wrong, fieldsOf(err, p)...)
+		default:
+			b.refuse(i, a.problem(r.Context(), err))
+		}
+	}
+	if first != nil {
+		return nil, atomicRefusal(first, wrong)
+	}
+	if err := errDependencies(b.submits); err != nil {
+		return nil, err
+	}
+	return b, nil
 }
 
 // addJobs puts the jobs beside their ids, as far as there is room. Without a job the client
@@ -164,10 +220,13 @@ func part(atomic bool, place int) uint32 {
 }
 
 // decodeBatchItem reads one job, which stands at p.
-func (a *API) decodeBatchItem(w *response, s *submission, to addition, p path, raw []byte, now job.Time) (*command.Submit, error) {
-	if f := checkJSON("the job", raw); f != nil {
-		return nil, f
+func (a *API) decodeBatchItem(w *response, b *batch, p path, raw []byte, now job.Time) (*command.Submit, error) {
+	if b.unchecked {
+		if f := checkJSON("the job", raw); f != nil {
+			return nil, f
+		}
 	}
+	s, to := &b.reads, &b.to
 	err := s.decode(p, raw)
 	if err == nil {
 		err = to.take(p, s)
@@ -182,20 +241,10 @@ func (a *API) decodeBatchItem(w *response, s *submission, to addition, p path, r
 	return c, err
 }
 
-// readBatch returns the text of each job. It comes from a buffer of its own.
-func (a *API) readBatch(w *response, r *http.Request, limit int64) ([][]byte, error) {
-	media, err := contentType(r, typeJSON, typeNDJSON)
-	if err != nil {
-		return nil, err
-	}
-	b, err := a.read(w, r, limit)
-	if err != nil {
-		return nil, err
-	}
-	// Not given back to the pool: what is returned points into it.
-	body := b.Bytes()
-	var items [][]byte
-	if media == typeNDJSON {
+// split returns the text of each job. Those of an array are valid JSON.
+func (m manyJobs) split() (items [][]byte, _ error) {
+	body := m.text
+	if m.lines {
 		for line := range bytes.Lines(body) {
 			if line = trim(line); len(line) > 0 {
 				if items = append(items, line); len(items) > job.MaxBatch {

@@ -61,6 +61,23 @@ func TestBatch_with_the_jobs(t *testing.T) {
 	}
 }
 
+func TestBatch_as_rows(t *testing.T) {
+	b := setup(t)
+	headers := []string{"Prefer", "return=representation", "Accept", job.RowsMediaType + ", application/json"}
+	r := b.post("/v1/jobs/batch", `[{"type":"a","idempotency_key":"k"},{"type":"b","payload":2}]`, headers...).want(200)
+	jobs, err := job.DecodeRows(r.body)
+	if err != nil || r.header.Get("Content-Type") != job.RowsMediaType || len(jobs) != 2 || jobs[0].Type != "a" || string(jobs[1].Payload) != "2" {
+		t.Fatalf("%+v, %v", jobs, err)
+	}
+	for second, want := range map[string]int{`{"type":"a","idempotency_key":"k"}`: 200, `{"type":"a","priority":99}`: 400} {
+		var a BatchAnswer
+		b.post("/v1/jobs/batch", `[{"type":"a"},`+second+`]`, headers...).want(200).into(&a)
+		if a.Items[0].Job == nil || a.Items[1].Status != want {
+			t.Errorf("with %s there is more to say than the jobs: %+v", second, a.Items)
+		}
+	}
+}
+
 func TestBatch_atomic(t *testing.T) {
 	b := setup(t)
 	var a BatchAnswer

@@ -58,14 +58,13 @@ func canonicalMembers(to, raw []byte, depth int) []byte {
 	if sorted {
 		return to
 	}
-	text := slices.Clone(to[begin:])
-	name := func(m member) []byte { return text[m.from-begin : m.colon-begin] }
-	slices.SortStableFunc(all, func(a, b member) int { return bytes.Compare(name(a), name(b)) })
-	to = to[:begin]
+	// The sorted fields are put behind the others, and then moved in their place.
+	end := len(to)
+	slices.SortStableFunc(all, func(a, b member) int { return bytes.Compare(to[a.from:a.colon], to[b.from:b.colon]) })
 	for _, m := range all {
-		to = append(to, text[m.from-begin:m.to-begin]...)
+		to = append(to, to[m.from:m.to]...)
 	}
-	return to
+	return append(to[:begin], to[end:]...)
 }
 
 // canonicalString writes length and content, so that no content can look like

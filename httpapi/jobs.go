@@ -187,7 +187,9 @@ func (a *API) submitRoutes() []route {
 				request,
 			},
 			body: typeOf[[]Submission](), bodyTypes: []string{typeJSON, typeNDJSON},
-			answers:  []answer{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer]()}},
+			answers: []answer{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer](), media: map[string]string{
+				job.RowsMediaType: "Only the jobs, as the Go client reads them: when Accept lists this type first and JSON after it, Prefer asks for the jobs, and each submission has made a new one.",
+			}}},
 			refusals: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
 			curl:     `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
 			handle:   a.submitBatch,

@@ -148,24 +148,29 @@ func (a *API) reply(w *response, status int, v any) error {
 	if err := encode(b, v); err != nil {
 		return err
 	}
+	w.send(status, typeJSON, b)
+	return nil
+}
+
+// send answers with a whole body.
+func (w *response) send(status int, media string, b *bytes.Buffer) {
 	w.endBody()
 	w.keepAnswer(int64(b.Cap()))
 	h := w.Header()
 	if w.tagged && w.unchanged(b.Bytes()) {
-		return nil
+		return
 	}
-	h.Set("Content-Type", "application/json")
+	h.Set("Content-Type", media)
 	h.Set("Content-Length", strconv.Itoa(b.Len()))
 	w.WriteHeader(status)
 	if b.Len() <= socketBuffer {
 		_, _ = w.Write(b.Bytes())
-		return nil
+		return
 	}
 	rc := http.NewResponseController(w.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
 	_, _ = w.Write(b.Bytes())
 	_ = rc.SetWriteDeadline(time.Time{})
-	return nil
 }
 
 const (

@@ -107,17 +107,7 @@ func skipValue(b []byte, i int) int {
 	return i
 }
 
-func skipString(b []byte, i int) int {
-	for i++; i < len(b); i++ {
-		switch b[i] {
-		case '\\':
-			i++
-		case '"':
-			return i + 1
-		}
-	}
-	return len(b)
-}
+func skipString(b []byte, i int) int { return job.JSON(b).StringEnd(i) }
 
 // members goes through the object b: each key with its quotes, and its value.
 func members(b []byte) iter.Seq2[[]byte, []byte] {

@@ -11,9 +11,7 @@ func (e *Event) AppendJSON(b []byte) []byte {
 	b = append(b, `{"id":"`...)
 	b = e.ID.append(b)
 	b = append(b, `","time":"`...)
-	if e.Time != 0 {
-		b = e.Time.Time().AppendFormat(b, timeLayout)
-	}
+	b = e.Time.append(b)
 	b = append(b, `","type":"`...)
 	b = append(b, e.Type.String()...)
 	b = append(b, `","subject":{"kind":"`...)

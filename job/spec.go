@@ -1,6 +1,7 @@
 package job
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"strings"
@@ -236,22 +237,39 @@ func printable(s string) bool {
 
 // Depth returns how deep valid JSON is nested; zero for a scalar or nothing.
 func (j JSON) Depth() int {
-	most, now, inString := 0, 0, false
+	most, now := 0, 0
 	for i := 0; i < len(j); i++ {
-		switch c := j[i]; {
-		case inString && c == '\\':
-			i++
-		case c == '"':
-			inString = !inString
-		case inString:
-		case c == '{' || c == '[':
+		switch j[i] {
+		case '"':
+			i = j.StringEnd(i) - 1
+		case '{', '[':
 			now++
 			most = max(most, now)
-		case c == '}' || c == ']':
+		case '}', ']':
 			now--
 		}
 	}
 	return most
+}
+
+// StringEnd returns the index after the string whose opening quote is at start, len(j) when
+// it is not closed.
+func (j JSON) StringEnd(start int) int {
+	for i := start + 1; i < len(j); i++ {
+		n := bytes.IndexByte(j[i:], '"')
+		if n < 0 {
+			break
+		}
+		i += n
+		escaped := false
+		for k := i - 1; k > start && j[k] == '\\'; k-- {
+			escaped = !escaped
+		}
+		if !escaped {
+			return i + 1
+		}
+	}
+	return len(j)
 }
 
 // Delay returns how long to wait before the attempt that follows the nth failure

@@ -49,22 +49,23 @@ func (t Time) Sub(u Time) Duration { return Duration(t - u) }
 // IsZero reports whether t is unset; encoding/json's omitzero uses it.
 func (t Time) IsZero() bool { return t == 0 }
 
-const timeLayout = "2006-01-02T15:04:05.000Z07:00"
-
 // String returns RFC 3339 with milliseconds in UTC, or "" when unset.
-func (t Time) String() string {
-	if t == 0 {
-		return ""
-	}
-	return t.Time().Format(timeLayout)
-}
+func (t Time) String() string { return string(t.append(make([]byte, 0, 32))) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (t Time) MarshalText() ([]byte, error) {
+func (t Time) MarshalText() ([]byte, error) { return t.append(make([]byte, 0, 24)), nil }
+
+// append appends what String returns. Package time is several times faster with the layout
+// RFC3339 than with any other, so the milliseconds are put in afterwards.
+func (t Time) append(b []byte) []byte {
 	if t == 0 {
-		return nil, nil
+		return b
 	}
-	return t.Time().AppendFormat(nil, timeLayout), nil
+	const digits = "0123456789"
+	at := t.Time()
+	ms := at.Nanosecond() / int(time.Millisecond)
+	b = at.AppendFormat(b, time.RFC3339)
+	return append(b[:len(b)-len("Z")], '.', digits[ms/100], digits[ms/10%10], digits[ms%10], 'Z')
 }
 
 // UnmarshalText accepts RFC 3339 with any fraction and any zone.

@@ -201,3 +201,24 @@ func FuzzJSONValid(f *testing.F) {
 		}
 	})
 }
+
+func TestJSON_StringEnd(t *testing.T) {
+	t.Parallel()
+	for _, s := range []string{`""`, `"a"`, `"\""`, `"\\"`, `"\\\""`, `"a\\\\"`, `"\"\"\n"`} {
+		if got := JSON(`[` + s + `,"b"]`).StringEnd(1); got != 1+len(s) {
+			t.Errorf("%s ends at %d, want %d", s, got, 1+len(s))
+		}
+		if open := JSON(s[:len(s)-1]); open.StringEnd(0) != len(open) {
+			t.Errorf("%s, which is not closed, ends at %d", open, open.StringEnd(0))
+		}
+	}
+}
+
+func TestTime_String(t *testing.T) {
+	t.Parallel()
+	for _, at := range []Time{-1, 1, 1_700_000_000_000, 1_700_000_000_120, 1_700_000_000_999, 1 << 50} {
+		if want := at.Time().Format("2006-01-02T15:04:05.000Z07:00"); at.String() != want {
+			t.Errorf("got %s, want %s", at, want)
+		}
+	}
+}

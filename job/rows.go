@@ -1,0 +1,66 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tinylib/msgp/msgp"
+)
+
+// RowsMediaType is a MessagePack array of jobs, with the field names of their msg tags. It says
+// what their JSON says, and takes a fraction of the time to write and to read.
+const RowsMediaType = "application/vnd.orrery.jobs+msgpack"
+
+// AppendRows appends jobs as RowsMediaType.
+func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
+	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) //nolint:gosec // at most MaxBatch
+	for _, j := range jobs {
+		public := j.public()
+		if b, err = public.MarshalMsg(b); err != nil {
+			return nil, fmt.Errorf("encode job %d: %w", j.ID, err)
+		}
+	}
+	return b, nil
+}
+
+// public returns the job without the fields that JSON leaves out.
+func (j *Job) public() Job {
+	p := *j
+	p.Ties, p.Moved, p.Uncounted, p.Trail = nil, false, false, nil
+	if p.Checkpoint != nil {
+		p.Checkpoint = new(*p.Checkpoint)
+		p.Checkpoint.Seq, p.Checkpoint.Data = 0, nil
+	}
+	if p.Collected != nil {
+		p.Collected = new(*p.Collected)
+		p.Collected.Bytes = 0
+	}
+	if p.Unique != nil {
+		p.OwnSpec().Unique = new(*j.Unique)
+		p.Unique.Digest = ""
+	}
+	return p
+}
+
+// DecodeRows reads what AppendRows wrote. The jobs share no memory with b.
+func DecodeRows(b []byte) ([]*Job, error) {
+	// The generated decoders allocate by the lengths that they read: those must be true.
+	if _, err := msgp.Skip(b); err != nil {
+		return nil, err
+	}
+	n, b, err := msgp.ReadArrayHeaderBytes(b)
+	if err != nil {
+		return nil, err
+	}
+	jobs := make([]*Job, n)
+	for i := range jobs {
+		jobs[i] = new(Job)
+		if b, err = jobs[i].UnmarshalMsg(b); err != nil {
+			return nil, err
+		}
+		if jobs[i].Spec == nil {
+			return nil, errors.New("a job has no type")
+		}
+	}
+	return jobs, nil
+}

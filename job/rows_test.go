@@ -1,0 +1,23 @@
+package job
+
+import "testing"
+
+func FuzzDecodeRows(f *testing.F) {
+	good, err := AppendRows(nil, []*Job{{ID: 1, Spec: &Spec{Type: "a", Tags: []string{"b"}}, State: Pending}})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(good)
+	f.Add([]byte("\xdd\xff\xff\xff\xff"))               // four billion jobs
+	f.Add([]byte("\x91\x81\xa2at\xdd\xff\xff\xff\xff")) // or attempts
+	f.Add([]byte("\x91\x80"))                           // no spec
+	f.Fuzz(func(t *testing.T, data []byte) {
+		jobs, err := DecodeRows(data)
+		if err != nil {
+			return
+		}
+		if _, err := AppendRows(nil, jobs); err != nil {
+			t.Errorf("what was read can't be written: %v", err)
+		}
+	})
+}
