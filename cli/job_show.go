@@ -78,6 +78,7 @@ func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
 		"note", note(j, now),
 		"waits", strings.Join(why, "; "),
 		"schedule", scheduleText(j),
+		"step", stepOfRun(j.Of),
 		"batch", orDash(int(j.Batch)),
 		"callback of", orDash(int(j.CallbackOf)),
 		"priority", j.Priority,
@@ -231,4 +232,15 @@ func failureText(f *job.Failure) string {
 		text += fmt.Sprintf(" (exit code %d)", *f.ExitCode)
 	}
 	return text
+}
+
+// stepOfRun names the step that a job does, "" for none.
+func stepOfRun(of *job.StepRef) string {
+	switch {
+	case of == nil:
+		return ""
+	case of.Item > 0:
+		return fmt.Sprintf("%s[%d] of run %d", of.Step, of.Item, of.Run)
+	}
+	return fmt.Sprintf("%s of run %d", of.Step, of.Run)
 }

@@ -73,6 +73,9 @@ type AdvanceRun struct {
 	// Jobs and Runs do steps, which their Of and their Parent name.
 	Jobs []Submit      `msg:"j,omitempty"`
 	Runs []job.RunSpec `msg:"rs,omitempty"`
+	// Ended are steps and items that end without a job or run to say so: what could not begin, and
+	// what has begun a run for which nobody waits. The run is told of them in the same entry.
+	Ended []job.RunMessage `msg:"e,omitempty"`
 	// StopJobs are cancelled, and StopRuns are told Word.
 	StopJobs []job.ID  `msg:"sj,omitempty"`
 	StopRuns []RunStop `msg:"sr,omitempty"`

@@ -11,8 +11,8 @@ import (
 func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Turn == 0 {
 		zb0001Len--
@@ -26,13 +26,17 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.StopJobs == nil {
+	if z.Ended == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.StopRuns == nil {
+	if z.StopJobs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.StopRuns == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -79,21 +83,33 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "sj"
-			o = append(o, 0xa2, 0x73, 0x6a)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.StopJobs)))
-			for za0003 := range z.StopJobs {
-				o = msgp.AppendInt64(o, int64(z.StopJobs[za0003]))
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Ended)))
+			for za0003 := range z.Ended {
+				o, err = z.Ended[za0003].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Ended", za0003)
+					return
+				}
 			}
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "sj"
+			o = append(o, 0xa2, 0x73, 0x6a)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.StopJobs)))
+			for za0004 := range z.StopJobs {
+				o = msgp.AppendInt64(o, int64(z.StopJobs[za0004]))
+			}
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "sr"
 			o = append(o, 0xa2, 0x73, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.StopRuns)))
-			for za0004 := range z.StopRuns {
-				o, err = z.StopRuns[za0004].MarshalMsg(o)
+			for za0005 := range z.StopRuns {
+				o, err = z.StopRuns[za0005].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "StopRuns", za0004)
+					err = msgp.WrapError(err, "StopRuns", za0005)
 					return
 				}
 			}
@@ -180,45 +196,64 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "sj":
+		case "e":
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Ended")
+				return
+			}
+			if cap(z.Ended) >= int(zb0005) {
+				z.Ended = (z.Ended)[:zb0005]
+			} else {
+				z.Ended = make([]job.RunMessage, zb0005)
+			}
+			for za0003 := range z.Ended {
+				bts, err = z.Ended[za0003].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Ended", za0003)
+					return
+				}
+			}
+		case "sj":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "StopJobs")
 				return
 			}
-			if cap(z.StopJobs) >= int(zb0005) {
-				z.StopJobs = (z.StopJobs)[:zb0005]
+			if cap(z.StopJobs) >= int(zb0006) {
+				z.StopJobs = (z.StopJobs)[:zb0006]
 			} else {
-				z.StopJobs = make([]job.ID, zb0005)
+				z.StopJobs = make([]job.ID, zb0006)
 			}
-			for za0003 := range z.StopJobs {
+			for za0004 := range z.StopJobs {
 				{
-					var zb0006 int64
-					zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0007 int64
+					zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "StopJobs", za0003)
+						err = msgp.WrapError(err, "StopJobs", za0004)
 						return
 					}
-					z.StopJobs[za0003] = job.ID(zb0006)
+					z.StopJobs[za0004] = job.ID(zb0007)
 				}
 			}
 		case "sr":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "StopRuns")
 				return
 			}
-			if cap(z.StopRuns) >= int(zb0007) {
-				z.StopRuns = (z.StopRuns)[:zb0007]
+			if cap(z.StopRuns) >= int(zb0008) {
+				z.StopRuns = (z.StopRuns)[:zb0008]
 			} else {
-				z.StopRuns = make([]RunStop, zb0007)
+				z.StopRuns = make([]RunStop, zb0008)
 			}
-			for za0004 := range z.StopRuns {
-				bts, err = z.StopRuns[za0004].UnmarshalMsg(bts)
+			for za0005 := range z.StopRuns {
+				bts, err = z.StopRuns[za0005].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "StopRuns", za0004)
+					err = msgp.WrapError(err, "StopRuns", za0005)
 					return
 				}
 			}
@@ -244,9 +279,13 @@ func (z *AdvanceRun) Msgsize() (s int) {
 	for za0002 := range z.Runs {
 		s += z.Runs[za0002].Msgsize()
 	}
+	s += 2 + msgp.ArrayHeaderSize
+	for za0003 := range z.Ended {
+		s += z.Ended[za0003].Msgsize()
+	}
 	s += 3 + msgp.ArrayHeaderSize + (len(z.StopJobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize
-	for za0004 := range z.StopRuns {
-		s += z.StopRuns[za0004].Msgsize()
+	for za0005 := range z.StopRuns {
+		s += z.StopRuns[za0005].Msgsize()
 	}
 	return
 }

@@ -103,6 +103,9 @@ func (a *apply) retry(c *command.Retry, r *command.Result) error {
 	if err := notPaused(old); err != nil {
 		return err
 	}
+	if old.Of != nil && old.State.Terminal() {
+		return errStepOfRun(old)
+	}
 	other, err := a.successor(old)
 	if err == nil && other != 0 {
 		err = errNotUnique(other, "has taken the place of job %d", old.ID)
@@ -161,7 +164,7 @@ func (a *apply) promote(c *command.Promote, r *command.Result) error {
 	return nil
 }
 
-// redrive takes jobs out of the dead letters.
+// redrive takes jobs out of the dead letters. It passes over steps of runs: see errStepOfRun.
 func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
 	r.Jobs = c.Jobs // of use to a request that is repeated
 	for _, id := range c.Jobs {
@@ -169,7 +172,7 @@ func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || old.Namespace != a.namespace || !job.Allowed(old.State, job.ActRedrive, job.Pending) {
+		if old == nil || old.Namespace != a.namespace || old.Of != nil || !job.Allowed(old.State, job.ActRedrive, job.Pending) {
 			continue
 		}
 		if other, err := a.successor(old); err != nil || other != 0 {

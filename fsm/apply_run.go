@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -78,12 +77,17 @@ func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) err
 		return err
 	}
 	c.Run = id
+	for i := range c.Change.Items {
+		c.Change.Items[i].Run = id
+	}
 	for i := range c.Jobs {
 		c.Jobs[i].Of.Run = id
 	}
 	for i := range c.Runs {
 		if p := c.Runs[i].Parent; p != nil {
 			p.Run = id
+		} else {
+			c.Runs[i].Cause.ID = id.String()
 		}
 	}
 	for i := range c.StopRuns {
@@ -169,7 +173,8 @@ func (a *apply) tellRun(c *command.TellRun, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if len(old.Inbox) >= maxInbox {
+	endsStep := c.Message.Word == job.RunStepEnded || c.Message.Word == job.RunEvent
+	if len(old.Inbox) >= maxInbox && !endsStep {
 		return refuse(job.Errorf(job.Overloaded, "run_busy", "run %d has not heard yet what it was told before", old.ID).
 			WithHint("try again in a moment"))
 	}
@@ -177,63 +182,6 @@ func (a *apply) tellRun(c *command.TellRun, r *command.Result) error {
 	m.By = a.actor
 	r.Job = old.ID
 	return a.inform(old.ID, &m, m.Word.String())
-}
-
-// stepEnded tells a run that a job has ended which does a step of it.
-func (a *apply) stepEnded(j *job.Job) {
-	m := StepEnded(j)
-	if err := a.inform(j.Of.Run, m, stepText(m)); err != nil {
-		a.fault = err
-	}
-}
-
-// StepEnded is what a run is told when a job has ended that does a step of it.
-func StepEnded(j *job.Job) *job.RunMessage {
-	m := &job.RunMessage{Word: job.RunStepEnded, Step: j.Of.Step, Item: j.Of.Item, Job: j.ID, State: job.StepFailed}
-	switch j.State { //nolint:exhaustive // those that are ends
-	case job.Completed:
-		m.State, m.Payload = job.StepCompleted, outputOf(j)
-		if len(m.Payload) > job.MaxOutput {
-			m.State, m.Error = job.StepFailed, &job.RunError{Kind: "output_too_large", Message: fmt.Sprintf(
-				"job %d has returned %d bytes, and a step hands on at most %d: store what is large elsewhere, and return where it is", j.ID, len(m.Payload), job.MaxOutput)}
-			m.Payload = nil
-		}
-	case job.Cancelled:
-		m.State = job.StepCancelled
-	case job.TimedOut:
-		m.State = job.StepTimedOut
-	}
-	if m.State != job.StepCompleted && m.Error == nil {
-		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, "it is "+j.State.String())}
-		if j.Error != nil {
-			m.Error = &job.RunError{Kind: j.Error.Kind, Message: detail(j.Error.Message)}
-		}
-	}
-	if m.Error != nil {
-		m.Error.Step, m.Error.Item = j.Of.Step, j.Of.Item
-	}
-	if m.Item == 0 { // a run could not keep those of a million items
-		m.Inner = j.Steps.Shown()
-	}
-	return m
-}
-
-func outputOf(j *job.Job) job.JSON {
-	if len(j.ResultBytes) == 0 {
-		return j.Result
-	}
-	text, err := json.Marshal(j.ResultBytes) // in base64, as everywhere
-	if err != nil {
-		return nil
-	}
-	return text
-}
-
-func stepText(m *job.RunMessage) string {
-	if m.Item > 0 {
-		return fmt.Sprintf("item %d of %s %s", m.Item, m.Step, m.State)
-	}
-	return m.Step + " " + m.State.String()
 }
 
 // advanceRun records a turn with all that it begins and stops.
@@ -272,7 +220,15 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 		a.emitRun(job.RunSubmitted, run, run.Workflow)
 		a.does(next, run.Parent, 0, run.ID)
 	}
+	for i := range c.Ended {
+		a.does(next, &job.StepRef{Run: next.ID, Step: c.Ended[i].Step, Item: c.Ended[i].Item}, 0, 0)
+	}
 	a.storeRun(old, next)
+	for i := range c.Ended {
+		if err := a.inform(next.ID, &c.Ended[i], stepText(&c.Ended[i])); err != nil {
+			return err
+		}
+	}
 	if err := a.stopSteps(c); err != nil {
 		return err
 	}

@@ -2,12 +2,14 @@ package httpapi
 
 import (
 	"bytes"
+	"errors"
 	"net/http"
 	"time"
 
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/runs"
 )
 
 // heardTime is how long a request waits until the leader has decided what follows from what it told a
@@ -99,7 +101,11 @@ func (a *API) retryRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.tellRun(w, r, m)
+	err = a.tellRun(w, r, m)
+	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
+		return invalidFields("invalid_input", below(path{"", "input"}, wrong.Fields))
+	}
+	return err
 }
 
 func (a *API) signalRun(w *response, r *http.Request, _ *query) error {

@@ -42,7 +42,7 @@ type RunItems struct {
 // RunExplanation says why a run has not ended.
 type RunExplanation struct {
 	State   job.RunState `json:"state" doc:"Where the run stands."`
-	Reasons []string     `json:"reasons" doc:"In sentences, with what to do next; none for a run that has ended."`
+	Reasons []string     `json:"reasons" doc:"In sentences, with what to do next; of a run that has ended, how it did."`
 }
 
 type (
@@ -300,13 +300,11 @@ func (a *API) explainRun(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	x := RunExplanation{State: run.State, Reasons: []string{}}
-	if !run.State.Ended() {
-		if x.Reasons, err = a.definitions.Explain(r.Context(), run); err != nil {
-			return err
-		}
+	reasons, err := a.definitions.Explain(r.Context(), run)
+	if err != nil {
+		return err
 	}
-	return a.reply(w, http.StatusOK, &x)
+	return a.reply(w, http.StatusOK, &RunExplanation{State: run.State, Reasons: reasons})
 }
 
 // runDocs documents the fields of runs.

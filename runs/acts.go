@@ -20,6 +20,8 @@ type acts struct {
 	mu    sync.Mutex
 	going map[job.ID][]*act
 	begun chan *act
+	// resumed are those that are taken over from the leader before.
+	resumed []*act
 }
 
 // act is one thing that the leader does.
@@ -52,6 +54,15 @@ func (t *term) begin(ctx context.Context, r *job.Run, want []workflow.Act) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// add records that something is under way.
+func (s *acts) add(r *job.Run, what workflow.Act) *act {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := &act{run: r, what: what}
+	s.going[r.ID] = append(s.going[r.ID], a)
+	return a
 }
 
 // set returns what is to be begun.
@@ -97,22 +108,29 @@ func (s *acts) set(r *job.Run, want []workflow.Act) (fresh []*act) {
 func (t *term) act(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	start := func(a *act) {
+		ctx, stop := context.WithCancel(ctx)
+		t.acts.mu.Lock()
+		a.stop = stop
+		if a.ended {
+			stop()
+		}
+		t.acts.mu.Unlock()
+		wg.Go(func() {
+			defer stop()
+			t.do(ctx, a)
+		})
+	}
+	for _, a := range t.acts.resumed {
+		start(a)
+	}
+	t.acts.resumed = nil
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case a := <-t.acts.begun:
-			ctx, stop := context.WithCancel(ctx)
-			t.acts.mu.Lock()
-			a.stop = stop
-			if a.ended {
-				stop()
-			}
-			t.acts.mu.Unlock()
-			wg.Go(func() {
-				defer stop()
-				t.do(ctx, a)
-			})
+			start(a)
 		}
 	}
 }
@@ -122,6 +140,9 @@ func (t *term) do(ctx context.Context, a *act) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
 	switch {
+	case a.what.Targets != nil:
+		t.watchTargets(ctx, a)
+		return
 	case a.what.Call != nil && t.Call != nil:
 		output, failed = t.Call(ctx, a.run.Namespace, a.what.Call)
 	case a.what.Notify != nil && t.Notify != nil:
@@ -165,7 +186,10 @@ func (t *term) resume(ctx context.Context) error {
 		want := d.Acts(r, &world{term: t, ctx: ctx, run: r, now: wall()})
 		t.watch.set(r, want)
 		for i := range want {
-			if want[i].Event == nil {
+			switch {
+			case want[i].Targets != nil:
+				t.acts.resumed = append(t.acts.resumed, t.acts.add(r, want[i]))
+			case want[i].Event == nil:
 				t.tellEnd(ctx, r, &want[i], nil, &job.RunError{
 					Kind: "unknown", Message: "the leader that did it has gone, and nobody knows whether it was done",
 				})

@@ -3,7 +3,9 @@ package runs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
+	"slices"
 	"sync"
 
 	"github.com/orrery-io/orrery/fsm"
@@ -165,7 +167,8 @@ func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error)
 	return reasons, w.fault
 }
 
-// Hears says why a run can't be told something as it stands now; nil when it can.
+// Hears says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
+// the input of a retry.
 func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) error {
 	ended := r.State.Ended()
 	refused := func(why, hint string) error {
@@ -175,6 +178,11 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 	case job.RunRetry:
 		if !ended || r.State == job.RunCompleted {
 			return refused("goes on where it failed only once it has", "begin another run instead")
+		}
+		return d.checkRetry(ctx, r, m)
+	case job.RunPause:
+		if r.State != job.RunRunning && r.State != job.RunPaused {
+			return refused("can't be paused", "only one that is running can")
 		}
 	case job.RunVote:
 		if ended {
@@ -195,6 +203,42 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 		if ended {
 			return refused("hears nothing any more", "begin another run instead, or have this one retried")
 		}
+		if m.Word == job.RunSignal && len(r.Signals) >= job.MaxRunSignals && !d.awaits(ctx, r, m.Name) {
+			return refused(fmt.Sprintf("holds %d signals that no step has waited for", len(r.Signals)), "send it when a step waits for it")
+		}
 	}
+	return nil
+}
+
+// awaits reports whether a step of a run waits for a signal now.
+func (d *Definitions) awaits(ctx context.Context, r *job.Run, signal string) bool {
+	def, err := d.OfRun(ctx, r)
+	return err == nil && slices.ContainsFunc(def.Graph(), func(n workflow.Node) bool {
+		s := r.Step(n.ID)
+		return n.Signal == signal && s != nil && s.State == job.StepWaiting
+	})
+}
+
+// checkRetry returns why a run can't go on where it failed. Another input is checked like the first one.
+func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMessage) error {
+	def, err := d.OfRun(ctx, r)
+	if err != nil {
+		return err
+	}
+	if why := def.Retry(r); why != nil {
+		return why
+	}
+	if m.Payload == nil || r.Body != "" { // the input of an item has no schema
+		return nil
+	}
+	spec, err := d.Begin(ctx, r.Namespace, r.Workflow, r.Version, m.Payload)
+	if err != nil {
+		return err
+	}
+	if spec.Key != r.Key {
+		return job.Errorf(job.Conflict, "key_changed", "with this input run %d would have another key, %q instead of %q", r.ID, spec.Key, r.Key).
+			WithHint("begin another run instead")
+	}
+	m.Payload = spec.Input
 	return nil
 }

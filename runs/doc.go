@@ -12,5 +12,5 @@
 // to be looked at.
 //
 // Calls of agents, requests to other addresses, and waiting for events are done by the service itself
-// (acts.go, watch.go).
+// (acts.go, watch.go). It also gives up jobs whose agents stay away (targets.go).
 package runs

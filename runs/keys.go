@@ -169,6 +169,8 @@ func (t *term) admitKey(ctx context.Context, x keyed) error {
 		case going < limit:
 			tell(r, job.RunAdmit, "")
 			going++
+		case full == job.KeepNewest && i < len(open)-1:
+			tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
 		case full == job.DropWhenFull:
 			tell(r, job.RunCancel, fmt.Sprintf("run %d goes on with the same key", open[0].ID))
 		}

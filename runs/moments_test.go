@@ -159,7 +159,7 @@ func TestTurn_again(t *testing.T) {
 			turns = append(turns, next)
 		}
 		for i, next := range turns {
-			results, err := b.Propose(b.t.Context(), next.items...)
+			results, err := b.Propose(b.t.Context(), next.item())
 			if err != nil || (results[0].Err != nil) != (i == 1) {
 				b.t.Errorf("turn %d: %+v, %v", i, results, err)
 			}

@@ -35,11 +35,11 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
 			if x, c.First = t.first(items[i].Namespace, &c.Spec), nil; x != nil {
-				c.First, _ = x.items[0].Command.(*command.AdvanceRun)
+				c.First = x.command
 			}
 		case *command.Finish:
 			if x, c.Then = t.then(c, made), nil; x != nil {
-				c.Then, _ = x.items[0].Command.(*command.AdvanceRun)
+				c.Then = x.command
 			}
 		}
 		if x != nil {
@@ -101,7 +101,7 @@ func (t *term) then(c *command.Finish, made []prepared) *turn {
 func (t *term) quickly(r *job.Run) *turn {
 	ctx := context.Background()
 	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: wall(), quick: true})
-	if err != nil || x == nil || len(x.items) != 1 {
+	if err != nil {
 		return nil
 	}
 	return x

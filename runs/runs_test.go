@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,6 +28,8 @@ type bundle struct {
 	prepared bool
 	// fails has jobs of a type fail.
 	fails map[string]bool
+	// away means that the one agent is not connected.
+	away atomic.Bool
 }
 
 func submission(raw []byte) (*job.Template, []job.FieldError) {
@@ -63,7 +66,12 @@ func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
 }
 
 func (b *bundle) lead() {
-	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs})
+	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, Agents: func(string, string) []string {
+		if b.away.Load() {
+			return nil
+		}
+		return []string{"a"}
+	}})
 	if b.prepared {
 		b.Prepare(s.Prepare)
 	}
@@ -215,6 +223,7 @@ func TestLeaders(t *testing.T) {
 func TestKeys(t *testing.T) {
 	for _, tt := range []struct{ full, want string }{
 		{"queue", "running pending pending / completed completed completed"},
+		{"keep_newest", "running cancelled pending / completed cancelled completed"},
 		{"drop", "running cancelled cancelled / completed cancelled cancelled"},
 		{"cancel_oldest", "stopping cancelled pending / cancelled cancelled completed"},
 	} {

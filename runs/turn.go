@@ -45,7 +45,7 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 			t.due.at(wall().Add(job.For(lookAgain)), id)
 		case x != nil:
 			made = append(made, x)
-			items = append(items, x.items...)
+			items = append(items, x.item())
 		}
 	}
 	if len(items) == 0 {
@@ -55,10 +55,8 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 	if err != nil {
 		return ctx.Err() != nil
 	}
-	for _, x := range made {
-		r := &results[0]
-		results = results[len(x.items):]
-		if r.Err != nil {
+	for i, x := range made {
+		if r := &results[i]; r.Err != nil {
 			if r.Err.Code != "run_advanced" && r.Err.Kind != job.NotFound {
 				t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.run.ID), obs.Err(r.Err))
 				t.due.at(wall().Add(job.For(lookAgain)), x.run.ID)
@@ -73,12 +71,16 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 	return true
 }
 
-// turn is a turn with the commands that record it: the first is the turn itself.
+// turn is a turn with the command that records it.
 type turn struct {
-	run   *job.Run
-	next  *job.Run // as the turn leaves it, without the ids of what it begins
-	acts  []workflow.Act
-	items []command.Item
+	run     *job.Run
+	next    *job.Run // as the turn leaves it, without the ids of what it begins
+	acts    []workflow.Act
+	command *command.AdvanceRun
+}
+
+func (x *turn) item() command.Item {
+	return command.Item{Namespace: x.run.Namespace, Command: x.command}
 }
 
 // recorded does what follows from a turn that was recorded.
@@ -163,27 +165,25 @@ func idle(r *job.Run, t *workflow.Turn) bool {
 		reflect.DeepEqual(t.Head, r.RunHead)
 }
 
-// broken ends a run whose definition is there no more.
+// broken ends a run whose definition is there no more. One that was to go on ends again: its parent waits for that.
 func (t *term) broken(r *job.Run, err error) *turn {
 	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}}
-	if h := &c.Change.Head; !h.State.Ended() {
+	if h := &c.Change.Head; !h.State.Ended() || r.Told(job.RunUndo) || r.Told(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Acts = job.RunFailed, job.RunFailed, wall(), false
 		h.Error = &job.RunError{Kind: "definition", Message: err.Error()}
 		c.Change.Ended = true
 	}
-	return &turn{run: r, next: r.After(&c.Change), items: []command.Item{{Namespace: r.Namespace, Command: c}}}
+	return &turn{run: r, next: r.After(&c.Change), command: c}
 }
 
-// commands makes the commands of a turn.
+// commands makes the command of a turn.
 func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *world) error {
 	r := x.run
 	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: what.RunTurn}
-	x.items = []command.Item{{Namespace: r.Namespace, Command: c}}
+	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
 		e.Step, e.Item = step, item
-		x.items = append(x.items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{
-			Run: r.ID, Message: job.RunMessage{Word: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: e},
-		}})
+		c.Ended = append(c.Ended, job.RunMessage{Word: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: e})
 	}
 	for i := range what.Jobs {
 		j := &what.Jobs[i]
@@ -202,6 +202,9 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 			continue
 		}
 		c.Runs = append(c.Runs, *spec)
+		if child.Detached {
+			c.Ended = append(c.Ended, job.RunMessage{Word: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
+		}
 	}
 	for _, again := range what.Reopen {
 		of := &job.StepRef{Run: r.ID, Step: again.Step, Item: again.Item}

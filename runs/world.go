@@ -19,6 +19,8 @@ type world struct {
 	flushed bool
 	// quick means that nothing may be read but what is in memory.
 	quick bool
+	// child is the world that has asked for this one as its parent, and shares its faults; nil for none.
+	child *world
 }
 
 // Now implements workflow.World.
@@ -42,12 +44,15 @@ func (w *world) Parent() (*workflow.Definition, *job.Run, workflow.World) {
 		w.failed(err)
 		r, d = &job.Run{}, &workflow.Definition{}
 	}
-	return d, r, &world{term: w.term, ctx: w.ctx, run: r, now: w.now, quick: w.quick}
+	return d, r, &world{term: w.term, ctx: w.ctx, run: r, now: w.now, child: w}
 }
 
 func (w *world) failed(err error) {
 	if err != nil && w.fault == nil {
 		w.fault = err
+	}
+	if w.child != nil {
+		w.child.failed(err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/orrery-io/orrery/job"
@@ -22,6 +23,10 @@ func (d *Definition) Acts(r *job.Run, w World) (acts []Act) {
 		}
 		act := Act{Step: s.id, Times: st.Times}
 		switch a := s.do.(type) {
+		case *submits:
+			if st.Loop != nil && s.loop.bound && r.State != job.RunPaused {
+				act.Targets = &Targets{Agents: v.stands[cmp.Or(s.undoes, s).index].Loop.Targets, UnreachableAfter: s.loop.unreachable}
+			}
 		case *calls:
 			if st.State == job.StepRunning {
 				act.Call, _ = a.call(sc) // it was computed when the step began
@@ -35,7 +40,7 @@ func (d *Definition) Acts(r *job.Run, w World) (acts []Act) {
 				act.Event = &Event{Types: a.event.Types, cond: a.event.cond, of: v}
 			}
 		}
-		if act.Call != nil || act.Notify != nil || act.Event != nil {
+		if act.Call != nil || act.Notify != nil || act.Event != nil || act.Targets != nil {
 			acts = append(acts, act)
 		}
 	}

@@ -23,6 +23,9 @@ func (t *turn) resume(*job.RunMessage) {
 	length := t.clock.Sub(t.head.PausedAt)
 	t.head.Deadline = t.head.Deadline.Add(length)
 	for _, s := range t.d.steps {
+		if a, ok := s.do.(*pauses); ok && a.until != nil {
+			continue // a point in time stays where it is
+		}
 		if st := t.stands[s.index]; st != nil && !st.State.Ended() && st.Until > 0 {
 			t.edit(s).Until = st.Until.Add(length)
 		}

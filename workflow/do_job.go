@@ -43,7 +43,7 @@ func (a *submits) begin(t *turn, s *step, sc *scope, st *job.RunStep) *fault {
 		made = new(*a.ready)
 		made.Payload = raw
 	}
-	if s.loop != nil && s.loop.agents != nil {
+	if s.loop != nil && s.loop.bound {
 		id, _ := textOf(sc.item)
 		if made == a.ready {
 			made = new(*a.ready)

@@ -65,7 +65,8 @@ func (p *parser) compensation(s *step, n *yaml.Node, path string) {
 	}
 	u := &step{id: job.UndoPrefix + s.id, kind: k.word, scope: s.scope, undoes: s, in: s.in, within: s.within, branch: s.branch}
 	if s.loop != nil {
-		u.loop = &loop{limit: s.loop.limit}
+		u.loop = &loop{limit: s.loop.limit, unreachable: s.loop.unreachable}
+		u.loop.bound = s.loop.bound && k.word == "job" && lookup(n, "requires") == nil
 	}
 	at := place{step: s, each: s.loop != nil, output: true}
 	switch k.word {

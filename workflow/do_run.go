@@ -17,16 +17,13 @@ type begins struct {
 	detached bool
 }
 
-func (a *begins) begin(t *turn, s *step, sc *scope, st *job.RunStep) *fault {
+func (a *begins) begin(t *turn, s *step, sc *scope, _ *job.RunStep) *fault {
 	var in job.JSON
 	if a.input != nil {
 		var wrong *fault
 		if in, wrong = a.input.render(sc); wrong != nil {
 			return wrong
 		}
-	}
-	if a.detached && sc.item == nil {
-		st.State = job.StepCompleted
 	}
 	return t.child(s, sc, Child{Workflow: a.workflow, Version: a.version, Input: in, Detached: a.detached})
 }

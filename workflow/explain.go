@@ -122,11 +122,25 @@ func (v *view) explain(s *step, st *job.RunStep) string {
 		return name + st.Reason + "; the next time is at " + st.Until.String() + "."
 	case st.Loop != nil:
 		l := st.Loop
-		return fmt.Sprintf("%s%d of %d items are done, %d have failed, %d are under way.%s", name, l.Completed, l.Total, l.Failed, l.Running, stopping)
+		return fmt.Sprintf("%s%d of %d items are done, %d have failed, %d are under way.%s%s", name, l.Completed, l.Total, l.Failed, l.Running, v.firstItem(s), stopping)
 	case st.Job != 0:
 		return fmt.Sprintf("%sjob %d does it; orrery job explain %[2]d says where that stands.%s", name, st.Job, stopping)
 	case st.Run != 0:
 		return fmt.Sprintf("%srun %d does it; orrery run explain %[2]d says where that stands.%s", name, st.Run, stopping)
 	}
 	return name + "is being done by the leader." + stopping
+}
+
+// firstItem names what does the first item of a step that is under way, "" when none is.
+func (v *view) firstItem(s *step) string {
+	for _, n := range v.w.Items(s.id, job.StepRunning, 0, 1) {
+		switch it := v.w.Item(s.id, n); {
+		case it == nil:
+		case it.Job != 0:
+			return fmt.Sprintf(" Item %d is job %d; orrery job explain %[2]d says where that stands.", n, it.Job)
+		case it.Child != 0:
+			return fmt.Sprintf(" Item %d is run %d; orrery run explain %[2]d says where that stands.", n, it.Child)
+		}
+	}
+	return ""
 }

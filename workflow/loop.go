@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -175,18 +176,15 @@ func (t *turn) fresh(s *step) bool {
 // fillItems begins items while there is room.
 func (t *turn) fillItems(s *step, st *job.RunStep) {
 	l := st.Loop
+	source := cmp.Or(s.undoes, s)
 	limit := s.loop.limit
 	batch := int64(0)
-	if s.loop.agents != nil {
-		batch = max(s.loop.batch.up(l.Total), 1)
+	if source.loop.agents != nil {
+		batch = max(source.loop.batch.up(t.stands[source.index].Loop.Total), 1)
 		limit = batch
 	}
 	if l.Running >= limit || !s.left(l) {
 		return
-	}
-	source := s
-	if s.undoes != nil {
-		source = s.undoes
 	}
 	items, wrong := t.items(source, t.stands[source.index])
 	if wrong != nil {

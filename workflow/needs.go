@@ -114,6 +114,17 @@ func (p *parser) cycles(b *branch, n *yaml.Node) {
 	}
 }
 
+// unreachable finds steps that need one which always fails.
+func (p *parser) unreachable(b *branch, n *yaml.Node) {
+	for _, s := range b.steps {
+		for _, need := range s.needs {
+			if _, fails := need.do.(*breaks); fails && need.cond == nil && !need.goOn {
+				p.bad(n.Content[s.place], "", "the step %q is never reached: it needs %q, which always fails", s.id, need.id)
+			}
+		}
+	}
+}
+
 // reaches reports whether a step waits, by way of others, for one of the same list.
 func (s *step) reaches(other *step) bool {
 	if s.in.straight {

@@ -80,6 +80,8 @@ func (d *Definition) complete() {
 		switch a := s.do.(type) {
 		case *calls, *notifies:
 			d.acts = true
+		case *submits:
+			d.acts = d.acts || s.loop != nil && s.loop.bound
 		case *waits:
 			d.acts = d.acts || a.event != nil
 		}
@@ -259,7 +261,7 @@ func (p *parser) concurrency(n *yaml.Node, path string, at place) {
 		case "limit":
 			c.Limit = p.number(v, path, 10_000)
 		case "when_full":
-			c.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest}[p.word(v, path, "when_full", "queue", "drop", "cancel_oldest")]
+			c.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}[p.word(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
 		}
 		return true
 	})

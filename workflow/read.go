@@ -129,6 +129,7 @@ func (p *parser) link(b *branch, within *step, number int, nodes *yaml.Node) {
 		}
 	}
 	p.cycles(b, nodes)
+	p.unreachable(b, nodes)
 }
 
 var idPattern = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]{0,63}$`)
@@ -291,17 +292,20 @@ func (p *parser) loopOf(s *step, n *yaml.Node, path string) {
 		return
 	}
 	s.loop = l
+	l.bound, l.unreachable = true, 5*job.Minute
 	l.target, l.batch = share{percent: 100}, share{percent: 100}
 	if agents.Kind == yaml.ScalarNode {
 		l.agents = p.selector(agents, at, join(path, "agents"))
 		return
 	}
-	p.fields(agents, join(path, "agents"), "agents", []string{"match", "target", "batch", "tolerate"}, func(name string, v *yaml.Node, path string) bool {
+	p.fields(agents, join(path, "agents"), "agents", []string{"match", "target", "batch", "tolerate", "unreachable_after"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "match":
 			l.agents = p.selector(v, at, path)
 		case "target":
 			l.target = p.share(v, path)
+		case "unreachable_after":
+			l.unreachable = p.duration(v, path)
 		case "batch":
 			l.batch = p.share(v, path)
 		case "tolerate":

@@ -33,6 +33,9 @@ func (v *view) compensations() (undone, left bool) {
 // is left.
 func (t *turn) retry(m *job.RunMessage) {
 	h := t.head
+	if h.State == job.RunCompleted && t.r.Parent != nil {
+		t.out.Ended = true // it was retried by itself, and now its parent waits for the result
+	}
 	if !h.State.Ended() || h.State == job.RunCompleted {
 		return
 	}

@@ -70,6 +70,10 @@ type loop struct {
 	target, batch share
 	limit         int64
 	tolerate      share
+	// bound means that the items are agents, each of which does its own job. It fails when its agent has been
+	// away for unreachable.
+	bound       bool
+	unreachable job.Duration
 }
 
 // share is a number, or a part of all in percent.

@@ -69,7 +69,7 @@ type Child struct {
 	// Input has not been checked yet when it is for another workflow. If that can't begin, for whatever
 	// reason, the step is told that it has failed.
 	Input job.JSON
-	// Detached means that the run is only begun: the step has completed already, and the run is on its own.
+	// Detached means that the run is only begun: the step is told at once that it has completed.
 	Detached bool
 }
 
@@ -100,9 +100,19 @@ type Act struct {
 	// was elected may have been made: it has failed, with the kind "unknown".
 	Times int
 	// One of these is set.
-	Call   *Call
-	Notify *Notify
-	Event  *Event
+	Call    *Call
+	Notify  *Notify
+	Event   *Event
+	Targets *Targets
+}
+
+// Targets are the agents to which the items of a step are bound. The engine cancels the job of one that stays
+// away. Unlike a call, this ends no step by itself, and a new leader takes it up again.
+type Targets struct {
+	// Agents is a JSON array with the id of each item's agent.
+	Agents job.JSON
+	// UnreachableAfter is for how long one may be away.
+	UnreachableAfter job.Duration
 }
 
 // Call is a call of an agent.

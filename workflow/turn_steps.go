@@ -104,6 +104,9 @@ func (t *turn) start(s *step) {
 		t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionKind, Message: wrong.text})
 		return
 	}
+	if why := t.tooLarge(s, st.Output, 0); why != nil {
+		st.State, st.Output, st.Error = job.StepFailed, nil, why
+	}
 	if st.State.Ended() {
 		t.end(s, st, st.State, st.Error)
 	}
@@ -154,11 +157,7 @@ func (t *turn) failed(s *step, st *job.RunStep, state job.RunStepState, why *job
 
 // completed has a step end that was done, or repeats it.
 func (t *turn) completed(s *step, st *job.RunStep, output job.JSON) {
-	if len(output) > job.MaxOutput || len(output) > 1024 && t.size()+len(output) > job.MaxRunSize {
-		why := TooLarge(s.id)
-		if len(output) <= job.MaxOutput {
-			why.Message = "with its output the run would have more than 4 MiB; keep such data elsewhere and hand on its address"
-		}
+	if why := t.tooLarge(s, output, len(output)); why != nil {
 		t.end(s, st, job.StepFailed, why)
 		return
 	}
@@ -186,6 +185,20 @@ func (t *turn) completed(s *step, st *job.RunStep, output job.JSON) {
 		}
 	}
 	t.end(s, st, job.StepCompleted, nil)
+}
+
+// tooLarge returns the error of an output that is too large by itself, or for a run that grows by so many
+// bytes; nil when it fits.
+func (v *view) tooLarge(s *step, output job.JSON, growth int) *job.RunError {
+	switch {
+	case len(output) > job.MaxOutput:
+		return TooLarge(s.id)
+	case len(output) > 1024 && v.size()+growth > job.MaxRunSize:
+		why := TooLarge(s.id)
+		why.Message = "with its output the run would have more than 4 MiB; keep such data elsewhere and hand on its address"
+		return why
+	}
+	return nil
 }
 
 // unlike says what is wrong with an output, as far as that is declared; "" is nothing.

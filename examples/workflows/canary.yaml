@@ -8,7 +8,7 @@ steps:
     agents: {match: "env=prod,canary", target: 1}
     job: exec
     with: {argv: [upgrade, "${{ input.version }}"]}
-    compensate: {job: exec, requires: "env=prod,canary", with: {argv: [rollback]}}
+    compensate: {job: exec, with: {argv: [rollback]}}
   - {id: watch, delay: 10m}
   - id: healthy
     job: metrics.errors

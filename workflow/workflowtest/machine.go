@@ -339,15 +339,15 @@ func (r *run) child(c workflow.Child) {
 	}
 	if fail == "" {
 		id := r.m.start(d, spec)
-		if !c.Detached {
+		if c.Detached {
+			r.m.Tell(r.row.ID, job.RunMessage{Word: job.RunStepEnded, Step: c.Step, State: job.StepCompleted})
+		} else {
 			r.begin(c.Step, c.Item, 0, id)
 		}
 		return
 	}
-	if !c.Detached {
-		r.begin(c.Step, c.Item, 0, 0)
-		r.m.Tell(r.row.ID, job.RunMessage{Word: job.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
-	}
+	r.begin(c.Step, c.Item, 0, 0)
+	r.m.Tell(r.row.ID, job.RunMessage{Word: job.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
 }
 
 // children are the runs under way for which this one waits.
@@ -415,7 +415,7 @@ func (r *run) tellParent() {
 func (r *run) act() {
 	for _, a := range r.d.Acts(r.row, r) {
 		key := fmt.Sprint(a.Step, "/", a.Times)
-		if a.Event != nil || r.acted[key] {
+		if a.Call == nil && a.Notify == nil || r.acted[key] {
 			continue
 		}
 		r.acted[key] = true

@@ -163,7 +163,7 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	}
 	var id job.ID
 	m.Turned = func(d *workflow.Definition, before, after *job.Run, turn *workflow.Turn) {
-		if !after.State.Ended() && len(workflow.Explain(d, after, nil)) == 0 {
+		if !after.State.Ended() && len(m.Explain(after.ID)) == 0 {
 			t.Errorf("seed %d: nothing explains why run %d has not ended", seed, after.ID)
 		}
 		for _, it := range turn.Items {

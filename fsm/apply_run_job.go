@@ -1,0 +1,73 @@
+package fsm
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+// stepEnded tells a run that a job has ended which does a step of it.
+func (a *apply) stepEnded(j *job.Job) {
+	m := StepEnded(j)
+	if err := a.inform(j.Of.Run, m, stepText(m)); err != nil {
+		a.fault = err
+	}
+}
+
+// StepEnded is what a run is told when a job has ended that does a step of it.
+func StepEnded(j *job.Job) *job.RunMessage {
+	m := &job.RunMessage{Word: job.RunStepEnded, Step: j.Of.Step, Item: j.Of.Item, Job: j.ID, State: job.StepFailed}
+	switch j.State { //nolint:exhaustive // those that are ends
+	case job.Completed:
+		m.State, m.Payload = job.StepCompleted, outputOf(j)
+		if len(m.Payload) > job.MaxOutput {
+			m.State, m.Error = job.StepFailed, &job.RunError{Kind: "output_too_large", Message: fmt.Sprintf(
+				"job %d has returned %d bytes, and a step hands on at most %d: store what is large elsewhere, and return where it is", j.ID, len(m.Payload), job.MaxOutput)}
+			m.Payload = nil
+		}
+	case job.Cancelled:
+		m.State = job.StepCancelled
+	case job.TimedOut:
+		m.State = job.StepTimedOut
+	}
+	if m.State != job.StepCompleted && m.Error == nil {
+		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fmt.Sprintf("job %d is %s", j.ID, j.State))}
+		if j.Error != nil && j.State != job.Cancelled {
+			m.Error = &job.RunError{Kind: j.Error.Kind, Message: detail(j.Error.Message)}
+		}
+	}
+	if m.Error != nil {
+		m.Error.Step, m.Error.Item = j.Of.Step, j.Of.Item
+	}
+	if m.Item == 0 { // a run could not keep those of a million items
+		m.Inner = j.Steps.Shown()
+	}
+	return m
+}
+
+func outputOf(j *job.Job) job.JSON {
+	if len(j.ResultBytes) == 0 {
+		return j.Result
+	}
+	text, err := json.Marshal(j.ResultBytes) // in base64, as everywhere
+	if err != nil {
+		return nil
+	}
+	return text
+}
+
+func stepText(m *job.RunMessage) string {
+	if m.Item > 0 {
+		return fmt.Sprintf("item %d of %s %s", m.Item, m.Step, m.State)
+	}
+	return m.Step + " " + m.State.String()
+}
+
+// errStepOfRun refuses to run a job again whose run has recorded its end. The run would neither see the
+// new result nor undo it, and would do the step once more when it is retried itself.
+func errStepOfRun(j *job.Job) error {
+	return refuse(job.Errorf(job.Conflict, "step_of_run", "job %d did step %s of run %d, which has recorded its end", j.ID, j.Of.Step, j.Of.Run).
+		WithHint("`orrery run retry %d` does the step again", j.Of.Run))
+}
