@@ -38,7 +38,7 @@ func (a *API) hookRoute() route {
 		method: http.MethodPost, path: "/v1/hooks/{name}", id: "receiveWebhook", tag: "runs", permission: access.Public,
 		summary: "Begin a run by a webhook",
 		doc: "The workflow that has a trigger with this webhook gets the body. It must be signed with the webhook's secret, in webhook-signature with webhook-id and webhook-timestamp, or in X-Hub-Signature-256; " +
-			"without a secret a token is needed. A delivery that is repeated, by webhook-id, X-GitHub-Delivery or Idempotency-Key, begins one run.",
+			"without a secret a token is needed. A delivery that is repeated, by webhook-id, X-GitHub-Delivery or Idempotency-Key, begins one run; X-Hub-Signature-256 signs no id, so with it the same body is the same delivery.",
 		params: []param{
 			{name: "webhook-id", in: "header", kind: "string", doc: "That of the delivery."},
 			{name: "webhook-timestamp", in: "header", kind: "string", doc: "When it was signed, in seconds since 1970; at most five minutes off."},
@@ -90,6 +90,9 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	delivery := delivered(r.Header)
 	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: clip(delivery)}
 	c := &command.StartRun{Spec: *spec}
+	if of.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
+		delivery = b.String() // nothing else is signed: who replays it can make up an id
+	}
 	if delivery != "" {
 		sum := sha256.Sum256([]byte(delivery))
 		c.IdempotencyKey = "webhook/" + name + "/" + hex.EncodeToString(sum[:16])
@@ -118,6 +121,20 @@ func (a *API) hooked(ctx context.Context, namespace, name string) (string, *work
 		}
 	}
 	return "", nil
+}
+
+// hooksFree refuses a definition with a webhook that another workflow has: only one would get its requests.
+func (a *API) hooksFree(ctx context.Context, namespace string, d *workflow.Definition) error {
+	for _, x := range d.Triggers {
+		if x.Webhook == nil {
+			continue
+		}
+		if owner, of := a.hooked(ctx, namespace, x.Webhook.Name); of != nil && owner != d.Name {
+			return job.Errorf(job.Conflict, "webhook_taken", "workflow %s has the webhook %q already", owner, x.Webhook.Name).
+				WithHint("give this one another name")
+		}
+	}
+	return nil
 }
 
 // delivered is what tells a delivery from others, "" for nothing.

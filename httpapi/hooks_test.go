@@ -36,6 +36,12 @@ func TestWebhook(t *testing.T) {
 	if first.Run == 0 || again.Run != first.Run || !again.Existing {
 		t.Errorf("runs %+v and %+v", first, again)
 	}
+	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "made up").want(http.StatusAccepted).into(&again)
+	if again.Run != first.Run {
+		t.Errorf("a replay with another id has begun run %d", again.Run)
+	}
+	b.send(http.MethodPut, "/v1/workflows/a", "{workflow: a, triggers: [{webhook: {name: hook}}], steps: [{job: one}]}", "Content-Type", "application/yaml").
+		problem(http.StatusConflict, "webhook_taken")
 	sign := func(at time.Time) []string {
 		seconds := strconv.FormatInt(at.Unix(), 10)
 		sum := mac([]byte("hush"), []byte("2."+seconds+"."), []byte(body))

@@ -182,7 +182,7 @@ func (a *API) workflowReadRoutes() []route {
 }
 
 func (a *API) workflowWriteRoutes() []route {
-	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	refusals := []int{http.StatusBadRequest, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	match := param{name: "If-Match", in: "header", kind: "string", doc: "Only when the workflow has this revision, as in the ETag of an answer; * means any.", example: `"1234"`}
 	return []route{
 		{
@@ -377,6 +377,9 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	}
 	if d.Name != "" && d.Name != name {
 		return invalidFields("invalid_workflow", []job.FieldError{{Pointer: "workflow", Detail: fmt.Sprintf("is %s, and the address names %s", d.Name, name)}})
+	}
+	if err := a.hooksFree(r.Context(), w.namespace, d); err != nil {
+		return err
 	}
 	res, err := a.changeWorkflow(w, r, name, when, &command.SetWorkflow{
 		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0,

@@ -24,6 +24,9 @@ const (
 	seenEvery = 30 * time.Second
 	// triggersAgain is how long to wait after something could not be recorded.
 	triggersAgain = time.Second
+	// leastRetention is for how long a run that a trigger has begun is kept, whatever its definition says. Its
+	// idempotency key goes with it, and the signed time of a webhook is good for up to ten minutes.
+	leastRetention = 10 * job.Minute
 )
 
 // trigger is one that listens to events.
@@ -55,8 +58,9 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 			if of.Event == nil {
 				continue
 			}
-			list = append(list, trigger{workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: w.Seen, of: of})
-			from = min(from, w.Seen)
+			since := t.since(ctx, w, of)
+			list = append(list, trigger{workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: since, of: of})
+			from = min(from, since)
 			for _, name := range of.Event.Types {
 				if typ, err := job.ParseEventType(name); err == nil && !slices.Contains(types, typ) {
 					types = append(types, typ)
@@ -67,40 +71,117 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 	return list, from, types
 }
 
+// since returns the index of the log behind which a trigger listens. One that the newest version has added does
+// not see what happened before that.
+func (t *term) since(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
+	if w.Seen >= w.Rev {
+		return w.Seen
+	}
+	before, err := t.Definitions.Of(ctx, w.Key(), w.Version-1)
+	if err == nil && slices.ContainsFunc(before.Triggers, func(x workflow.Trigger) bool { return x.Name == of.Name && x.Event != nil }) {
+		return w.Seen
+	}
+	return w.Rev
+}
+
 // trigger begins runs because of events.
 func (t *term) trigger(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
-		list, from, types := t.triggers(ctx)
-		feed := t.Machine.SubscribeTo(job.EventID{Index: from, N: 1<<32 - 1}, types...)
-		recorded := time.Now()
-		for changed := false; !changed; {
-			events, err := feed.Next(ctx)
-			if err != nil {
-				if e, ok := errors.AsType[*job.Error](err); ctx.Err() == nil && ok && e.Code == "events_trimmed" {
-					t.log.WarnContext(ctx, "events that triggers have not seen are no longer kept", obs.Err(err))
-					feed = t.Machine.SubscribeTo(t.Machine.FirstEvent(), types...)
-					continue
-				}
-				return err
-			}
-			var items []command.Item
-			seen := &command.SeenEvents{Through: events[len(events)-1].ID.Index}
-			for i := range events {
-				changed = changed || slices.Contains(changesTriggers, events[i].Type)
-				items = append(items, t.triggered(ctx, list, &events[i], seen)...)
-			}
-			if len(list) > 0 && (len(items)+len(seen.Faults) > 0 || changed || time.Since(recorded) > seenEvery) {
-				items, recorded = append(items, command.Item{Command: seen}), time.Now()
-			}
-			for len(items) > 0 {
-				if _, err := t.Propose(ctx, items...); err == nil || ctx.Err() != nil {
-					break
-				}
-				leader.Sleep(ctx, triggersAgain) // each run is begun once, however often this is tried
-			}
+		if err := t.followTriggers(ctx); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// followTriggers serves the triggers that there are, and returns when there may be others.
+func (t *term) followTriggers(ctx context.Context) error {
+	list, from, types := t.triggers(ctx)
+	feed := t.Machine.SubscribeTo(job.EventID{Index: from, N: 1<<32 - 1}, types...)
+	for recorded := time.Now(); ; {
+		events, err := feed.Next(ctx)
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "events_trimmed" {
+			t.log.WarnContext(ctx, "events that triggers have not seen are no longer kept", obs.Err(err))
+			feed = t.Machine.SubscribeTo(t.Machine.FirstEvent(), types...)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		var items []command.Item
+		seen, changed := new(command.SeenEvents), false
+		for i := range events {
+			e := &events[i]
+			if changed && e.ID.Index > seen.Through {
+				break // the rest is for the new triggers
+			}
+			seen.Through = e.ID.Index
+			changed = changed || slices.Contains(changesTriggers, e.Type)
+			items = append(items, t.triggered(ctx, list, e, seen)...)
+		}
+		if len(list) > 0 && (len(items)+len(seen.Faults) > 0 || changed || time.Since(recorded) > seenEvery) {
+			// In two proposals: a node that is short of memory refuses new runs, and would record the rest.
+			if !t.record(ctx, items...) || !t.record(ctx, command.Item{Command: seen}) {
+				return nil
+			}
+			recorded = time.Now()
+		}
+		if changed {
+			return nil
+		}
+	}
+}
+
+// record proposes items that may be repeated until the log has them. It reports false when ctx has ended before.
+func (t *term) record(ctx context.Context, items ...command.Item) bool {
+	for len(items) > 0 {
+		if _, err := t.Propose(ctx, items...); err == nil {
+			break
+		}
+		if !leader.Sleep(ctx, triggersAgain) {
+			return false
+		}
+	}
+	return true
+}
+
+// causedBy reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
+// about a fault of its triggers. A trigger that saw those would go on for ever.
+func (t *term) causedBy(ctx context.Context, e *job.Event, name string) bool {
+	var of *job.StepRef
+	switch {
+	case e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowUntriggered):
+		return true
+	case e.Subject.Kind == job.KindRun:
+		of = &job.StepRef{Run: e.Subject.ID}
+	case e.Row != nil:
+		of = e.Row.Of
+	case e.Job != 0:
+		if j, err := t.Machine.Job(ctx, e.Job); err == nil {
+			of = j.Of
+		}
+	}
+	for of != nil {
+		r, err := t.Machine.WorkflowRun(ctx, of.Run)
+		if err != nil {
+			return false
+		}
+		if r.Workflow == name {
+			return true
+		}
+		of = r.Parent
+	}
+	return false
+}
+
+// ofItem reports whether an event is about a run that does the steps of one item. It has the name of the whole
+// workflow, and is not what somebody means who waits for that.
+func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
+	if e.Subject.Kind != job.KindRun {
+		return false
+	}
+	r, err := t.Machine.WorkflowRun(ctx, e.Subject.ID)
+	return err == nil && r.Body != ""
 }
 
 // triggered returns the runs that an event begins, and notes in seen which can't be.
@@ -108,8 +189,10 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, seen
 	var text job.JSON
 	for _, x := range list {
 		namespace, name := x.workflow.Split()
-		own := e.Subject.Kind == job.KindRun && e.Subject.Name == name // else it would go on for ever
-		if e.ID.Index <= x.since || own || e.Subject.Namespace != x.namespace || !slices.Contains(x.of.Event.Types, e.Type.String()) {
+		if e.ID.Index <= x.since || e.Subject.Namespace != x.namespace || !slices.Contains(x.of.Event.Types, e.Type.String()) {
+			continue
+		}
+		if t.causedBy(ctx, e, name) || t.ofItem(ctx, e) {
 			continue
 		}
 		if text == nil {
@@ -149,5 +232,9 @@ func (d *Definitions) Because(ctx context.Context, namespace, name string, of *w
 	if failed != nil {
 		return nil, errors.New(failed.Message)
 	}
-	return d.Begin(ctx, namespace, name, 0, input)
+	spec, err := d.Begin(ctx, namespace, name, 0, input)
+	if err == nil && spec.Retention > 0 {
+		spec.Retention = max(spec.Retention, leastRetention)
+	}
+	return spec, err
 }

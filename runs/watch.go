@@ -174,7 +174,7 @@ func (t *term) listen(ctx context.Context, _ uint64) error {
 // heard tells runs of an event.
 func (t *term) heard(ctx context.Context, e *job.Event) {
 	list := t.watch.those(e)
-	if len(list) == 0 {
+	if len(list) == 0 || t.ofItem(ctx, e) {
 		return
 	}
 	text, err := json.Marshal(e)

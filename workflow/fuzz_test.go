@@ -99,3 +99,37 @@ func FuzzExpression(f *testing.F) {
 		}
 	})
 }
+
+// FuzzWebhook maps any body to an input: what is accepted has the declared types.
+func FuzzWebhook(f *testing.F) {
+	d, problems := workflow.Parse([]byte(`
+workflow: w
+input: {ref: {type: string}, ids: {type: array, items: {type: string}}}
+triggers:
+  - webhook: {name: push}
+    input: {ref: "on ${{ body.ref }}", ids: "${{ body.commits.map(c, c.id) }}"}
+steps: [{log: "${{ input.ref }}"}]`), workflow.Options{})
+	if d == nil {
+		f.Fatal(problems)
+	}
+	for _, body := range []string{`{"ref":"main","commits":[{"id":"a"}]}`, `{"r\u0065f":"\"\ud800","commits":[]}`, `{"ref":1e999,"commits":[{"id":1}]}`, `[]`, `null`} {
+		f.Add(body)
+	}
+	f.Fuzz(func(t *testing.T, body string) {
+		if !json.Valid([]byte(body)) {
+			return // the API refuses it
+		}
+		mapped, failed := d.Triggers[0].Input(job.JSON(strings.TrimSpace(body)))
+		if failed != nil {
+			return
+		}
+		input, faults := d.Input(mapped)
+		var got struct {
+			Ref string
+			IDs []string
+		}
+		if err := json.Unmarshal(input, &got); !json.Valid(mapped) || len(faults) == 0 && (err != nil || !strings.HasPrefix(got.Ref, "on ")) {
+			t.Errorf("the body %s gives the input %s: %v", body, mapped, err)
+		}
+	})
+}
