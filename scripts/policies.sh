@@ -7,7 +7,8 @@
 #                                  a million runs (about ten minutes)
 #   scripts/policies.sh --large    also 10 million waiting jobs with 100,000 keys, and as many that
 #                                  have ended (twenty minutes, 10 GB of disk)
-#   scripts/policies.sh --only keys,turns,redrive,items,runs,large,history
+#   scripts/policies.sh --only keys,turns,redrive,speed,speed3,items,runs,large,history
+#   scripts/policies.sh --only workflows   all that workflows promise: speed,speed3,items,runs
 #   scripts/policies.sh --dir DIR  the folder for data (/var/tmp); it must be on a real disk
 #
 # Nothing else should run on the machine meanwhile. It ends with an error when a bound is

@@ -39,7 +39,7 @@ type WorkflowReport struct {
 	Runs  int `json:"runs"`
 	// Rate is in runs per second, from the first request until the last run had ended.
 	Rate float64 `json:"runs_per_second"`
-	// P50 and P99 are how long one run takes alone, in milliseconds, from its being recorded to its end.
+	// P50 and P99 are how long one run takes alone, in milliseconds, from the request until the client knows its end.
 	P50 float64 `json:"alone_p50_ms"`
 	P99 float64 `json:"alone_p99_ms"`
 }
@@ -95,12 +95,11 @@ func (w *workflows) connect(ctx context.Context) error {
 		agent.Handle(a, w.name, func(context.Context, *agent.Job[any]) (any, error) { return nil, nil }) //nolint:nilnil // a no-op
 		go func() { _ = a.Run(ctx) }()
 	}
-	_, err := w.one(ctx)
-	return err
+	return w.one(ctx)
 }
 
 // one runs the workflow once.
-func (w *workflows) one(ctx context.Context) (*client.Run, error) {
+func (w *workflows) one(ctx context.Context) error {
 	r, err := w.api.StartRun(ctx, w.name, nil, client.RunOptions{})
 	if err == nil {
 		r, err = w.api.WaitRun(ctx, r.ID)
@@ -108,7 +107,7 @@ func (w *workflows) one(ctx context.Context) (*client.Run, error) {
 	if err == nil && r.State != job.RunCompleted {
 		err = fmt.Errorf("run %d has %s", r.ID, r.State)
 	}
-	return r, err
+	return err
 }
 
 // alone returns how long one run takes while there are no others, in milliseconds.
@@ -118,11 +117,11 @@ func (w *workflows) alone(ctx context.Context) (p50, p99 float64, err error) {
 		if !pauseFor(ctx, 20*time.Millisecond) {
 			return 0, 0, context.Cause(ctx)
 		}
-		r, err := w.one(ctx)
-		if err != nil {
+		began := time.Now()
+		if err := w.one(ctx); err != nil {
 			return 0, 0, err
 		}
-		list[i] = float64(r.EndedAt - r.CreatedAt)
+		list[i] = time.Since(began).Seconds() * 1000
 	}
 	slices.Sort(list)
 	return list[len(list)/2], list[len(list)*99/100], nil
@@ -150,11 +149,12 @@ func (w *workflows) many(ctx context.Context) (rate float64, err error) {
 	for range w.cfg.Connections {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				n := min(int64(w.cfg.Batch), want-begun.Add(int64(w.cfg.Batch))+int64(w.cfg.Batch))
+				ahead := begun.Add(int64(w.cfg.Batch)) - int64(w.cfg.Batch)
+				n := min(int64(w.cfg.Batch), want-ahead)
 				if n <= 0 {
 					return
 				}
-				for begun.Load()-done.Load() > int64(w.cfg.InFlight)+n && pauseFor(ctx, time.Millisecond) {
+				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && pauseFor(ctx, 5*time.Millisecond) {
 				}
 				if _, err := w.api.StartRuns(ctx, w.name, make([]client.RunStart, n)); err != nil {
 					fail(err)

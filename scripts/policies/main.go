@@ -40,14 +40,14 @@ func main() {
 func run(ctx context.Context) error {
 	binary := flag.String("binary", "", "the program")
 	dir := flag.String("dir", "/var/tmp", "folder for data")
-	only := flag.String("only", "", "some of keys, turns, redrive, items, runs, large, history, divided by commas")
+	only := flag.String("only", "", "some of keys, turns, redrive, speed, speed3, items, runs, large, history, divided by commas")
 	large := flag.Bool("large", false, "also with 10 million waiting jobs, and with as many that have ended")
 	flag.Parse()
 	parts := []struct {
 		name string
 		run  func(context.Context, *node) error
-	}{{"keys", keys}, {"turns", turns}, {"redrive", redrive}, {"items", items}, {"runs", runs}, {"large", waiting}, {"history", history}}
-	chosen := strings.Split(*only, ",")
+	}{{"keys", keys}, {"turns", turns}, {"redrive", redrive}, {"speed", speed}, {"speed3", speedOfThree}, {"items", items}, {"runs", runs}, {"large", waiting}, {"history", history}}
+	chosen := strings.Split(strings.ReplaceAll(*only, "workflows", "speed,speed3,items,runs"), ",")
 	fmt.Printf("%-72s %12s %12s\n", "", "measured", "bound")
 	for _, p := range parts {
 		if *only == "" && (p.name == "large" || p.name == "history") && !*large || *only != "" && !slices.Contains(chosen, p.name) {
@@ -89,14 +89,11 @@ func with(ctx context.Context, binary, dir string, f func(context.Context, *node
 		return err
 	}
 	defer os.RemoveAll(data)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addrs, err := freeAddresses(1)
 	if err != nil {
 		return err
 	}
-	n := &node{binary: binary, data: data, addr: l.Addr().String()}
-	if err := l.Close(); err != nil {
-		return err
-	}
+	n := &node{binary: binary, data: data, addr: addrs[0]}
 	if n.Client, err = client.New(client.Config{Addr: n.url()}); err != nil {
 		return err
 	}
@@ -113,17 +110,40 @@ func (n *node) url() string { return "http://" + n.addr }
 
 // start returns how long it took until the node was ready.
 func (n *node) start(ctx context.Context) (time.Duration, error) {
+	if err := n.launch(); err != nil {
+		return 0, err
+	}
+	return n.ready(ctx)
+}
+
+// freeAddresses returns loopback addresses on which nobody listens.
+func freeAddresses(count int) (addrs []string, err error) {
+	for range count {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer l.Close()
+		addrs = append(addrs, l.Addr().String())
+	}
+	return addrs, nil
+}
+
+// launch starts the process, with more flags.
+func (n *node) launch(flags ...string) error {
 	log, err := os.Create(filepath.Join(n.data, "log"))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer log.Close()
-	n.cmd = exec.Command(n.binary, "server", "--data", filepath.Join(n.data, "data"), "--http", n.addr, "--backup-every", "off")
+	n.cmd = exec.Command(n.binary, append([]string{"server", "--data", filepath.Join(n.data, "data"), "--http", n.addr, "--backup-every", "off"}, flags...)...)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
+	return n.cmd.Start()
+}
+
+// ready waits until the node is, and returns how long that took.
+func (n *node) ready(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
-	if err := n.cmd.Start(); err != nil {
-		return 0, err
-	}
 	for ; time.Since(began) < time.Minute; time.Sleep(5 * time.Millisecond) {
 		if ctx.Err() != nil {
 			return 0, ctx.Err()
@@ -132,7 +152,7 @@ func (n *node) start(ctx context.Context) (time.Duration, error) {
 			return time.Since(began), nil
 		}
 	}
-	text, _ := os.ReadFile(log.Name())
+	text, _ := os.ReadFile(filepath.Join(n.data, "log"))
 	return 0, fmt.Errorf("the node is not ready: %s", text)
 }
 

@@ -47,7 +47,7 @@ func (n *node) alone(ctx context.Context, workflow string, count int) (float64, 
 
 // begin begins many runs of a workflow.
 func (n *node) begin(ctx context.Context, workflow string, count int) error {
-	const most, senders = 1000, 8
+	const most, senders = 500, 8
 	var all sync.WaitGroup
 	errs := make([]error, senders)
 	for i := range senders {
@@ -84,7 +84,7 @@ func (n *node) metric(ctx context.Context, name string) (float64, error) {
 
 // runs has 100,000 runs wait and a million end, and looks at what that costs the next ones.
 func runs(ctx context.Context, n *node) error {
-	const waiting, stored, alone = 96_000, 1_000_000, 300
+	const waiting, stored, alone = 100_000, 1_000_000, 300
 	stop, err := n.work(ctx, "worker", 100, func(a *agent.Agent) {
 		agent.Handle(a, "nothing", func(context.Context, *agent.Job[any]) (any, error) { return nil, nil })
 	})
@@ -116,7 +116,7 @@ func runs(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	say("a run of three steps while 96,000 others wait, against none", with/before, 1.25, "×")
+	say("a run of three steps while 100,000 others wait, against none", with/before, 1.25, "×")
 	began := time.Now()
 	if err := n.begin(ctx, "stored", stored); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (n *node) waits(ctx context.Context, count int) error {
 	if err != nil {
 		return err
 	}
-	say("each of 96,000 runs that wait: memory", (more-memory)/float64(count), 2000, "B")
+	say("each of 100,000 runs that wait: memory", (more-memory)/float64(count), 2000, "B")
 	say("all of them: processor, beside that of the idle node", busy-cpu, 0.5, "%")
 	return nil
 }
