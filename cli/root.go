@@ -82,7 +82,7 @@ Exit codes:
 		{"Jobs:", []*cobra.Command{newJob(a), newBatch(a), newSchedule(a), newDead(a), newOperation(a)}},
 		{"Workflows:", []*cobra.Command{newWorkflow(a), newRun(a)}},
 		{"What jobs go by:", []*cobra.Command{newQueue(a), newType(a), newLimit(a), newTwin(a)}},
-		{"What is going on:", []*cobra.Command{newStats(a), newAgents(a), newEvents(a)}},
+		{"What is going on:", []*cobra.Command{newTop(a), newStats(a), newAgents(a), newEvents(a)}},
 		{"Agents, without a job:", []*cobra.Command{newCall(a), newExec(a), newCp(a)}},
 		{"The cluster:", []*cobra.Command{newNamespace(a), newSettings(a), newCluster(a), newBackup(a), newRestore(a), newBench(a)}},
 	} {

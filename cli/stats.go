@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"io"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/client"
@@ -37,23 +39,24 @@ func (a *app) showStats(s *client.Stats, now time.Time) error {
 
 // showTypes shows how types of jobs stand, with their sum unless all is nil.
 func (a *app) showTypes(types []client.TypeStats, more int, all *client.TypeStats, now time.Time) error {
-	t := newTable(a.out, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
-	row := func(x *client.TypeStats) {
-		n := x.Counts
-		t.row(x.Type, n[job.Scheduled], n[job.Pending], age(x.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
-			x.CompletedLastMinute, x.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
-	}
-	for i := range types {
-		row(&types[i])
-	}
 	if all != nil {
-		row(all)
+		types = append(slices.Clip(types), *all)
 	}
-	if err := t.end(); err != nil {
+	if err := typesTable(a.out, types, now).end(); err != nil {
 		return err
 	}
 	if more > 0 {
 		a.notef("and %s with less to do\n", count(more, "type"))
 	}
 	return nil
+}
+
+func typesTable(w io.Writer, types []client.TypeStats, now time.Time) *table {
+	t := newTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
+	for _, x := range types {
+		n := x.Counts
+		t.row(x.Type, n[job.Scheduled], n[job.Pending], age(x.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
+			x.CompletedLastMinute, x.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
+	}
+	return t
 }

@@ -162,7 +162,7 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 		return o
 	}
 	var id job.ID
-	m.Turned = func(d *workflow.Definition, before, after *job.Run, turn *workflow.Turn) {
+	m.Turned = func(_ *workflow.Definition, before, after *job.Run, turn *workflow.Turn) {
 		if !after.State.Ended() && len(m.Explain(after.ID)) == 0 {
 			t.Errorf("seed %d: nothing explains why run %d has not ended", seed, after.ID)
 		}

@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/gdamore/tcell/v3"
+	"github.com/orrery-io/orrery/client"
+	"github.com/spf13/cobra"
+)
+
+// topSilence is how long a node may say nothing before another connection is tried. One that lives sends
+// something every five seconds.
+const topSilence = 12 * time.Second
+
+func newTop(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "top",
+		Short: "Watch rates, backlog, agents and nodes in the terminal",
+		Long: `Show the overview of the dashboard in the terminal, and keep it up to date: what needs a person,
+the last hour, and the jobs by type. Without a terminal, or with --json, it is written once.
+
+Keys: s sorts the types by another column; arrows, j, k, PgUp and PgDn scroll; q quits.`,
+		Args: nothing(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.client()
+			if err != nil {
+				return err
+			}
+			data, err := readTop(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			v := &topView{topData: data, scoped: a.scoped}
+			switch {
+			case a.json:
+				return a.document(data)
+			case !isTerminal(a.out):
+				for _, line := range append(v.summary(0, mostAttention), v.types(0)...) {
+					a.printf("%s\n", line.text)
+				}
+				return a.unwritten()
+			}
+			screen, err := tcell.NewScreen()
+			if err == nil {
+				err = screen.Init()
+			}
+			if err != nil {
+				return fmt.Errorf("open the terminal: %w", err)
+			}
+			defer screen.Fini()
+			return v.run(cmd.Context(), screen, c)
+		},
+	}
+}
+
+// topData is one reading of all that is shown.
+type topData struct {
+	At       time.Time        `json:"at"`
+	Overview *client.Overview `json:"overview"`
+	Stats    *client.Stats    `json:"stats"`
+	Cluster  *client.Cluster  `json:"cluster"`
+}
+
+func readTop(ctx context.Context, c *client.Client) (d topData, err error) {
+	d.At = time.Now()
+	if d.Overview, err = c.Overview(ctx); err != nil {
+		return d, err
+	}
+	if d.Stats, err = c.Stats(ctx); err != nil {
+		return d, err
+	}
+	d.Cluster, err = c.Cluster(ctx)
+	return d, err
+}
+
+// topUpdate is a new reading, or why there is none.
+type topUpdate struct {
+	data topData
+	err  error
+}
+
+// followTop sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
+func followTop(ctx context.Context, c *client.Client, updates chan<- topUpdate) {
+	for ctx.Err() == nil {
+		connection, cancel := context.WithCancelCause(ctx)
+		silence := time.AfterFunc(topSilence, func() { cancel(fmt.Errorf("no answer for %s", topSilence)) })
+		for _, err := range c.Changes(connection, time.Second) {
+			silence.Reset(topSilence)
+			u := topUpdate{err: err}
+			if err == nil {
+				u.data, u.err = readTop(connection, c)
+			}
+			select {
+			case updates <- u:
+			case <-ctx.Done():
+			}
+		}
+		silence.Stop()
+		cancel(nil)
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// run keeps the screen up to date until the user quits or ctx ends.
+func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client) error {
+	var following sync.WaitGroup
+	defer following.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	updates := make(chan topUpdate) // the sender waits for the screen
+	following.Go(func() { followTop(ctx, c, updates) })
+	tick := time.NewTicker(time.Second) // what is shown grows older
+	defer tick.Stop()
+	for {
+		width, height := screen.Size()
+		screen.Clear()
+		for y, line := range v.page(width, height, time.Now()) {
+			screen.PutStrStyled(0, y, line.text, line.style)
+		}
+		screen.Show()
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-tick.C:
+		case u := <-updates:
+			if v.err = u.err; u.err == nil {
+				v.topData = u.data
+			}
+		case event := <-screen.EventQ():
+			switch e := event.(type) {
+			case *tcell.EventResize:
+				screen.Sync()
+			case *tcell.EventError:
+				return fmt.Errorf("read the terminal: %w", e)
+			case *tcell.EventKey:
+				if v.press(e) {
+					return nil
+				}
+			}
+		}
+	}
+}
+
+// press acts on a key, and reports whether it quits.
+func (v *topView) press(e *tcell.EventKey) bool {
+	switch key, text := e.Key(), e.Str(); {
+	case text == "q", key == tcell.KeyEscape, key == tcell.KeyCtrlC:
+		return true
+	case text == "s":
+		v.order, v.first = (v.order+1)%len(topOrders), 0
+	case text == "j", key == tcell.KeyDown:
+		v.first++
+	case text == "k", key == tcell.KeyUp:
+		v.first--
+	case key == tcell.KeyPgDn:
+		v.first += v.shown
+	case key == tcell.KeyPgUp:
+		v.first -= v.shown
+	}
+	return false
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gdamore/tcell/v3"
+	"github.com/gdamore/tcell/v3/vt"
+	"github.com/orrery-io/orrery/client"
+	"github.com/rivo/uniseg"
+)
+
+// setupTop returns a node with three types of jobs, and a view of it. The node has one more agent at each reading.
+func setupTop(t *testing.T) (*bundle, *client.Client, *topView) {
+	t.Helper()
+	b := setup(t)
+	var agents atomic.Int32
+	b.mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = fmt.Fprintf(w, `{"agents":{"ready":%d,"slots":8},"attention":[{"kind":"dead_letters","count":2}],
+			"minutes":[{},{"completed":1},{"completed":1200,"failed":2,"started":9,"longest_wait":"250ms"}]}`, agents.Add(1))
+	})
+	b.answer("GET /v1/stats", http.StatusOK, `{"counts":{"pending":7,"running":3},"completed_last_minute":1200,"types":[
+		{"type":"mail","counts":{"running":3}},{"type":"report","counts":{"pending":5}},{"type":"scan","counts":{"pending":2}}]}`)
+	b.answer("GET /v1/cluster", http.StatusOK, `{"leader":"n1","servers":[{},{},{}],"members":[{"id":"n1","state":"ready"},{"id":"n2","state":"silent"}]}`)
+	c, err := client.New(client.Config{Addr: b.url})
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := readTop(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b, c, &topView{topData: data, scoped: strings.Clone}
+}
+
+func TestTopWithoutTerminal(t *testing.T) {
+	b, _, _ := setupTop(t)
+	want := `nodes      3, n1 leads, n2 is silent
+agents     2 ready with 8 slots, 0 cordoned, 0 draining, 0 away
+jobs       3 active, 7 pending, 0 scheduled
+
+completed  1,200/min      ·▁█
+failed     0/min          ··█
+max wait   250ms          ··█
+
+! 2 jobs failed for good: ` + "`orrery dead ls`" + `
+
+TYPE    SCHEDULED  PENDING  OLDEST  ACTIVE  DONE/MIN  FAILED/MIN  DEAD
+report  0          5        -       0       0         0           0
+scan    0          2        -       0       0         0           0
+mail    0          0        -       3       0         0           0
+`
+	if code, out, errs := b.run("top"); code != 0 || out != want {
+		t.Errorf("exit code %d, %s\n%s", code, errs, out)
+	}
+}
+
+func TestTopFitsAnyScreen(t *testing.T) {
+	_, _, v := setupTop(t)
+	for width := 1; width < 90; width += 4 {
+		for height := range 18 {
+			page := v.page(width, height, v.At)
+			for _, line := range page {
+				if len(page) != height || uniseg.StringWidth(line.text) > width {
+					t.Fatalf("%d×%d has %d lines, and %q", width, height, len(page), line.text)
+				}
+			}
+		}
+	}
+}
+
+func TestTopKeys(t *testing.T) {
+	_, _, v := setupTop(t)
+	for i, tt := range []struct{ key, want string }{{"k", "report"}, {"j", "scan"}, {"j", "mail"}, {"j", "mail"}, {"k", "scan"}, {"s", "mail"}} {
+		v.press(tcell.NewEventKey(tcell.KeyRune, tt.key, tcell.ModNone))
+		if got := v.page(80, 13, v.At)[11].text; !strings.HasPrefix(got, tt.want) {
+			t.Errorf("after key %d, %s, the one row is %q, want %s", i, tt.key, got, tt.want)
+		}
+	}
+}
+
+// watchedScreen hands over the text of each frame.
+type watchedScreen struct {
+	tcell.Screen
+	shown func(text string)
+}
+
+func (s watchedScreen) Show() {
+	var text strings.Builder
+	width, height := s.Size()
+	for i := range width * height {
+		cell, _, _ := s.Get(i%width, i/width)
+		text.WriteString(cell)
+	}
+	s.shown(text.String())
+}
+
+func TestTopOutlastsAnOutage(t *testing.T) {
+	b, c, v := setupTop(t)
+	var back atomic.Bool
+	b.mux.HandleFunc("GET /v1/changes", func(w http.ResponseWriter, r *http.Request) {
+		if !back.Load() {
+			http.Error(w, "no", http.StatusForbidden)
+			return
+		}
+		w.Header().Set("Content-Type", "text/event-stream")
+		_, _ = io.WriteString(w, "event: changes\ndata: {}\n\n")
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	terminal := vt.NewMockTerm()
+	screen, err := tcell.NewTerminfoScreenFromTty(terminal)
+	if err == nil {
+		err = screen.Init()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer screen.Fini()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err = v.run(ctx, watchedScreen{screen, func(text string) {
+		switch old := strings.Contains(text, "old, reconnecting"); {
+		case old && strings.Contains(text, "1 ready"):
+			back.Store(true)
+		case !old && strings.Contains(text, "2 ready"):
+			terminal.SendRaw([]byte("q"))
+		}
+	}}, c)
+	if err != nil {
+		t.Errorf("%v; the outage was shown: %t", err, back.Load())
+	}
+}

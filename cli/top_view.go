@@ -1,0 +1,187 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gdamore/tcell/v3"
+	"github.com/gdamore/tcell/v3/color"
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/job"
+)
+
+const (
+	// mostAttention is how many things that need a person a node names.
+	mostAttention = 100
+	// topStale is the age from which a reading is marked as old.
+	topStale = 7 * time.Second
+)
+
+// topView lays out a reading as lines of text.
+type topView struct {
+	topData
+	// err is why there is no newer reading.
+	err error
+	// scoped adds the namespace to the commands in a text.
+	scoped func(string) string
+	// order is an index of topOrders. Of the types, shown are on the screen, from first on.
+	order, first, shown int
+}
+
+type topLine struct {
+	text  string
+	style tcell.Style
+}
+
+// topOrders are the ways to sort types, the largest first.
+var topOrders = []struct {
+	name string
+	of   func(client.TypeStats) int64
+}{
+	{"pending", func(t client.TypeStats) int64 { return t.Counts[job.Pending] }},
+	{"active", func(t client.TypeStats) int64 { return t.Counts[job.Dispatched] + t.Counts[job.Running] }},
+	{"done", func(t client.TypeStats) int64 { return t.CompletedLastMinute }},
+	{"failed", func(t client.TypeStats) int64 { return t.FailedLastMinute }},
+}
+
+// page returns the lines of a screen, and keeps the scrolling within the types that there are.
+func (v *topView) page(width, height int, now time.Time) []topLine {
+	if height < 1 {
+		return nil
+	}
+	table := v.types(width)
+	all := append(v.summary(width, height/5), table[0])
+	rows := table[1:]
+	v.shown = min(max(height-1-len(all), 0), len(rows))
+	v.first = min(max(v.first, 0), len(rows)-v.shown)
+	page := make([]topLine, height)
+	copy(page, append(all, rows[v.first:v.first+v.shown]...))
+	page[height-1] = v.status(now)
+	for i := range page {
+		page[i].text = cutText(page[i].text, width)
+	}
+	return page
+}
+
+// status is the last line: the keys, or how old the reading is.
+func (v *topView) status(now time.Time) topLine {
+	if v.err != nil || now.Sub(v.At) > topStale {
+		text := fmt.Sprintf("this is %s old, reconnecting", age(job.At(v.At), now))
+		if v.err != nil {
+			text += ": " + strings.Join(strings.Fields(printable(v.err.Error())), " ")
+		}
+		return topLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
+	}
+	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
+		topOrders[v.order].name, v.shown, count(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
+	return topLine{text, tcell.StyleDefault.Dim(true)}
+}
+
+// summary is all above the types, with up to most things that need a person. A width of 0 holds anything.
+func (v *topView) summary(width, most int) (all []topLine) {
+	add := func(c color.Color, format string, args ...any) {
+		all = append(all, topLine{printable(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
+	}
+	agents, jobs := v.Overview.Agents, v.Stats.Counts
+	nodes, look := nodesText(v.Cluster)
+	add(look, "nodes      %s", nodes)
+	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, count(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
+	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
+		thousands(jobs[job.Dispatched]+jobs[job.Running]), thousands(jobs[job.Pending]), thousands(jobs[job.Scheduled]))
+	all = append(all, topLine{})
+
+	const beside = 26 // cells for the name and the figure
+	minutes := v.Overview.Minutes
+	if width > 0 {
+		minutes = minutes[max(len(minutes)-max(width-beside, 0), 0):]
+	}
+	var done, failed, waits []int64
+	var wait job.Duration // of the last minute in which something started
+	for _, m := range minutes {
+		done, failed, waits = append(done, m.Completed), append(failed, m.Failed), append(waits, int64(m.LongestWait))
+		if m.Started > 0 {
+			wait = m.LongestWait
+		}
+	}
+	add(color.Green, "completed  %-14s %s", thousands(v.Stats.CompletedLastMinute)+"/min", sparkline(done))
+	add(color.Red, "failed     %-14s %s", thousands(v.Stats.FailedLastMinute)+"/min", sparkline(failed))
+	add(color.Teal, "max wait   %-14s %s", took(wait.Duration()), sparkline(waits))
+	all = append(all, topLine{})
+
+	for i, x := range v.Overview.Attention {
+		if i == most {
+			add(color.Olive, "! and %d more", len(v.Overview.Attention)-i)
+			break
+		}
+		add(color.Olive, "! %s", v.scoped(attentionText(x)))
+	}
+	if len(v.Overview.Attention) > 0 {
+		all = append(all, topLine{})
+	}
+	return all
+}
+
+// types is the table of types, with its head.
+func (v *topView) types(width int) (all []topLine) {
+	of := topOrders[v.order].of
+	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b client.TypeStats) int {
+		return cmp.Or(cmp.Compare(of(b), of(a)), cmp.Compare(a.Type, b.Type))
+	})
+	var text strings.Builder
+	t := typesTable(&text, sorted, v.At)
+	t.width, t.spare = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
+	_ = t.end() // a Builder takes everything
+	for line := range strings.Lines(text.String()) {
+		all = append(all, topLine{text: strings.TrimSuffix(line, "\n")})
+	}
+	all[0].style = tcell.StyleDefault.Bold(true)
+	return all
+}
+
+// nodesText says who leads, and which nodes are not ready; in red when something is amiss.
+func nodesText(c *client.Cluster) (string, color.Color) {
+	if c.Leader == "" {
+		return fmt.Sprintf("%d, none leads", len(c.Servers)), color.Red
+	}
+	parts, look := []string{fmt.Sprintf("%d, %s leads", len(c.Servers), c.Leader)}, color.Default
+	for i := range c.Members {
+		if m := &c.Members[i]; m.State != "ready" {
+			parts, look = append(parts, m.ID+" is "+cmp.Or(m.State, "unknown")), color.Red
+		}
+	}
+	return strings.Join(parts, ", "), look
+}
+
+func attentionText(x client.Attention) string {
+	jobs := count(x.Count, "job")
+	switch x.Kind {
+	case "agents_away":
+		return count(x.Count, "agent") + " vanished: `orrery agents`"
+	case "dead_letters":
+		return jobs + " failed for good: `orrery dead ls`"
+	case "no_agent":
+		return fmt.Sprintf("no agent takes %s from queue %s: %s waiting", x.Type, x.Queue, jobs)
+	case "queue_paused":
+		return fmt.Sprintf("queue %s is paused with %s: `orrery queue resume %[1]s`", x.Queue, jobs)
+	case "type_paused":
+		return fmt.Sprintf("type %s is paused with %s: `orrery type resume %[1]s`", x.Type, jobs)
+	}
+	return fmt.Sprintf("%s: %d", strings.ReplaceAll(x.Kind, "_", " "), x.Count) // of a newer node
+}
+
+// sparkline draws a bar for each value, scaled to the largest. Only zero is a dot.
+func sparkline(values []int64) string {
+	bars := []rune("·▁▂▃▄▅▆▇█")
+	most := int64(1)
+	for _, n := range values {
+		most = max(most, n)
+	}
+	line := make([]rune, len(values))
+	for i, n := range values {
+		line[i] = bars[(max(n, 0)*8+most-1)/most]
+	}
+	return string(line)
+}
