@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/local"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -33,6 +34,8 @@ type Agent struct {
 	inbox inbox
 	twin  twin
 	nodes *nodes
+	// local is nil without Config.Outbox.
+	local *local.Runner
 	// dial is replaced by tests.
 	dial func(ctx context.Context, addr string) (conn, error)
 	link atomic.Pointer[session]
@@ -112,10 +115,20 @@ func (a *Agent) Use(mw ...Middleware) {
 // the other. It returns a *RefusedError when a node says that trying again cannot
 // help, and another error when it is called a second time.
 func (a *Agent) Run(ctx context.Context) error {
-	if err := a.prepare(ctx); err != nil {
+	if err := a.begin(); err != nil {
 		return err
 	}
 	defer close(a.done)
+	if err := a.prepare(ctx); err != nil {
+		return err
+	}
+	if a.cfg.Outbox != "" {
+		claim, err := a.openFolder()
+		if err != nil {
+			return fmt.Errorf("agent: folder %s: %w", a.cfg.Outbox, err)
+		}
+		defer claim.Close()
+	}
 	// Handlers and the connection outlive ctx by the time that draining takes.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
@@ -124,6 +137,10 @@ func (a *Agent) Run(ctx context.Context) error {
 	running.Go(func() { a.runHeartbeats(life) })
 	if a.twin.apply != nil {
 		running.Go(func() { a.runTwin(life) })
+	}
+	if a.local != nil {
+		running.Go(func() { a.local.Run(life) })
+		running.Go(func() { a.exec.runShelf(life) })
 	}
 	refused := make(chan error, 1)
 	running.Go(func() { refused <- a.stayConnected(life) })
@@ -146,14 +163,19 @@ func (a *Agent) Run(ctx context.Context) error {
 	return err
 }
 
-// prepare fixes the handlers.
-func (a *Agent) prepare(ctx context.Context) error {
+// begin ends the time in which handlers can be added.
+func (a *Agent) begin() error {
 	a.setup.Lock()
 	defer a.setup.Unlock()
 	if a.begun {
 		return errors.New("agent: Run was called a second time, or after Close")
 	}
 	a.begun = true
+	return nil
+}
+
+// prepare fixes the handlers.
+func (a *Agent) prepare(ctx context.Context) error {
 	handlers := make(map[string]HandlerFunc, len(a.handlers))
 	for typ, h := range a.handlers {
 		for _, mw := range slices.Backward(a.middleware) {
@@ -170,7 +192,7 @@ func (a *Agent) prepare(ctx context.Context) error {
 	slices.SortFunc(a.capabilities, func(x, y job.Capability) int { return strings.Compare(x.Type, y.Type) })
 	a.exec.handlers = handlers
 	a.exec.base = context.WithoutCancel(ctx)
-	return a.exec.open(a.cfg.Outbox)
+	return nil
 }
 
 // drain waits until nothing is held any more, but not longer than it may.
@@ -178,29 +200,48 @@ func (a *Agent) drain(refused <-chan error) error {
 	a.exec.drain("the agent is stopping")
 	timeout := time.NewTimer(a.cfg.DrainTimeout) // fires at once when negative
 	defer timeout.Stop()
-	select {
-	case <-a.exec.empty():
-	case <-timeout.C:
-	case <-a.closing:
-	case err := <-refused:
-		return err
+	awaited := []<-chan struct{}{a.exec.empty()}
+	if a.local != nil {
+		awaited = append(awaited, a.local.Drain())
+	}
+	for _, done := range awaited {
+		select {
+		case <-done:
+		case <-timeout.C:
+			return nil
+		case <-a.closing:
+			return nil
+		case err := <-refused:
+			return err
+		}
 	}
 	return nil
 }
 
-// stopAll tells all handlers to stop, waits a little for them, and says goodbye.
-func (a *Agent) stopAll(polite bool) {
+// stopHandlers tells all handlers to stop, and waits a little for them.
+func (a *Agent) stopHandlers() {
 	a.exec.drain("the agent is stopping")
 	a.exec.abort()
 	grace := time.NewTimer(stopGrace)
 	defer grace.Stop()
-	idle := a.exec.idle()
-	select {
-	case <-idle:
-	case <-grace.C:
-		runs, _ := a.exec.unfinished()
-		a.log.Warn("handlers don't return and are left behind", "count", runs)
+	awaited := []<-chan struct{}{a.exec.idle()}
+	if a.local != nil {
+		awaited = append(awaited, a.local.Abort(&stopCause{why: ErrStopped}))
 	}
+	for _, idle := range awaited {
+		select {
+		case <-idle:
+		case <-grace.C:
+			runs, _ := a.exec.unfinished()
+			a.log.Warn("handlers don't return and are left behind", "count", runs)
+			return
+		}
+	}
+}
+
+// stopAll stops the handlers and says goodbye.
+func (a *Agent) stopAll(polite bool) {
+	a.stopHandlers()
 	if !polite {
 		return
 	}

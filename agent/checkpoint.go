@@ -34,6 +34,9 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	if len(data) > job.MaxCheckpoint {
 		return fmt.Errorf("agent: the checkpoint has %d bytes; the limit is %d", len(data), job.MaxCheckpoint)
 	}
+	if at := j.local(); at != nil {
+		return at.Checkpoint(data)
+	}
 	if !j.executes() {
 		return nil
 	}

@@ -66,10 +66,14 @@ type Config struct {
 	// Format is how frames are written. The zero value is MessagePack; JSON is for
 	// reading along.
 	Format wire.Format
-	// Outbox is a folder for results that can't be delivered because there is no connection: with
-	// it they outlive the process. It belongs to one agent, which needs an ID. Empty keeps them
-	// in memory. What an agent executes for so long is its job's lease.
+	// Outbox is a folder for what must outlive the process while there is no connection: results
+	// that can't be delivered, and the local schedules that name this agent, with their ticks. It
+	// belongs to one agent, which needs an ID. Empty keeps results in memory, and executes no
+	// local schedules.
 	Outbox string
+	// OutboxSize is how many bytes the ticks of local schedules may take there until they are
+	// reported, 4 KiB each at least; beyond it none fires. Zero means 64 MiB.
+	OutboxSize int64
 	// DrainTimeout is how long Run waits, after it was told to end, for handlers to
 	// return and results to be acknowledged. Zero means 30 s; negative means not to
 	// wait at all.
@@ -125,6 +129,10 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Outbox != "" && c.ID == "" {
 		bad("Outbox needs an ID: another agent can't deliver the results")
 	}
+	if c.OutboxSize < 0 {
+		bad("OutboxSize is negative")
+	}
+	c.OutboxSize = cmp.Or(c.OutboxSize, maxOutbox)
 	addrs := make([]string, 0, len(c.Addrs))
 	for i, raw := range c.Addrs {
 		addr, err := normalizeAddr(raw)

@@ -99,6 +99,9 @@ func (e *executor) tick() todo {
 		case running:
 			e.watch(at, now)
 		case ended:
+			if !at.shelved && now.Sub(at.sentAt) >= shelveAfter {
+				kick(e.shelf.overdue)
+			}
 			// The answer may have been lost with a leader. Because of the fence a result
 			// that is sent twice counts once.
 			if e.linked && now.Sub(at.sentAt) > max(2*e.lease.heartbeat, time.Second) {

@@ -164,10 +164,13 @@ func (o *outgoing) next(f *frame) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	n := 0
-	for ; n < len(o.control) && !f.full(0); n++ {
+	for ; n < len(o.control); n++ {
 		m, size := &o.control[n], 32
-		if m.Heartbeat != nil || m.Checkpoint != nil || m.Chunk != nil || m.Reply != nil || m.Post != nil || m.Twin != nil || m.Step != nil {
+		if m.Heartbeat != nil || m.Checkpoint != nil || m.Chunk != nil || m.Reply != nil || m.Post != nil || m.Twin != nil || m.Step != nil || m.Ticks != nil {
 			size = m.Msgsize()
+		}
+		if f.full(size) {
+			break
 		}
 		f.add(*m, size)
 	}

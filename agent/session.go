@@ -55,6 +55,7 @@ func (a *Agent) serve(ctx context.Context, addr string, c conn) (welcomed bool, 
 	a.link.Store(s)
 	a.exec.welcome(welcome, sent)
 	kick(a.twin.welcomed)
+	a.toLocal(&wire.Message{Welcome: welcome})
 	a.log.Info("connected", "addr", addr, "node", welcome.Node, "session", welcome.Session)
 	if told := a.cfg.Hooks.Connected; told != nil {
 		told(addr)
@@ -162,6 +163,9 @@ func (s *session) take(m *wire.Message) {
 		s.agent.learn(m.Welcome.Nodes, s.addr)
 		b.welcomeAgain(m.Welcome)
 		kick(s.agent.twin.welcomed)
+		s.agent.toLocal(m)
+	case m.Schedules != nil, m.TicksAck != nil:
+		s.agent.toLocal(m)
 	case m.Nodes != nil:
 		s.agent.learn(m.Nodes.Nodes, s.addr)
 	case m.Drain != nil:

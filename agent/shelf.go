@@ -1,27 +1,33 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+	"time"
 
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/wire"
 )
 
 // shelf has results on disk that could not be delivered: those of handlers that have returned while
-// there was no connection, and those that were not acknowledged when it was lost. So they outlive
-// the process. What is acknowledged within a connection never gets here.
+// there was no connection, and those that were not acknowledged within shelveAfter. So they
+// outlive the process.
 //
 // A result is a file with one frame: the dispatch without its payload, the log lines that are not
 // recorded, and the result. The zero value keeps nothing.
-type shelf struct{ dir string }
+type shelf struct {
+	dir string
+	// overdue has room for one token: a result has waited for shelveAfter.
+	overdue chan struct{}
+}
 
 const (
 	shelfEnd = ".result"
-	// shelfNew is the end of a file that is being written.
-	shelfNew = ".new"
+	// shelveAfter is short, because it takes seconds to notice that a network has gone silent.
+	shelveAfter = 100 * time.Millisecond
 )
 
 // file is the name of an attempt's file. Their order is that of the attempts.
@@ -43,32 +49,12 @@ func (s shelf) write(at *attempt) error {
 	if err != nil {
 		return err
 	}
-	name := s.file(at)
-	f, err := os.OpenFile(name+shelfNew, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(name+shelfNew, name)
-	}
-	if err == nil {
-		err = syncFolder(s.dir)
-	}
-	return err
-}
-
-func syncFolder(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return folder.Write(s.file(at), b)
 }
 
 // read returns an attempt that has its result.
 func (s shelf) read(name string, e *executor) (*attempt, error) {
-	b, err := os.ReadFile(filepath.Join(s.dir, name))
+	b, err := os.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
@@ -93,30 +79,17 @@ func (s shelf) read(name string, e *executor) (*attempt, error) {
 
 // open puts what is on the shelf into the outbox. It is called before there is a connection.
 func (e *executor) open(dir string) error {
-	if dir == "" {
-		return nil
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("agent: folder for results: %w", err)
-	}
-	e.shelf.dir = dir
-	files, err := os.ReadDir(dir)
+	e.shelf = shelf{dir: dir, overdue: make(chan struct{}, 1)}
+	files, err := folder.List(dir, shelfEnd)
 	if err != nil {
-		return fmt.Errorf("agent: folder for results: %w", err)
+		return err
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, f := range files {
-		if strings.HasSuffix(f.Name(), shelfEnd+shelfNew) {
-			_ = os.Remove(filepath.Join(dir, f.Name())) // it was being written when the process ended
-			continue
-		}
-		if !strings.HasSuffix(f.Name(), shelfEnd) {
-			continue
-		}
-		at, err := e.shelf.read(f.Name(), e)
+	for _, name := range files {
+		at, err := e.shelf.read(name, e)
 		if err != nil {
-			e.log.Warn("a result on disk can't be read, and is left there", "file", f.Name(), "error", err)
+			e.log.Warn("a result on disk can't be read, and is left there", "file", name, "error", err)
 			continue
 		}
 		at.older = e.held[at.id()]
@@ -131,9 +104,31 @@ func (e *executor) open(dir string) error {
 
 // store writes what is in the outbox to disk while there is no connection.
 func (e *executor) store() {
-	if e.shelf.dir == "" || !e.out.offline() {
-		return
+	if e.shelf.dir != "" && e.out.offline() {
+		e.shelve()
 	}
+}
+
+// runShelf writes results to disk whose acknowledgement is overdue, until ctx ends.
+func (e *executor) runShelf(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-e.shelf.overdue:
+		}
+		if !e.shelve() {
+			select { // the disk is full, and will not have room at once
+			case <-ctx.Done():
+			case <-time.After(resendAfter):
+			}
+		}
+	}
+}
+
+// shelve writes what is in the outbox to disk, and reports whether that has worked.
+func (e *executor) shelve() bool {
+	ok := true
 	e.mu.Lock()
 	var fresh []*attempt
 	e.all(func(at *attempt) {
@@ -150,10 +145,11 @@ func (e *executor) store() {
 			_ = os.Remove(e.shelf.file(at)) // it was answered meanwhile
 		}
 		if err != nil {
-			at.shelved = false // it stays in memory, and is tried again
+			at.shelved, ok = false, false // it stays in memory, and is tried again
 			e.log.Warn("a result was not written to disk, and is lost if the agent ends before there is a connection",
 				"job_id", int64(at.id()), "error", err)
 		}
 		e.mu.Unlock()
 	}
+	return ok
 }

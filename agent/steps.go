@@ -88,6 +88,9 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	var out T
 	at := attemptOf(ctx)
 	if at == nil {
+		if ctx.Value(localKey{}) != nil {
+			return out, Permanent(errors.New("agent: the job of a local schedule has no steps; use Checkpoint"))
+		}
 		return fn(ctx)
 	}
 	if wrong := job.CheckStep(name); wrong != "" {

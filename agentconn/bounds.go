@@ -73,6 +73,11 @@ func (s *session) check(kind wire.Kind, m *wire.Message) *ending {
 		return nil
 	case wire.KindTwin:
 		return checkTwin(m.Twin)
+	case wire.KindSchedules:
+		*m.Schedules = wire.Schedules{Version: bound(m.Schedules.Version, maxKind)}
+		return nil
+	case wire.KindTicks:
+		return checkTicks(m.Ticks)
 	case wire.KindTwinAck:
 		s.knows(m.TwinAck.Version)
 		return nil

@@ -25,6 +25,9 @@ func everyKind() []wire.Message {
 		if m.Log != nil {
 			m.Log.Lines = []wire.LogLine{{Seq: 1, Text: "x"}}
 		}
+		if m.Ticks != nil {
+			m.Ticks.Schedule = "x"
+		}
 		if m.Step != nil {
 			m.Step.Name, m.Step.Result = "x", job.JSON("1")
 		}

@@ -93,7 +93,8 @@ func newAgent(a *app) *cobra.Command {
 	flags.Var(pairsFlag{&cfg.Labels}, "label", "label, `key=value`; may be repeated")
 	drain = 30 * time.Second
 	flags.Var(durationFlag{&drain}, "drain", "`duration` that running jobs get to finish on exit")
-	flags.StringVar(&cfg.Outbox, "outbox", "", "`folder` for results that can't be delivered, so that they outlive the agent; needs --id")
+	flags.Var(sizeFlag{&cfg.OutboxSize, 4 << 10}, "outbox-size", "`size` that unreported ticks of local schedules may take in --outbox (default 64MiB)")
+	flags.StringVar(&cfg.Outbox, "outbox", "", "`folder` for local schedules and for results that can't be delivered, so that they outlive the agent; needs --id")
 	logs.declare(cmd, "info")
 	cmd.AddCommand(newAgentConformance(a))
 	return cmd

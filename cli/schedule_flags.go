@@ -24,7 +24,7 @@ func fieldsOf() map[string]string {
 	fields := map[string]string{
 		"every": "expressions", "at": "expressions", "catch-up": "catch_up.policy", "catch-up-window": "catch_up.window", "catch-up-max": "catch_up.max",
 		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
-		"type": "template.type",
+		"type": "template.type", "agent": "agent",
 	}
 	for _, x := range httpapi.SubmissionFields() {
 		if x.Flag != "" && !x.Once {
@@ -48,6 +48,7 @@ func (f *scheduleFlags) declare(cmd *cobra.Command, d *client.ScheduleDefinition
 	flags.IntVar(&d.CatchUp.Max, "catch-up-max", 0, "how many fire at once with --catch-up all (default 100)")
 	within(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUp, strconv.Itoa)
 	flags.Var(textFlag{&d.Overlap}, "overlap", "while its jobs have not ended: `allow`, skip, queue_one or cancel_running (default \"allow\")")
+	flags.StringVar(&d.Agent, "agent", "", "`id` of an agent that keeps the schedule on its disk, and executes it also without a connection")
 	flags.StringVar(&d.Description, "description", "", "`text` for people")
 	flags.StringVar(&d.Template.Type, "type", "", "`type` of the jobs (with a command after --: exec)")
 	f.jobFlags.declare(cmd, &d.Template, true)

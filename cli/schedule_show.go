@@ -64,6 +64,7 @@ func (a *app) showSchedule(s *client.Schedule, next *client.NextTicks, ticks []*
 		"jitter", orEmpty(s.Jitter),
 		"catch up", catchUpText(s.CatchUp),
 		"overlap", s.Overlap,
+		"local to", s.Agent,
 		"job", templateText(t),
 		"workflow", s.Workflow,
 		"input", string(s.Input),
@@ -135,7 +136,7 @@ func countsText(c job.TickCounts) string {
 	for _, x := range []struct {
 		n    int64
 		what string
-	}{{c.Missed, "missed"}, {c.Skipped, "skipped"}, {c.Paused, "paused"}} {
+	}{{c.Missed, "missed"}, {c.Skipped, "skipped"}, {c.Paused, "paused"}, {c.Unknown, "unknown"}} {
 		if x.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.what))
 		}

@@ -38,6 +38,8 @@ type ScheduleDefinition struct {
 	// Workflow has each tick begin a run of it with Input, instead of making a job of Template.
 	Workflow string   `json:"workflow,omitempty"`
 	Input    job.JSON `json:"input,omitempty"`
+	// Agent makes the schedule local: this agent executes the ticks, also without a connection.
+	Agent string `json:"agent,omitempty"`
 }
 
 // Schedule is a schedule: its definition, where it stands, and what that means.

@@ -62,7 +62,7 @@ func TestScreen(t *testing.T) {
 			command.KindSubmit: errNoMemory, command.KindSubmitAll: errNoMemory, command.KindSetSchedule: errNoMemory,
 			command.KindTick: errNoMemory, command.KindRunSchedule: errNoMemory, command.KindCreateBatch: errNoMemory,
 			command.KindSetType: errNoMemory, command.KindSetLimit: errNoMemory, command.KindChangeTwin: errNoMemory,
-			command.KindSetWorkflow: errNoMemory, command.KindStartRun: errNoMemory,
+			command.KindSetWorkflow: errNoMemory, command.KindStartRun: errNoMemory, command.KindReportTicks: errNoMemory,
 		}[k]
 		if got := s.refusal(&command.Item{Command: command.New(k)}); got != want {
 			t.Errorf("%s: %v, want %v", k, got, want)

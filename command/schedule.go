@@ -4,6 +4,9 @@ package command
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.TickAction with:uint8
+//msgp:replace job.ID with:int64
+//msgp:replace job.State with:uint8
+//msgp:replace job.JSON with:[]byte
 
 import "github.com/orrery-io/orrery/job"
 
@@ -29,7 +32,8 @@ func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
 // Since implements Newer.
 func (c *SetSchedule) Since() int {
-	return max(c.Spec.Template.Since(), sinceIf(c.Spec.Template.Unsaid != 0, schemaPolicies), sinceIf(c.Spec.Workflow != "", schemaRuns))
+	return max(c.Spec.Template.Since(), sinceIf(c.Spec.Template.Unsaid != 0, schemaPolicies), sinceIf(c.Spec.Workflow != "", schemaRuns),
+		sinceIf(c.Spec.Agent != "", schemaLocal))
 }
 
 // PauseSchedule pauses or resumes a schedule.
@@ -99,3 +103,44 @@ type RunSchedule struct {
 
 // Kind implements Command.
 func (*RunSchedule) Kind() Kind { return KindRunSchedule }
+
+// schemaLocal is the version of the schema that came with local schedules.
+const schemaLocal = 12
+
+// ReportTicks records what an agent has made of ticks of its local schedule. It moves the cursor
+// as Tick does, and passes over ticks that are not after it: so each is recorded once.
+type ReportTicks struct {
+	// It is refused unless the schedule has this name, id and agent.
+	Schedule string `msg:"s"`
+	ID       job.ID `msg:"i"`
+	Agent    string `msg:"a"`
+	// Rev is the revision that the agent has. Next, the first planned time after the ticks,
+	// counts when that is the newest.
+	Rev   uint64      `msg:"v"`
+	Next  job.Time    `msg:"x,omitempty"`
+	Ticks []LocalTick `msg:"t,omitempty"`
+}
+
+// Kind implements Command.
+func (*ReportTicks) Kind() Kind { return KindReportTicks }
+
+// LocalTick is an entry of a local schedule's history, with the job if it has fired.
+type LocalTick struct {
+	// After is where the agent's cursor stood before.
+	After job.Time `msg:"af"`
+	Tick  job.Tick `msg:"k"`
+
+	// Attempts have all ended; without any there is no job. State is the job's end.
+	Attempts []job.Attempt `msg:"at,omitempty"`
+	State    job.State     `msg:"st,omitempty"`
+	// These take the place of the template's.
+	Type         string   `msg:"t,omitempty"`
+	Payload      job.JSON `msg:"p,omitempty"`
+	PayloadBytes []byte   `msg:"pb,omitempty"`
+	MaxAttempts  int      `msg:"ma,omitempty"`
+	// These are of the last attempt, as in Finish and AppendLog.
+	Result      job.JSON      `msg:"re,omitempty,limit=67108864"`
+	ResultBytes []byte        `msg:"rb,omitempty,limit=67108864"`
+	Pattern     string        `msg:"pt,omitempty"`
+	Lines       []job.LogLine `msg:"l,omitempty"`
+}

@@ -94,6 +94,377 @@ func (z DeleteSchedule) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
+	_ = zb0001Mask
+	if z.Attempts == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.State == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Type == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Payload == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.PayloadBytes == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.MaxAttempts == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Result == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.ResultBytes == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.Pattern == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.Lines == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "af"
+		o = append(o, 0xa2, 0x61, 0x66)
+		o = msgp.AppendInt64(o, int64(z.After))
+		// string "k"
+		o = append(o, 0xa1, 0x6b)
+		o, err = z.Tick.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "Tick")
+			return
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "at"
+			o = append(o, 0xa2, 0x61, 0x74)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Attempts)))
+			if uint32(len(z.Attempts)) > z895b4810limitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0001 := range z.Attempts {
+				o, err = z.Attempts[za0001].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Attempts", za0001)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "st"
+			o = append(o, 0xa2, 0x73, 0x74)
+			o = msgp.AppendUint8(o, uint8(z.State))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendString(o, z.Type)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBytes(o, []byte(z.Payload))
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "pb"
+			o = append(o, 0xa2, 0x70, 0x62)
+			o = msgp.AppendBytes(o, z.PayloadBytes)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "ma"
+			o = append(o, 0xa2, 0x6d, 0x61)
+			o = msgp.AppendInt(o, z.MaxAttempts)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "re"
+			o = append(o, 0xa2, 0x72, 0x65)
+			o = msgp.AppendBytes(o, []byte(z.Result))
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "rb"
+			o = append(o, 0xa2, 0x72, 0x62)
+			o = msgp.AppendBytes(o, z.ResultBytes)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "pt"
+			o = append(o, 0xa2, 0x70, 0x74)
+			o = msgp.AppendString(o, z.Pattern)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Lines)))
+			if uint32(len(z.Lines)) > z895b4810limitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0002 := range z.Lines {
+				o, err = z.Lines[za0002].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Lines", za0002)
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z895b4810limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "af":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "After")
+					return
+				}
+				z.After = job.Time(zb0002)
+			}
+		case "k":
+			bts, err = z.Tick.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Tick")
+				return
+			}
+		case "at":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Attempts")
+				return
+			}
+			if zb0003 > z895b4810limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Attempts) >= int(zb0003) {
+				z.Attempts = (z.Attempts)[:zb0003]
+			} else {
+				z.Attempts = make([]job.Attempt, zb0003)
+			}
+			for za0001 := range z.Attempts {
+				bts, err = z.Attempts[za0001].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Attempts", za0001)
+					return
+				}
+			}
+		case "st":
+			{
+				var zb0004 uint8
+				zb0004, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "State")
+					return
+				}
+				z.State = job.State(zb0004)
+			}
+		case "t":
+			z.Type, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Type")
+				return
+			}
+		case "p":
+			{
+				var zb0005 []byte
+				var zb0006 uint32
+				zb0006, bts, err = msgp.ReadBytesHeader(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Payload")
+					return
+				}
+				if zb0006 > z895b4810limitArrays {
+					err = msgp.ErrLimitExceeded
+					return
+				}
+				zb0005 = []byte(z.Payload)
+				if zb0005 == nil || uint32(cap(zb0005)) < zb0006 {
+					zb0005 = make([]byte, zb0006)
+				} else {
+					zb0005 = zb0005[:zb0006]
+				}
+				if uint32(len(bts)) < zb0006 {
+					err = msgp.ErrShortBytes
+					return
+				}
+				copy(zb0005, bts[:zb0006])
+				bts = bts[zb0006:]
+				z.Payload = job.JSON(zb0005)
+			}
+		case "pb":
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PayloadBytes")
+				return
+			}
+			if zb0007 > z895b4810limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.PayloadBytes == nil || uint32(cap(z.PayloadBytes)) < zb0007 {
+				z.PayloadBytes = make([]byte, zb0007)
+			} else {
+				z.PayloadBytes = z.PayloadBytes[:zb0007]
+			}
+			if uint32(len(bts)) < zb0007 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.PayloadBytes, bts[:zb0007])
+			bts = bts[zb0007:]
+		case "ma":
+			z.MaxAttempts, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MaxAttempts")
+				return
+			}
+		case "re":
+			{
+				var zb0008 []byte
+				var zb0009 uint32
+				zb0009, bts, err = msgp.ReadBytesHeader(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Result")
+					return
+				}
+				if zb0009 > 67108864 {
+					err = msgp.ErrLimitExceeded
+					return
+				}
+				zb0008 = []byte(z.Result)
+				if zb0008 == nil || uint32(cap(zb0008)) < zb0009 {
+					zb0008 = make([]byte, zb0009)
+				} else {
+					zb0008 = zb0008[:zb0009]
+				}
+				if uint32(len(bts)) < zb0009 {
+					err = msgp.ErrShortBytes
+					return
+				}
+				copy(zb0008, bts[:zb0009])
+				bts = bts[zb0009:]
+				z.Result = job.JSON(zb0008)
+			}
+		case "rb":
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ResultBytes")
+				return
+			}
+			if zb0010 > 67108864 {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.ResultBytes == nil || uint32(cap(z.ResultBytes)) < zb0010 {
+				z.ResultBytes = make([]byte, zb0010)
+			} else {
+				z.ResultBytes = z.ResultBytes[:zb0010]
+			}
+			if uint32(len(bts)) < zb0010 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.ResultBytes, bts[:zb0010])
+			bts = bts[zb0010:]
+		case "pt":
+			z.Pattern, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Pattern")
+				return
+			}
+		case "l":
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Lines")
+				return
+			}
+			if zb0011 > z895b4810limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Lines) >= int(zb0011) {
+				z.Lines = (z.Lines)[:zb0011]
+			} else {
+				z.Lines = make([]job.LogLine, zb0011)
+			}
+			for za0002 := range z.Lines {
+				bts, err = z.Lines[za0002].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Lines", za0002)
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *LocalTick) Msgsize() (s int) {
+	s = 1 + 3 + msgp.Int64Size + 2 + z.Tick.Msgsize() + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Attempts {
+		s += z.Attempts[za0001].Msgsize()
+	}
+	s += 3 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.StringPrefixSize + len(z.Pattern) + 2 + msgp.ArrayHeaderSize
+	for za0002 := range z.Lines {
+		s += z.Lines[za0002].Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *PauseSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -219,6 +590,166 @@ func (z *PauseSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *PauseSchedule) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 2 + msgp.Uint64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
+	_ = zb0001Mask
+	if z.Next == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Ticks == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, z.Schedule)
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendInt64(o, int64(z.ID))
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Agent)
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		o = msgp.AppendUint64(o, z.Rev)
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "x"
+			o = append(o, 0xa1, 0x78)
+			o = msgp.AppendInt64(o, int64(z.Next))
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Ticks)))
+			if uint32(len(z.Ticks)) > z895b4810limitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0001 := range z.Ticks {
+				o, err = z.Ticks[za0001].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Ticks", za0001)
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z895b4810limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			z.Schedule, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Schedule")
+				return
+			}
+		case "i":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ID")
+					return
+				}
+				z.ID = job.ID(zb0002)
+			}
+		case "a":
+			z.Agent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Agent")
+				return
+			}
+		case "v":
+			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rev")
+				return
+			}
+		case "x":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Next")
+					return
+				}
+				z.Next = job.Time(zb0003)
+			}
+		case "t":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Ticks")
+				return
+			}
+			if zb0004 > z895b4810limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Ticks) >= int(zb0004) {
+				z.Ticks = (z.Ticks)[:zb0004]
+			} else {
+				z.Ticks = make([]LocalTick, zb0004)
+			}
+			for za0001 := range z.Ticks {
+				bts, err = z.Ticks[za0001].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Ticks", za0001)
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *ReportTicks) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Ticks {
+		s += z.Ticks[za0001].Msgsize()
+	}
 	return
 }
 

@@ -78,6 +78,7 @@ const (
 	KindDeleteRuns
 	KindSeenEvents
 	KindForgetSticky
+	KindReportTicks
 
 	kindEnd // behind the last one; a new kind goes before it and into the table
 )
@@ -167,6 +168,7 @@ var table = [kindEnd]row{
 	KindDeleteRuns:       {"delete_runs", fresh[DeleteRuns], changes, schemaRuns},
 	KindSeenEvents:       {"seen_events", fresh[SeenEvents], changes, schemaRuns},
 	KindForgetSticky:     {"forget_sticky", fresh[ForgetSticky], changes, schemaPlacement},
+	KindReportTicks:      {"report_ticks", fresh[ReportTicks], creates, schemaLocal},
 }
 
 func fresh[T any, P interface {

@@ -207,15 +207,19 @@ func (a *apply) closeAttempt(j *job.Job, c *command.Finish) {
 	last.Outcome = c.Outcome
 	last.Error = c.Error
 	last.Sent = c.Sent
-	switch c.Outcome {
+	if c.Outcome != job.OutcomeSnoozed || c.Wait == nil {
+		countOutcome(j, c.Outcome)
+	}
+}
+
+func countOutcome(j *job.Job, o job.Outcome) {
+	switch o {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
 		j.Failures++
 	case job.OutcomeLost:
 		j.Lost++
 	case job.OutcomeSnoozed:
-		if c.Wait == nil {
-			j.Snoozed++
-		}
+		j.Snoozed++
 	case job.OutcomeCompleted, job.OutcomeRevoked, job.OutcomeCancelled:
 	}
 }

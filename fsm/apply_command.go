@@ -37,6 +37,7 @@ var appliers = [...]applier{
 	command.KindPauseSchedule:    applying((*apply).pauseSchedule),
 	command.KindDeleteSchedule:   applying((*apply).deleteSchedule),
 	command.KindTick:             answering((*apply).tick),
+	command.KindReportTicks:      applying((*apply).reportTicks),
 	command.KindRunSchedule:      answering((*apply).runSchedule),
 	command.KindSetSettings:      applying((*apply).setSettings),
 	command.KindNarrowLease:      applying((*apply).narrowLease),

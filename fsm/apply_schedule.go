@@ -33,6 +33,9 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 	if err != nil {
 		return err
 	}
+	if err := a.checkLocal(old, c); err != nil {
+		return err
+	}
 	var next *job.Schedule
 	if old == nil {
 		if c.Rev != 0 {
@@ -57,10 +60,14 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 	}
 	next.ScheduleSpec = c.Spec
 	next.Rev, next.UpdatedAt = a.index, a.now
-	if old != nil && old.Next > old.Cursor && old.Next <= c.Cursor {
-		a.overtaken(old, next)
-	}
-	if c.Cursor != 0 {
+	switch {
+	case c.Cursor == 0:
+	case old != nil && old.Agent != "":
+		next.Next = c.Next // the cursor stays: the agent may have ticks of the old times to report
+	default:
+		if old != nil && old.Next > old.Cursor && old.Next <= c.Cursor {
+			a.overtaken(old, next)
+		}
 		next.Cursor, next.Next = max(next.Cursor, c.Cursor), c.Next
 	}
 	a.schedules.put(next.Key(), next)

@@ -17,7 +17,7 @@ func (a *apply) tick(c *command.Tick, r *command.Result) error {
 	if c.Planned <= old.Cursor {
 		return refuse(job.Errorf(job.Conflict, "tick_decided", "schedule %s has decided its ticks up to %s", c.Schedule, old.Cursor))
 	}
-	fires := c.Action == job.TickFired || c.Action == job.TickCaughtUp
+	fires := c.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
 		return refuse(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d open jobs", c.Schedule, old.Open))
 	}
@@ -33,25 +33,36 @@ func (a *apply) tick(c *command.Tick, r *command.Result) error {
 	case job.TickFired, job.TickCaughtUp:
 		a.fire(s, &t, c.Run)
 		r.Job, r.Run = t.Job, t.Run
+		a.history(s, t)
 	case job.TickQueued:
 		a.queueTick(s, c.Planned)
 		s.QueuedRun = c.Run
 		a.skipped(job.ScheduleQueued, s, &t)
-	case job.TickSkipped:
-		s.Ticks.Skipped += int64(t.Count)
-		a.skipped(job.ScheduleSkipped, s, &t)
-	case job.TickMissed:
-		s.Ticks.Missed += int64(t.Count)
-		a.skipped(job.ScheduleSkipped, s, &t)
-	case job.TickPaused:
-		s.Ticks.Paused += int64(t.Count)
-		a.skipped(job.ScheduleSkipped, s, &t)
+		a.history(s, t)
+	case job.TickSkipped, job.TickMissed, job.TickPaused:
+		a.passed(s, t)
 	default:
 		return refuse(job.Errorf(job.Invalid, "unknown_action", "a tick cannot be recorded as %s", c.Action))
 	}
-	a.history(s, t)
 	a.schedules.put(s.Key(), s)
 	return nil
+}
+
+// passed records ticks that make no job, for a row that is not stored yet.
+func (a *apply) passed(s *job.Schedule, t job.Tick) {
+	switch n := int64(t.Count); t.Action {
+	case job.TickSkipped:
+		s.Ticks.Skipped += n
+	case job.TickMissed:
+		s.Ticks.Missed += n
+	case job.TickPaused:
+		s.Ticks.Paused += n
+	case job.TickUnknown:
+		s.Ticks.Unknown += n
+	default:
+	}
+	a.skipped(job.ScheduleSkipped, s, &t)
+	a.history(s, t)
 }
 
 // skipSame returns a tick that is skipped instead when its job is unique, and another one is
@@ -161,19 +172,33 @@ func (a *apply) beginRun(s *job.Schedule, planned job.Time, spec *job.RunSpec) j
 
 // make makes a job of a schedule.
 func (a *apply) make(s *job.Schedule, planned job.Time) job.ID {
-	j := a.newFrom(s.Namespace, &s.Template)
-	j.Schedule, j.Tick = s.Name, planned
+	j := a.newOf(s, planned)
 	if j.Unique != nil {
 		a.claim(j)
 	}
 	a.move(nil, j)
 	a.jobs.insert(j.ID, j)
 	a.emitJob(job.JobSubmitted, j)
-	e := a.emit(job.ScheduleFired, s.Key(), planned.String())
-	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
+	a.emitFired(s, j)
 	opened(s, j.ID)
 	s.LastJob = j.ID
 	return j.ID
+}
+
+// newOf makes the row of a job of a schedule. That of a local one is for its agent alone, also when
+// it is made by hand or run again.
+func (a *apply) newOf(s *job.Schedule, planned job.Time) *job.Job {
+	j := a.newFrom(s.Namespace, &s.Template)
+	j.Schedule, j.Tick = s.Name, planned
+	if s.Agent != "" {
+		j.Requires = "id=" + s.Agent
+	}
+	return j
+}
+
+func (a *apply) emitFired(s *job.Schedule, j *job.Job) {
+	e := a.emit(job.ScheduleFired, s.Key(), j.Tick.String())
+	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
 }
 
 // newFrom makes the row of a job of a template, with what that leaves to the job's type.

@@ -361,6 +361,9 @@ func (a *author) scheduling() command.Command {
 		c := &command.SetSchedule{Name: name, Rev: s.Rev, Anchor: 1000, Spec: job.ScheduleSpec{
 			Expressions: []string{"@daily"}, Overlap: job.OverlapPolicy(a.r.IntN(4)), Template: a.template(),
 		}}
+		if s.Agent != "" || s.Rev == 0 && a.one(3) {
+			c.Spec.Agent, c.Spec.Template = "agent-0", job.Template{Spec: job.Spec{Type: "measure"}}
+		}
 		c.Spec.Normalize()
 		if s.Rev == 0 || a.one(2) {
 			c.Cursor, c.Next = a.b.now, a.soon()
@@ -380,6 +383,12 @@ func (a *author) scheduling() command.Command {
 		return &command.RunSchedule{Schedule: name, Times: make([]job.Time, times)}
 	case n < 20 && len(s.OpenJobs) > 0:
 		return &command.Cancel{Job: pick(a, s.OpenJobs...), Reason: "make way"}
+	case s.Agent != "":
+		after := s.Cursor + job.Time(a.r.IntN(3)) - 1
+		return &command.ReportTicks{
+			Schedule: name, ID: s.ID, Agent: s.Agent, Rev: s.Rev, Next: a.soon(),
+			Ticks: []command.LocalTick{executedTick(after, after+1, pick(a, job.Completed, job.Failed))},
+		}
 	default:
 		return &command.Tick{
 			Schedule: name, Rev: s.Rev, Planned: max(s.Cursor, a.b.now-5) + job.Time(a.r.IntN(4)), Count: 1 + a.r.IntN(3),

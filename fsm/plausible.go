@@ -150,7 +150,7 @@ func (c *crossCheck) readTicks(ctx context.Context, s *store) error {
 			return err
 		}
 		last, again := newest[key]
-		if t.Seq != seq || again && seq != last+1 || t.Action < job.TickFired || t.Action > job.TickBackfilled || t.Job > c.lastID ||
+		if t.Seq != seq || again && seq != last+1 || t.Action < job.TickFired || t.Action > job.TickUnknown || t.Job > c.lastID ||
 			!areTimes(t.Planned, t.Through, t.At) {
 			return fmt.Errorf("entry %d of the history of schedule %.40q is none", seq, key)
 		}

@@ -20,6 +20,19 @@ func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
 	return m.state.schedules.order.from(key)
 }
 
+// LocalSchedules returns those that name an agent, in no order.
+func (m *Machine) LocalSchedules() []*job.Schedule {
+	m.gate.RLock()
+	defer m.gate.RUnlock()
+	var list []*job.Schedule
+	m.state.schedules.each(func(_ job.Key, s *job.Schedule) {
+		if s.Agent != "" {
+			list = append(list, s)
+		}
+	})
+	return list
+}
+
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
 func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
 	m.gate.RLock()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/cron"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/ticks"
 )
 
 // Backfill is the body of POST …/backfill.
@@ -160,7 +160,7 @@ func plannedBetween(rule *cron.Rule, from, to job.Time, most int) ([]job.Time, e
 	var times []job.Time
 	n := 0
 	var over job.Time // the first one too many
-	for t := ticks.Next(rule, from-1); t != 0 && t < to && n <= maxTicksCounted; t = ticks.Next(rule, t) {
+	for t := due.Next(rule, from-1); t != 0 && t < to && n <= maxTicksCounted; t = due.Next(rule, t) {
 		switch {
 		case n < most:
 			times = append(times, t)

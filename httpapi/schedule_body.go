@@ -23,6 +23,7 @@ type ScheduleBody struct {
 	Template    ScheduleTemplate `json:"template,omitzero" doc:"The job that each tick makes: the fields of POST /v1/jobs but those that fix a moment or make two jobs one. It is required without workflow."`
 	Workflow    string           `json:"workflow,omitempty" doc:"The workflow of which each tick begins a run, instead of making a job."`
 	Input       job.JSON         `json:"input,omitempty" doc:"The input of these runs."`
+	Agent       string           `json:"agent,omitempty" doc:"Makes the schedule local: this agent keeps it on its disk, executes the ticks with or without a connection, and reports them afterwards. It can't be changed."`
 }
 
 // CatchUpBody is what the OpenAPI document says of job.CatchUp.
@@ -34,7 +35,7 @@ type CatchUpBody struct {
 
 // scheduleNames are the fields of a schedule that a user gives.
 func scheduleNames() []string {
-	return []string{"description", "expressions", "timezone", "start", "end", "exclude", "jitter", "catch_up", "overlap", "template", "workflow", "input"}
+	return []string{"description", "expressions", "timezone", "start", "end", "exclude", "jitter", "catch_up", "overlap", "template", "workflow", "input", "agent"}
 }
 
 // shownNames are fields that only answers have. Who sends back what was read is told
@@ -42,7 +43,7 @@ func scheduleNames() []string {
 func shownNames() []string {
 	return []string{
 		"id", "namespace", "name", "revision", "created_at", "updated_at", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
-		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "state", "summary", "warnings",
+		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "state", "summary", "warnings", "agent_revision",
 	}
 }
 
@@ -162,6 +163,8 @@ func scheduleField(d *decoder, s *job.ScheduleSpec, p path, value []byte) {
 		d.parse(p, value, &s.Overlap)
 	case "workflow":
 		s.Workflow = d.text(p, value)
+	case "agent":
+		s.Agent = d.text(p, value)
 	case "input":
 		s.Input = slices.Clone(job.JSON(value))
 	}

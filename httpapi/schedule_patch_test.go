@@ -111,7 +111,7 @@ func TestScheduleDocument(t *testing.T) {
 		r := reflect.ValueOf(v)
 		for i := range r.NumField() {
 			switch name := r.Type().Field(i).Name; name {
-			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "Workflow", "Input":
+			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "Workflow", "Input", "Agent":
 			default:
 				if r.Field(i).IsZero() {
 					t.Errorf("%T.%s is not tried", v, name)
@@ -121,7 +121,11 @@ func TestScheduleDocument(t *testing.T) {
 	}
 	ofRuns := spec
 	ofRuns.Template, ofRuns.Workflow, ofRuns.Input = job.Template{}, "w", job.JSON(`{"a":1}`)
-	for _, spec := range []job.ScheduleSpec{spec, ofRuns} {
+	local := spec
+	local.Agent, local.Template.Delay, local.Template.ExpiresIn = "edge", 0, 0
+	own := &local.Template.Spec
+	own.Concurrency, own.Rate, own.Requires, own.Placement, own.Unique = nil, nil, "", "", nil
+	for _, spec := range []job.ScheduleSpec{spec, ofRuns, local} {
 		var b bytes.Buffer
 		if err := encode(&b, &spec); err != nil {
 			t.Fatal(err)
@@ -130,7 +134,10 @@ func TestScheduleDocument(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", b.String(), err)
 		}
-		if spec.Workflow == "" {
+		if spec.Agent != "" {
+			spec.Template.Unsaid = got.Template.Unsaid // what it can't have is left unsaid
+		}
+		if spec.Template.Unique != nil {
 			spec.Template.Unique.Digest, _ = uniqueDigest(&spec.Template.Spec)
 		}
 		if !reflect.DeepEqual(*got, spec) {

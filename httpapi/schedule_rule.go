@@ -4,20 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/cron"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/scheduler"
-	"github.com/orrery-io/orrery/ticks"
 )
 
 // ruleOf makes the rule of a schedule, of which name, anchor and definition count. The
 // error says what is wrong at which place of which expression.
 func ruleOf(row *job.Schedule) (*cron.Rule, error) {
-	rule, err := ticks.Rule(row)
+	rule, err := due.Rule(row)
 	if wrong, ok := errors.AsType[*cron.Error](err); ok {
 		return nil, invalidFields("invalid_schedule", faultFields(wrong, &row.ScheduleSpec))
 	}
@@ -97,12 +98,34 @@ func (a *API) warnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string 
 		}
 		return list
 	}
-	if text := scheduler.Unhandled(a.machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
+	if s.Agent != "" {
+		list = append(list, a.localWarnings(s, now)...)
+	} else if text := scheduler.Unhandled(a.machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
 	row := a.machine.Type(job.KeyOf(s.Namespace, s.Template.Type))
 	for _, f := range a.payloadFaults(row, &s.Template.Spec, "") {
 		list = append(list, "its payload does not fit the schema of type "+s.Template.Type+" any more: "+sentence(f))
+	}
+	return list
+}
+
+// localWarnings say what the agent of a local schedule doesn't know, or has not told.
+func (a *API) localWarnings(s *job.Schedule, now job.Time) []string {
+	const soon = 5 * job.Second // by then an agent that is connected has a change
+	var list []string
+	agent, err := a.machine.Agent(job.KeyOf(s.Namespace, s.Agent))
+	away := err != nil || agent.Status != job.AgentReady
+	switch unheard := away || s.Rev != 0 && now.Sub(s.UpdatedAt) > soon; {
+	case unheard && s.AgentRev == 0:
+		list = append(list, "agent "+s.Agent+" does not have it yet: it has to connect, with a folder (--outbox)")
+	case unheard && s.AgentRev != s.Rev:
+		list = append(list, "agent "+s.Agent+" has not heard of the last change, and goes on as before until it does")
+	case !s.Paused && s.Next != 0 && now.Sub(s.Next) > s.Jitter+job.OnTime:
+		list = append(list, "agent "+s.Agent+" has not reported the ticks from "+s.Next.String()+" on")
+	}
+	if err == nil && !slices.ContainsFunc(agent.Capabilities, func(c job.Capability) bool { return c.Type == s.Template.Type }) {
+		list = append(list, "agent "+s.Agent+" does not handle jobs of type "+s.Template.Type)
 	}
 	return list
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/ticks"
 )
 
 func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
@@ -30,7 +30,7 @@ func setCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.
 		if old != nil {
 			c.Cursor = max(now, old.Cursor)
 		}
-		c.Next = ticks.Next(rule, c.Cursor)
+		c.Next = due.Next(rule, c.Cursor)
 	}
 	return c, nil
 }

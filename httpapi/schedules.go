@@ -12,8 +12,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/ticks"
 )
 
 // Schedule is a schedule: its definition, where it stands, and what that means.
@@ -40,37 +40,39 @@ func (a *API) scheduleResource() resource {
 		},
 		fields: fieldDocs{
 			"Schedule": {
-				"id":           "Grows in the order in which schedules were made.",
-				"namespace":    "Where it is, and its jobs with it; absent for the default one.",
-				"name":         "What it is called.",
-				"description":  "For people.",
-				"expressions":  "When it fires. A moment that several name counts once.",
-				"timezone":     "The IANA name of the zone in which they are read.",
-				"start":        "Nothing is planned before.",
-				"end":          "Nothing is planned at this time or later.",
-				"exclude":      "Dates and weekly windows that are left out.",
-				"jitter":       "Each tick fires later by something below this that is always the same for the same tick.",
-				"catch_up":     "What becomes of ticks that could not fire in their time.",
-				"overlap":      "What a tick does while jobs of the schedule have not ended.",
-				"template":     "The job that each tick makes.",
-				"workflow":     "The workflow of which each tick begins a run, instead of making a job.",
-				"input":        "The input of these runs.",
-				"revision":     "Changes with the definition, pausing and resuming included; ticks leave it alone. The ETag begins with it.",
-				"created_at":   "When it was made.",
-				"updated_at":   "When its definition was changed last.",
-				"anchor":       "Where intervals count from.",
-				"paused":       "Whether it fires nothing for now.",
-				"pause_reason": "Why it was paused.",
-				"paused_at":    "Since when it has been paused.",
-				"paused_by":    "The name of the token with which it was paused; absent when there was none.",
-				"paused_until": "When it goes on by itself; absent when it doesn't.",
-				"next_at":      "The planned time of the next tick; absent when there is none, and while it is paused without an end.",
-				"queued":       "The planned time of the tick that waits for open jobs to end.",
-				"open":         "How many of its jobs have not ended.",
-				"open_jobs":    "The newest hundred of them, oldest first.",
-				"ticks":        "How many planned times came to what.",
-				"last_tick":    "The planned time of the newest tick that made a job.",
-				"last_job":     "The newest job that it made.",
+				"id":             "Grows in the order in which schedules were made.",
+				"namespace":      "Where it is, and its jobs with it; absent for the default one.",
+				"name":           "What it is called.",
+				"description":    "For people.",
+				"expressions":    "When it fires. A moment that several name counts once.",
+				"timezone":       "The IANA name of the zone in which they are read.",
+				"start":          "Nothing is planned before.",
+				"end":            "Nothing is planned at this time or later.",
+				"exclude":        "Dates and weekly windows that are left out.",
+				"jitter":         "Each tick fires later by something below this that is always the same for the same tick.",
+				"catch_up":       "What becomes of ticks that could not fire in their time.",
+				"overlap":        "What a tick does while jobs of the schedule have not ended.",
+				"template":       "The job that each tick makes.",
+				"workflow":       "The workflow of which each tick begins a run, instead of making a job.",
+				"input":          "The input of these runs.",
+				"agent":          "Makes the schedule local: this agent keeps it on its disk, executes the ticks with or without a connection, and reports them afterwards. It can't be changed.",
+				"agent_revision": "The newest revision that this agent is known to have; absent before it has any.",
+				"revision":       "Changes with the definition, pausing and resuming included; ticks leave it alone. The ETag begins with it.",
+				"created_at":     "When it was made.",
+				"updated_at":     "When its definition was changed last.",
+				"anchor":         "Where intervals count from.",
+				"paused":         "Whether it fires nothing for now.",
+				"pause_reason":   "Why it was paused.",
+				"paused_at":      "Since when it has been paused.",
+				"paused_by":      "The name of the token with which it was paused; absent when there was none.",
+				"paused_until":   "When it goes on by itself; absent when it doesn't.",
+				"next_at":        "The planned time of the next tick; absent when there is none, and while it is paused without an end.",
+				"queued":         "The planned time of the tick that waits for open jobs to end.",
+				"open":           "How many of its jobs have not ended.",
+				"open_jobs":      "The newest hundred of them, oldest first.",
+				"ticks":          "How many planned times came to what.",
+				"last_tick":      "The planned time of the newest tick that made a job.",
+				"last_job":       "The newest job that it made.",
 			},
 			"CatchUp": {
 				"policy": "last fires the newest one of them, none only one that is at most a minute late, all each of them in order.",
@@ -83,6 +85,7 @@ func (a *API) scheduleResource() resource {
 				"missed":  "Were too late for the catch-up policy.",
 				"skipped": "Gave way to open jobs, or to a newer tick.",
 				"paused":  "Fell into a pause.",
+				"unknown": "May have been executed by the agent of a local schedule, or not.",
 			},
 			"TickEntry": {
 				"seq":        "Numbers the entries of one schedule.",
@@ -193,7 +196,7 @@ func (a *API) show(row *job.Schedule, now job.Time, warn bool) *Schedule {
 	case row.PausedUntil == 0:
 		s.NextAt = 0
 	default:
-		s.NextAt = ticks.Next(rule, max(row.PausedUntil, row.Cursor))
+		s.NextAt = due.Next(rule, max(row.PausedUntil, row.Cursor))
 	}
 	if warn {
 		s.Warnings = a.warnings(rule, &s.Schedule, now)
@@ -397,5 +400,5 @@ type tickActionText struct{}
 
 // Schema implements huma.SchemaProvider.
 func (tickActionText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.TickFired, job.TickBackfilled))
+	return oneOf(wordsOf(job.TickFired, job.TickUnknown))
 }

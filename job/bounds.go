@@ -41,6 +41,8 @@ func Bounds() []Bound {
 		{"schedule_history", MaxTicksKept, UnitCount, "Entries of the history of a schedule."},
 		{"schedule_backfill", MaxBackfill, UnitCount, "Jobs of one backfill."},
 		{"schedule_catch_up", MaxCatchUp, UnitCount, "What catch_up.max may be."},
+		{"local_schedules", MaxLocalSchedules, UnitCount, "Local schedules of one agent."},
+		{"local_schedule", MaxLocalSize, UnitSize, "The definition of one of them."},
 		{"type_schema", MaxSchema, UnitSize, "The JSON Schema of a type."},
 		{"type_errors", MaxErrorPolicies, UnitCount, "What is said of the errors of a type."},
 		{"type_error_match", MaxMatch, UnitSize, "One pattern for errors."},

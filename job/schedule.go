@@ -87,6 +87,9 @@ type ScheduleSpec struct {
 	Template Template `json:"template,omitzero" msg:"te"`
 	Workflow string   `json:"workflow,omitempty" msg:"wf,omitempty"`
 	Input    JSON     `json:"input,omitempty" msg:"in,omitempty"`
+	// Agent makes the schedule local: this agent decides and executes the ticks, with or without
+	// a connection, and reports them afterwards. It never changes.
+	Agent string `json:"agent,omitempty" msg:"ag,omitempty"`
 }
 
 // Schedule is the row of one schedule. Rows are immutable; apply makes a new version.
@@ -102,6 +105,8 @@ type Schedule struct {
 	// Rev is the log index at which the definition was changed last, pausing and
 	// resuming included. Ticks leave it alone.
 	Rev uint64 `json:"revision" msg:"rv"`
+	// AgentRev is the newest revision that the agent of a local schedule is known to have.
+	AgentRev uint64 `json:"agent_revision,omitempty" msg:"ar,omitempty"`
 	// CreatedAt and UpdatedAt, of the definition, are the leader's clock.
 	CreatedAt Time `json:"created_at" msg:"ca"`
 	UpdatedAt Time `json:"updated_at" msg:"ua"`
@@ -154,6 +159,8 @@ type TickCounts struct {
 	Skipped int64 `json:"skipped" msg:"s,omitempty"`
 	// Paused fell into a pause.
 	Paused int64 `json:"paused" msg:"p,omitempty"`
+	// Unknown may have been executed by the agent of a local schedule, or not.
+	Unknown int64 `json:"unknown,omitempty" msg:"u,omitempty"`
 }
 
 // TickAction is what a tick did.
@@ -180,7 +187,13 @@ const (
 	TickManual
 	// TickBackfilled is a job made by hand for a planned time of the past.
 	TickBackfilled
+	// TickUnknown is of a local schedule whose agent has no record of it: it may have been
+	// executed or not.
+	TickUnknown
 )
+
+// Fires reports whether a planned tick with this action makes its job.
+func (a TickAction) Fires() bool { return a == TickFired || a == TickCaughtUp }
 
 // Tick is one entry of a schedule's history: what became of a planned time, or of
 // several in a row.
@@ -219,6 +232,10 @@ const (
 	MaxTicksKept = 200
 	// MaxBackfill bounds the jobs of one backfill.
 	MaxBackfill = MaxBatch
+	// MaxLocalSchedules bounds the local schedules of one agent, MaxLocalSize the definition of
+	// each as JSON, in bytes: all of them fit into one frame.
+	MaxLocalSchedules = 32
+	MaxLocalSize      = 32 << 10
 
 	// OnTime is how late the newest tick may be and still fire whatever the catch-up
 	// policy is: a change of leaders is no miss.

@@ -2,6 +2,7 @@ package job
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,9 @@ func (s *ScheduleSpec) Check() []FieldError {
 	if m := s.CatchUp.Max; m < 1 || m > MaxCatchUp {
 		bad("/catch_up/max", "is %d; it must be 1 to %d", m, MaxCatchUp)
 	}
+	if s.Agent != "" {
+		errs = append(errs, s.checkLocal()...)
+	}
 	if s.Workflow == "" {
 		return append(errs, s.Template.check()...)
 	}
@@ -55,6 +59,38 @@ func (s *ScheduleSpec) Check() []FieldError {
 	}
 	if s.Template.Type != "" {
 		bad("/template", "can't stand beside workflow: a tick makes a job or begins a run")
+	}
+	return errs
+}
+
+// checkLocal returns what an agent can't do without the cluster.
+func (s *ScheduleSpec) checkLocal() []FieldError {
+	var errs []FieldError
+	if detail := CheckName(s.Agent); detail != "" {
+		errs = append(errs, FieldError{Pointer: "/agent", Detail: detail})
+	}
+	own := *s
+	own.Template.Spec = s.Template.Filled(nil) // without what is only its type's
+	if text, _ := json.Marshal(&own); len(text) > MaxLocalSize {
+		errs = append(errs, FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; with agent the limit is %d", len(text), MaxLocalSize)})
+	}
+	t := &own.Template
+	for _, x := range []struct {
+		set     bool
+		pointer string
+	}{
+		{s.Workflow != "", "/workflow"},
+		{t.Requires != "", "/template/requires"},
+		{t.Placement != "", "/template/placement"},
+		{len(t.Concurrency) > 0, "/template/concurrency"},
+		{len(t.Rate) > 0, "/template/rate"},
+		{t.Unique != nil, "/template/unique"},
+		{t.Delay != 0, "/template/delay"},
+		{t.ExpiresIn != 0, "/template/expires_in"},
+	} {
+		if x.set {
+			errs = append(errs, FieldError{Pointer: x.pointer, Detail: "can't stand beside agent, which executes the ticks without the cluster"})
+		}
 	}
 	return errs
 }

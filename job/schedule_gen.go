@@ -171,68 +171,72 @@ func (z OverlapPolicy) Msgsize() (s int) {
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(24)
-	var zb0001Mask uint32 /* 24 bits */
+	zb0001Len := uint32(25)
+	var zb0001Mask uint32 /* 25 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Paused == false {
+	if z.AgentRev == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100
+		zb0001Mask |= 0x20
 	}
-	if z.PauseReason == "" {
+	if z.Paused == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.PausedAt == 0 {
+	if z.PauseReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.PausedBy == "" {
+	if z.PausedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.PausedUntil == 0 {
+	if z.PausedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.PausedThrough == 0 {
+	if z.PausedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Next == 0 {
+	if z.PausedThrough == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8000
+		zb0001Mask |= 0x4000
 	}
-	if z.Queued == 0 {
+	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.QueuedRun == nil {
+	if z.Queued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Open == 0 {
+	if z.QueuedRun == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.OpenJobs == nil {
+	if z.Open == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.LastTick == 0 {
+	if z.OpenJobs == nil {
 		zb0001Len--
-		zb0001Mask |= 0x200000
+		zb0001Mask |= 0x100000
 	}
-	if z.LastJob == 0 {
+	if z.LastTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Seq == 0 {
+	if z.LastJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
+	}
+	if z.Seq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -260,6 +264,11 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "rv"
 		o = append(o, 0xa2, 0x72, 0x76)
 		o = msgp.AppendUint64(o, z.Rev)
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "ar"
+			o = append(o, 0xa2, 0x61, 0x72)
+			o = msgp.AppendUint64(o, z.AgentRev)
+		}
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
@@ -269,32 +278,32 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "an"
 		o = append(o, 0xa2, 0x61, 0x6e)
 		o = msgp.AppendInt64(o, int64(z.Anchor))
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBool(o, z.Paused)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "pr"
 			o = append(o, 0xa2, 0x70, 0x72)
 			o = msgp.AppendString(o, z.PauseReason)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			o = msgp.AppendInt64(o, int64(z.PausedAt))
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "pb"
 			o = append(o, 0xa2, 0x70, 0x62)
 			o = msgp.AppendString(o, z.PausedBy)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PausedUntil))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendInt64(o, int64(z.PausedThrough))
@@ -302,17 +311,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
 		o = msgp.AppendInt64(o, int64(z.Cursor))
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -325,12 +334,12 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
@@ -345,17 +354,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.Seq)
@@ -414,6 +423,12 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rev")
+				return
+			}
+		case "ar":
+			z.AgentRev, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AgentRev")
 				return
 			}
 		case "ca":
@@ -616,7 +631,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Schedule) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.ScheduleSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.ScheduleSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.QueuedRun == nil {
 		s += msgp.NilSize
 	} else {
@@ -630,8 +645,8 @@ func (z *Schedule) Msgsize() (s int) {
 func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -664,6 +679,10 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Input == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.Agent == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -735,6 +754,11 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendBytes(o, []byte(z.Input))
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "ag"
+			o = append(o, 0xa2, 0x61, 0x67)
+			o = msgp.AppendString(o, z.Agent)
 		}
 	}
 	return
@@ -876,6 +900,12 @@ func (z *ScheduleSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Input = JSON(zb0008)
 			}
+		case "ag":
+			z.Agent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Agent")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -898,7 +928,7 @@ func (z *ScheduleSpec) Msgsize() (s int) {
 	for za0002 := range z.Exclude {
 		s += msgp.StringPrefixSize + len(z.Exclude[za0002])
 	}
-	s += 3 + msgp.Int64Size + 3 + z.CatchUp.Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input))
+	s += 3 + msgp.Int64Size + 3 + z.CatchUp.Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.StringPrefixSize + len(z.Agent)
 	return
 }
 
@@ -1267,8 +1297,8 @@ func (z TickAction) Msgsize() (s int) {
 func (z *TickCounts) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.Fired == 0 {
 		zb0001Len--
@@ -1285,6 +1315,10 @@ func (z *TickCounts) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Paused == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.Unknown == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1310,6 +1344,11 @@ func (z *TickCounts) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendInt64(o, z.Paused)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt64(o, z.Unknown)
 		}
 	}
 	return
@@ -1357,6 +1396,12 @@ func (z *TickCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Paused")
 				return
 			}
+		case "u":
+			z.Unknown, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unknown")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1371,6 +1416,6 @@ func (z *TickCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *TickCounts) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }

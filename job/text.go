@@ -12,7 +12,7 @@ var (
 	statusNames  = [...]string{"", "ready", "draining", "disconnected", "lost", "left"}
 	catchUpNames = [...]string{"last", "none", "all"}
 	overlapNames = [...]string{"allow", "skip", "queue_one", "cancel_running"}
-	tickNames    = [...]string{"", "fired", "caught_up", "missed", "skipped", "queued", "paused", "changed", "manual", "backfilled"}
+	tickNames    = [...]string{"", "fired", "caught_up", "missed", "skipped", "queued", "paused", "changed", "manual", "backfilled", "unknown"}
 )
 
 // String returns the word used in API, CLI and docs.

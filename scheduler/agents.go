@@ -55,6 +55,7 @@ type agent struct {
 	sight
 	rivals
 	twin   twinSight
+	local  localSight
 	gauges map[string]float64
 }
 
@@ -300,6 +301,7 @@ func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
 	a.session, a.node, a.connected, a.welcomed, a.gone, a.left = env.Session, env.Node, true, false, false, false
 	a.greeted, a.due, a.heard, a.ordered = 0, 0, 0, 0
 	a.twin = twinSightOf(env.Up)
+	a.local.wants = false // it asks after each welcome
 	t.renew(a, now)
 	first := a.row.FirstSeenAt
 	draining := a.row.Session == env.Session && a.row.Status == job.AgentDraining

@@ -114,6 +114,9 @@ func (t *term) happened(events []job.Event, i int, now time.Duration, fx *effect
 			t.tellTwin(a, fx)
 		}
 		return
+	case job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed:
+		t.scheduleChanged(e.Subject.Key())
+		return
 	case job.JobReleasing:
 		t.agenda.expiry.notice(e.Time) // it is in the same index
 		return

@@ -131,6 +131,11 @@ func (t *term) message(env *wire.Envelope, m *wire.Message, now time.Duration, f
 		t.twinReported(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:
 		a.twin.has, a.twin.late = m.TwinAck.Version, false
+	case m.Schedules != nil && newest:
+		a.local.wants, a.local.version = true, m.Schedules.Version
+		t.sendSchedules(a)
+	case m.Ticks != nil && newest:
+		t.ticksReported(a, m.Ticks, fx)
 	case m.Drain != nil && newest:
 		t.drain(a, fx)
 	case m.Bye != nil && newest:

@@ -29,6 +29,8 @@ type machine interface {
 	Types() []*job.Type
 	Type(key job.Key) *job.Type
 	Twin(agent job.Key) *job.Twin
+	Schedule(key job.Key) (*job.Schedule, error)
+	LocalSchedules() []*job.Schedule
 	SchemaVersion() int
 }
 

@@ -54,6 +54,7 @@ type term struct {
 	records recorder
 	agenda  agenda
 	inbox   inbox
+	local   localSchedules
 }
 
 func newTerm(s *Scheduler, number uint64) *term {
@@ -143,6 +144,9 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	}
 	for _, row := range m.Types() {
 		t.setTypePaused(row.Key(), row.Paused)
+	}
+	for _, row := range m.LocalSchedules() {
+		t.local.add(row)
 	}
 	for _, row := range m.Agents() {
 		if row.Status == job.AgentLost {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/logtest"
 	"github.com/orrery-io/orrery/job"
 )
@@ -77,7 +78,7 @@ func BenchmarkLoadPlans(b *testing.B) {
 func BenchmarkDecide(b *testing.B) {
 	row := &job.Schedule{Name: "s", Rev: 1, ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin"}}
 	row.Normalize()
-	rule, err := Rule(row)
+	rule, err := due.Rule(row)
 	if err != nil {
 		b.Fatal(err)
 	}

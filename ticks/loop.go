@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/cron"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/leader"
@@ -115,7 +116,7 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
 		if tick, ok := c.(*command.Tick); ok {
 			switch tick.Action {
 			case job.TickFired:
-				at = fireAt(row, tick.Planned)
+				at = due.FireAt(row, tick.Planned)
 			case job.TickMissed:
 				t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(x.key)), obs.Count(tick.Count), obs.Reason(tick.Reason))
 			default:
@@ -188,7 +189,7 @@ func (t *term) replan(x *plan) {
 		x.gone = true
 		return
 	}
-	if row.Paused {
+	if row.Paused || row.Agent != "" {
 		x.due = rowDue(row)
 		return
 	}
@@ -197,14 +198,14 @@ func (t *term) replan(x *plan) {
 		x.due = noMoment // decide has said so
 		return
 	}
-	next := Next(rule, max(row.Cursor, row.PausedThrough))
+	next := due.Next(rule, max(row.Cursor, row.PausedThrough))
 	switch {
-	case row.PausedThrough > row.Cursor && Next(rule, row.Cursor) != next:
+	case row.PausedThrough > row.Cursor && due.Next(rule, row.Cursor) != next:
 		x.due = 0 // what fell into the pause is to be recorded
 	case next == 0:
 		x.due = noMoment
 	default:
-		x.due = fireAt(row, next)
+		x.due = due.FireAt(row, next)
 	}
 }
 
@@ -213,19 +214,10 @@ func (x *plan) ruleOf(row *job.Schedule) (*cron.Rule, error) {
 	if x.rule != nil && x.rev == row.Rev {
 		return x.rule, nil
 	}
-	rule, err := Rule(row)
+	rule, err := due.Rule(row)
 	if err != nil {
 		return nil, err
 	}
 	x.rule, x.rev = rule, row.Rev
 	return rule, nil
-}
-
-// Rule makes the rule of a schedule, of which name, anchor and definition count. The
-// error is a *cron.Error.
-func Rule(row *job.Schedule) (*cron.Rule, error) {
-	return cron.New(cron.Config{
-		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), Anchor: row.Anchor.Time(),
-		Start: row.Start.Time(), End: row.End.Time(), Exclude: row.Exclude,
-	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cron"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -71,21 +72,15 @@ func rowDue(row *job.Schedule) job.Time {
 		return noMoment
 	case row.Paused:
 		return row.PausedUntil
+	case row.Agent != "":
+		return noMoment
 	case row.PausedThrough > row.Cursor && row.Next != 0 && row.Next <= row.PausedThrough:
 		return 0
 	case row.Next == 0:
 		return noMoment
 	default:
-		return fireAt(row, row.Next)
+		return due.FireAt(row, row.Next)
 	}
-}
-
-// fireAt is when a planned time fires.
-func fireAt(row *job.Schedule, planned job.Time) job.Time {
-	if row.Jitter == 0 {
-		return planned
-	}
-	return planned.Add(job.For(cron.Jitter(string(row.Key()), planned.Time(), row.Jitter.Duration())))
 }
 
 // look has a schedule looked at now, because it was made or changed.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -26,11 +26,11 @@ func (b *bundle) schedule(name, expression string, change func(*job.ScheduleSpec
 		row = new(*old)
 		row.ScheduleSpec = s
 	}
-	rule, err := Rule(row)
+	rule, err := due.Rule(row)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.record(&command.SetSchedule{Name: name, Spec: s, Rev: row.Rev, Anchor: now, Cursor: now, Next: Next(rule, now)})
+	b.record(&command.SetSchedule{Name: name, Spec: s, Rev: row.Rev, Anchor: now, Cursor: now, Next: due.Next(rule, now)})
 	return b.row(name)
 }
 
@@ -438,24 +438,4 @@ func TestTicksExactlyOnce(t *testing.T) {
 			play(t, func(b *bundle) { exactlyOnce(b, seed) })
 		})
 	}
-}
-
-func TestCatchUpIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		rule, err := Rule(&job.Schedule{ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * * *"}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		now := job.At(time.Now())
-		got := newest(rule, 0, now, 3)
-		if want := []job.Time{now - 2000, now - 1000, now}; !slices.Equal(got, want) {
-			t.Errorf("got %v, want %v", got, want)
-		}
-		d := deciding{row: &job.Schedule{Cursor: 1}, rule: rule, now: now}
-		d.pass(1, now-1, job.TickMissed, "")
-		c := d.commands[0].(*command.Tick)
-		if c.Count != maxCounted || !c.AtLeast || c.Through != now-1000 || c.Next != now {
-			t.Errorf("got %+v", c)
-		}
-	})
 }

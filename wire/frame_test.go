@@ -78,6 +78,15 @@ func everyKind() []Message {
 		{Twin: &Twin{Version: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{Version: 7, Seq: 1, Reported: job.JSON(`{"a":[1]}`), Replace: true, Error: "e"}},
 		{TwinAck: &TwinAck{Version: 7, Seq: 1, Reason: "r"}},
+		{Schedules: &Schedules{Version: "v", Now: 2, List: []LocalSchedule{{Schedule: job.JSON(`{"name":"s"}`), Cursor: 1}}}},
+		{Ticks: &Ticks{Seq: 1, Schedule: "s", ID: 2, Revision: 3, Next: 9, Ticks: []Tick{{
+			After: 4, Planned: 5, Through: 6, Count: 2, AtLeast: true, Action: "fired", Reason: "r",
+			Job: &TickJob{
+				Type: "t", Payload: job.JSON(`1`), PayloadBytes: []byte{1}, MaxAttempts: 1, Result: job.JSON(`2`), ResultBytes: []byte{2},
+				Attempts: []TickAttempt{{Number: 1, Started: 5, Finished: 6, Outcome: "failed", Error: &Failure{Kind: "k", Message: "m"}}}, Lines: []LogLine{{Seq: 1}},
+			},
+		}}}},
+		{TicksAck: &TicksAck{Seq: 1, Reason: "r"}},
 	}
 }
 
@@ -467,5 +476,18 @@ func numbers(v any) any {
 		return v
 	default:
 		return v
+	}
+}
+
+func TestUsersJSONDoesNotCount(t *testing.T) {
+	deep := strings.Repeat("[", 60) + strings.Repeat("]", 60)
+	for frame, want := range map[string]error{
+		`[{"post":{"data":` + deep + `}}]`:                                               nil,
+		`[{"ticks":{"ticks":[{"job":{"payload":` + deep + `,"result":` + deep + `}}]}}]`: nil,
+		`[{"ticks":{"ticks":[{"job":{"result":1,"lines":` + deep + `}}]}}]`:              ErrTooLarge,
+	} {
+		if _, err := DecodeFrame(JSON, []byte(frame), Limits{}); !errors.Is(err, want) {
+			t.Errorf("%.50s: got %v, want %v", frame, err, want)
+		}
 	}
 }

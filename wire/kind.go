@@ -35,6 +35,9 @@ const (
 	KindTwinAck
 	KindStep
 	KindStepAck
+	KindSchedules
+	KindTicks
+	KindTicksAck
 )
 
 // Route says where messages of a kind go. One kind may go to several places.
@@ -93,6 +96,9 @@ var kinds = [...]struct {
 	KindTwinAck:       {"twin_ack", ToLeader | ToAgent},
 	KindStep:          {"step", ToLeader},
 	KindStepAck:       {"step_ack", ToAgent},
+	KindSchedules:     {"schedules", ToLeader | ToAgent},
+	KindTicks:         {"ticks", ToLeader},
+	KindTicksAck:      {"ticks_ack", ToAgent},
 }
 
 // String returns the kind's name in a frame, such as "hello", and "" for the zero value.
@@ -148,5 +154,8 @@ func (m *Message) kinds() (first Kind, n int) {
 	set(m.TwinAck != nil, KindTwinAck)
 	set(m.Step != nil, KindStep)
 	set(m.StepAck != nil, KindStepAck)
+	set(m.Schedules != nil, KindSchedules)
+	set(m.Ticks != nil, KindTicks)
+	set(m.TicksAck != nil, KindTicksAck)
 	return first, n
 }

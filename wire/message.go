@@ -62,6 +62,11 @@ type Message struct {
 	Bye     *Bye     `json:"bye,omitempty" msg:"bye,omitempty"`
 	Twin    *Twin    `json:"twin,omitempty" msg:"twin,omitempty"`
 	TwinAck *TwinAck `json:"twin_ack,omitempty" msg:"twin_ack,omitempty"`
+
+	// Of local schedules.
+	Schedules *Schedules `json:"schedules,omitempty" msg:"schedules,omitempty"`
+	Ticks     *Ticks     `json:"ticks,omitempty" msg:"ticks,omitempty"`
+	TicksAck  *TicksAck  `json:"ticks_ack,omitempty" msg:"ticks_ack,omitempty"`
 }
 
 // Held names an attempt that an agent has.

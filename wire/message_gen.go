@@ -3557,8 +3557,8 @@ func (z *LogLine) Msgsize() (s int) {
 func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(30)
-	var zb0001Mask uint32 /* 30 bits */
+	zb0001Len := uint32(33)
+	var zb0001Mask uint64 /* 33 bits */
 	_ = zb0001Mask
 	if z.Hello == nil {
 		zb0001Len--
@@ -3679,6 +3679,18 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.TwinAck == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
+	}
+	if z.Schedules == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40000000
+	}
+	if z.Ticks == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
+	}
+	if z.TicksAck == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -4228,6 +4240,45 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 						o = msgp.AppendString(o, z.TwinAck.Reason)
 					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+			// string "schedules"
+			o = append(o, 0xa9, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65, 0x73)
+			if z.Schedules == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Schedules.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Schedules")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+			// string "ticks"
+			o = append(o, 0xa5, 0x74, 0x69, 0x63, 0x6b, 0x73)
+			if z.Ticks == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Ticks.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Ticks")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+			// string "ticks_ack"
+			o = append(o, 0xa9, 0x74, 0x69, 0x63, 0x6b, 0x73, 0x5f, 0x61, 0x63, 0x6b)
+			if z.TicksAck == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.TicksAck.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "TicksAck")
+					return
 				}
 			}
 		}
@@ -5083,6 +5134,57 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "schedules":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Schedules = nil
+			} else {
+				if z.Schedules == nil {
+					z.Schedules = new(Schedules)
+				}
+				bts, err = z.Schedules.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Schedules")
+					return
+				}
+			}
+		case "ticks":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Ticks = nil
+			} else {
+				if z.Ticks == nil {
+					z.Ticks = new(Ticks)
+				}
+				bts, err = z.Ticks.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Ticks")
+					return
+				}
+			}
+		case "ticks_ack":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.TicksAck = nil
+			} else {
+				if z.TicksAck == nil {
+					z.TicksAck = new(TicksAck)
+				}
+				bts, err = z.TicksAck.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "TicksAck")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -5279,6 +5381,24 @@ func (z *Message) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 8 + msgp.Uint64Size + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.TwinAck.Reason)
+	}
+	s += 10
+	if z.Schedules == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Schedules.Msgsize()
+	}
+	s += 6
+	if z.Ticks == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Ticks.Msgsize()
+	}
+	s += 10
+	if z.TicksAck == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.TicksAck.Msgsize()
 	}
 	return
 }

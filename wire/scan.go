@@ -158,6 +158,9 @@ func (s *splitter) next() ([]byte, error) {
 // values nor its depth count.
 func (s *splitter) object() (int, error) {
 	free := holdsJSON(s.b)
+	// Messages of local schedules have lists, which count. own is the depth of a field in them
+	// whose value is the user's, 0 outside of one.
+	mixed, own := startsWith(s.b, `{"ticks":`, `{"schedules":`), 0
 	depth := 1 // of the frame's array
 	for i := 0; i < len(s.b); i++ {
 		count := 0
@@ -166,6 +169,9 @@ func (s *splitter) object() (int, error) {
 			end := stringEnd(s.b[i+1:])
 			if end < 0 {
 				return 0, errCutOff
+			}
+			if mixed && own == 0 && startsWith(s.b[i:], `"result":`, `"payload":`) {
+				own = depth
 			}
 			i += end
 		case '{', '[':
@@ -181,7 +187,10 @@ func (s *splitter) object() (int, error) {
 				return i + 1, nil
 			}
 		}
-		if free {
+		if depth < own || depth == own && s.b[i] == ',' {
+			own = 0
+		}
+		if free || own > 0 {
 			continue
 		}
 		if s.values += count; s.values > s.limits.Values {
@@ -197,8 +206,12 @@ func (s *splitter) object() (int, error) {
 // holdsJSON reports whether the message at the start of b is of a kind that carries
 // JSON of the user's.
 func holdsJSON(b []byte) bool {
-	for _, kind := range []string{`{"result":`, `{"dispatch":`, `{"reply":`, `{"chunk":`, `{"call":`, `{"twin":`, `{"step":`} {
-		if len(b) >= len(kind) && string(b[:len(kind)]) == kind {
+	return startsWith(b, `{"result":`, `{"dispatch":`, `{"reply":`, `{"chunk":`, `{"call":`, `{"twin":`, `{"step":`, `{"post":`)
+}
+
+func startsWith(b []byte, prefixes ...string) bool {
+	for _, p := range prefixes {
+		if len(b) >= len(p) && string(b[:len(p)]) == p {
 			return true
 		}
 	}

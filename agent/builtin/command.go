@@ -167,8 +167,10 @@ func environment(own []string, dir string, added map[string]word, j *agent.RawJo
 	}
 	env["PWD"] = dir
 	if !j.Called() {
-		env["ORRERY_JOB_ID"] = j.ID.String()
 		env["ORRERY_ATTEMPT"] = strconv.Itoa(j.Attempt)
+	}
+	if j.ID != 0 {
+		env["ORRERY_JOB_ID"] = j.ID.String()
 		env["ORRERY_FENCE"] = strconv.FormatUint(uint64(j.Fence), 10)
 	}
 	if j.Schedule != "" {

@@ -149,7 +149,11 @@ func (p *request) build(ctx context.Context, j *agent.Job[job.JSON]) (*http.Requ
 	}
 	if !j.Called() && req.Method != http.MethodGet && req.Method != http.MethodHead {
 		// Another attempt may do it again; who knows this header does it once.
-		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), j.ID))
+		name := j.ID.String()
+		if j.Local() {
+			name = j.Schedule
+		}
+		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), name))
 	}
 	for name, value := range p.Headers {
 		if !validHeader(name, string(value)) {

@@ -38,6 +38,19 @@ func submit(ctx context.Context, c *client.Client, id string, m Measure) (*job.J
 	})
 }
 
+// schedule has the device measure by its own clock, whether or not it can reach a node.
+func schedule(ctx context.Context, c *client.Client, id, when string, m Measure) error {
+	payload, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	_, err = c.PutSchedule(ctx, "measure-"+id, client.ScheduleDefinition{
+		Expressions: []string{when}, Agent: id, Overlap: job.OverlapSkip,
+		Template: client.Submission{Type: "measure", Queue: "device/" + id, Payload: job.JSON(payload)},
+	}, client.Condition{})
+	return err
+}
+
 func (d device) handle(a *agent.Agent) { agent.Handle(a, "measure", d.measure) }
 
 func (d device) measure(ctx context.Context, j *agent.Job[Measure]) ([]float64, error) {

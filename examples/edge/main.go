@@ -1,12 +1,15 @@
-// Edge is a device at the end of a network that is often gone: it measures when a job says so,
-// and goes on while nobody can reach it.
+// Edge is a device at the end of a network that is often gone: it measures by a schedule or when a
+// job says so, and goes on while nobody can reach it.
 //
-//	edge device --id buoy-7 --sensor /sys/class/thermal/thermal_zone0/temp
+//	edge device --id buoy-7 --folder /var/lib/edge --sensor /sys/class/thermal/thermal_zone0/temp
 //	edge measure --id buoy-7 --samples 60 --every 1s
+//	edge measure --id buoy-7 --samples 5 --schedule '*/10 * * * *'
 //
-// Three things make that work, and the device's own code has none of them:
+// Four things make that work, and the device's own code has none of them:
 //
-//   - The job has a lease of an hour, so it stays the device's for as long without a
+//   - The schedule is local: the device keeps it in its folder, executes it also when it is
+//     switched on without a network, and reports the jobs when it has one again.
+//   - A single job has a lease of an hour, so it stays the device's for as long without a
 //     connection. Without it the cluster would give it to another after 15 s.
 //   - The result waits in the agent's outbox until a node has recorded it.
 //   - What was measured is stored as a checkpoint whenever there is a connection. A device that
@@ -47,8 +50,11 @@ func run(ctx context.Context, args []string) error {
 	switch {
 	case len(args) > 0 && args[0] == "device":
 		sensor := flags.String("sensor", "", "`file` that begins with a number")
+		folder := flags.String("folder", "edge-data", "`folder` for schedules and results")
 		_ = flags.Parse(args[1:])
-		a, err := agent.New(deviceConfig(*id, addrs...))
+		cfg := deviceConfig(*id, addrs...)
+		cfg.Outbox = *folder
+		a, err := agent.New(cfg)
 		if err != nil {
 			return err
 		}
@@ -58,10 +64,14 @@ func run(ctx context.Context, args []string) error {
 		var m Measure
 		flags.IntVar(&m.Samples, "samples", 10, "`how many` to take")
 		flags.DurationVar(&m.Every, "every", time.Second, "`time` between two")
+		when := flags.String("schedule", "", "measure at these `times`, instead of now")
 		_ = flags.Parse(args[1:])
 		c, err := client.New(client.Config{Addrs: addrs})
 		if err != nil {
 			return err
+		}
+		if *when != "" {
+			return schedule(ctx, c, *id, *when, m)
 		}
 		j, err := submit(ctx, c, *id, m)
 		if err != nil {

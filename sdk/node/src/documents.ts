@@ -351,6 +351,8 @@ export interface ScheduleDefinition {
 	catch_up?: { policy?: "last" | "none" | "all"; window?: Duration; max?: number };
 	/** What a tick does while jobs of the schedule have not ended. */
 	overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
+	/** Makes the schedule local: this agent executes the ticks, also without a connection. */
+	agent?: string;
 	/** The job that each tick makes. */
 	template: Submission;
 }

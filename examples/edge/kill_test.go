@@ -1,0 +1,107 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/client/clienttest"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestMain makes the test's program a device when it is given a folder. The device prints each tick
+// that it begins, and reads its sensor from stdin.
+func TestMain(m *testing.M) {
+	cfg := deviceConfig("buoy", os.Getenv("EDGE_NODE"))
+	if cfg.Outbox = os.Getenv("EDGE_FOLDER"); cfg.Outbox == "" {
+		os.Exit(m.Run())
+	}
+	a, err := agent.New(cfg)
+	if err != nil {
+		panic(err)
+	}
+	a.Use(func(next agent.HandlerFunc) agent.HandlerFunc {
+		return func(ctx context.Context, j *agent.RawJob) (any, error) {
+			fmt.Println(job.At(j.Tick))
+			return next(ctx, j)
+		}
+	})
+	device{read: func(context.Context) (v float64, _ error) {
+		if _, err := fmt.Scanln(&v); err != nil {
+			os.Exit(1) // the test is gone
+		}
+		return v, nil
+	}}.handle(a)
+	panic(a.Run(context.Background()))
+}
+
+// switchOn starts a device whose sensor gives some values, and then hangs. It returns a function
+// that waits for the next tick to begin, and one that kills the device.
+func switchOn(t *testing.T, node, folder, values string) (begun func() string, kill func()) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env, cmd.Stderr = append(os.Environ(), "EDGE_NODE="+node, "EDGE_FOLDER="+folder), t.Output()
+	in, _ := cmd.StdinPipe()
+	out, _ := cmd.StdoutPipe()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	t.Cleanup(kill)
+	_, _ = fmt.Fprint(in, values)
+	lines := bufio.NewScanner(out)
+	return func() string {
+		if !lines.Scan() {
+			t.Fatal("the device has ended")
+		}
+		return lines.Text()
+	}, kill
+}
+
+// TestKilledInTheDark kills a device twice in the middle of a tick, and has it begin once without
+// a network. Each tick becomes one job, with all its attempts.
+func TestKilledInTheDark(t *testing.T) {
+	node, folder := clienttest.Start(t), t.TempDir()
+	if err := schedule(t.Context(), node.Client, "buoy", "@every 1s", Measure{Samples: 1}); err != nil {
+		t.Fatal(err)
+	}
+	begun, kill := switchOn(t, node.URL, folder, "")
+	first := begun()
+	kill()
+
+	dark := newCable(t, node.URL)
+	dark.cut()
+	begun, kill = switchOn(t, dark.url(), folder, "1\n2\n")
+	again, second, third := begun(), begun(), begun()
+	kill()
+	if again != first {
+		t.Fatalf("it has gone on with %s, not with %s", again, first)
+	}
+
+	switchOn(t, node.URL, folder, "3\n")
+	want := []string{first + " [1] lost 1", second + " [2] lost 0", third + " [3] lost 1"}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for e, err := range node.Events(ctx, client.EventOptions{After: new(job.EventID), Types: []job.EventType{job.JobCompleted}}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		j, err := node.Get(ctx, e.Job)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprintf("%s %s lost %d", j.Tick, j.Result, j.Lost); got != want[0] {
+			t.Errorf("recorded %s, want %s", got, want[0])
+		}
+		if want = want[1:]; len(want) == 0 {
+			return
+		}
+	}
+	t.Errorf("not recorded: %v", want)
+}

@@ -1,0 +1,61 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+// executedTick is one whose job has failed once, and then ended in a state.
+func executedTick(after, planned job.Time, end job.State) command.LocalTick {
+	failed := job.Attempt{Number: 1, DispatchedAt: planned, FinishedAt: planned, Outcome: job.OutcomeFailed, Error: &job.Failure{Kind: "error"}}
+	last := failed
+	if last.Number = 2; end == job.Completed {
+		last.Outcome, last.Error = job.OutcomeCompleted, nil
+	}
+	return command.LocalTick{
+		After: after, Tick: job.Tick{Planned: planned, Count: 1, Action: job.TickFired}, Type: "measure", MaxAttempts: 2,
+		State: end, Attempts: []job.Attempt{failed, last}, Lines: []job.LogLine{{Seq: 1, Level: "info", Text: "done"}},
+	}
+}
+
+func TestLocalSchedule(t *testing.T) {
+	b := setupNewest(t)
+	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
+		c := &command.SetSchedule{Name: name, Rev: rev, Cursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
+		c.Spec.Template.Type = "other"
+		c.Spec.Normalize()
+		return c
+	}
+	b.do(set("s", "edge", 0, 10))
+	first, _ := b.m.Schedule("s")
+	report := func(agent string, ticks ...command.LocalTick) *command.ReportTicks {
+		return &command.ReportTicks{Schedule: "s", ID: first.ID, Agent: agent, Rev: first.Rev, Ticks: ticks}
+	}
+	b.refused(set("s", "", first.Rev, 0), "agent_fixed")
+	b.refused(report("stranger", executedTick(10, 20, job.Completed)), job.ErrScheduleNotFound.Code)
+
+	// The schedule gets other times while the agent is away; an answer is lost, and then a report.
+	b.do(set("s", "edge", first.Rev, 1000))
+	b.do(report("edge", executedTick(10, 20, job.Completed)))
+	b.do(report("edge", executedTick(10, 20, job.Completed), executedTick(20, 30, job.Completed)))
+	b.do(report("edge", executedTick(40, 50, job.Failed)))
+	s, _ := b.m.Schedule("s")
+	if s.Ticks != (job.TickCounts{Fired: 3, Unknown: 1}) || s.Open != 0 || s.AgentRev != first.Rev {
+		t.Errorf("got %+v", s)
+	}
+	j, err := b.m.Job(t.Context(), s.LastJob)
+	if err != nil || j.Type != "measure" || j.Tick != 50 || j.Failures != 2 || j.ErrorGroup == "" || j.Requires != "id=edge" {
+		t.Errorf("got %+v, %v", j, err)
+	}
+
+	b.do(&command.DeleteSchedule{Name: "s"})
+	b.do(set("s", "edge", 0, 10))
+	b.refused(report("edge", executedTick(40, 50, job.Failed)), job.ErrScheduleNotFound.Code)
+	for i := 1; i < job.MaxLocalSchedules; i++ {
+		b.do(set(fmt.Sprint("s", i), "edge", 0, 10))
+	}
+	b.refused(set("more", "edge", 0, 10), "too_many_schedules")
+}

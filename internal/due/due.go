@@ -1,0 +1,137 @@
+package due
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/cron"
+	"github.com/orrery-io/orrery/job"
+)
+
+// maxCounted is how far ticks in a row are counted; beyond it the history says "at least".
+const maxCounted = 1000
+
+// Ticks returns what becomes of the ticks after the cursor of a schedule that is not paused,
+// oldest first: paused, missed, fired or caught up. Overlap is the caller's to decide. More may
+// be due once the cursor has moved past these.
+func Ticks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
+	from := row.Cursor
+	if row.PausedThrough > from {
+		if paused := Span(rule, from, row.PausedThrough, job.TickPaused, "the schedule was paused"); paused != nil {
+			return paused
+		}
+		from = row.PausedThrough
+	}
+	next := Next(rule, from)
+	if next == 0 || FireAt(row, next) > now {
+		return nil
+	}
+	// What was planned before the longest jitter has come due for certain; of what is
+	// younger only the first tick is looked at, so that they keep their order.
+	through := max(next, now-job.Time(row.Jitter))
+	chosen := choose(row, rule, from, through, now)
+	if len(chosen) == 0 {
+		return Span(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
+	}
+	var ticks []job.Tick
+	if chosen[0] > next {
+		ticks = Span(rule, from, chosen[0]-1, job.TickMissed, missedReason(row.CatchUp))
+	}
+	for i, planned := range chosen {
+		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
+		if now.Sub(FireAt(row, planned)) > job.OnTime || i < len(chosen)-1 {
+			t.Action, t.Reason = job.TickCaughtUp, fmt.Sprintf("%s late", now.Sub(planned))
+		}
+		ticks = append(ticks, t)
+	}
+	return ticks
+}
+
+// Span returns one entry for all ticks in (from, through], nil when there are none.
+func Span(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
+	first := Next(rule, from)
+	if first == 0 || first > through {
+		return nil
+	}
+	span := job.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
+	for t := Next(rule, first); t != 0 && t <= through; t = Next(rule, t) {
+		if span.Through = t; span.Count == maxCounted {
+			span.AtLeast = true
+			span.Through = newest(rule, t-1, through, 1)[0]
+			break
+		}
+		span.Count++
+	}
+	return []job.Tick{span}
+}
+
+// choose returns those of the ticks in (from, through] that the catch-up policy has
+// fire, oldest first.
+func choose(row *job.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
+	c := row.CatchUp
+	from = max(from, now-job.Time(c.Window)-1)
+	n := 1
+	if c.Policy == job.CatchUpAll {
+		n = c.Max
+	}
+	list := newest(rule, from, through, n)
+	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(FireAt(row, list[0])) > job.OnTime {
+		return nil
+	}
+	return list
+}
+
+func missedReason(c job.CatchUp) string {
+	switch c.Policy {
+	case job.CatchUpNone:
+		return "it could not be decided in time, and catch_up is none"
+	case job.CatchUpAll:
+		return fmt.Sprintf("it could not be decided in time, and catch_up takes the newest %d of the last %s", c.Max, c.Window)
+	case job.CatchUpLast:
+	}
+	return fmt.Sprintf("it could not be decided in time, and catch_up takes the newest one of the last %s", c.Window)
+}
+
+// Next returns the first planned time of a rule behind a moment, 0 when there is none.
+func Next(r *cron.Rule, after job.Time) job.Time {
+	next, ok := r.Next(after.Time())
+	if !ok {
+		return 0
+	}
+	return job.At(next)
+}
+
+// newest returns up to n of the newest ticks in (after, through], oldest first. A rule
+// only tells what comes next: it is asked from twice as far back each time, until
+// there are enough, so about 2n ticks are looked at.
+func newest(r *cron.Rule, after, through job.Time, n int) []job.Time {
+	for back := job.Time(job.Second); ; back *= 2 {
+		from := max(after, through-back)
+		var list []job.Time
+		for t := Next(r, from); t != 0 && t <= through; t = Next(r, t) {
+			list = append(list, t)
+		}
+		if len(list) >= n {
+			return list[len(list)-n:]
+		}
+		if from == after {
+			return list
+		}
+	}
+}
+
+// FireAt is when a planned time fires.
+func FireAt(row *job.Schedule, planned job.Time) job.Time {
+	if row.Jitter == 0 {
+		return planned
+	}
+	return planned.Add(job.For(cron.Jitter(string(row.Key()), planned.Time(), row.Jitter.Duration())))
+}
+
+// Rule makes the rule of a schedule, of which name, anchor and definition count. The
+// error is a *cron.Error.
+func Rule(row *job.Schedule) (*cron.Rule, error) {
+	return cron.New(cron.Config{
+		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), Anchor: row.Anchor.Time(),
+		Start: row.Start.Time(), End: row.End.Time(), Exclude: row.Exclude,
+	})
+}

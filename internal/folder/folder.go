@@ -1,0 +1,77 @@
+package folder
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// partial ends the name of a file that is being written.
+const partial = ".new"
+
+// Claim makes the folder if need be, and locks it until the result is closed or the process
+// ends. It fails when another process has the folder, or when it was made for another owner.
+func Claim(dir, owner string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err = lock(f); err == nil {
+		err = checkOwner(dir, owner)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func checkOwner(dir, owner string) error {
+	name := filepath.Join(dir, "owner")
+	was, err := os.ReadFile(name)
+	if errors.Is(err, os.ErrNotExist) {
+		return Write(name, []byte(owner))
+	}
+	if err == nil && string(was) != owner {
+		return fmt.Errorf("it belongs to %q; give %q a folder of its own", was, owner)
+	}
+	return err
+}
+
+// List returns the paths of the files with a suffix, in the order of their names. It removes
+// those that a process before has not written to their end.
+func List(dir, suffix string) ([]string, error) {
+	files, err := os.ReadDir(dir)
+	var names []string
+	for _, f := range files {
+		switch name := filepath.Join(dir, f.Name()); {
+		case strings.HasSuffix(name, suffix+partial):
+			_ = os.Remove(name) // it is only in the way
+		case strings.HasSuffix(name, suffix):
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
+// Write replaces a file, and returns when the disk has it.
+func Write(name string, data []byte) error {
+	f, err := os.OpenFile(name+partial, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = os.Rename(name+partial, name)
+	}
+	if err != nil {
+		_ = os.Remove(name + partial) // the disk may be full
+		return err
+	}
+	return syncNames(filepath.Dir(name))
+}

@@ -1,0 +1,183 @@
+package scheduler
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/wire"
+)
+
+// localSchedules finds the local schedules of an agent, and the agent of one that was deleted.
+// The zero value has none.
+type localSchedules struct {
+	ofAgent map[job.Key][]job.Key // sorted
+	agentOf map[job.Key]job.Key
+}
+
+func (l *localSchedules) add(row *job.Schedule) {
+	if l.ofAgent == nil {
+		l.ofAgent, l.agentOf = make(map[job.Key][]job.Key), make(map[job.Key]job.Key)
+	}
+	agent := job.KeyOf(row.Namespace, row.Agent)
+	l.agentOf[row.Key()] = agent
+	l.ofAgent[agent] = append(l.ofAgent[agent], row.Key())
+	slices.Sort(l.ofAgent[agent])
+}
+
+func (l *localSchedules) remove(key job.Key) {
+	agent, ok := l.agentOf[key]
+	if !ok {
+		return
+	}
+	delete(l.agentOf, key)
+	l.ofAgent[agent] = slices.DeleteFunc(l.ofAgent[agent], func(k job.Key) bool { return k == key })
+	if len(l.ofAgent[agent]) == 0 {
+		delete(l.ofAgent, agent)
+	}
+}
+
+// localSight is what an agent knows of its local schedules.
+type localSight struct {
+	// version is that of the list that it has, or that is on its way.
+	version string
+	// wants means that its session has asked for them. sending is set while an answer waits for
+	// the confirmation of a majority, saving while a report is on its way into the log.
+	wants, sending, saving bool
+}
+
+// scheduleChanged tells the agent that had a schedule, and the one that has it.
+func (t *term) scheduleChanged(key job.Key) {
+	t.sendSchedules(t.agents[t.local.agentOf[key]])
+	t.local.remove(key)
+	if row, err := t.s.machine.Schedule(key); err == nil && row.Agent != "" {
+		t.local.add(row)
+		t.sendSchedules(t.agents[t.local.agentOf[key]])
+	}
+}
+
+// sendSchedules sends an agent its local schedules, unless it has them. The agent forgets what
+// is not in the list, so only a leader that a majority has confirmed sends one.
+func (t *term) sendSchedules(a *agent) {
+	if a == nil || !a.local.wants || a.local.sending {
+		return
+	}
+	a.local.sending = true
+	t.whenConfirmed(func(_ time.Duration, fx *effects) {
+		a.local.sending = false
+		m, err := t.schedulesOf(a)
+		if err != nil {
+			t.log.Error("local schedules not sent", obs.Agent(a.id), obs.Err(err))
+			return
+		}
+		if a.local.wants && m.Version != a.local.version {
+			a.local.version = m.Version
+			fx.send(a, wire.Message{Schedules: m})
+		}
+	})
+}
+
+// schedulesOf returns the definitions of an agent's local schedules, with the defaults of their
+// types. The version is a checksum of them.
+func (t *term) schedulesOf(a *agent) (*wire.Schedules, error) {
+	m, sum := &wire.Schedules{Now: int64(wall())}, fnv.New64a()
+	for _, key := range t.local.ofAgent[a.key] {
+		row, err := t.s.machine.Schedule(key)
+		if err != nil || row.Agent != a.id {
+			continue // it was deleted, as the feed is about to tell
+		}
+		def := job.Schedule{
+			ID: row.ID, Namespace: row.Namespace, Name: row.Name, ScheduleSpec: row.ScheduleSpec, Rev: row.Rev,
+			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, Anchor: row.Anchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
+		}
+		if of := t.s.machine.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
+			def.Template.Spec = row.Template.Filled(of.Defaults)
+		}
+		var text bytes.Buffer
+		enc := json.NewEncoder(&text)
+		enc.SetEscapeHTML(false)
+		if err := enc.Encode(&def); err != nil {
+			return nil, fmt.Errorf("encode schedule %s: %w", key, err)
+		}
+		sum.Write(text.Bytes())
+		m.List = append(m.List, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), Cursor: int64(row.Cursor)})
+	}
+	m.Version = strconv.FormatUint(sum.Sum64(), 16)
+	return m, nil
+}
+
+// ticksReported has a report recorded, and tells the agent. One that is passed over comes again:
+// there is one at a time of an agent, and they share the room of log lines.
+func (t *term) ticksReported(a *agent, m *wire.Ticks, fx *effects) {
+	namespace, _ := a.key.Split()
+	size := m.Msgsize()
+	if a.local.saving || t.logBacklog > 0 && t.logBacklog+size > t.s.cfg.LogBytes {
+		return
+	}
+	a.local.saving = true
+	t.logBacklog += size
+	c := &command.ReportTicks{Schedule: m.Schedule, ID: m.ID, Agent: a.id, Rev: m.Revision, Next: job.Time(m.Next)}
+	for i := range m.Ticks {
+		c.Ticks = append(c.Ticks, localTick(&m.Ticks[i]))
+	}
+	session := a.session
+	done := func(r command.Result, err error, fx *effects) {
+		t.logBacklog -= size
+		a.local.saving = false
+		ack := wire.TicksAck{Seq: m.Seq}
+		switch {
+		case a.session != session, err != nil, r.Err != nil && r.Err.Kind != job.NotFound:
+			return // it comes again
+		case r.Err != nil:
+			ack.Reason = r.Err.Message
+		}
+		fx.send(a, wire.Message{TicksAck: &ack})
+	}
+	fx.records = append(fx.records, record{command.Item{Namespace: namespace, Command: c}, done})
+}
+
+// localTick converts a tick that the agent's node has checked.
+func localTick(m *wire.Tick) command.LocalTick {
+	c := command.LocalTick{
+		After: job.Time(m.After),
+		Tick:  job.Tick{Planned: job.Time(m.Planned), Through: job.Time(m.Through), Count: m.Count, AtLeast: m.AtLeast, Reason: m.Reason},
+	}
+	_ = c.Tick.Action.UnmarshalText([]byte(m.Action))
+	j := m.Job
+	if j == nil {
+		return c
+	}
+	c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts = j.Type, j.Payload, j.PayloadBytes, j.MaxAttempts
+	c.Result, c.ResultBytes = j.Result, j.ResultBytes
+	var last job.Attempt
+	for _, at := range j.Attempts {
+		last = job.Attempt{Number: at.Number, DispatchedAt: job.Time(at.Started), FinishedAt: job.Time(max(at.Started, at.Finished, 1))}
+		_ = last.Outcome.UnmarshalText([]byte(at.Outcome))
+		last.Error, _ = failureOf(at.Error)
+		c.Attempts = append(c.Attempts, last)
+	}
+	switch last.Outcome {
+	case job.OutcomeCompleted:
+		c.State = job.Completed
+	case job.OutcomeTimedOut:
+		c.State = job.TimedOut
+	case job.OutcomeCancelled:
+		c.State = job.Cancelled
+	default:
+		c.State = job.Failed
+	}
+	if last.Error != nil {
+		c.Pattern = job.FoldMessage(last.Error.Message)
+	}
+	for i := range j.Lines {
+		c.Lines = append(c.Lines, lineOf(&j.Lines[i]))
+	}
+	return c
+}
