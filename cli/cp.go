@@ -153,7 +153,7 @@ func (c *copier) listing(ctx context.Context, folder string) (map[string]*builti
 			return nil, err
 		}
 		for _, f := range l.Files {
-			all[strings.TrimPrefix(strings.TrimPrefix(f.Path, path.Clean(folder)), "/")] = f
+			all[strings.TrimPrefix(f.Path, path.Clean(folder)+"/")] = f
 		}
 		if after = l.Next; after == "" {
 			return all, nil

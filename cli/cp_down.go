@@ -42,6 +42,13 @@ func (c *copier) downFolder(ctx context.Context, source, target string) error {
 	if err := os.MkdirAll(target, 0o755); err != nil {
 		return err
 	}
+	inTheWay := func(below string, folder bool) bool {
+		f := there[below]
+		return f != nil && (folder && f.Type == "file" || !folder && f.Type == "folder")
+	}
+	if err := c.pruneLocal(target, inTheWay); err != nil {
+		return err
+	}
 	for below, info := range there {
 		// The agent says these names.
 		if !filepath.IsLocal(filepath.FromSlash(below)) {
@@ -51,6 +58,7 @@ func (c *copier) downFolder(ctx context.Context, source, target string) error {
 		case "file":
 			err = c.fetch(ctx, info, filepath.Join(target, filepath.FromSlash(below)))
 		case "folder":
+			err = os.MkdirAll(filepath.Join(target, filepath.FromSlash(below)), 0o755)
 		default:
 			c.a.notef("%s is left out: it is neither a file nor a folder\n", info.Path)
 		}
@@ -58,19 +66,23 @@ func (c *copier) downFolder(ctx context.Context, source, target string) error {
 			return err
 		}
 	}
+	return c.pruneLocal(target, func(below string, _ bool) bool { return there[below] == nil })
+}
+
+// pruneLocal removes the chosen files and folders below target, if --delete was given.
+func (c *copier) pruneLocal(target string, chosen func(below string, folder bool) bool) error {
 	if !c.prune {
 		return nil
 	}
-	return filepath.WalkDir(target, func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		below, err := filepath.Rel(target, name)
-		if err != nil || there[filepath.ToSlash(below)] != nil {
+	return fs.WalkDir(os.DirFS(target), ".", func(below string, d fs.DirEntry, err error) error {
+		if err != nil || below == "." || !chosen(below, d.IsDir()) {
 			return err
 		}
 		c.removed++
-		return os.Remove(name)
+		if err := os.RemoveAll(filepath.Join(target, filepath.FromSlash(below))); err != nil || !d.IsDir() {
+			return err
+		}
+		return fs.SkipDir
 	})
 }
 
@@ -141,6 +153,9 @@ func (c *copier) receive(ctx context.Context, info *builtin.FileInfo, f *os.File
 					return err
 				}
 				break
+			}
+			if part.Answer != nil {
+				return nil // also when the file has shrunk, which its checksum tells
 			}
 			if len(part.DataBytes) == 0 {
 				continue

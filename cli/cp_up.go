@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -47,6 +49,9 @@ func (c *copier) upFolder(ctx context.Context, source, target string) error {
 	if err != nil {
 		return err
 	}
+	if source, err = filepath.EvalSymlinks(source); err != nil { // a link would seem empty
+		return err
+	}
 	err = filepath.WalkDir(source, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -58,28 +63,45 @@ func (c *copier) upFolder(ctx context.Context, source, target string) error {
 		below = filepath.ToSlash(below)
 		old := there[below]
 		delete(there, below)
-		switch {
-		case d.IsDir():
-			return nil
-		case !d.Type().IsRegular():
+		if !d.IsDir() && !d.Type().IsRegular() {
 			c.a.notef("%s is left out: it is neither a file nor a folder\n", name)
 			return nil
 		}
-		return c.send(ctx, name, path.Join(target, below), old)
+		if c.prune && old != nil && d.IsDir() != (old.Type == "folder") {
+			if err := c.remove(ctx, there, below, old); err != nil {
+				return err
+			}
+			old = nil
+		}
+		switch to := path.Join(target, below); {
+		case !d.IsDir():
+			return c.send(ctx, name, to, old)
+		case old == nil && to != ".":
+			_, err = ask[any](ctx, c, "file.put", map[string]any{"path": to, "folder": true}, 0)
+		}
+		return err
 	})
 	if err != nil || !c.prune {
 		return err
 	}
-	for _, f := range there {
-		if f.Type == "folder" {
-			continue // it may have been emptied; what is in it is listed, too
+	for _, below := range slices.Sorted(maps.Keys(there)) {
+		if f := there[below]; f != nil {
+			if err := c.remove(ctx, there, below, f); err != nil {
+				return err
+			}
 		}
-		if _, err := ask[any](ctx, c, "file.delete", map[string]any{"path": f.Path}, 0); err != nil {
-			return err
-		}
-		c.removed++
 	}
 	return nil
+}
+
+// remove removes a file or a folder of the agent, and takes what was in it out of the listing.
+func (c *copier) remove(ctx context.Context, there map[string]*builtin.FileInfo, below string, f *builtin.FileInfo) error {
+	if f.Type == "folder" {
+		maps.DeleteFunc(there, func(name string, _ *builtin.FileInfo) bool { return strings.HasPrefix(name, below+"/") })
+	}
+	c.removed++
+	_, err := ask[any](ctx, c, "file.delete", map[string]any{"path": f.Path, "recursive": true}, 0)
+	return err
 }
 
 // fileSum is the checksum of a local file.
@@ -107,7 +129,7 @@ func (c *copier) send(ctx context.Context, source, target string, old *builtin.F
 	if err != nil {
 		return err
 	}
-	if old != nil && old.SHA256 == sum {
+	if old != nil && old.SHA256 == sum && old.Mode == info.Mode().Perm().String() {
 		c.same++
 		return nil
 	}

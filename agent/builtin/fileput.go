@@ -19,6 +19,8 @@ import (
 type put struct {
 	Path string  `json:"path"`
 	Data content `json:"data"`
+	// Folder makes an empty folder instead.
+	Folder bool `json:"folder"`
 	// Mode is for a new file, as in "755".
 	Mode word `json:"mode"`
 	// The rest is for files in parts. SHA256 and Size are of the whole file, by which its parts
@@ -86,6 +88,9 @@ func (p *put) check() (fs.FileMode, error) {
 	if name == "." || isPart(path.Base(name)) {
 		return 0, badPayload("must name a file in \"path\"")
 	}
+	if p.Folder && (len(p.Data) > 0 || p.Mode != "") {
+		return 0, badPayload("has data or a mode for a folder")
+	}
 	p.Path = name
 	sum := sha256.Sum256(p.Data)
 	whole := hex.EncodeToString(sum[:])
@@ -118,6 +123,9 @@ func (p *put) check() (fs.FileMode, error) {
 
 // add writes a part, and gives the file its name when nothing is missing.
 func (f *jail) add(ctx context.Context, p *put, mode fs.FileMode) (*FilePut, error) {
+	if p.Folder {
+		return &FilePut{Path: p.Path, Done: true}, f.root.MkdirAll(p.Path, 0o755)
+	}
 	dir := path.Dir(p.Path)
 	if err := f.root.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
