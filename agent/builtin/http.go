@@ -36,6 +36,10 @@ const (
 	maxHeaders = 64 << 10
 	// maxAnswer bounds its body in a result, which has to leave room for the rest.
 	maxAnswer = job.MaxPayload / 2
+	// All requests together read no more than largeAnswers bodies beyond smallAnswer bytes at once:
+	// 32 MiB. The others wait, and their servers with them.
+	smallAnswer  = 16 << 10
+	largeAnswers = 64
 	// maxWait bounds what Retry-After may ask for.
 	maxWait = 24 * time.Hour
 )
@@ -48,16 +52,21 @@ func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
 	if err != nil {
 		return err
 	}
-	r := &requester{transport: &http.Transport{
+	r := &requester{large: make(chan struct{}, largeAnswers), transport: &http.Transport{
 		// No proxy: it would look up names itself, and reach what may not be reached.
 		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxHeaders,
 		TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second, MaxIdleConns: 100,
+		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}, // instead of 4 MiB for each that waits
 	}}
 	agent.Handle(a, "http", r.run)
 	return nil
 }
 
-type requester struct{ transport *http.Transport }
+type requester struct {
+	transport *http.Transport
+	// large has a token for each large body that is being read.
+	large chan struct{}
+}
 
 // request is the payload of http.
 type request struct {
@@ -107,7 +116,7 @@ func (r *requester) run(ctx context.Context, j *agent.Job[job.JSON]) (*response,
 	}
 	defer resp.Body.Close()
 	most := cmp.Or(p.MaxBody, maxAnswer)
-	body, err := io.ReadAll(io.LimitReader(resp.Body, int64(most)+1))
+	body, err := r.read(ctx, io.LimitReader(resp.Body, int64(most)+1))
 	if err != nil {
 		return nil, unreachable(ctx, req, err)
 	}
@@ -118,6 +127,21 @@ func (r *requester) run(ctx context.Context, j *agent.Job[job.JSON]) (*response,
 		return nil, agent.Permanent(failure("too_large", "%s answers with more than %s", place(resp.Request.URL), most))
 	}
 	return answer(resp, body), nil
+}
+
+// read returns a body. A large one waits for its turn.
+func (r *requester) read(ctx context.Context, body io.Reader) ([]byte, error) {
+	head, err := io.ReadAll(io.LimitReader(body, smallAnswer))
+	if err != nil || len(head) < smallAnswer {
+		return head, err
+	}
+	select {
+	case r.large <- struct{}{}:
+		defer func() { <-r.large }()
+		return io.ReadAll(io.MultiReader(bytes.NewReader(head), body))
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }
 
 // build makes the request.

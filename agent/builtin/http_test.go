@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/agent"
 )
@@ -150,4 +151,26 @@ func TestHTTPKeepsKeysFromOtherHosts(t *testing.T) {
 			t.Errorf("%s gets %v", next, r.Header)
 		}
 	}
+}
+
+func TestLargeAnswersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &requester{large: make(chan struct{}, 1)}
+		r.large <- struct{}{}
+		read := make(chan int, 2)
+		for _, size := range []int{maxAnswer, 10} {
+			go func() {
+				body, _ := r.read(t.Context(), strings.NewReader(strings.Repeat("x", size)))
+				read <- len(body)
+			}()
+		}
+		synctest.Wait()
+		if len(read) != 1 || <-read != 10 {
+			t.Fatal("not the small one alone was read")
+		}
+		<-r.large
+		if n := <-read; n != maxAnswer || len(r.large) != 0 {
+			t.Errorf("%d bytes were read, and %d turns are taken", n, len(r.large))
+		}
+	})
 }
