@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -16,31 +17,44 @@ import (
 
 // callFlags say who is called.
 type callFlags struct {
-	opts  client.CallOptions
-	all   bool
-	input string
+	opts     client.CallOptions
+	all      bool
+	input    string
+	sentinel string
 }
 
 func (f *callFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.opts.Agent, "on", "", "the `agent` with this id")
+	flags.StringVar(&f.opts.Agent, "on", "", "the `agent` with this id, or all that fit a selector such as env=prod or id=a|b")
 	flags.StringVar(&f.opts.Selector, "select", "", selectHelp)
 	flags.StringVar(&f.opts.Target, "target", "", "how many of them, taken at random: a `number`, 20% or all (default 1)")
 	flags.BoolVar(&f.all, "all", false, "all of them, as --target all")
 	flags.IntVar(&f.opts.Enough, "enough", 0, "end when so `many` have answered")
+	flags.StringVar(&f.sentinel, "sentinel", "", "end when an agent sends or returns this `JSON`")
+	flags.BoolVar(&f.opts.Forget, "forget", false, "return as soon as the agents have the call")
 	flags.DurationVar(&f.opts.Timeout, "timeout", 0, "how `long` they have (default 30s)")
 	flags.DurationVar(&f.opts.Stall, "stall", 0, "end when nobody has said anything for so `long`")
 	flags.StringVar(&f.input, "input", "", "what the handlers read while they run: a `file`, or - for stdin")
 	cmd.MarkFlagsMutuallyExclusive("on", "select")
-	cmd.MarkFlagsMutuallyExclusive("on", "target", "all")
+	cmd.MarkFlagsMutuallyExclusive("target", "all")
 }
 
 // options are those of the call.
 func (f *callFlags) options() client.CallOptions {
+	opts := f.opts
+	opts.Sentinel = job.JSON(f.sentinel)
 	if f.all {
-		f.opts.Target = "all"
+		opts.Target = "all"
 	}
-	return f.opts
+	if opts.Agent != "" && job.CheckName(opts.Agent) != "" { // what can't be an id is a selector
+		opts.Agent, opts.Selector, opts.Target = "", opts.Agent, cmp.Or(opts.Target, "all")
+	}
+	return opts
+}
+
+// several reports whether more than one agent may answer.
+func several(opts client.CallOptions) bool {
+	return opts.Agent == "" && !slices.Contains([]string{"", "1", "one"}, opts.Target)
 }
 
 func newCall(a *app) *cobra.Command {
@@ -95,14 +109,18 @@ input from it.
 The exit code is that of the program, or 1 when it has failed on one of several agents.`,
 		Example: `  orrery exec -- uname -a
   orrery exec --all -- df -h /
-  orrery exec --select group=web --all --timeout 10m -- systemctl restart nginx
+  orrery exec --on group=web --timeout 10m -- systemctl restart nginx
   tar c site | orrery exec --on web-1 -- tar x -C /srv`,
 		Args: takes(1, -1, "a program after --"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.input == "" && piped(a.in) {
+			if f.input == "" && !f.opts.Forget && piped(a.in) {
 				f.input = "-"
 			}
-			return a.callWith(cmd.Context(), "exec", map[string][]string{"argv": args}, &f)
+			payload := map[string]any{"argv": args}
+			if !several(f.options()) && !a.json {
+				payload["raw"] = true // its output may be piped on, and need not be text
+			}
+			return a.callWith(cmd.Context(), "exec", payload, &f)
 		},
 	}
 	f.add(cmd)
@@ -144,7 +162,7 @@ func (a *app) call(ctx context.Context, typ string, payload any, opts client.Cal
 	if err != nil {
 		return err
 	}
-	s := callShow{a: a, many: opts.Agent == "" && opts.Target != "" && opts.Target != "1", program: typ == "exec"}
+	s := callShow{a: a, many: several(opts), program: typ == "exec"}
 	for p, err := range c.Call(ctx, typ, payload, opts) {
 		if err != nil {
 			return err
@@ -179,7 +197,7 @@ func (s *callShow) show(p *client.CallPart) {
 	case p.Answer != nil:
 		s.good++
 		if !s.program {
-			s.text(p.Agent, string(p.Answer.Result)+string(p.Answer.ResultBytes), false)
+			s.data(p.Agent, p.Answer.Result, p.Answer.ResultBytes)
 			break
 		}
 		var out struct {
@@ -191,11 +209,20 @@ func (s *callShow) show(p *client.CallPart) {
 	case p.End != nil:
 		s.over = *p.End
 	case p.Line != nil:
-		s.text(p.Agent, p.Line.Text, p.Line.Level == "stderr" || !s.program)
+		s.text(p.Agent, p.Line.Text+"\n", p.Line.Level == "stderr" || !s.program)
 	case p.Progress != nil:
 	default:
-		s.text(p.Agent, string(p.Data)+string(p.DataBytes), false)
+		s.data(p.Agent, p.Data, p.DataBytes)
 	}
+}
+
+// data shows JSON as a line, and the raw bytes of a single agent as they are.
+func (s *callShow) data(agent string, text job.JSON, raw []byte) {
+	if len(raw) > 0 && !s.many && !s.a.json {
+		s.a.printf("%s", raw)
+		return
+	}
+	s.text(agent, string(text)+string(raw), false)
 }
 
 // text shows lines of an agent; aside means that they are not what was asked for.
@@ -218,6 +245,9 @@ func (s *callShow) text(agent, text string, aside bool) {
 
 // end says what has gone wrong.
 func (s *callShow) end() error {
+	if !s.over.Expired() {
+		s.over.Silent = nil // they were not waited for
+	}
 	if len(s.failed) == 0 && len(s.over.Silent) == 0 {
 		return nil
 	}

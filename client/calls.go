@@ -29,6 +29,8 @@ type CallOptions struct {
 	Target string
 	// Enough ends the call when so many have answered; zero waits for all.
 	Enough int
+	// Sentinel ends the call when an agent sends or returns this value; empty is none.
+	Sentinel job.JSON
 	// Timeout is how long the handlers have; Stall ends the call when nobody has said anything
 	// for so long. Zero is 30 s, and never.
 	Timeout, Stall time.Duration
@@ -98,7 +100,7 @@ type CallAnswer struct {
 
 // CallEnd says how a call has ended.
 type CallEnd struct {
-	// Reason is answered, enough, timeout or stalled.
+	// Reason is answered, enough, sentinel, timeout or stalled.
 	Reason string `json:"ended"`
 	Asked  int    `json:"asked"`
 	// Silent are the agents that have not answered.
@@ -174,7 +176,8 @@ func callRequest(typ string, args any, opts CallOptions) (request, error) {
 	set("enough", strconv.Itoa(opts.Enough), opts.Enough > 0 && opts.Agent == "")
 	set("timeout", opts.Timeout.String(), opts.Timeout > 0)
 	set("stall", opts.Stall.String(), opts.Stall > 0)
-	set("forget", "true", opts.Forget)
+	set("mode", "forget", opts.Forget)
+	set("sentinel", string(opts.Sentinel), len(opts.Sentinel) > 0)
 	if opts.Input != nil {
 		return withInput(r, args, opts.Input)
 	}
@@ -280,6 +283,9 @@ func decodeAnswer(a *CallAnswer, into any) error {
 			*raw = a.Result
 		}
 		return nil
+	}
+	if len(a.ResultBytes) > 0 {
+		return fmt.Errorf("agent %s has answered with raw bytes, which only a []byte takes", a.Agent)
 	}
 	if len(a.Result) == 0 {
 		return nil

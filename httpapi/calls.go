@@ -30,7 +30,7 @@ type CallAnswer struct {
 
 // CallEnd says how a call has ended.
 type CallEnd struct {
-	Reason string   `json:"ended" doc:"answered: all have; enough: as many as were asked for; timeout; stalled: nobody said anything for so long."`
+	Reason string   `json:"ended" doc:"answered: all have; enough: as many as were asked for; sentinel: one has said that value; timeout; stalled: nobody said anything for so long."`
 	Asked  int      `json:"asked" doc:"How many agents were asked."`
 	Silent []string `json:"silent,omitempty" doc:"Those that have not answered."`
 }
@@ -66,6 +66,7 @@ const (
 // What ends a call before all have answered.
 var (
 	errEnough       = errors.New("as many as were asked for have answered")
+	errSentinel     = errors.New("an agent has said the sentinel")
 	errCallTimedOut = errors.New("not all agents have answered in time")
 	errStalled      = errors.New("the agents have said nothing for too long")
 )
@@ -83,7 +84,8 @@ func (a *API) callResource() resource {
 		{name: "stall", kind: "duration", doc: "End the call when no agent says anything for so long."},
 		{name: "input", kind: "boolean", doc: "The body is not the payload but what the handler reads while it runs, as it comes: raw bytes of any type, or with application/x-ndjson a JSON value on each line. It may be as long as it likes. timeout is 24h then."},
 		{name: payloadHeader, in: "header", kind: "string", doc: "The payload of a call with input, as JSON.", example: `{"argv":["tar","x"]}`},
-		{name: "forget", kind: "boolean", doc: "Answer as soon as the agents have the call. Nobody hears what becomes of it."},
+		{name: "mode", kind: "string", def: "wait", doc: "wait for the answers, or forget: answer as soon as the agents have the call, and nobody hears what becomes of it."},
+		{name: "sentinel", kind: "string", doc: "End the call when an agent sends or returns this JSON value, of at most 1 KiB.", example: "true"},
 		{name: "traceparent", in: "header", kind: "string", doc: "W3C trace context, given to the handler."},
 	}
 	refusals := []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout}
@@ -108,7 +110,7 @@ func (a *API) callResource() resource {
 				doc:     "Of those that are connected, handle the type, and fit the selector. The answer says who has not answered.",
 				params: append([]param{
 					selectorParam,
-					{name: "target", kind: "string", def: "1", doc: "How many of them, taken at random: a number, a percentage such as 20%, or all.", example: "all"},
+					{name: "target", kind: "string", def: "1", doc: "How many of them, taken at random: one, a number, a percentage such as 20%, or all.", example: "all"},
 					{name: "enough", kind: "integer", doc: "End the call when so many have answered."},
 				}, times...),
 				body: typeOf[job.JSON](), bodyTypes: []string{typeJSON, typeBinary, typeNDJSON}, optional: true,
@@ -131,11 +133,12 @@ func merged(a, b map[string]string) map[string]string {
 
 // calling is a call that is being made.
 type calling struct {
-	call    wire.Call
-	to      []*job.Agent
-	timeout time.Duration
-	stall   time.Duration
-	enough  int
+	call     wire.Call
+	to       []*job.Agent
+	timeout  time.Duration
+	stall    time.Duration
+	enough   int
+	sentinel *sentinel
 	// input is what the caller sends meanwhile, nil for nothing: JSON values a line each, or bytes.
 	input  *agentconn.Input
 	values bool
@@ -149,7 +152,7 @@ func (a *API) readCall(w *response, r *http.Request, q *query) (*calling, error)
 	if err != nil {
 		return nil, err
 	}
-	c := &calling{call: wire.Call{Type: typ, Forget: q.boolean("forget", false), Traceparent: r.Header.Get("traceparent")}}
+	c := &calling{call: wire.Call{Type: typ, Forget: q.forgets(), Traceparent: r.Header.Get("traceparent")}}
 	input := q.boolean("input", false)
 	most := defaultCallTime
 	if input {
@@ -157,13 +160,14 @@ func (a *API) readCall(w *response, r *http.Request, q *query) (*calling, error)
 	}
 	c.timeout = q.span("timeout", most)
 	c.stall = q.span("stall", 0)
+	c.sentinel = q.sentinel()
 	if a.caller == nil {
 		return nil, job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
 	}
 	c.call.Timeout = c.timeout.Milliseconds()
 	if input {
 		if c.call.Forget {
-			q.fail("invalid_value", "forget", "does not go with input")
+			q.fail("invalid_value", "mode", "is forget, which does not go with input")
 		}
 		return c, c.readInput(r)
 	}
@@ -189,20 +193,6 @@ func (a *API) readCall(w *response, r *http.Request, q *query) (*calling, error)
 	}
 	c.call.Payload = trim(body)
 	return c, nil
-}
-
-// span reads a length of time, at most a day.
-func (q *query) span(name string, or time.Duration) time.Duration {
-	text, ok := q.text(name)
-	if !ok {
-		return or
-	}
-	d, err := job.ParseDuration(text)
-	if err != nil || d <= 0 || d > 24*job.Hour {
-		q.fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", clip(text))
-		return or
-	}
-	return d.Duration()
 }
 
 func (a *API) callAgent(w *response, r *http.Request, q *query) error {
@@ -268,24 +258,6 @@ func (a *API) callAgents(w *response, r *http.Request, q *query) error {
 	return a.gatherAnswers(w, r, c)
 }
 
-// target returns how many of n agents are meant.
-func (q *query) target(text string, n int) int {
-	percent, isPercent := strings.CutSuffix(text, "%")
-	k, err := strconv.Atoi(percent)
-	switch {
-	case text == "":
-		return min(1, n)
-	case text == "all":
-		return n
-	case err != nil || k < 1 || isPercent && k > 100:
-		q.fail("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", clip(text))
-		return 0
-	case isPercent:
-		return (n*k + 99) / 100
-	}
-	return min(k, n)
-}
-
 // ask makes a call and tells each what comes of it, but for the end. stop ends ctx.
 func (a *API) ask(ctx context.Context, stop context.CancelCauseFunc, c *calling, each func(p *CallPart) error) (CallEnd, error) {
 	began := time.Now()
@@ -312,6 +284,9 @@ func (a *API) ask(ctx context.Context, stop context.CancelCauseFunc, c *calling,
 			if err := each(partOf(agent, m, began)); err != nil {
 				return err
 			}
+			if c.sentinel.in(m) {
+				return errSentinel
+			}
 			if c.enough > 0 && len(answered) >= c.enough {
 				return errEnough
 			}
@@ -325,6 +300,8 @@ func (a *API) ask(ctx context.Context, stop context.CancelCauseFunc, c *calling,
 	switch {
 	case errors.Is(err, errEnough):
 		end.Reason = "enough"
+	case errors.Is(err, errSentinel):
+		end.Reason = "sentinel"
 	case errors.Is(err, errCallTimedOut):
 		end.Reason = "timeout"
 	case errors.Is(err, errStalled):
@@ -434,6 +411,9 @@ func (a *API) answerOne(w *response, r *http.Request, c *calling) error {
 		}
 		return write(p.Data, p.DataBytes, true)
 	})
+	if how.Reason == "sentinel" && last == nil {
+		return nil // it was the last part that was written
+	}
 	if err == nil {
 		err = callFault(last, how)
 	}

@@ -87,6 +87,10 @@ func TestCallAgent(t *testing.T) {
 	if r := b.send("POST", at+"parts", `3`).want(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
+	if r := b.send("POST", at+"parts?sentinel=2", `3`).want(200); string(r.body) != "1\n2\n" {
+		t.Errorf("up to the sentinel: %q", r.body)
+	}
+	b.send("POST", at+"echo?sentinel=done", `1`).problem(http.StatusBadRequest, "invalid_value")
 	b.send("POST", at+"fail", `{}`).problem(http.StatusBadGateway, "handler_failed")
 	b.send("POST", at+"late", `{}`).problem(http.StatusGatewayTimeout, "call_timed_out")
 	b.send("POST", at+"away", `{}`).problem(http.StatusServiceUnavailable, "agent_not_connected")
@@ -124,6 +128,8 @@ func TestCallAgents(t *testing.T) {
 		{"silent?target=all&timeout=1ms", "a1", "timeout"},
 		{"silent?target=all&stall=20ms", "a1", "stalled"},
 		{"silent?target=all&selector=id=a1&enough=1", "a1", "enough"},
+		{"echo?target=all&selector=id=a1&mode=wait&sentinel=7", "a1", "answered"},
+		{"echo?target=one&selector=id=a1&sentinel=1", "a1", "sentinel"},
 	} {
 		res, who := ask(tt.query)
 		if strings.Join(who, " ") != tt.who || res.Reason != tt.reason || len(res.Silent) != res.Asked-len(who) {

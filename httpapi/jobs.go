@@ -410,7 +410,7 @@ func (a *API) readReason(w *response, r *http.Request) (reason string, err error
 // builtinPayloads tells what the handlers of the binary take, as docs/handlers.md has it.
 const builtinPayloads = `Agents that come with Orrery handle the type "echo", which returns its payload; "sleep", payload {"for":"2s"}; ` +
 	`"fail", payload {"message":"…","kind":"…","permanent":true,"snooze":"5s","times":2}, all optional; and with --exec also ` +
-	`"exec", payload {"argv":["sh","-c","…"],"env":{"A":"1"},"dir":"/tmp","stdin":"…","timeout":"30s","limits":{"memory":"1GiB"},"files":{"in.txt":"…"},"outputs":["out/*"]}, of which argv is required. ` +
+	`"exec", payload {"argv":["sh","-c","…"],"env":{"A":"1"},"dir":"/tmp","stdin":"…","raw":false,"timeout":"30s","limits":{"memory":"1GiB"},"files":{"in.txt":"…"},"outputs":["out/*"]}, of which argv is required. ` +
 	"Other fields fail the job. docs/handlers.md says more."
 
 // stateText is a job's state.

@@ -28,6 +28,8 @@ type command struct {
 	User    string          `json:"user"`
 	Group   string          `json:"group"`
 	Limits  Limits          `json:"limits"`
+	// Raw sends stdout as it is, as the answer or the output, instead of logging and returning it.
+	Raw bool `json:"raw"`
 	// Files are put into a folder of its own before, and Outputs taken out of it after. Without
 	// any it has no such folder.
 	Files   map[string]content `json:"files"`

@@ -218,7 +218,11 @@ func (r *runner) supervise(ctx context.Context, c *command, p *program) error {
 	if c.Stdin != "" || p.job.Called() {
 		stdin = io.MultiReader(strings.NewReader(c.Stdin), p.job.Input())
 	}
-	pipes, err := connect(cmd, stdin, p.stdout, p.stderr)
+	stdout := io.Writer(p.stdout)
+	if c.Raw {
+		stdout = sender{p.job.RawJob}
+	}
+	pipes, err := connect(cmd, stdin, stdout, p.stderr)
 	if err != nil {
 		return err
 	}
@@ -269,7 +273,8 @@ func (r *runner) conclude(ctx context.Context, c *command, p *program) (job.JSON
 		r.cfg.Log.Error("the supervisor of a program has been killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
 		return nil, &agent.Error{Kind: "unsupervised", Message: p.failure(text)}
 	}
-	if cause := context.Cause(ctx); p.exit.Stopped {
+	// A caller that is too slow for its timeout has not got all the output.
+	if cause := context.Cause(ctx); p.exit.Stopped || cause != nil && p.job.Called() {
 		switch {
 		case errors.Is(cause, errOwnTimeout):
 			return nil, &agent.Error{Kind: "timeout", Message: p.failure(errOwnTimeout.Error())}

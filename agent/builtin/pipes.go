@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -45,13 +46,27 @@ func connect(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Writer) 
 		}()
 	}
 	var reading sync.WaitGroup
-	reading.Go(func() { _, _ = io.Copy(stdout, out) })
-	reading.Go(func() { _, _ = io.Copy(stderr, errs) })
+	reading.Go(func() { copyOutput(stdout, out) })
+	reading.Go(func() { copyOutput(stderr, errs) })
 	go func() {
 		reading.Wait()
 		close(p.drained)
 	}()
 	return p, nil
+}
+
+// maxPipe is how many bytes a pipe can hold.
+const maxPipe = 1 << 20
+
+// copyOutput copies until the pipe ends, or its deadline. What is in it then is still passed on:
+// the program may have ended long ago, while w was slow.
+func copyOutput(w io.Writer, pipe *os.File) {
+	if _, err := io.Copy(w, pipe); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return
+	}
+	_ = pipe.SetDeadline(time.Now().Add(time.Second))
+	rest, _ := io.ReadAll(io.LimitReader(pipe, maxPipe))
+	_, _ = w.Write(rest)
 }
 
 // reader makes a pipe from the program, and returns our end.
@@ -82,8 +97,13 @@ func (p *pipes) close(most time.Duration) {
 	case <-p.drained:
 	case <-timer.C:
 	}
-	p.closeAll()
+	for _, f := range p.ours {
+		if f.SetDeadline(time.Now()) != nil {
+			_ = f.Close()
+		}
+	}
 	<-p.drained
+	p.closeAll()
 }
 
 func (p *pipes) closeAll() {

@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/agent"
 )
 
 const (
@@ -13,6 +15,16 @@ const (
 	lastLines = 10
 	lastBytes = 2 << 10
 )
+
+// sender sends what a program writes as raw bytes.
+type sender struct{ job *agent.RawJob }
+
+// Write implements io.Writer. It never fails: Send only does when the program is being stopped,
+// and that must be able to write until it ends.
+func (s sender) Write(p []byte) (int, error) {
+	_ = s.job.Send(bytes.Clone(p))
+	return len(p), nil
+}
 
 // stream takes what a program writes: it passes it on to the log, and keeps the head
 // and the tail. One goroutine writes; the rest is called after it has ended.

@@ -82,6 +82,8 @@ export interface CallOptions {
 	target?: number | string;
 	/** Ends the call when so many have answered. */
 	enough?: number;
+	/** Ends the call when an agent sends or returns this value. */
+	sentinel?: unknown;
 	/** How long the handlers have; 30 s unless given. */
 	timeout?: Duration;
 	/** Ends the call when nobody has said anything for so long. */
@@ -142,6 +144,7 @@ export function callQuery(o: CallOptions): URLSearchParams {
 	const q = new Query()
 		.with("timeout", o.timeout === undefined ? undefined : durationText(o.timeout))
 		.with("stall", o.stall === undefined ? undefined : durationText(o.stall))
-		.with("forget", o.forget);
+		.with("sentinel", JSON.stringify(o.sentinel))
+		.with("mode", o.forget ? "forget" : undefined);
 	return o.agent === undefined ? q.with("selector", o.selector).with("target", o.target).with("enough", o.enough) : q;
 }
