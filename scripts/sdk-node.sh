@@ -36,10 +36,6 @@ npm test --silent || {
 }
 wait "$conformance" || {
 	cat "$tmp/conformance"
-	# The cases go by the clock, and beside the tests that can be too fast for a busy machine: what has failed
-	# is played once more, alone. A fault of the agent fails again.
-	mapfile -t failed < <(sed -n 's/^FAIL *\([^ ]*\) .*/--case=\1/p' "$tmp/conformance")
-	((${#failed[@]} > 0)) || exit 1
-	"$ORRERY_BINARY" agent conformance --parallel 1 "${failed[@]}" -- node test/dist/conformance-agent.js
+	exit 1
 }
 echo "$(grep -c '^ok' "$tmp/conformance") cases of the agents' protocol are passed"

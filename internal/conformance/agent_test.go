@@ -84,6 +84,7 @@ func handle(a *agent.Agent) {
 		Percent float64
 		Data    string
 		Parts   int
+		Until   string
 	}
 	sleep := func(ctx context.Context, ms int) error {
 		select {
@@ -94,7 +95,22 @@ func handle(a *agent.Agent) {
 		}
 	}
 	agent.Handle(a, "conformance.sleep", func(ctx context.Context, j *agent.Job[args]) (any, error) {
-		return nil, sleep(ctx, j.Args.MS)
+		err := sleep(ctx, j.Args.MS)
+		for ; err == nil && j.Args.Until != ""; err = sleep(ctx, 20) {
+			if _, missing := os.Stat(j.Args.Until); missing == nil {
+				break
+			}
+		}
+		return nil, err
+	})
+	agent.Handle(a, "conformance.sum", func(_ context.Context, j *agent.Job[args]) (sum int, _ error) {
+		for n, err := range agent.Values[int](j.RawJob) {
+			if err != nil {
+				return 0, err
+			}
+			sum += n
+		}
+		return sum, nil
 	})
 	agent.Handle(a, "conformance.log", func(_ context.Context, j *agent.Job[args]) (any, error) {
 		for i := range j.Args.Lines {

@@ -39,32 +39,17 @@ func TestGoAgent(t *testing.T) {
 	passes(t, "msgpack", slices.DeleteFunc(cases, func(c Case) bool { return c.Name != "messagepack" && c.Name != "log" }))
 }
 
-// passes plays the cases. One that fails is played again, alone: leases are seconds here, and a
-// machine that is busy with other tests may not give an agent its turn in time.
 func passes(t *testing.T, kind string, cases []Case) {
 	t.Helper()
-	var failed []string
-	play := func(cases []Case, report func(Result)) {
-		if err := Run(t.Context(), Config{Command: program(t, kind), Report: report}, cases); err != nil {
-			t.Error(err)
-		}
+	if err := Run(t.Context(), Config{Command: program(t, kind), Report: func(r Result) { passed(t, r) }}, cases); err != nil {
+		t.Error(err)
 	}
-	play(cases, func(r Result) {
-		t.Logf("%s: %s %s", r.Case, r.Took.Round(time.Millisecond), r.Skipped)
-		if !r.Passed {
-			t.Log(r.Fault)
-			failed = append(failed, r.Case)
-		}
-	})
-	for _, c := range cases {
-		if !slices.Contains(failed, c.Name) {
-			continue
-		}
-		play([]Case{c}, func(r Result) {
-			if !r.Passed {
-				t.Errorf("%s: %s: %v\n%s\n%s", r.Case, r.Rule, r.Fault, strings.Join(r.Transcript, "\n"), r.Output)
-			}
-		})
+}
+
+func passed(t *testing.T, r Result) {
+	t.Helper()
+	if !r.Passed {
+		t.Errorf("%s: %s: %v\n%s\n%s", r.Case, r.Rule, r.Fault, strings.Join(r.Transcript, "\n"), r.Output)
 	}
 }
 

@@ -3,6 +3,8 @@ package conformance
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -30,6 +32,8 @@ var happenings = []struct {
 	// Numbers of what the node sends go on from here, as with a later leader.
 	{sentence(`the numbers go on from (\d+)`), renumber},
 	{sentence(`(\S+) pass(?:es)?`), pass},
+	// A conformance.sleep to which the script gives no payload runs until this.
+	{sentence(`job (\d+) may end`), openGate},
 
 	// Nodes without a leader answer neither heartbeats nor hellos. When it is back they answer
 	// hellos too that no step asks for.
@@ -149,6 +153,10 @@ func pass(ctx context.Context, s *stage, args []string) error {
 	return err
 }
 
+func openGate(_ context.Context, s *stage, args []string) error {
+	return os.WriteFile(filepath.Join(s.gates, args[0]), nil, 0o600)
+}
+
 func leaderBack(ctx context.Context, s *stage, _ []string) error {
 	s.leaderless, s.welcoming = false, true
 	if s.conn.closed || s.conn.welcomed {
@@ -266,7 +274,7 @@ func stopProcess(ctx context.Context, s *stage, _ []string) error {
 	if err := s.proc.all(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	_, err := s.run(ctx, 100*time.Millisecond, nil)
+	_, err := s.run(ctx, 500*time.Millisecond, nil)
 	return err
 }
 

@@ -318,9 +318,8 @@ func TestMutants(t *testing.T) {
 			}
 			t.Log(r.Fault)
 			// The proxy alone must not be what is found.
-			if r := found["none: "+m.caught]; !r.Passed && m.caught != "" {
-				i := slices.IndexFunc(cases, func(c Case) bool { return c.Name == m.caught })
-				passes(t, "none", cases[i:i+1])
+			if m.caught != "" {
+				passed(t, found["none: "+m.caught])
 			}
 		})
 	}

@@ -221,6 +221,8 @@ func (r *rules) judge(m *message, now time.Time) *Fault {
 		return r.logs(m, w.Log)
 	case w.Result != nil:
 		return r.result(m, w.Result, of(w.Result.Job, w.Result.Fence))
+	case w.Chunk != nil && w.Chunk.Job != 0:
+		return r.works(m, wire.Held{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
 	case w.Chunk != nil:
 		return r.chunk(m, w.Chunk)
 	case w.Reply != nil:

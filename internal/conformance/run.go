@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"time"
 )
@@ -84,10 +85,16 @@ func (cfg *Config) play(ctx context.Context, c *Case) (Result, error) {
 	began := time.Now()
 	life, end := context.WithCancel(ctx)
 	defer end()
+	gates, err := os.MkdirTemp("", "orrery-conformance-")
+	if err != nil {
+		return r, err
+	}
+	defer func() { _ = os.RemoveAll(gates) }()
 	s, err := newStage(life, cfg, "conformance-"+c.Name)
 	if err != nil {
 		return r, err
 	}
+	s.gates = gates
 	err = s.play(life, c)
 	if s.proc != nil {
 		s.proc.end()

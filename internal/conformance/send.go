@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -94,6 +95,9 @@ func (s *stage) fill(c *conn, m *scripted, now time.Time) {
 		unless("nodes", []string{s.nodes[0].addr, s.nodes[1].addr})
 		unless("number", s.rules.nextNumber())
 	case "dispatch":
+		if m.body["type"] == "conformance.sleep" {
+			unless("payload", map[string]any{"until": filepath.Join(s.gates, fmt.Sprint(m.body["job"]))})
+		}
 		unless("queue", "default")
 		unless("attempt", 1)
 		unless("max_attempts", 5)

@@ -14,13 +14,15 @@ import (
 )
 
 // startPatience is how long the program has until it says hello: some interpreters are slow.
-const startPatience = 20 * time.Second
+const startPatience = time.Minute
 
 // stage is one case being played: two nodes, their leader, and the agent's process. All of it
 // belongs to one goroutine, which reads the events of the connections.
 type stage struct {
 	command []string
 	id      string
+	// gates is the folder of the files that handlers wait for.
+	gates string
 	// patience is how long the agent has for what it is to do next.
 	patience time.Duration
 	nodes    [2]*node
@@ -324,7 +326,7 @@ func (s *stage) forbid(no scripted) error {
 
 // passing kinds come at any time: they are passed over when another is expected, and others of
 // their kind when one is.
-var passing = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "drain"}
+var passing = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "drain", "credit"}
 
 // expect waits for a message. What else the agent says of the same attempt must not come before
 // it, but for what may come at any time.

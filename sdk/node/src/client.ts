@@ -6,6 +6,7 @@ import type {
 	CallPart,
 	Event,
 	Job,
+	JobPart,
 	LogLine,
 	Schedule,
 	ScheduleDefinition,
@@ -139,6 +140,14 @@ export class Client {
 	/** Yields jobs newest first, and fetches page after page. */
 	list<P = unknown, R = unknown>(filter: JobFilter & ListOptions & Abortable = {}): AsyncGenerator<Job<P, R>> {
 		return this.#pages("/v1/jobs", "jobs", jobQuery(filter), filter);
+	}
+
+	/** Yields all that comes of a job until it has ended. A broken connection is taken up again where it was. */
+	async *watch(id: AnyID, options: Abortable = {}): AsyncGenerator<JobPart> {
+		const r: Request = { method: "GET", path: `${jobPath(id)}/stream`, signal: options.signal };
+		for await (const event of follow(this.#transport, r)) {
+			yield readDocument(event.data, r) as JobPart;
+		}
 	}
 
 	/** Yields the log of a job, oldest line first. With `follow` it goes on until the job has ended. */

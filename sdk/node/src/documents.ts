@@ -317,7 +317,7 @@ export interface CallAnswer {
 }
 
 export interface CallEnd {
-	ended: "answered" | "enough" | "timeout" | "stalled";
+	ended: "answered" | "enough" | "sentinel" | "timeout" | "stalled";
 	asked: number;
 	/** The agents that have not answered. */
 	silent?: string[];
@@ -333,6 +333,19 @@ export interface CallPart {
 	data_bytes?: Buffer;
 	answer?: CallAnswer;
 	end?: CallEnd;
+}
+
+/** One thing that comes of a job that is watched. Besides `attempt` one field is there. */
+export interface JobPart {
+	attempt?: number;
+	state?: Job["state"];
+	line?: LogLine;
+	progress?: Progress;
+	/** A part of its output, in JSON or raw bytes. */
+	data?: unknown;
+	data_bytes?: Buffer;
+	/** So many bytes of the output are missing here. */
+	missing?: number;
 }
 
 /** What makes jobs by the clock. Expressions and the type of the template are required. */

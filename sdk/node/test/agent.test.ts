@@ -41,6 +41,36 @@ describe("an agent", () => {
 		return all;
 	};
 
+	it("streams the output of a job and the input of a call, beyond their first credit", async () => {
+		const part = Buffer.alloc(100_000, 7);
+		await withAgent(
+			(agent) => {
+				agent.handle("dump", async (job) => {
+					for (let i = 0; i < 7; i++) {
+						await job.send(part);
+					}
+				});
+				agent.handle("size", async (job) => {
+					let size = 0;
+					for await (const bytes of job.input<Buffer>()) {
+						size += bytes.length;
+					}
+					return size;
+				});
+			},
+			async () => {
+				const got: Buffer[] = [];
+				for await (const { data_bytes } of client.watch((await client.submit({ type: "dump" })).id)) {
+					got.push(data_bytes ?? Buffer.alloc(0));
+				}
+				assert(Buffer.concat(got).equals(Buffer.alloc(700_000, 7)));
+				const answer = await fetch(`${node.addr}/v1/agents/streamer/call/size?input=true`, { method: "POST", body: "x".repeat(2e6) });
+				assert.equal(await answer.json(), 2e6);
+			},
+			{ id: "streamer" },
+		);
+	});
+
 	it("tells a handler of its job, and the cluster of its result, log and progress", async () => {
 		interface Mail {
 			to: string;

@@ -1,4 +1,5 @@
 // The agent that `orrery agent conformance -- node test/dist/conformance-agent.js` checks.
+import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Agent, JobError, Snooze } from "orrery";
@@ -16,6 +17,7 @@ interface Payload {
 	message?: string;
 	permanent?: boolean;
 	ms?: number;
+	until?: string;
 	lines?: number;
 	percent?: number;
 	data?: string;
@@ -31,6 +33,9 @@ handle("fail", ({ payload: p }) => {
 });
 handle("sleep", async ({ payload, signal }) => {
 	await sleep(payload?.ms ?? 0, undefined, { signal });
+	while (payload?.until && !existsSync(payload.until)) {
+		await sleep(20, undefined, { signal });
+	}
 });
 handle("log", (job) => {
 	for (let i = 1; i <= (job.payload?.lines ?? 0); i++) {
@@ -54,6 +59,13 @@ handle("send", async (job) => {
 	for (let i = 1; i <= (job.payload?.parts ?? 0); i++) {
 		await job.send(i);
 	}
+});
+handle("sum", async (job) => {
+	let sum = 0;
+	for await (const n of job.input<number>()) {
+		sum += n;
+	}
+	return sum;
 });
 
 await agent.run();

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from . import _text
 from ._lease import seconds
 from ._lines import MAX_PROGRESS, Kept, LineBuffer
+from ._output import WINDOW, Part
 from .job import Job
 from .outcomes import Stop
 
@@ -53,6 +54,8 @@ class Held:
         self.order, self.sent_at = 0, 0.0
         self.kept = 0  # what it counts in the outbox, in bytes
         self.lines = LineBuffer(kept)
+        # How long its output is so far, and how much more may be sent over this connection, in bytes.
+        self.sent, self.credit = 0, WINDOW
         self.saving = asyncio.Lock()  # one checkpoint is under way at a time
         self.checkpoint_seq = 0
         # The answer to the last checkpoint: its reason, "" when it is recorded, None before.
@@ -86,7 +89,20 @@ class Held:
         await self._executor.save(self, data)
 
     async def send(self, part: Any) -> None:
-        """Does nothing: nobody waits for parts of a job."""
+        """Sends output as soon as there is credit. Without a connection it is missing for who follows later."""
+        e, encoded = self._executor, Part.of(part)
+        if not e.linked or self.revoked:
+            await asyncio.sleep(0)  # a handler that only sends can still be stopped
+        await e.until(lambda: self.credit > 0 or self.revoked)
+        with e.lock:
+            if e.linked and encoded.length and self.phase is Phase.RUNNING and not self.revoked:
+                self.credit -= encoded.cost
+                e.out.send_encoded(encoded.chunk(**self.key, at=self.sent, log_seq=self.lines.seq))
+            self.sent += encoded.length
+
+    async def read(self) -> list[Any]:
+        """Returns nothing: only calls have input."""
+        return []
 
 
 def payload_of(message: dict[str, Any]) -> Any:

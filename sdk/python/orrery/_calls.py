@@ -14,12 +14,10 @@ from ._bell import Bell
 from ._executor import Executor
 from ._lease import seconds
 from ._lines import MAX_PROGRESS
+from ._output import COST, WINDOW, Part
 from ._run import Handler, Run, Runner
 from .job import Job
 from .outcomes import Stop
-
-# What a chunk costs besides its text and data, in bytes.
-_COST = 64
 
 # How many bytes of log lines wait for credit; of more the last ones are left out.
 _MAX_WAITING = 256 << 10
@@ -39,6 +37,8 @@ class Call:
         self._cut = self._cut_bytes = 0
         self.ended = False
         self.run: Run | None = None
+        self._input: list[Any] = []  # what the caller has sent, and the handler has not read
+        self._input_ended = not message.get("input")
 
     @property
     def why(self) -> Stop | None:
@@ -68,6 +68,14 @@ class Call:
         self._credit += credit
         self._flush()
 
+    def add_input(self, chunk: dict[str, Any]) -> None:
+        if chunk.get("bytes"):
+            self._input.append(base64.b64decode(chunk["bytes"]))
+        elif "data" in chunk:
+            self._input.append(chunk["data"])
+        self._input_ended |= bool(chunk.get("end"))
+        self._more.ring()
+
     def _flush(self) -> None:
         while self._waiting and (self._credit > 0 or not self._waiting[0][0]):  # an answer costs nothing
             self._send(*self._waiting.popleft())
@@ -96,7 +104,7 @@ class Call:
         if self._cut:
             line.update(cut=self._cut, cut_bytes=self._cut_bytes)
             self._cut = self._cut_bytes = 0
-        self._waiting.append((size + _COST, _text.encode({"chunk": {"call": self.id, "line": line}})))
+        self._waiting.append((size + COST, _text.encode({"chunk": {"call": self.id, "line": line}})))
         self._flush()
 
     def report(self, progress: dict[str, Any]) -> None:
@@ -104,7 +112,7 @@ class Call:
         progress["message"] = _text.clip(progress["message"], MAX_PROGRESS)
         with self._executor.lock:
             if self._credit > 0 and not (self.forget or self.ended or self._waiting):
-                self._send(_COST, _text.encode({"chunk": {"call": self.id, "progress": progress}}))
+                self._send(COST, _text.encode({"chunk": {"call": self.id, "progress": progress}}))
 
     @property
     def crowded(self) -> bool:
@@ -118,21 +126,30 @@ class Call:
 
     async def send(self, part: Any) -> None:
         """Sends a part of the answer as soon as there is credit for it."""
-        if isinstance(part, (bytes, bytearray, memoryview)):
-            raw = bytes(part)
-            data = _text.encode(base64.b64encode(raw).decode())
-            name, size = b"bytes", len(raw)
-        else:
-            data = _result.json_of(part)
-            name, size = b"data", len(data)
-        chunk = b'{"chunk":{"call":%d,"%s":%s}}' % (self.id, name, data)
-        while not self.forget:
+        encoded = Part.of(part)
+        while encoded.length and not self.forget:
             with self._executor.lock:
                 if self.ended:
                     raise ConnectionError("nobody waits for the answer any more")
                 if self._credit > 0 and not self._waiting:
-                    self._send(size + _COST, chunk)
+                    self._send(encoded.cost, encoded.chunk(call=self.id))
                     return
+                more = self._more.next()
+            await more
+
+    async def read(self) -> list[Any]:
+        """Returns what the caller has sent since, nothing at the end. Credit is given only when all was read."""
+        asked = False
+        while True:
+            with self._executor.lock:
+                if self._input or self._input_ended:
+                    parts, self._input = self._input, []
+                    return parts
+                if self.ended:
+                    raise ConnectionError("the caller is gone")
+                if not asked:
+                    asked = True
+                    self._executor.out.send("credit", call=self.id, bytes=WINDOW)
                 more = self._more.next()
             await more
 
@@ -186,6 +203,11 @@ class Calls:
         if (call := self._open.get(m["call"])) is not None:
             call.allow(m.get("bytes", 0))
             self._close(call)
+
+    def add_input(self, m: dict[str, Any]) -> None:
+        """Keeps what a caller sends for the handler."""
+        if (call := self._open.get(m["call"])) is not None:
+            call.add_input(m)
 
     def hang_up(self, m: dict[str, Any]) -> None:
         """Ends a call for which nobody waits any more."""

@@ -17,6 +17,7 @@ from ._holdings import Holdings
 from ._lease import Lease, seconds
 from ._lines import Kept
 from ._outgoing import Outgoing
+from ._output import WINDOW
 from ._run import Handler, Run, Runner
 from ._within import within
 from .outcomes import Stop
@@ -169,6 +170,8 @@ class Executor:
         else:
             if at.lines.seq:
                 outcome.fields["log_seq"] = at.lines.seq
+            if at.sent:
+                outcome.fields["sent"] = at.sent
             self.holdings.complete(at, outcome.message("result", at.key))
             at.sent_at = _clock.now()
             self.out.report(at)
@@ -206,6 +209,12 @@ class Executor:
         at = self.holdings.find(ack["job"], ack["fence"])
         if at is not None and ack["seq"] == at.checkpoint_seq:
             at.checkpoint_answer = ack.get("reason", "")
+            self._changes.ring()
+
+    def allow(self, credit: dict[str, Any]) -> None:
+        """Gives an attempt new credit for its output."""
+        if (at := self.holdings.find(credit["job"], credit["fence"])) is not None:
+            at.credit += credit.get("bytes", 0)
             self._changes.ring()
 
     def cancel(self, c: dict[str, Any]) -> None:
@@ -347,6 +356,8 @@ class Executor:
         with self.lock:
             self.linked = False
             self.out.end()
+            for at in self.holdings:
+                at.credit = WINDOW
             self._changes.ring()
             self.wake()
 

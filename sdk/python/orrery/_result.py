@@ -44,7 +44,7 @@ def of_value(value: Any) -> Outcome:
         return Outcome({"outcome": "completed"})
     if isinstance(value, (bytes, bytearray, memoryview)):
         raw = bytes(value)
-        _check_size(raw)
+        check_size(raw)
         return Outcome({"outcome": "completed", "result_bytes": base64.b64encode(raw).decode()})
     return Outcome({"outcome": "completed"}, json_of(value))
 
@@ -55,13 +55,13 @@ def json_of(value: Any) -> bytes:
         text = _text.encode(value)
     except (TypeError, ValueError) as why:
         raise Failure(f"the result cannot be encoded: {why}", kind="bad_result", permanent=True) from why
-    _check_size(text)
+    check_size(text)
     if _text.too_deep(text):
         raise Failure(f"the result is nested deeper than {_text.MAX_DEPTH} levels", kind="bad_result", permanent=True)
     return text
 
 
-def _check_size(raw: bytes) -> None:
+def check_size(raw: bytes) -> None:
     if len(raw) > _text.MAX_PAYLOAD:
         said = f"the result is {len(raw)} bytes; the limit is {_text.MAX_PAYLOAD}"
         raise Failure(said, kind="result_too_large", permanent=True)

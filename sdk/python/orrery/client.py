@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import aclosing
 from types import TracebackType
 from typing import Any, TypeVar
 from urllib.parse import quote
@@ -265,6 +267,7 @@ class Client:
         selector: str | None = None,
         target: str | None = None,
         enough: int | None = None,
+        sentinel: Any = None,
         timeout: Length = _CALL,
         stall: Length | None = None,
     ) -> AsyncGenerator[CallPart, None]:
@@ -276,6 +279,8 @@ class Client:
         choice = {"selector": selector, "target": target, "enough": enough} if not agent else {}
         query = {name: value for name, value in choice.items() if value is not None}
         query["timeout"] = duration(timeout)
+        if sentinel is not None:
+            query["sentinel"] = json.dumps(sentinel)
         if stall is not None:
             query["stall"] = duration(stall)
         headers = {"Accept": "application/x-ndjson"}
@@ -343,14 +348,30 @@ class Client:
                 yield event
             after = page["next"]
         query["follow"] = "true" if follow else "false"
+        if after == "oldest":
+            query["after"], after = after, ""
+        async with aclosing(self._follow("/v1/events", query, after, follow)) as events:
+            async for event in events:
+                yield event
+
+    async def watch(self, id: int) -> AsyncGenerator[Mapping[str, Any], None]:
+        """Yields all that comes of a job until it has ended. Each part has one of state, line, progress, missing
+        (a number of bytes), and data: a JSON value or bytes that the handler has sent. A broken connection is taken
+        up again as for events."""
+        async with aclosing(self._follow(f"/v1/jobs/{id}/stream", {}, "", True)) as parts:
+            async for part in parts:
+                if "data_bytes" in part:
+                    part["data"] = base64.b64decode(part.pop("data_bytes"))
+                yield part
+
+    async def _follow(self, path: str, query: dict[str, Any], after: str, follow: bool) -> AsyncGenerator[Any, None]:
+        """Yields the documents of a stream of server-sent events that come after an id."""
         patience = Patience()
         while True:
             began, answer = time.monotonic(), None
             try:
-                headers = {"Accept": "text/event-stream"}
-                answer = await self._requests.stream(
-                    "GET", "/v1/events", query={**query, "after": after}, headers=headers
-                )
+                headers = {"Accept": "text/event-stream", **({"Last-Event-ID": after} if after else {})}
+                answer = await self._requests.stream("GET", path, query=query, headers=headers)
                 async for sent in _events.read(answer):
                     after = sent.id or after
                     if sent.name == "end":

@@ -7,7 +7,7 @@ import concurrent.futures
 import contextvars
 import logging
 import threading
-from collections.abc import Coroutine
+from collections.abc import AsyncIterator, Coroutine, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any, Protocol, TypeVar
@@ -44,6 +44,9 @@ class Told(Protocol):
         ...
 
     async def send(self, part: Any) -> None:
+        ...
+
+    async def read(self) -> list[Any]:
         ...
 
 
@@ -140,10 +143,15 @@ class Job(Attempt):
         await self._save(data)
 
     async def send(self, part: Any) -> None:
-        """Sends a part of the answer to whoever has called the handler: bytes as they are, anything
-        else as JSON. Waits while the caller reads more slowly. Of a job it sends nothing: that tells
-        its log, its progress and its result."""
+        """Sends a part of the answer to whoever has called the handler, or of a job's output to whoever
+        follows it: bytes as they are, anything else as JSON. Waits while they read more slowly."""
         await self._send(part)
+
+    async def input(self) -> AsyncIterator[Any]:
+        """Yields what the caller of a call sends meanwhile: bytes, or JSON values. It is for one loop."""
+        while self._told and (parts := await self._told.read()):
+            for part in parts:
+                yield part
 
 
 class BlockingJob(Attempt):
@@ -194,6 +202,11 @@ class BlockingJob(Attempt):
     def send(self, part: Any) -> None:
         """Is Job.send for a thread."""
         self._wait(self._send(part))
+
+    def input(self) -> Iterator[Any]:
+        """Is Job.input for a thread."""
+        while self._told and (parts := self._wait(self._told.read())):
+            yield from parts
 
     def _wait(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Has the event loop run a coroutine."""

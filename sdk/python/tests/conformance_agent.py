@@ -29,7 +29,10 @@ async def fail(job: orrery.Job) -> None:
 
 @agent.handler("conformance.sleep")
 async def sleep(job: orrery.Job) -> None:
-    await asyncio.sleep((job.payload or {}).get("ms", 0) / 1000)
+    p = job.payload or {}
+    await asyncio.sleep(p.get("ms", 0) / 1000)
+    while "until" in p and not os.path.exists(p["until"]):
+        await asyncio.sleep(0.02)
 
 
 @agent.handler("conformance.log")
@@ -61,6 +64,11 @@ async def snooze(job: orrery.Job) -> None:
 async def send(job: orrery.Job) -> None:
     for n in range(1, (job.payload or {}).get("parts", 0) + 1):
         await job.send(n)
+
+
+@agent.handler("conformance.sum")
+async def add(job: orrery.Job) -> Any:
+    return sum([n async for n in job.input()])
 
 
 if __name__ == "__main__":

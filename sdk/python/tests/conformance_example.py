@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import runpy
 import sys
 from typing import Any
@@ -18,7 +19,10 @@ async def echo(payload: Any) -> Any:
 
 
 async def sleep(payload: Any) -> None:
-    await asyncio.sleep((payload or {}).get("ms", 0) / 1000)
+    p = payload or {}
+    await asyncio.sleep(p.get("ms", 0) / 1000)
+    while "until" in p and not os.path.exists(p["until"]):
+        await asyncio.sleep(0.02)
 
 
 class Refused(Exception):

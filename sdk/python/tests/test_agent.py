@@ -252,6 +252,17 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         with self.assertRaisesRegex(orrery.CallFailed, "TypeError"):
             await self.client.ask("double", {}, agent=self.agent.id)
 
+    async def test_the_output_of_a_job_is_followed_beyond_its_first_credit(self) -> None:
+        sent = [{"row": 1}, *(bytes([n]) * 100_000 for n in range(7))]
+
+        @self.agent.handler("dump")
+        def dump(job: orrery.BlockingJob) -> Any:
+            yield from sent
+
+        await self.begin()
+        job = await self.submit("dump")
+        self.assertEqual([part["data"] async for part in self.client.watch(job.id) if "data" in part], sent)
+
     async def test_a_call_waits_for_its_reader_and_ends_with_it(self) -> None:
         sent, ended = 0, asyncio.Event()
 

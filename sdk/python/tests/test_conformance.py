@@ -13,26 +13,22 @@ from nodes import SDK, binary
 # What the agent of the example doesn't have.
 _ABSENT = {
     "calls", "calls-credit", "checkpoints", "failures", "hello", "log", "log-resend", "log-without-ack", "messagepack",
-    "progress", "snooze",
+    "progress", "snooze", "output", "calls-input",
 }  # fmt: skip
 
 
 class ConformanceTest(unittest.TestCase):
     def check(self, program: str, *cases: str) -> None:
-        results = [json.loads(line) for line in self.play(program, "--json", *cases).stdout.splitlines()]
-        self.assertGreater(len(results), 30)
-        for result in results:
-            # On a busy machine the clock of a case may run out before its program has begun. Alone it may not.
-            if not result["passed"]:
-                with self.subTest(result["case"]):
-                    again = self.play(program, "--verbose", result["case"])
-                    self.assertEqual(again.returncode, 0, f"{result}\n{again.stdout}{again.stderr}")
-
-    def play(self, program: str, option: str, *cases: str) -> subprocess.CompletedProcess[str]:
-        command = [binary(), "agent", "conformance", option, *(f"--case={case}" for case in cases)]
+        command = [binary(), "agent", "conformance", "--json", "--verbose", *(f"--case={case}" for case in cases)]
         command += ["--", sys.executable, str(SDK / "tests" / program)]
         environment = {**os.environ, "PYTHONPATH": f"{SDK}:{SDK / 'tests'}"}
-        return subprocess.run(command, env=environment, capture_output=True, text=True)
+        played = subprocess.run(command, env=environment, capture_output=True, text=True)
+        results = [json.loads(line) for line in played.stdout.splitlines()]
+        for result in results:
+            with self.subTest(result["case"]):
+                self.assertTrue(result["passed"], json.dumps(result, indent=1))
+        self.assertEqual(played.returncode, 0, played.stderr)
+        self.assertGreater(len(results), 30)
 
     def test_the_sdk_keeps_to_the_protocol(self) -> None:
         self.check("conformance_agent.py")

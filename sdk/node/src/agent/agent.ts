@@ -304,6 +304,7 @@ export class Agent {
 			this.#out.end();
 			for (const attempt of this.#exec.all()) {
 				attempt.lines.makeRoom();
+				attempt.output.disconnected();
 			}
 			this.#calls.disconnected();
 			this.#changed();
@@ -327,6 +328,10 @@ export class Agent {
 			exec.find(m.checkpoint_ack)?.saved(m.checkpoint_ack);
 		} else if (m.call) {
 			this.#calls.begin(m.call);
+		} else if (m.chunk) {
+			this.#calls.input(m.chunk);
+		} else if (m.credit?.job) {
+			exec.find({ job: String(m.credit.job), fence: String(m.credit.fence) })?.output.allow(m.credit.bytes);
 		} else if (m.credit) {
 			this.#calls.credit(m.credit);
 		} else if (m.hangup) {

@@ -3,6 +3,7 @@ import { StopError, type StopReason } from "./failures.js";
 import { aboutAttempt, type Dispatch, type Held, type Message } from "./frames.js";
 import type { JobDetails, Reporter } from "./job.js";
 import { LineBuffer, type LogTotal } from "./lines.js";
+import { JobOutput } from "./streams.js";
 
 /** Bounds a checkpoint, in bytes. */
 const maxCheckpoint = 256 << 10;
@@ -28,6 +29,7 @@ export class Attempt implements Held, Reporter {
 	readonly job: string;
 	readonly fence: string;
 	readonly lines: LineBuffer;
+	readonly output: JobOutput;
 	readonly #stop = new AbortController();
 	readonly #around: Surroundings;
 
@@ -68,6 +70,7 @@ export class Attempt implements Held, Reporter {
 		this.job = dispatch!.job;
 		this.fence = dispatch!.fence;
 		this.lines = new LineBuffer(around.logs);
+		this.output = new JobOutput(this, around);
 		this.#around = around;
 	}
 
@@ -115,8 +118,12 @@ export class Attempt implements Held, Reporter {
 		}
 	}
 
-	/** A job has nobody who waits for parts. */
-	async send(): Promise<void> {}
+	send(part: unknown): Promise<void> {
+		return this.output.send(part);
+	}
+
+	/** Only calls have input. */
+	async *input(): AsyncGenerator<unknown> {}
 
 	checkpoint(data: Buffer): Promise<void> {
 		// One at a time is under way.

@@ -1,11 +1,10 @@
 import type { Progress } from "../documents.js";
 import type { Execute } from "./executor.js";
-import { completed, encode, failed, StopError, type Outcome } from "./failures.js";
+import { completed, failed, StopError, type Outcome } from "./failures.js";
 import type { Call, Message } from "./frames.js";
 import { RunningJob, type Reporter } from "./job.js";
+import { CallInput, chunkCost, encodePart } from "./streams.js";
 
-/** What a chunk takes of a call's credit besides its text and data, in bytes. */
-const chunkCost = 64;
 const maxTimer = 2 ** 31 - 1;
 
 type Send = (message: string) => void;
@@ -52,6 +51,11 @@ export class Calls {
 		this.#open.get(String(call))?.allow(bytes);
 	}
 
+	/** Keeps what a caller sends for the handler. */
+	input(chunk: NonNullable<Message["chunk"]>): void {
+		this.#open.get(String(chunk.call))?.received?.add(chunk);
+	}
+
 	/** Ends a call for which nobody waits any more. */
 	hangUp({ call, reason }: NonNullable<Message["hangup"]>): void {
 		this.#open.get(String(call))?.leave("cancelled", reason);
@@ -96,6 +100,7 @@ class OpenCall implements Reporter {
 	/** Nobody listens any more, or ever did. */
 	#ended: boolean;
 	#waiting: Chunk[] = [];
+	readonly received: CallInput | undefined;
 
 	constructor(
 		readonly id: string,
@@ -104,6 +109,7 @@ class OpenCall implements Reporter {
 	) {
 		this.#credit = m.credit ?? 0;
 		this.#ended = m.forget ?? false;
+		this.received = m.input ? new CallInput() : undefined;
 	}
 
 	async answer(handler: Execute, m: Call): Promise<void> {
@@ -162,15 +168,17 @@ class OpenCall implements Reporter {
 		});
 	}
 
-	async send(part: unknown): Promise<void> {
-		const { result, result_bytes: bytes } = encode(part);
+	async send(value: unknown): Promise<void> {
+		const part = encodePart(value);
 		this.#stop.signal.throwIfAborted();
-		if (result !== undefined) {
-			await this.#say(`"data":${result}`, Buffer.byteLength(result));
-		} else if (bytes !== undefined) {
-			await this.#say(`"bytes":"${bytes}"`, Buffer.byteLength(bytes, "base64"));
+		if (part) {
+			await this.#say(part.field, part.size);
 		}
 		this.#stop.signal.throwIfAborted();
+	}
+
+	async *input(): AsyncGenerator<unknown> {
+		yield* this.received?.read(this.#stop.signal, (bytes) => this.tell(`{"credit":{"call":${this.id},"bytes":${bytes}}}`)) ?? [];
 	}
 
 	line(level: string, text: string, more: boolean): void {

@@ -217,7 +217,7 @@ export class Executor implements Surroundings {
 			this.#forget(attempt);
 			this.notes.heartbeatSoon(); // the cluster may wait for its end
 		} else {
-			attempt.result = resultMessage(attempt, outcome, attempt.lines.seq);
+			attempt.result = resultMessage(attempt, outcome);
 			attempt.sentAt = this.now();
 			attempt.order = ++this.outbox.last;
 			this.outbox.count++;
@@ -382,8 +382,8 @@ export class Executor implements Surroundings {
 }
 
 /** The text of a message with a result, which is JSON already. */
-function resultMessage(attempt: Held, outcome: Outcome, logSeq: number): string {
+function resultMessage(attempt: Attempt, outcome: Outcome): string {
 	const { result, ...fields } = outcome;
-	const text = aboutAttempt("result", attempt, logSeq > 0 ? { ...fields, log_seq: logSeq } : fields);
+	const text = aboutAttempt("result", attempt, { ...fields, log_seq: attempt.lines.seq || undefined, sent: attempt.output.length || undefined });
 	return result === undefined ? text : `${text.slice(0, -2)},"result":${result}}}`;
 }

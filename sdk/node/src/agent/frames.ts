@@ -56,6 +56,7 @@ export interface Call {
 	traceparent?: string;
 	credit?: number;
 	forget?: boolean;
+	input?: boolean;
 }
 
 export interface NodeError {
@@ -75,7 +76,9 @@ export interface Message {
 	cancel?: Held & { reason?: string; grace_ms?: number; drop?: boolean };
 	beat?: { seq: number; drop?: Held[]; number?: number | string };
 	call?: Call;
-	credit?: { call: number | string; bytes: number };
+	/** For a call, or for the output of an attempt. */
+	credit?: { call?: number | string; job?: number | string; fence?: number | string; bytes: number };
+	chunk?: { call: number | string; data?: unknown; bytes?: string; end?: boolean };
 	hangup?: { call: number | string; reason?: string };
 	nodes?: { nodes?: string[] };
 	drain?: { reason?: string };

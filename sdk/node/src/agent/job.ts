@@ -21,6 +21,7 @@ export interface Reporter {
 	/** Looks whether the job is still this agent's, and tells the handler to stop when it is not. */
 	look(): void;
 	send(part: unknown): Promise<void>;
+	input(): AsyncGenerator<unknown>;
 }
 
 /** What a handler is told of its job. */
@@ -122,12 +123,17 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Sends a part of the answer to whoever has called the handler: raw bytes as they are, anything else as
-	 * JSON. It waits while too much is on its way, and rejects when nobody reads it any more. Of a job it sends
-	 * nothing.
+	 * Sends a part of the answer to whoever has called the handler, or of a job's output to whoever follows it: raw
+	 * bytes as they are, anything else as JSON. It waits while too much is on its way, and rejects when the handler
+	 * is to stop.
 	 */
 	send(part: unknown): Promise<void> {
 		return this.#to.send(part);
+	}
+
+	/** Yields what the caller of a call sends meanwhile: Buffers, or JSON values. */
+	input<Part = unknown>(): AsyncGenerator<Part> {
+		return this.#to.input() as AsyncGenerator<Part>;
 	}
 }
 

@@ -8,24 +8,34 @@ import (
 
 // tries is how many refused connections are looked at: enough for pauses to show a pattern, and
 // few enough for them to be short still.
-const tries = 5
+// Random pauses show one by chance now and then, so it has to last for maxTries.
+const tries, maxTries = 5, 8
 
 // triesAgain watches how an agent looks for a node while there is none.
 func triesAgain(ctx context.Context, s *stage, _ []string) error {
-	err := s.await(ctx, 30*time.Second, "further attempts to connect", func() (bool, error) { return len(s.refusals) >= tries, nil })
-	if err != nil {
-		return err
-	}
+	return s.await(ctx, 2*time.Minute, "further attempts to connect", func() (bool, error) {
+		if len(s.refusals) < tries {
+			return false, nil
+		}
+		err := judgeTries(s.refusals)
+		if len(s.refusals) < maxTries {
+			return err == nil, nil
+		}
+		return true, err
+	})
+}
+
+func judgeTries(refusals []event) error {
 	var pauses []time.Duration
 	seen := map[*node]bool{}
-	for i, r := range s.refusals[:tries] {
+	for i, r := range refusals {
 		seen[r.node] = true
 		if i > 0 {
-			pauses = append(pauses, r.at.Sub(s.refusals[i-1].at))
+			pauses = append(pauses, r.at.Sub(refusals[i-1].at))
 		}
 	}
 	if len(seen) < 2 {
-		return fault("attempts at both nodes, one after the other", "%d at the same one", tries)
+		return fault("attempts at both nodes, one after the other", "%d at the same one", len(refusals))
 	}
 	return judgePauses(pauses)
 }

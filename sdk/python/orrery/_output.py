@@ -1,0 +1,33 @@
+"""What handlers send while they work: parts of an answer, and the output of a job."""
+
+from __future__ import annotations
+
+import base64
+from typing import Any, NamedTuple
+
+from . import _result, _text
+
+# What a chunk costs besides its text and data, in bytes.
+COST = 64
+
+# The credit that an attempt's output begins with on each connection, and the most that a call's input may have.
+WINDOW = 256 << 10
+
+
+class Part(NamedTuple):
+    field: bytes  # as it stands in a chunk
+    cost: int
+    length: int  # in a job's output, where a newline follows each JSON value
+
+    @classmethod
+    def of(cls, value: Any) -> Part:
+        """Encodes bytes as they are and anything else as JSON. Raises a Failure for what no node takes."""
+        if isinstance(value, (bytes, bytearray, memoryview)):
+            raw = bytes(value)
+            _result.check_size(raw)
+            return cls(b'"bytes":"%s"' % base64.b64encode(raw), len(raw) + COST, len(raw))
+        data = _result.json_of(value)
+        return cls(b'"data":' + data, len(data) + COST, len(data) + 1)
+
+    def chunk(self, **fields: int) -> bytes:
+        return b'{"chunk":%s,%s}}' % (_text.encode(fields)[:-1], self.field)
