@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/orrery-io/orrery/internal/cork"
 	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -41,9 +43,10 @@ const (
 
 // webSocket is a conn over the network.
 type webSocket struct {
-	ws  *websocket.Conn
-	fmt wire.Format
-	buf []byte
+	ws   *websocket.Conn
+	cork *cork.Transport
+	fmt  wire.Format
+	buf  []byte
 }
 
 // dial connects to the node at addr. An error that wraps *RefusedError means that
@@ -66,8 +69,11 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (conn, error) {
 	if a.cfg.Namespace != "" {
 		header.Set(job.NamespaceHeader, a.cfg.Namespace)
 	}
+	client := *cmp.Or(a.cfg.HTTP, http.DefaultClient)
+	corked := cork.NewTransport(client.Transport)
+	client.Transport = corked
 	ws, resp, err := websocket.Dial(ctx, addr+wire.Path, &websocket.DialOptions{
-		HTTPClient:      a.cfg.HTTP,
+		HTTPClient:      &client,
 		HTTPHeader:      header,
 		Subprotocols:    []string{a.cfg.Format.Subprotocol()},
 		CompressionMode: websocket.CompressionDisabled,
@@ -81,7 +87,7 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (conn, error) {
 		return nil, fmt.Errorf("connect to %s: it speaks none of the subprotocols of Orrery", addr)
 	}
 	ws.SetReadLimit(wire.MaxFrame)
-	return &webSocket{ws: ws, fmt: format}, nil
+	return &webSocket{ws: ws, cork: corked, fmt: format}, nil
 }
 
 // unanswered says why a handshake got no answer, without the words of each layer that it
@@ -165,7 +171,7 @@ func (c *webSocket) write(frame []byte) error {
 	if c.fmt.Binary() {
 		typ = websocket.MessageBinary
 	}
-	return c.ws.Write(context.Background(), typ, frame)
+	return c.cork.Gather(len(frame), func() error { return c.ws.Write(context.Background(), typ, frame) })
 }
 
 func (c *webSocket) leave() {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/internal/cork"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -22,7 +23,8 @@ type conn struct {
 	// dialed means that this node made the connection: it asks, the other answers.
 	dialed bool
 	ws     *websocket.Conn
-	net    net.Conn // under ws; for its deadlines, and to close it hard
+	net    net.Conn        // under ws; for its deadlines, and to close it hard
+	cork   *cork.Transport // under ws, too; nil unless dialed
 	// wanted reports whether the connection shall stay although nothing happens on it.
 	wanted func() bool
 
@@ -324,7 +326,8 @@ func (w *writer) write() error {
 	clear(w.batch)
 	b = endFrame(b, len(w.batch))
 	// A context that can end would cost the library a timer for each write.
-	if err := w.ws.Write(context.Background(), websocket.MessageBinary, b); err != nil {
+	write := func() error { return w.ws.Write(context.Background(), websocket.MessageBinary, b) }
+	if err := w.cork.Gather(len(b), write); err != nil {
 		return err
 	}
 	m := w.mesh.metrics

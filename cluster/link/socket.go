@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/internal/cork"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -71,8 +72,9 @@ func (m *Mesh) dial(ctx context.Context, node string, e epoch) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	corked := cork.NewTransport(oneConn{nc})
 	ws, resp, err := websocket.Dial(ctx, "http://node"+path, &websocket.DialOptions{
-		HTTPClient:      &http.Client{Transport: oneConn{nc}},
+		HTTPClient:      &http.Client{Transport: corked},
 		HTTPHeader:      http.Header{epochHeader: {e.String()}},
 		Subprotocols:    []string{subprotocol},
 		CompressionMode: websocket.CompressionDisabled,
@@ -87,7 +89,9 @@ func (m *Mesh) dial(ctx context.Context, node string, e epoch) (*conn, error) {
 		return nil, fmt.Errorf("the node does not speak %s", subprotocol)
 	}
 	ws.SetReadLimit(-1) // readFrame has the limit
-	return newConn(m, node, ws, nc, true), nil
+	c := newConn(m, node, ws, nc, true)
+	c.cork = corked
+	return c, nil
 }
 
 // explain finds the other side's words in a refused handshake.
