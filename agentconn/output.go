@@ -47,7 +47,9 @@ type output struct {
 	// credited is the number of the first part that was not given credit for again.
 	credited int
 	readers  map[*OutputReader]struct{}
-	ended    bool
+	// places counts the readers that the handler waits for, by the number of their next part.
+	places map[int]int
+	ended  bool
 	// changed is closed and replaced when there is something new to read.
 	changed chan struct{}
 }
@@ -59,7 +61,7 @@ func (l *outputs) of(a attempt) *output {
 		if l.all == nil {
 			l.all = make(map[attempt]*output)
 		}
-		o = &output{attempt: a, readers: make(map[*OutputReader]struct{}), changed: make(chan struct{})}
+		o = &output{attempt: a, readers: make(map[*OutputReader]struct{}), places: make(map[int]int), changed: make(chan struct{})}
 		l.all[a] = o
 		l.count.Add(1)
 	}
@@ -117,10 +119,8 @@ func (o *output) signal() {
 // when they wait for it; and forgets what need not be kept; l.mu is held.
 func (l *outputs) advance(o *output) {
 	read := o.next()
-	for r := range o.readers {
-		if !r.skips {
-			read = min(read, r.next)
-		}
+	for next := range o.places {
+		read = min(read, next)
 	}
 	var more int64
 	for i := max(o.credited, o.before); i < read; i++ {
@@ -247,7 +247,21 @@ func (h *Hub) Output(opts OutputOptions) *OutputReader {
 		r.next++
 	}
 	o.readers[r] = struct{}{}
+	r.count(+1)
 	return r
+}
+
+// count adds the reader to those at its place, or takes it out, and reports whether it was the last one there;
+// outputs.mu is held.
+func (r *OutputReader) count(by int) (last bool) {
+	if r.skips {
+		return false
+	}
+	if r.o.places[r.next] += by; r.o.places[r.next] > 0 {
+		return false
+	}
+	delete(r.o.places, r.next)
+	return true
 }
 
 // Next returns the next part, which the reader must not change, io.EOF when the attempt has ended,
@@ -258,8 +272,12 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 		l.mu.Lock()
 		if r.next = max(r.next, o.before); r.next < o.next() {
 			c := o.parts[r.next-o.before]
+			last := r.count(-1)
 			r.next++
-			l.advance(o)
+			r.count(+1)
+			if last {
+				l.advance(o)
+			}
 			l.mu.Unlock()
 			if skip := r.at - c.At; skip > 0 { // it was read up to the middle of the part
 				if skip >= c.Length() {
@@ -302,6 +320,9 @@ func (r *OutputReader) Close() {
 	l, o := r.all, r.o
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if _, open := o.readers[r]; open {
+		r.count(-1)
+	}
 	delete(o.readers, r)
 	l.advance(o)
 	if len(o.readers) == 0 && o.next() == 0 { // nothing came

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -229,6 +230,7 @@ func (f *jobStream) attempt(ctx context.Context, j *job.Job, alive <-chan time.T
 			from = nil
 		}
 		if f.held == nil && f.s.buf.Len() < streamBuffer/2 {
+			runtime.Gosched() // fetchOutput offers the next part, if it has one
 			select { // what is there already goes into the same write
 			case c, more := <-parts:
 				parts, err = f.take(parts, c, more)
