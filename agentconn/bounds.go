@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/job"
@@ -244,7 +245,9 @@ func bound(s string, n int) string {
 	if over > 0 {
 		s = s[:n]
 	}
-	s = strings.ToValidUTF8(s, "\uFFFD")
+	if !utf8.ValidString(s) { // many times faster than ToValidUTF8 finds that out
+		s = strings.ToValidUTF8(s, "\uFFFD")
+	}
 	if over > 0 {
 		s += fmt.Sprintf("… [%d bytes cut]", over)
 	}

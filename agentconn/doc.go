@@ -11,7 +11,7 @@
 // shows them live to followers, and remembers which attempts an agent has, so
 // that a new leader can be told.
 //
-// A session has two goroutines:
+// A session has a reader, and a writer while there is something to write:
 //
 //	socket ──▶ reader ──▶ check, bound, gather ──▶ Config.ToLeader
 //	socket ◀── writer ◀── bounded queue ◀───────── Hub.Deliver

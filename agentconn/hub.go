@@ -101,7 +101,7 @@ type Hub struct {
 	buffers   sync.Pool // *[]byte, shared by all sessions so that an idle one has none
 
 	ended    endedSessions
-	sessions sync.WaitGroup // their goroutines
+	sessions sync.WaitGroup // their readers
 
 	begun chan struct{} // closed when Run has begun
 
@@ -222,7 +222,7 @@ func (h *Hub) list() []*session {
 	return l
 }
 
-// start takes a new connection in and runs its goroutines; false means that the
+// start takes a new connection in and runs its reader; false means that the
 // hub is not taking any.
 func (h *Hub) start(ctx context.Context, s *session) bool {
 	h.mu.Lock()
@@ -233,7 +233,6 @@ func (h *Hub) start(ctx context.Context, s *session) bool {
 	h.all[s] = struct{}{}
 	h.metrics.sessions.Set(float64(len(h.all)))
 	h.sessions.Go(func() { s.read(ctx) })
-	h.sessions.Go(func() { s.write(ctx) })
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 	dto "github.com/prometheus/client_model/go"
@@ -40,6 +41,18 @@ func TestNoise(t *testing.T) {
 	}
 	if len(l.by) > manyNoisy+1 {
 		t.Errorf("%d agents are remembered", len(l.by))
+	}
+}
+
+// TestBadAgent_floodsAfterItsFault is cut off, though there is time left for an orderly close.
+func TestBadAgent_floodsAfterItsFault(t *testing.T) {
+	b := setup(t, func(c *Config) { c.CloseTimeout = time.Hour })
+	p, _ := b.connect(t, wire.Msgpack, "a1")
+	garbage := make([]byte, 64<<10)
+	for sent := 0; p.conn.Write(t.Context(), websocket.MessageBinary, garbage) == nil; sent += len(garbage) {
+		if sent > 128<<20 { // far more than the buffers of the sockets hold
+			t.Fatalf("the node has taken %d bytes after the fault", sent)
+		}
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 func unwired(f wire.Format) (*session, *leader) {
 	l := newLeader()
 	h := New(Config{Node: "n1", ToLeader: l.take, Registerer: prometheus.NewRegistry()})
-	return &session{hub: h, greeted: greeted{id: "s1", agent: "a1"}, format: f, hello: hello("a1"), wake: make(chan struct{}, 1)}, l
+	return &session{hub: h, greeted: greeted{id: "s1", agent: "a1"}, format: f, hello: hello("a1"), queue: sendQueue{writing: true}}, l
 }
 
 // said returns all that the leader was told, an entry for each message.

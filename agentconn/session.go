@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"slices"
 	"sync"
@@ -27,14 +26,13 @@ const welcomeTimeout = time.Minute
 type session struct {
 	hub    *Hub
 	conn   *websocket.Conn
-	net    net.Conn // under conn; only for its deadlines, and to close it hard
+	net    *socket // under conn; only for its deadlines, and to close it hard
 	format wire.Format
 	origin
 
 	greeted
 
-	wake    chan struct{} // one token; the writer has something to do
-	written chan struct{} // closed when the writer has ended
+	written chan struct{} // closed when nothing more is written
 	unread  chan struct{} // closed when nothing more is read
 
 	frame largeFrame // of the reader
@@ -132,14 +130,15 @@ func (s *session) endLocked(e ending) {
 			s.queue.msgs = append(s.queue.msgs, e.last)
 		}
 	}
-	s.signal()
+	s.startWriter()
 }
 
-// signal wakes the writer.
-func (s *session) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
+// startWriter starts the writer unless it runs, or has ended the session; s.mu is held. An idle agent has
+// none, which saves its stack. The reader waits for the last one.
+func (s *session) startWriter() {
+	if !s.queue.writing {
+		s.queue.writing = true
+		go s.write(context.Background())
 	}
 }
 

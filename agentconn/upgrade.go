@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
@@ -40,7 +41,6 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s := &session{
 		hub:     h,
 		origin:  origin{remote: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
-		wake:    make(chan struct{}, 1),
 		written: make(chan struct{}),
 		unread:  make(chan struct{}),
 		beats:   beats{silence: welcomeTimeout},
@@ -62,7 +62,7 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn.SetReadLimit(-1) // readFrame has the limit, and says so to the agent
 	s.conn, s.net = conn, grab.conn
 	s.format, _ = wire.FormatOf(conn.Subprotocol())
-	keepAlive(s.net)
+	keepAlive(s.net.Conn)
 	_ = s.net.SetReadDeadline(time.Now().Add(h.cfg.HelloTimeout))
 	h.metrics.connected.Inc()
 	// The session outlives the request, and its reads are ended by deadlines: a
@@ -101,14 +101,46 @@ func offers(r *http.Request) bool {
 // deadlines.
 type hijacked struct {
 	http.ResponseWriter
-	conn net.Conn
+	conn *socket
 }
+
+// socket is the connection under a WebSocket.
+type socket struct {
+	net.Conn
+
+	// refused means that the agent has broken a rule. While the library waits for its close it discards
+	// what comes, byte by byte; discarded counts that.
+	refused   atomic.Bool
+	discarded atomic.Int64
+}
+
+// maxDiscarded is after how many such bytes the agent is cut off.
+const maxDiscarded = 2 * wire.MaxFrame
+
+// Read implements io.Reader.
+func (c *socket) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.refused.Load() && c.discarded.Add(int64(n)) > maxDiscarded {
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+// socketBuffer is the size in bytes of the two buffers that each connection has for as long as it lasts. A heartbeat,
+// or a small job, fits; the most of a larger frame goes past them.
+const socketBuffer = 1 << 10
 
 // Hijack implements http.Hijacker.
 func (w *hijacked) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
-	w.conn = conn
-	return conn, rw, err
+	if err != nil {
+		return nil, nil, err
+	}
+	w.conn = &socket{Conn: conn}
+	if rw.Reader.Buffered()+rw.Writer.Buffered() == 0 {
+		rw = bufio.NewReadWriter(bufio.NewReaderSize(w.conn, socketBuffer), bufio.NewWriterSize(conn, socketBuffer))
+	}
+	return w.conn, rw, nil
 }
 
 // keepAlive lets the system notice a peer that vanished without a word even before

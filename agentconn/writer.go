@@ -18,6 +18,8 @@ type sendQueue struct {
 	msgs  []wire.Message
 	count int // messages in msgs, and those that the writer is writing
 	bytes int // of the dispatches, calls and posts among them, roughly
+	// writing means that there is a writer, or that there will never be one again.
+	writing bool
 }
 
 // attempts are those whose dispatches are in the queue.
@@ -91,7 +93,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	if s.queue.count > s.hub.cfg.QueueMessages+2*s.slots {
 		s.endLocked(ending{code: "slow_agent", reason: "the agent does not read fast enough", abrupt: true})
 	}
-	s.signal()
+	s.startWriter()
 	return len(s.refusals.unsent) > 0
 }
 
@@ -111,7 +113,7 @@ func (s *session) take() ([]wire.Message, *ending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	msgs := s.queue.msgs
-	s.queue = sendQueue{count: len(msgs)}
+	s.queue = sendQueue{count: len(msgs), writing: true}
 	s.refusals.logged = false
 	for i := range msgs {
 		switch m := &msgs[i]; {
@@ -137,19 +139,18 @@ func (s *session) armWrite() {
 	}
 }
 
-// write sends what is queued until the session ends.
+// write sends what is queued, until there is no more or the session ends.
 func (s *session) write(ctx context.Context) {
-	defer close(s.written)
-	for range s.wake {
-		for {
-			msgs, e := s.take()
-			if len(msgs) == 0 && e == nil {
-				break
-			}
-			if s.writeOut(ctx, msgs, e) {
-				return
-			}
+	for more := true; more; {
+		if msgs, e := s.take(); s.writeOut(ctx, msgs, e) {
+			close(s.written)
+			return
 		}
+		s.mu.Lock()
+		if more = len(s.queue.msgs) > 0 || s.ending != nil; !more {
+			s.queue = sendQueue{} // the next message starts a new writer
+		}
+		s.mu.Unlock()
 	}
 }
 
@@ -184,6 +185,8 @@ func (s *session) writeOut(ctx context.Context, msgs []wire.Message, e *ending) 
 // close is the orderly end: both sides say that they close, within CloseTimeout.
 func (s *session) close(e *ending) {
 	_ = s.net.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
+	// An agent that sends too large a frame may not read the reason before it has sent all of it.
+	s.net.refused.Store(e.last.Error != nil && e.status != websocket.StatusMessageTooBig)
 	_ = s.conn.Close(e.status, cut(e.reason, 120))
 	_ = s.net.SetDeadline(time.Unix(1, 0))
 }
