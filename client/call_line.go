@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"runtime"
 	"sync"
 	"time"
 
@@ -246,6 +247,7 @@ func (b *lineBody) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		<-b.conn.wake
+		runtime.Gosched() // calls that are about to be made go into the same write
 	}
 	b.mu.Lock()
 	b.read = true

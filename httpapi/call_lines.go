@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"runtime"
 	"sync"
 	"time"
 
@@ -134,6 +135,7 @@ func (l *lineCalls) write(ctx context.Context, s *stream, over <-chan struct{}) 
 	for done := false; !done; {
 		select {
 		case <-l.wake:
+			runtime.Gosched() // answers that are nearly there go into the same write
 		case <-over:
 			done = true
 		case <-alive.C:
