@@ -231,7 +231,7 @@ func (r *relay) transmit(node, method string, term uint64, envs []wire.Envelope)
 // most.
 func pieces(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	return func(yield func([]wire.Envelope, int) bool) {
-		var piece []wire.Envelope
+		piece := make([]wire.Envelope, 0, len(envs))
 		size := 0
 		for _, e := range envs {
 			for first := true; first || len(e.Messages) > 0; first = false {

@@ -48,7 +48,7 @@ func (r *relay) passBeats() {
 	b := &r.beats
 	b.mu.Lock()
 	envs := b.envs
-	b.envs = nil
+	b.envs = make([]wire.Envelope, 0, len(envs))
 	if b.gathering = len(envs) > 0; b.gathering {
 		time.AfterFunc(gatherBeats, r.passBeats)
 	}
