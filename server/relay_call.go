@@ -187,11 +187,7 @@ func (r *relay) askHere(ctx context.Context, x *asked, told *telling) {
 		r.askAgent(ctx, x.agents[0], x.call, input(0), told)
 		return
 	}
-	var asking sync.WaitGroup
-	for i, a := range x.agents {
-		asking.Go(func() { r.askAgent(ctx, a, x.call, input(i), told) })
-	}
-	asking.Wait()
+	inWaves(ctx, len(x.agents), func(i int) { r.askAgent(ctx, x.agents[i], x.call, input(i), told) })
 }
 
 // askAgent has one agent answer; input is nil when the caller sends nothing.

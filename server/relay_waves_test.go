@@ -1,0 +1,39 @@
+package server
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestInWaves(t *testing.T) {
+	const agents = 2*waveSize + 1
+	for _, tt := range []struct {
+		name            string
+		answer, timeout time.Duration
+		called          int64
+		took            time.Duration
+	}{
+		{"a wave follows the answers of the one before", time.Millisecond, time.Hour, agents, 3 * time.Millisecond},
+		{"slow agents answer side by side", time.Minute, time.Hour, agents, time.Minute + 2*waveWait},
+		{"nobody is called after the end", time.Minute, waveWait / 2, waveSize, time.Minute},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
+				defer cancel()
+				var called atomic.Int64
+				began := time.Now()
+				inWaves(ctx, agents, func(int) {
+					<-time.After(tt.answer)
+					called.Add(1)
+				})
+				if took := time.Since(began); called.Load() != tt.called || took != tt.took {
+					t.Errorf("%d were called in %s, want %d in %s", called.Load(), took, tt.called, tt.took)
+				}
+			})
+		})
+	}
+}
