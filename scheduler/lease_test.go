@@ -205,6 +205,19 @@ func TestHeartbeat(t *testing.T) {
 		})
 	})
 
+	t.Run("a heartbeat that overtakes the announcement to a new leader costs no connection", func(t *testing.T) {
+		play(t, Config{}, func(b *bundle) {
+			x := b.agent("x", 1)
+			b.leadAgain()
+			if beat := x.beat(); beat != nil || x.closed != nil {
+				t.Fatalf("before the announcement: answered %+v, closed %+v", beat, x.closed)
+			}
+			if x.up() == nil || x.beat() == nil {
+				t.Error("no answer after the announcement")
+			}
+		})
+	})
+
 	t.Run("a long attempt is recorded as running even if its start is never told", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
