@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/job"
 	"golang.org/x/sync/errgroup"
 )
@@ -47,8 +46,13 @@ func (o *orrery) Answer(ctx context.Context, agents int, ready func()) error {
 	return answerCalls(ctx, o.log, o.urls, agents, ready)
 }
 
+// Ask shares one connection to each node among the callers, as the client of NATS does.
 func (o *orrery) Ask(ctx context.Context, agent int) error {
-	_, err := client.Ask[job.JSON](ctx, o.client(), jobType, json.RawMessage(payload), client.CallOptions{Agent: agentName(agent)})
+	line := o.lines[o.turn.Add(1)%uint64(len(o.lines))]
+	answer, err := line.Ask(ctx, agentName(agent), jobType, json.RawMessage(payload), 0)
+	if err == nil && answer.Error != nil {
+		err = fmt.Errorf("%s: %s", answer.Agent, answer.Error.Message)
+	}
 	return err
 }
 

@@ -109,6 +109,7 @@ type orrery struct {
 	urls []string
 	// clients are one for each node, as the programs of a company would be spread.
 	clients []*client.Client
+	lines   []*client.CallLine
 	turn    atomic.Uint64
 }
 
@@ -119,7 +120,7 @@ func startOrrery(log *slog.Logger, urls []string) (queue, error) {
 		if err != nil {
 			return nil, err
 		}
-		o.clients = append(o.clients, c)
+		o.clients, o.lines = append(o.clients, c), append(o.lines, c.CallLine())
 	}
 	return o, nil
 }
@@ -164,7 +165,11 @@ func (o *orrery) Work(ctx context.Context, slots int, done func()) error {
 	return a.Run(ctx)
 }
 
-func (o *orrery) Close() {}
+func (o *orrery) Close() {
+	for _, line := range o.lines {
+		line.Close()
+	}
+}
 
 // orreryHTTP submits as a program without the SDK would: a request for each job.
 type orreryHTTP struct {

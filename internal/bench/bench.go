@@ -124,6 +124,9 @@ func (r *run) now() time.Duration { return time.Since(r.begun) }
 
 // sampleEvery keeps the samples of a long run to a number that can be drawn.
 func (r *run) sampleEvery() time.Duration {
+	if r.cfg.Mode == IdleAgents { // a sample costs a node with thousands of sockets as much as 100 heartbeats
+		return max(10*time.Second, r.cfg.Duration/300)
+	}
 	return max(time.Second, r.cfg.Duration/300)
 }
 

@@ -43,7 +43,7 @@ func bad(ctx context.Context, c *cluster) error {
 	}
 	tell("100 agents: p99 of calls, 8 callers", quietCalls, "ms")
 	tell("  p99 of jobs, 8 submitters that wait", quietJobs, "ms")
-	cmd := exec.CommandContext(ctx, os.Args[0], "--misbehave", c.nodes[0].url)
+	cmd := exec.CommandContext(ctx, "nice", "-n", "39", os.Args[0], "--misbehave", c.nodes[0].url)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if err := cmd.Start(); err != nil {
@@ -102,9 +102,6 @@ func (c *cluster) use(ctx context.Context, long time.Duration) (calls, jobs floa
 // misbehave is the process of the bad agents. It has the lowest priority, as if it were on another
 // machine: what it costs is what the node does about it.
 func misbehave(ctx context.Context, url string) error {
-	if err := syscall.Setpriority(syscall.PRIO_PROCESS, 0, 19); err != nil {
-		return err
-	}
 	var all sync.WaitGroup
 	for name, f := range map[string]func(b *badAgent, ctx context.Context){
 		"garbage":  func(b *badAgent, ctx context.Context) { b.write(ctx, []byte("this is no frame")) },
@@ -191,7 +188,7 @@ func (b *badAgent) invent(ctx context.Context) {
 
 // sleep never reads.
 func (b *badAgent) sleep(ctx context.Context) {
-	for seq := uint64(1); b.say(ctx, wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}}); seq++ {
+	for seq := uint64(1); b.say(ctx, wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Seen: 1}}); seq++ {
 		select {
 		case <-ctx.Done():
 			return
@@ -231,6 +228,7 @@ func disturb(ctx context.Context, url string) {
 	for i := 0; ctx.Err() == nil; i++ {
 		some, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		_, _ = client.Ask[any](some, c, "bad", large, client.CallOptions{Agent: fmt.Sprint("bad-sleeps-", i%4)})
+		<-some.Done() // a call that is refused at once is not to become a flood of requests
 		cancel()
 	}
 }

@@ -74,7 +74,7 @@ func calls(ctx context.Context, c *cluster) error {
 // peers measures the same beside request-reply of NATS, in turn.
 func peers(ctx context.Context, c *cluster) error {
 	cmd := exec.CommandContext(ctx, filepath.Join(c.programs, "peers"), "--programs", c.programs, "--dir", c.dir,
-		"--only", "orrery-http,nats", "--loads", "calls", "--runs", "3", "--duration", "5s")
+		"--only", "orrery,orrery-http,nats", "--loads", "calls", "--runs", "3", "--duration", "5s")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	return cmd.Run()
 }

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -153,7 +154,7 @@ func (c *cluster) stop() (err error) {
 	return err
 }
 
-// showLogs prints how the nodes' logs end.
+// showLogs prints how the nodes' logs end, without what is ordinary.
 func (c *cluster) showLogs() {
 	for i := range c.nodes {
 		text, err := os.ReadFile(filepath.Join(c.data, fmt.Sprintf("n%d.log", i+1)))
@@ -161,7 +162,8 @@ func (c *cluster) showLogs() {
 			continue
 		}
 		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		fmt.Fprintf(os.Stderr, "the log of node %d ends with:\n%s\n", i+1, strings.Join(lines[max(0, len(lines)-5):], "\n"))
+		lines = slices.DeleteFunc(lines, func(l string) bool { return strings.Contains(l, "level=INFO") })
+		fmt.Fprintf(os.Stderr, "the log of node %d ends with:\n%s\n", i+1, strings.Join(lines[max(0, len(lines)-20):], "\n"))
 	}
 }
 

@@ -92,11 +92,11 @@ func say(what string, value float64, is string, bound float64, unit string, miss
 		verdict = "  MISSED"
 		missed++
 	}
-	fmt.Printf("%-76s %9.4g %-4s %s %.4g %s%s\n", what, value, unit, is, bound, unit, verdict)
+	fmt.Printf("%-76s %9.5g %-4s %s %.5g %s%s\n", what, value, unit, is, bound, unit, verdict)
 }
 
 // tell prints a figure without a bound.
-func tell(what string, value float64, unit string) { fmt.Printf("%-76s %9.4g %s\n", what, value, unit) }
+func tell(what string, value float64, unit string) { fmt.Printf("%-76s %9.5g %s\n", what, value, unit) }
 
 // percentile returns the one of so many percent, of times in milliseconds.
 func percentile(times []time.Duration, p float64) float64 {
