@@ -112,7 +112,7 @@ func newFile(name string, content []byte) (*file, error) {
 func (s *Site) fill(page []byte) []byte {
 	var first []string
 	for name := range s.files {
-		if dir := path.Dir(name); dir == "lib" || dir == "vendor" {
+		if dir := path.Dir(name); dir == "lib" || dir == "vendor" || name == "pages.js" {
 			first = append(first, name)
 		}
 	}

@@ -79,7 +79,7 @@ export async function measureLive({ url, dir, pid }, paths, minutes) {
     const sizes = tabs.map(({ path, taken }) => `/${path} ${taken.at(-1)?.memory.toFixed(0)} MB`).join(", ");
     console.log(`minute ${minute.toFixed(1)}, ${rate()} events/s: ${sizes}; node ${footprint(pid).toFixed(0)} MB`);
   }
-  row("page", "memory at most", "growth: script heap", "DOM nodes", "listeners");
+  row("page", "memory, largest sample", "growth: script heap", "DOM nodes", "listeners");
   for (const { path, taken } of tabs) {
     const grown = (/** @type {"heap" | "nodes" | "listeners"} */ of) =>
       Number(taken.at(-1)?.[of]) - Number(taken[0]?.[of]);

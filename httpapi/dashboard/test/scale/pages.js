@@ -19,8 +19,39 @@ const watchFor = 11_000;
 const together = 10;
 
 /**
- * Opens a page with an empty cache. Returns when it was drawn with nothing left to load, and the list of its requests,
- * which goes on growing.
+ * Loads a page, and returns after how many milliseconds it was drawn with nothing left to load.
+ * @param {import("playwright-core").Page} page
+ * @param {string} url
+ */
+async function load(page, url) {
+  await page.goto(url, { waitUntil: "commit" });
+  return page.evaluate(async () => {
+    const loading = () => document.querySelector("main")?.textContent?.includes("Loading …");
+    while (!document.querySelector("main h1") || loading()) await new Promise(requestAnimationFrame);
+    await new Promise((drawn) => setTimeout(drawn));
+    return performance.now();
+  });
+}
+
+/**
+ * Returns the time to load each page with an empty cache, in a window that is open already.
+ * @param {import("playwright-core").Page} page
+ * @param {string} url
+ * @param {string[]} paths
+ */
+async function loadTimes(page, url, paths) {
+  const tab = await page.context().newCDPSession(page);
+  const times = [];
+  for (const path of paths) {
+    await page.goto("about:blank");
+    await tab.send("Network.clearBrowserCache");
+    times.push(await load(page, `${url}/#/${path}`));
+  }
+  return times;
+}
+
+/**
+ * Opens a tab. Returns it with the list of its requests, which goes on growing.
  * @param {import("playwright-core").Browser} browser
  * @param {string} url
  */
@@ -33,14 +64,8 @@ async function open(browser, url) {
     const json = r.headers()["content-type"]?.startsWith("application/json");
     if (r.ok() && json && r.request().method() === "GET") requests.push(r.url());
   });
-  await page.goto(url, { waitUntil: "commit" });
-  const interactive = await page.evaluate(async () => {
-    const loading = () => document.querySelector("main")?.textContent?.includes("Loading …");
-    while (!document.querySelector("main h1") || loading()) await new Promise(requestAnimationFrame);
-    await new Promise((drawn) => setTimeout(drawn));
-    return performance.now();
-  });
-  return { page, interactive, requests };
+  await load(page, url);
+  return { page, requests };
 }
 
 /** Returns the milliseconds that requests take, one after the other. @param {Iterable<string>} requests */
@@ -86,9 +111,13 @@ async function requestCost(pid, requests) {
  */
 export async function measurePages(cluster, paths) {
   const browser = await openBrowser();
-  await (await open(browser, cluster.url)).page.close(); // the browser's own start is not the page's
+  const first = await browser.newPage();
+  await load(first, cluster.url); // the browser's own start is not a page's
+  await first.goto("about:blank");
   const rate = await countEvents(cluster.url);
   const stream = await streamCost(cluster);
+  const interactive = await loadTimes(first, cluster.url, paths);
+  await first.close();
   row("page", "all its requests, p95", "interactive, no cache", "open tab, of a core");
   for (let at = 0; at < paths.length; at += together) {
     const tabs = [];
@@ -108,14 +137,14 @@ export async function measurePages(cluster, paths) {
     );
     await sleep(watchFor);
     await Promise.all(tabs.map((t) => t.page.close()));
-    for (const [i, { path, interactive, requests }] of tabs.entries()) {
+    for (const [i, { path, requests }] of tabs.entries()) {
       const times = [];
       while (times.length < 20) times.push(await replay(loads[i]?.values() ?? []));
       const cost = stream + (await requestCost(cluster.pid, requests));
       row(
         "/" + path,
         atMost(percentile(times, 95), 200, "ms"),
-        atMost(interactive, 1000, "ms"),
+        atMost(interactive[at + i] ?? NaN, 1000, "ms"),
         atMost(cost * 100, 1, "%"),
       );
     }

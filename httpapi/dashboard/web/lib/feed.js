@@ -10,6 +10,7 @@ import { mustSignIn, session } from "./session.js";
 /**
  * @typedef {object} Changes  See GET /v1/changes.
  * @property {string} at
+ * @property {number} [index]
  * @property {string} leader
  * @property {Record<string, number>} events
  * @property {Record<string, string[]>} changed

@@ -16,6 +16,9 @@ const most = 2000;
 /** How many are read at once. */
 const page = 500;
 
+/** About how many of one second are shown without a filter: nobody reads more, and each costs the node. */
+const readable = 200;
+
 /** @param {string} type */
 const look = (type) =>
   /failed|lost|timed_out|gone/.test(type)
@@ -58,6 +61,7 @@ export default function Events({ query }) {
     let after = "";
     let busy = false;
     let again = false;
+    let gap = false;
     setEvents(null);
     const read = async () => {
       again = busy;
@@ -75,6 +79,10 @@ export default function Events({ query }) {
           // More than can be shown: on with the later half of what is left, without what was before it.
           const skips = more && n % (most / page) === 0;
           if (skips) after = `${Math.ceil((parseInt(after) + (await newest())) / 2)}.0`;
+          if (gap && fresh.length) {
+            setEvents([]);
+            gap = false;
+          }
           setEvents((old) => (skips ? [] : [...fresh, ...(old ?? [])].slice(0, most)));
         }
         setError(null);
@@ -85,7 +93,15 @@ export default function Events({ query }) {
       if (again) void read();
     };
     void read();
-    const forget = onChanges((c) => void ((c.all || Object.keys(c.events).length) && read()));
+    const forget = onChanges(({ all, events, index = 0 }) => {
+      const happened = Object.values(events).reduce((sum, n) => sum + n, 0);
+      const behind = index - parseInt(after);
+      if (!filter && !busy && happened > 2 * readable && behind > 1) {
+        after = `${index - Math.ceil((behind * readable) / happened)}.0`;
+        gap = true;
+      }
+      if (all || happened) void read();
+    });
     return () => {
       end.abort();
       forget();
