@@ -241,7 +241,7 @@ func TestExec(t *testing.T) {
 		{"no program", `{}`, "bad_payload", "must name a program"},
 		{"an empty program", `{"argv":[""]}`, "bad_payload", "must name a program"},
 		{"a command line", `{"argv":"ls -l"}`, "bad_payload", `has a string as "argv"`},
-		{"an unknown field", `{"argv":["ls"],"cwd":"/"}`, "bad_payload", `unknown field "cwd"; the fields are argv, env, dir, stdin, timeout, user, group, limits, files, outputs`},
+		{"an unknown field", `{"argv":["ls"],"cwd":"/"}`, "bad_payload", `unknown field "cwd"; the fields are argv, env, dir, stdin, timeout, user, group, limits, raw, files, outputs`},
 		{"a field with a typing error", `{"argv":["ls"],"time_out":"3s"}`, "bad_payload", `unknown field "time_out" (did you mean "timeout"?); the fields are argv`},
 		{"a NUL byte", `{"argv":["ls","a\u0000b"]}`, "bad_payload", "NUL byte in argv[1]"},
 		{"a bad variable", `{"argv":["ls"],"env":{"A=B":"c"}}`, "bad_payload", `"A=B"`},
