@@ -71,6 +71,7 @@ func (a *app) completions(root *cobra.Command) {
 		"job pause": {-1, jobsIn(job.Scheduled, job.Pending)}, "job resume": {-1, jobsIn(job.Scheduled)},
 		"queue show": {1, queueNames}, "queue pause": {-1, queueNames}, "queue resume": {-1, queueNames}, "queue rm": {-1, queueNames}, "queue retention": {1, queueNames},
 		"limit ls": {1, limitNames}, "limit show": {1, limitNames}, "limit set": {1, limitNames}, "limit rm": {-1, limitNames},
+		"limit pause": {-1, limitNames}, "limit resume": {-1, limitNames},
 		"namespace show": {1, namespaceNames}, "namespace retention": {1, namespaceNames}, "namespace rm": {-1, namespaceNames},
 		"type show": {1, typeNames}, "type pause": {-1, typeNames}, "type resume": {-1, typeNames}, "type rm": {-1, typeNames},
 		"operation show": {1, operationNames}, "operation cancel": {1, operationNames},

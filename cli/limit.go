@@ -20,7 +20,7 @@ func newLimit(a *app) *cobra.Command {
 per time. Tenants, which are the fairness keys of jobs, take turns by their weights. What
 is declared here wins over what jobs carry, and counts at once for those that wait.`,
 	})
-	cmd.AddCommand(newLimitLs(a), newLimitSet(a), newLimitShow(a), newLimitRm(a))
+	cmd.AddCommand(newLimitLs(a), newLimitSet(a), newLimitShow(a), newLimitPause(a), newLimitResume(a), newLimitRm(a))
 	return cmd
 }
 
@@ -203,6 +203,43 @@ func (a *app) showLimit(l *client.Limit, now time.Time) error {
 		"changed", moment(l.UpdatedAt, now),
 		"by", l.UpdatedBy,
 	)
+}
+
+func newLimitPause(a *app) *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{
+		Use:   "pause KEY...",
+		Short: "Start no jobs that name a key; what runs goes on",
+		Args:  takes(1, -1, "the keys of limits"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
+				if _, err := c.PauseLimit(ctx, key, reason, time.Time{}); err != nil {
+					return err
+				}
+				a.done("limit %s is paused\n", key)
+				return nil
+			})
+		},
+	}
+	cmd.Flags().StringVar(&reason, "reason", "", "`why`, for people")
+	return cmd
+}
+
+func newLimitResume(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume KEY...",
+		Short: "Start jobs that name a key again",
+		Args:  takes(1, -1, "the keys of limits"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
+				if _, err := c.ResumeLimit(ctx, key); err != nil {
+					return err
+				}
+				a.done("limit %s is resumed\n", key)
+				return nil
+			})
+		},
+	}
 }
 
 func newLimitRm(a *app) *cobra.Command {
