@@ -82,6 +82,8 @@ type Config struct {
 	// Waiting says what this node waits for while it belongs to no cluster, "" for
 	// nothing in particular; nil never says.
 	Waiting func() string
+	// Expiry returns when the TLS certificate of this node expires; nil means that it has none.
+	Expiry func() time.Time
 	// Scratch is a folder for bodies that are too large for memory, on the disk of the
 	// data folder; "" means the system's. What is found in it at a start can be removed.
 	Scratch string
@@ -116,6 +118,8 @@ type API struct {
 	caller    Caller
 	cluster   Cluster
 	draining  func() bool
+	expiry    func() time.Time
+	approvals approvalCache
 	waiting   func() string
 	scratch   string
 	version   string
@@ -156,6 +160,7 @@ func New(cfg Config) *API {
 		cluster:   cfg.Cluster,
 		draining:  cfg.Draining,
 		waiting:   cfg.Waiting,
+		expiry:    cfg.Expiry,
 		scratch:   cfg.Scratch,
 		version:   cfg.Version,
 		memory:    cfg.Room,

@@ -40,21 +40,27 @@ type AgentTotals struct {
 
 // Attention is something that goes on only when somebody acts.
 type Attention struct {
-	Kind  string   `json:"kind" enum:"agents_away,dead_letters,no_agent,queue_paused,type_paused" doc:"agents_away: they have vanished; dead_letters: jobs that have failed for good; no_agent: jobs wait, and no connected agent takes their type from their queue; queue_paused and type_paused: jobs wait meanwhile."`
-	Type  string   `json:"type,omitempty" doc:"Of no_agent and type_paused."`
-	Queue string   `json:"queue,omitempty" doc:"Of no_agent and queue_paused."`
-	Count int64    `json:"count" doc:"How many agents or jobs it is about."`
-	Since job.Time `json:"since,omitempty,omitzero" doc:"Since when, where that is known."`
+	Kind     string   `json:"kind" enum:"agents_away,approvals,certificate,dead_letters,no_agent,queue_paused,type_paused" doc:"agents_away: they have vanished; approvals: runs wait for one, among the newest 2,000 that are running and not part of another; certificate: that of this node expires within 14 days; dead_letters: jobs that have failed for good; no_agent: jobs wait, and no connected agent takes their type from their queue; queue_paused and type_paused: jobs wait meanwhile."`
+	Type     string   `json:"type,omitempty" doc:"Of no_agent and type_paused."`
+	Queue    string   `json:"queue,omitempty" doc:"Of no_agent and queue_paused."`
+	Workflow string   `json:"workflow,omitempty" doc:"Of approvals."`
+	Run      job.ID   `json:"run,omitempty" doc:"Of approvals: the oldest run that waits."`
+	Until    job.Time `json:"until,omitempty,omitzero" doc:"Of certificate: when it expires."`
+	Count    int64    `json:"count" doc:"How many agents, runs or jobs it is about."`
+	Since    job.Time `json:"since,omitempty,omitzero" doc:"Since when, where that is known."`
 }
 
 // mostAttention bounds the list.
 const mostAttention = 100
 
+// certificateWarning is how long before its expiry a certificate needs attention.
+const certificateWarning = 14 * 24 * time.Hour
+
 func (a *API) overviewRoute() route {
 	return route{
 		method: http.MethodGet, path: "/v1/overview", id: "getOverview", tag: "stats", permission: access.View,
 		summary: "See the last hour, and what needs a person",
-		doc:     "From what the node keeps in memory: it costs the same however many jobs there are.",
+		doc:     "It costs the same however many jobs there are.",
 		params:  readParams(),
 		answers: []answer{{status: http.StatusOK, doc: "How things stand.", body: typeOf[Overview]()}},
 		curl:    `$ORRERY/v1/overview`,
@@ -83,6 +89,17 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 		o.Attention = append(o.Attention, Attention{Kind: "agents_away", Count: int64(o.Agents.Away)})
 	}
 	o.Attention = append(o.Attention, a.heldUp(w.namespace, agents)...)
+	approvals, err := a.pendingApprovals(r.Context(), w.namespace)
+	if err != nil {
+		return err
+	}
+	o.Attention = append(o.Attention, approvals...)
+	if a.expiry != nil && time.Until(a.expiry()) < certificateWarning {
+		o.Attention = append(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.At(a.expiry())})
+	}
+	slices.SortFunc(o.Attention, func(x, y Attention) int {
+		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type+x.Workflow, y.Queue+y.Type+y.Workflow))
+	})
 	o.Attention = o.Attention[:min(len(o.Attention), mostAttention)]
 	return a.reply(w, http.StatusOK, &o)
 }
@@ -148,9 +165,6 @@ func (a *API) heldUp(namespace string, agents []*job.Agent) []Attention {
 	for w, n := range unserved(waiting, agents) {
 		list = append(list, Attention{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
 	}
-	slices.SortFunc(list, func(x, y Attention) int {
-		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type, y.Queue+y.Type))
-	})
 	return list
 }
 

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/job"
 )
@@ -39,6 +40,18 @@ func TestOverview(t *testing.T) {
 	} {
 		if !slices.ContainsFunc(o.Attention, func(x Attention) bool { x.Since = 0; return x == want }) {
 			t.Errorf("%+v is missing in %+v", want, o.Attention)
+		}
+	}
+}
+
+func TestOverview_warns_of_an_expiring_certificate(t *testing.T) {
+	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * certificateWarning: false} {
+		end := time.Now().Add(left)
+		b := setup(t, func(c *Config) { c.Expiry = func() time.Time { return end } })
+		var o Overview
+		b.get("/v1/overview").want(200).into(&o)
+		if slices.Contains(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.At(end)}) != want {
+			t.Errorf("with %s left: %+v", left, o.Attention)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
 
@@ -57,9 +58,25 @@ func (a *API) planRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	plan := WorkflowPlan{Version: c.Spec.Version, Input: rawSchema(c.Spec.Input), Steps: []PlannedStep{}}
-	for _, s := range d.Plan(c.Spec.Input) {
-		plan.Steps = append(plan.Steps, PlannedStep(s))
+	return a.reply(w, http.StatusOK, &WorkflowPlan{Version: c.Spec.Version, Input: rawSchema(c.Spec.Input), Steps: planOf(d, c.Spec.Input)})
+}
+
+// dryRun checks an input, and returns what a run of d would do with it.
+func dryRun(d *workflow.Definition, given []byte) ([]PlannedStep, error) {
+	if f := checkJSON("the input", given); f != nil {
+		return nil, f
 	}
-	return a.reply(w, http.StatusOK, &plan)
+	input, faults := d.Input(job.JSON(given))
+	if len(faults) > 0 {
+		return nil, invalidFields("invalid_input", below(path{"", "input"}, faults))
+	}
+	return planOf(d, input), nil
+}
+
+func planOf(d *workflow.Definition, input job.JSON) []PlannedStep {
+	steps := []PlannedStep{}
+	for _, s := range d.Plan(input) {
+		steps = append(steps, PlannedStep(s))
+	}
+	return steps
 }

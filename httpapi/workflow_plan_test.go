@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -26,6 +27,21 @@ func TestPlanRun(t *testing.T) {
 	}
 	b.post("/v1/workflows/deploy/plan", `{"input":{"n":"two"}}`).want(400)
 	b.post("/v1/workflows/none/plan", "").want(404)
+}
+
+func TestValidateWorkflow_dry_run(t *testing.T) {
+	b := setup(t)
+	const source = `{"workflow":"w","input":{"n":{"type":"integer","default":2}},"steps":[{"id":"a","if":"${{ input.n > 5 }}","job":"x"}]}`
+	for input, want := range map[string]string{`{}`: "skip", `{"n":6}`: "run"} {
+		var check struct{ Plan []PlannedStep }
+		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).want(200).into(&check)
+		if len(check.Plan) != 1 || check.Plan[0].Will != want {
+			t.Errorf("%s: %+v, want %s", input, check.Plan, want)
+		}
+	}
+	for _, input := range []string{`{"n":"two"}`, `{`} {
+		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).want(400)
+	}
 }
 
 func TestDiffWorkflow(t *testing.T) {

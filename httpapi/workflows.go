@@ -53,6 +53,7 @@ type WorkflowCheck struct {
 	Valid    bool              `json:"valid" doc:"Whether it can be set."`
 	Problems []WorkflowProblem `json:"problems" doc:"What is wrong with it, and where."`
 	Steps    []WorkflowStep    `json:"steps,omitempty" doc:"The graph of its steps, if it is valid."`
+	Plan     []PlannedStep     `json:"plan,omitempty" doc:"Which steps a run would do, if it is valid and the parameter input was given."`
 	Input    rawSchema         `json:"input,omitempty" doc:"The JSON Schema of the input; absent when none is declared."`
 }
 
@@ -171,6 +172,7 @@ func (a *API) workflowReadRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/workflows/validate", id: "validateWorkflow", tag: "workflows", permission: access.View,
 			summary:   "Say what is wrong with a definition, without setting it",
+			params:    []param{{name: "input", kind: "string", doc: "The input of a run as JSON, for a dry run of the definition."}},
 			body:      typeOf[definitionText](),
 			bodyTypes: definitionTypes,
 			answers:   []answer{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[WorkflowCheck]()}},
@@ -327,7 +329,11 @@ func (a *API) readDefinition(w *response, r *http.Request) ([]byte, error) {
 	return bytes.Clone(b.Bytes()), nil
 }
 
-func (a *API) validateWorkflow(w *response, r *http.Request, _ *query) error {
+func (a *API) validateWorkflow(w *response, r *http.Request, q *query) error {
+	input, dry := q.text("input")
+	if err := q.err(); err != nil {
+		return err
+	}
 	source, err := a.readDefinition(w, r)
 	if err != nil {
 		return err
@@ -336,6 +342,11 @@ func (a *API) validateWorkflow(w *response, r *http.Request, _ *query) error {
 	check := WorkflowCheck{Valid: d != nil, Problems: problemsOf(problems)}
 	if d != nil {
 		check.Steps, check.Input = graphOf(d), rawSchema(d.InputSchema())
+	}
+	if d != nil && dry {
+		if check.Plan, err = dryRun(d, []byte(input)); err != nil {
+			return err
+		}
 	}
 	return a.reply(w, http.StatusOK, &check)
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/backups"
@@ -216,6 +217,10 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 	if s.alone() {
 		waiting = nil // it waits for nobody
 	}
+	var expiry func() time.Time
+	if s.certs != nil {
+		expiry = func() time.Time { return s.certs.pair.Load().Leaf.NotAfter }
+	}
 	return httpapi.New(httpapi.Config{
 		Machine:    s.machine,
 		Node:       s.node,
@@ -228,6 +233,7 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		Version:    s.cfg.Version,
 		Draining:   s.draining.Load,
 		Waiting:    waiting,
+		Expiry:     expiry,
 		Scratch:    s.data.sub(scratchName),
 		Room:       room,
 		Gatherer:   s.metrics,

@@ -1,0 +1,79 @@
+package httpapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/job"
+)
+
+// No index knows which runs wait for an approval, so the running ones are scanned.
+const (
+	// approvalScanRuns is how many of them, newest first.
+	approvalScanRuns = 2000
+	// approvalScanRest is how long a result is used for each run that was read: 20 s after the longest scan.
+	approvalScanRest = 10 * time.Millisecond
+)
+
+// approvalCache has the latest scan of each namespace until it expires. Safe for concurrent use.
+type approvalCache struct {
+	mu    sync.Mutex
+	scans map[string]approvalScan
+}
+
+type approvalScan struct {
+	found   []Attention
+	expires time.Time
+}
+
+// pendingApprovals returns an entry for each workflow with runs that wait for an approval. Callers don't change them.
+func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]Attention, error) {
+	c := &a.approvals
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(c.scans, func(_ string, s approvalScan) bool { return !now.Before(s.expires) })
+	if s, ok := c.scans[namespace]; ok {
+		return s.found, nil
+	}
+	filter := fsm.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}}
+	running, next, err := a.machine.Runs(ctx, filter, 0, approvalScanRuns)
+	if err != nil {
+		return nil, err
+	}
+	byWorkflow := map[string]Attention{}
+	for _, r := range running {
+		if since, ok := a.awaitsApproval(ctx, r); ok {
+			byWorkflow[r.Workflow] = Attention{Kind: "approvals", Workflow: r.Workflow, Run: r.ID, Since: since, Count: byWorkflow[r.Workflow].Count + 1}
+		}
+	}
+	read := len(running)
+	if next != 0 {
+		read = approvalScanRuns
+	}
+	if c.scans == nil {
+		c.scans = map[string]approvalScan{}
+	}
+	found := slices.Collect(maps.Values(byWorkflow))
+	c.scans[namespace] = approvalScan{found: found, expires: now.Add(time.Duration(read) * approvalScanRest)}
+	return found, nil
+}
+
+// awaitsApproval reports whether a step of r waits for an approval, and since when.
+func (a *API) awaitsApproval(ctx context.Context, r *job.Run) (since job.Time, ok bool) {
+	for i := range r.Steps {
+		s := &r.Steps[i]
+		if s.State != job.StepWaiting {
+			continue
+		}
+		// A run whose definition can't be read can't be approved either.
+		if d, err := a.definitions.OfRun(ctx, r); err == nil && d.Approval(s.ID) != nil {
+			return s.StartedAt, true
+		}
+	}
+	return 0, false
+}
