@@ -4,6 +4,8 @@
 # Needs Node.js 20 or later with npm, and Chromium.
 #
 #   scripts/dashboard.sh            all of it
+#   scripts/dashboard.sh --run RE   only the tests in the browser whose names fit
+#   scripts/dashboard.sh --screenshots DIR   write a picture of each page in both themes
 #   scripts/dashboard.sh --static   without the browser
 #   scripts/dashboard.sh --vendor   copy the modules of others to web/vendor, in the versions of package.json
 #   scripts/dashboard.sh --scale    measure each page with 10 million jobs, 100,000 schedules and 10,000 agents (6 minutes)
@@ -12,8 +14,8 @@
 # The last two need Linux and a quiet machine, print each figure beside its bound, and fail when one is missed. After them
 # may follow --jobs N, --schedules N, --agents N, --nodes 3, --minutes N (of --live), --pages A,B and --dir DIR (for data).
 #
-# ORRERY_BINARY is the program to test with; without it, it is built from the tree. ORRERY_SCREENSHOTS is a folder for a
-# picture of each page in both themes.
+# ORRERY_BINARY is the program to test with; without it, it is built from the tree. With ORRERY_FROM_DISK=1 the browser
+# gets scripts and styles from the tree instead, which saves building after each change.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -44,13 +46,19 @@ case ${1-} in
 	exit
 	;;
 esac
-npm run --silent check
-if [[ ${1-} != --static ]]; then
-	ORRERY_CHROMIUM=${ORRERY_CHROMIUM-$(command -v chromium || command -v chromium-browser || command -v google-chrome || true)}
-	if [[ -z $ORRERY_CHROMIUM ]]; then
-		echo "dashboard.sh: install Chromium (apt-get install chromium), or name it in ORRERY_CHROMIUM" >&2
-		exit 1
-	fi
-	export ORRERY_CHROMIUM
-	timeout -k 10 900 npm run --silent test
+if [[ ${1-} != --run && ${1-} != --screenshots ]]; then npm run --silent check; fi
+if [[ ${1-} == --static ]]; then exit; fi
+
+# The headless shell is the same engine without a browser's own windows, which cost more than the pages do.
+ORRERY_CHROMIUM=${ORRERY_CHROMIUM-$(command -v chromium-headless-shell chromium chromium-browser google-chrome | head -n 1 || true)}
+if [[ -z $ORRERY_CHROMIUM ]]; then
+	echo "dashboard.sh: install Chromium (apt-get install chromium-headless-shell), or name it in ORRERY_CHROMIUM" >&2
+	exit 1
+fi
+export ORRERY_CHROMIUM
+if [[ ${1-} == --screenshots ]]; then
+	cd ../..
+	timeout -k 10 900 node httpapi/dashboard/test/screenshots.js "${2?which folder}"
+else
+	timeout -k 10 900 node --test-reporter=spec --test-name-pattern="${2-.}" test/pages.test.js
 fi

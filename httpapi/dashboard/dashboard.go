@@ -17,7 +17,7 @@ import (
 	"sync"
 )
 
-//go:embed web/index.html web/*.css web/*.js web/*.svg web/lib/*.js web/pages/*.js web/vendor/*.mjs
+//go:embed web/index.html web/*.css web/*.js web/*.svg web/lib/*.js web/pages/*.js web/vendor/*.mjs web/vendor/lazy/*.mjs
 var embedded embed.FS
 
 // Policy is the Content-Security-Policy of the page: script and style come from the node
@@ -39,10 +39,11 @@ type Site struct {
 
 // file is one file with all that is sent with it.
 type file struct {
-	kind string
-	// plain is the content, packed the same compressed.
-	plain, packed []byte
-	tag           string
+	kind  string
+	plain []byte
+	// packed returns plain compressed, which is done when the file is first asked for.
+	packed func() []byte
+	tag    string
 }
 
 // types are those of the files, by how their names end.
@@ -94,16 +95,13 @@ func newFile(name string, content []byte) (*file, error) {
 	if f.kind == "" {
 		return nil, fmt.Errorf("%s: files of this kind have no type", name)
 	}
-	var b bytes.Buffer
-	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
-	if err != nil {
-		return nil, err
-	}
-	_, _ = z.Write(content)
-	if err := z.Close(); err != nil {
-		return nil, err
-	}
-	f.packed = b.Bytes()
+	f.packed = sync.OnceValue(func() []byte {
+		var b bytes.Buffer
+		z := gzip.NewWriter(&b)
+		_, _ = z.Write(content) // a buffer takes everything
+		_ = z.Close()
+		return b.Bytes()
+	})
 	return f, nil
 }
 
@@ -160,7 +158,7 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 	body, tag := f.plain, f.tag
 	if takesGzip(r.Header.Get("Accept-Encoding")) {
 		h.Set("Content-Encoding", "gzip")
-		body, tag = f.packed, f.tag+"-gzip"
+		body, tag = f.packed(), f.tag+"-gzip"
 	}
 	h.Set("ETag", strconv.Quote(tag))
 	if strings.Contains(r.Header.Get("If-None-Match"), strconv.Quote(tag)) {

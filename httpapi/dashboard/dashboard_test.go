@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
@@ -45,7 +46,9 @@ func TestVendored_are_released_files(t *testing.T) {
 		}
 		text := string(served)
 		for _, other := range list {
-			text = strings.ReplaceAll(text, `from"./`+other.File+`"`, `from"`+other.Name+`"`)
+			for _, form := range []string{`from"%s"`, `from '%s'`} {
+				text = strings.ReplaceAll(text, fmt.Sprintf(form, "./"+path.Base(other.File)), fmt.Sprintf(form, other.Name))
+			}
 		}
 		if sum := sha256.Sum256([]byte(text)); hex.EncodeToString(sum[:]) != v.SHA256 {
 			t.Errorf("%s is not what %s %s has released; run scripts/dashboard.sh --vendor", v.File, v.Package, v.Version)
@@ -62,7 +65,7 @@ func TestVendored_are_released_files(t *testing.T) {
 		}
 	}
 	for name := range Load().files {
-		if path.Dir(name) == "vendor" && !known[path.Base(name)] {
+		if file, ok := strings.CutPrefix(name, "vendor/"); ok && !known[file] {
 			t.Errorf("%s is not in vendor.json", name)
 		}
 	}
@@ -71,7 +74,7 @@ func TestVendored_are_released_files(t *testing.T) {
 // TestImports_are_there: a browser finds a missing file when somebody opens the page that needs it.
 func TestImports_are_there(t *testing.T) {
 	s := Load()
-	imports := regexp.MustCompile(`(?:^|[^"\w.])(?:from|import)\s*\(?"([\w@./-]+)"`)
+	imports := regexp.MustCompile(`(?:^|[^"\w.])(?:from|import)\s*\(?["']([\w@./-]+)["']`)
 	for name, f := range s.files {
 		for _, m := range imports.FindAllSubmatch(f.plain, -1) {
 			if to := path.Join(path.Dir(name), string(m[1])); s.files[to] == nil || !strings.HasPrefix(string(m[1]), ".") {
@@ -84,10 +87,13 @@ func TestImports_are_there(t *testing.T) {
 // TestSize bounds what a browser has to load, without what is loaded when it is used.
 func TestSize(t *testing.T) {
 	const most = 300 << 10
-	size := len(Load().index.packed)
-	for _, f := range Load().files {
-		size += len(f.packed)
+	size := len(Load().index.packed())
+	for name, f := range Load().files {
+		if path.Dir(name) != "vendor/lazy" {
+			size += len(f.packed())
+		}
 	}
+	t.Logf("%d bytes", size)
 	if size > most {
 		t.Errorf("the dashboard has %d bytes compressed; the limit is %d", size, most)
 	}

@@ -1,5 +1,5 @@
 // Package dashboard is the web page in the binary. Every node serves it at /, and it needs nothing else: no build step,
-// no network. What is sent is what stands in the folder web, ES modules with one style sheet; what it shows and does goes
+// no network. What is sent is what stands in the folder web, ES modules and style sheets; what it shows and does goes
 // through the public API.
 //
 // # How to add a page
@@ -37,7 +37,7 @@
 //   - resource.js: useResource, one thing of the API, read again when the feed says that it has changed
 //   - list.js and table.js: useList and Table, lists of any length with only the rows on the screen
 //   - states.js: Loaded, Failure, Head, Card, Facts, State; units.js: Time, Took, duration, bytes, number, count
-//   - action.js: Actions, buttons that ask, do, can be undone, and show themselves as commands
+//   - action.js: Actions, buttons that ask, do, can be undone, and show themselves as commands; change, for other writes
 //   - api.js: path, get, send, Problem, for what has no part of its own; session.js: may(permission)
 //   - filter.js: Filter, a field for the filter grammar of a route, completed from the OpenAPI document
 //   - form.js: SchemaField, a form from a JSON Schema (openapi.js has those of the API's bodies); json-view.js: JsonView
@@ -52,15 +52,17 @@
 // without has wide: true.
 //
 // scripts/dashboard.sh checks types, style and form of the code, and then every page in a browser, against three nodes
-// with agents. A page that stands in the table is opened there in both themes and on a phone. What can be done on it is
-// tested by a file in test/pages: each function that it exports gets an open page, and is a test:
+// with agents. A page that stands in the table is checked there by axe in both themes, on a phone in both directions, and
+// with markup in its data (test/examples.js). What can be done on it is tested by a file in test/pages: each function
+// that it exports is a test, with a namespace of its own and the tools of test/browser.js:
 //
 //	/** @param {import("../pages.test.js").Tools} t */
-//	export async function pause({ page, api, go }) {
+//	export async function pause({ go, act, state }) {
 //	  await go("queues/mail");
-//	  await page.getByRole("button", { name: "Pause" }).click();
-//	  …
+//	  await act("Pause", { Reason: "a full disk" });
+//	  await state("paused");
 //	}
 //
-// web/vendor holds released files of other projects; vendor.js says which and copies them.
+// web/vendor holds released files of other projects; vendor.js says which and copies them. Those in lazy/, CodeMirror
+// and dagre, are loaded when an editor or a graph is shown.
 package dashboard

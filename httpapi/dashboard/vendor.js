@@ -4,6 +4,7 @@
 
 import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
 
 /** Where each module is in its package, and where it is served. */
 const modules = [
@@ -12,11 +13,27 @@ const modules = [
   { name: "@preact/signals-core", path: "dist/signals-core.mjs", file: "signals-core.mjs" },
   { name: "@preact/signals", path: "dist/signals.mjs", file: "signals.mjs" },
   { name: "htm", path: "dist/htm.mjs", file: "htm.mjs" },
+  // The page doesn't preload what is in lazy/: the graph and the editor import it when they are shown.
+  { name: "@dagrejs/dagre", path: "dist/dagre.esm.js", file: "lazy/dagre.mjs" },
+  ...["autocomplete", "commands", "lang-yaml", "language", "lint", "state", "streamparser", "view"].map((part) => ({
+    name: `@codemirror/${part}`,
+    path: "dist/index.js",
+    file: `lazy/codemirror-${part}.mjs`,
+  })),
+  ...["common", "highlight", "lr", "yaml"].map((part) => ({
+    name: `@lezer/${part}`,
+    path: "dist/index.js",
+    file: `lazy/lezer-${part}.mjs`,
+  })),
+  { name: "@marijn/find-cluster-break", path: "src/index.js", file: "lazy/find-cluster-break.mjs" },
+  { name: "crelt", path: "index.js", file: "lazy/crelt.mjs" },
+  { name: "style-mod", path: "src/style-mod.js", file: "lazy/style-mod.mjs" },
+  { name: "w3c-keyname", path: "index.js", file: "lazy/w3c-keyname.mjs" },
 ];
 
 const to = "web/vendor";
 rmSync(to, { recursive: true, force: true });
-mkdirSync(to, { recursive: true });
+mkdirSync(`${to}/lazy`, { recursive: true });
 
 const list = modules.map(({ name, path, file }) => {
   const pkg = name.startsWith("@") ? name : name.replace(/\/.*/, "");
@@ -24,7 +41,12 @@ const list = modules.map(({ name, path, file }) => {
   const { version, license } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
   const released = readFileSync(`${folder}/${path}`, "utf8");
   let served = released;
-  for (const other of modules) served = served.replaceAll(`from"${other.name}"`, `from"./${other.file}"`);
+  for (const other of modules) {
+    const beside = "./" + basename(other.file);
+    served = served
+      .replaceAll(`from"${other.name}"`, `from"${beside}"`)
+      .replaceAll(`from '${other.name}'`, `from '${beside}'`);
+  }
   writeFileSync(`${to}/${file}`, served);
   // For who checks the types of what imports the file.
   const types =

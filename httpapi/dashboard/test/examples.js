@@ -1,41 +1,79 @@
 // Something for each page to show.
 
-/** A workflow that does a job, waits for people, and does something for many. */
-const definition = {
-  workflow: "greet",
-  description: "Says hello to many",
-  input: { names: { type: "array", items: { type: "string" }, default: ["ann", "bob"] } },
-  steps: [
-    { id: "first", job: "echo", with: { hello: "world" } },
-    { id: "ask", approval: { message: "Go on?", form: { ticket: { type: "string" } } } },
-    { id: "each", foreach: "${{ input.names }}", job: "echo", with: { hello: "${{ item }}" } },
-    { id: "go", wait: { signal: "ready", timeout: "1h" } },
-  ],
-};
+import assert from "node:assert/strict";
+import { pages } from "../web/pages.js";
+import { until } from "./world.js";
 
 /**
- * Makes what the pages with parameters show, and returns the address of each by its path in web/pages.js.
- * @param {(method: string, path: string, body?: unknown) => Promise<any>} api
- * @returns {Promise<Record<string, string>>}
+ * Makes one of everything, with a text in every field that takes any, and returns the addresses of all pages and views.
+ * @param {import("./world.js").Api} api
+ * @param {string} text
  */
-export async function makeExamples(api) {
-  const job = await api("POST", "/v1/jobs?wait=30s", { type: "echo", payload: { hello: "world" } });
-  await api("PUT", "/v1/workflows/greet", definition);
-  const run = await api("POST", "/v1/workflows/greet/runs", {});
-  await api("PUT", "/v1/schedules/nightly", { expressions: ["0 3 * * *"], template: { type: "echo" } });
-  await api("PUT", "/v1/limits/database", { concurrency: 5 });
-  const batch = await api("POST", "/v1/batches", { jobs: [{ type: "echo" }] });
-  await api("PUT", "/v1/agents/ant/twin/desired", { fan: { speed: 3 } });
-  return {
-    "jobs/:id": `jobs/${job.id}`,
-    "workflows/:name": "workflows/greet",
-    "workflows/:name/edit": "workflows/greet/edit",
-    "runs/:id": `runs/${run.id}`,
-    "schedules/:name": "schedules/nightly",
-    "schedules/:name/edit": "schedules/nightly/edit",
-    "queues/:name": "queues/default",
-    "limits/:key": "limits/database",
-    "batches/:id": `batches/${batch.id}`,
-    "agents/:id": "agents/ant",
+export async function makeExamples(api, text) {
+  const [data, reason, description, tags] = [{ [text]: text }, text, text, [text]];
+  const field = { type: "string", title: text, description, default: text };
+  const job = await api("POST", "/v1/jobs?wait=30s", {
+    ...{ type: "exec", payload: { argv: ["sh", "-c", 'echo "$0"; echo "$0" >&2', text] }, tags, metadata: data },
+    ...{ correlation_id: text, fairness_key: text, idempotency_key: text },
+  });
+  const failed = await api("POST", "/v1/jobs?wait=30s", {
+    type: "fail",
+    payload: { message: text, kind: text, permanent: true },
+  });
+  await api("PUT", "/v1/types/mail", {
+    description,
+    schema: { type: "object", properties: { [text]: field, pick: { enum: [text] } } },
+  });
+  await api("POST", "/v1/jobs", { type: "echo", queue: "held", fairness_key: text });
+  await api("POST", "/v1/queues/held/pause", { reason });
+  await api("POST", "/v1/operations", { action: "cancel", filter: { queue: "none", text }, reason });
+  const steps = [
+    { id: "first", parallel: { a: [{ id: "constructor", job: "echo", with: data }], b: [{ id: "note", log: text }] } },
+    { id: "each", foreach: "${{ [input.name] }}", job: "echo", with: "${{ item }}" },
+    { id: "ask", approval: { message: text, form: { ticket: field } } },
+  ];
+  await api("PUT", "/v1/workflows/greet", { workflow: "greet", input: { name: field }, steps });
+  await api("PUT", "/v1/workflows/greet", { workflow: "greet", input: { name: field }, steps, description });
+  const run = await api("POST", "/v1/workflows/greet/runs", { tags });
+  await api("PUT", "/v1/schedules/nightly", {
+    expressions: ["0 3 * * *"],
+    description,
+    template: { type: "echo", payload: data },
+  });
+  await api("POST", "/v1/schedules/nightly/run", { reason });
+  await api("POST", "/v1/schedules/nightly/pause", { reason });
+  await api("PUT", "/v1/limits/database", { concurrency: 5, description });
+  await api("POST", "/v1/limits/database/pause", { reason });
+  const batch = await api("POST", "/v1/batches", { jobs: [{ type: "echo" }], description, tags, metadata: data });
+  await api("PUT", "/v1/agents/ant/twin/desired", data);
+  await api("PUT", "/v1/agents/ant/twin/reported", { other: text });
+  await api("PATCH", "/v1/agents/ant", { server_labels: { rack: text } });
+  await api("POST", "/v1/agents/ant/cordon", { reason });
+  await api("POST", "/v1/agents/ant/uncordon");
+  await api("PUT", "/v1/namespaces/" + (job.namespace ?? "default"), { description });
+  await until(async () =>
+    (await api("GET", `/v1/runs/${run.id}`)).steps.some((/** @type {any} */ s) => s.id === "ask"),
+  );
+  /** @type {Record<string, string[]>} */
+  const views = {
+    "jobs/new": ["jobs/new?type=mail"],
+    "jobs/:id": [`jobs/${job.id}`, `jobs/${failed.id}`],
+    "workflows/:name": ["workflows/greet", "workflows/greet?tab=versions"],
+    "workflows/:name/edit": ["workflows/greet/edit"],
+    "runs/:id": [`runs/${run.id}?step=each`],
+    "schedules/:name": ["schedules/nightly"],
+    "schedules/:name/edit": ["schedules/nightly/edit"],
+    "queues/:name": ["queues/held"],
+    "limits/:key": ["limits/database"],
+    "batches/:id": [`batches/${batch.id}`],
+    agents: ["agents?by=rack"],
+    "agents/:id": ["agents/ant"],
   };
+  const all = pages.flatMap((p) => views[p.path] ?? p.path);
+  assert.deepEqual(
+    all.filter((p) => p.includes(":")),
+    [],
+    "a page with parameters needs an example",
+  );
+  return all;
 }

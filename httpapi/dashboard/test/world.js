@@ -1,174 +1,137 @@
-// What the tests need: nodes of the real program with agents, and a browser.
+// Nodes and agents of the real program, on loopback.
 
 import { execFileSync, spawn } from "node:child_process";
-import { randomUUID } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { randomInt, randomUUID } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { chromium } from "playwright-core";
+import { setTimeout as delay } from "node:timers/promises";
 
-const program = process.env["ORRERY_BINARY"] ?? "orrery";
+export const program = process.env["ORRERY_BINARY"] ?? "orrery";
+export const token = randomUUID();
+
+/** How long anything is waited for before a test fails, in milliseconds. */
+export const patience = 60_000;
+
+/** @typedef {(method: string, path: string, body?: unknown) => Promise<any>} Api */
+/** @typedef {Awaited<ReturnType<typeof startCluster>>} Cluster */
+
+/** @type {Set<import("node:child_process").ChildProcess>} */
+const children = new Set();
+process.on("exit", () => children.forEach((c) => c.kill("SIGKILL")));
+process.on("SIGTERM", () => process.exit(1));
 
 /**
- * @typedef {object} Process
- * @property {string} url  Where it answers; "" for an agent.
- * @property {(signal?: NodeJS.Signals) => Promise<void>} stop
- */
-
-/**
- * Starts the program, and waits until it has printed what is looked for.
+ * Starts the program, waits until it has printed something, and returns what kills it.
  * @param {string[]} args
- * @param {RegExp} ready  Its first group is the address.
- * @returns {Promise<Process>}
+ * @param {string} ready
  */
 async function start(args, ready) {
-  const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(program, args, { cwd: import.meta.dirname, stdio: ["ignore", "pipe", "pipe"] });
+  children.add(child);
   const ended = new Promise((done) => child.once("exit", done));
-  const url = await new Promise((resolve, reject) => {
+  await new Promise((resolve, reject) => {
     let text = "";
-    const read = (/** @type {Buffer} */ part) => {
-      if (text === "found") return;
-      text += part;
-      const found = ready.exec(text);
-      if (!found) return;
-      text = "found";
-      resolve(found[1] ?? "");
-    };
+    const read = (/** @type {Buffer} */ part) =>
+      text.includes(ready) || ((text += part).includes(ready) && resolve(null));
     child.stdout.on("data", read);
     child.stderr.on("data", read);
     child.once("exit", () => reject(new Error(`${args[0]} has ended: ${text}`)));
   });
-  const stop = async (/** @type {NodeJS.Signals} */ signal = "SIGTERM") => {
-    child.kill(signal);
+  return async () => {
+    child.kill("SIGKILL");
     await ended;
   };
-  return { url, stop };
 }
 
-/** A port that is free. @returns {Promise<number>} */
+// Below the ports that the system gives out by itself, so that a killed node finds its own again.
+let port = randomInt(21_000, 21_900);
+
+/** @returns {Promise<number>} */
 export const freePort = () =>
   new Promise((resolve) => {
-    const server = createServer().listen(0, "127.0.0.1", () => {
-      const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
-      server.close(() => resolve(port));
-    });
+    const mine = port++;
+    const server = createServer().once("error", () => resolve(freePort()));
+    server.listen(mine, "127.0.0.1", () => server.close(() => resolve(mine)));
   });
 
-/** @typedef {{url: string, nodes: Process[], stop: () => Promise<void>}} World  url is that of the first node. */
+const freeAddress = async () => `127.0.0.1:${await freePort()}`;
 
-/**
- * Runs one node with an agent, as a developer does.
- * @returns {Promise<World>}
- */
-export async function startDev() {
-  const data = mkdtempSync(join(tmpdir(), "orrery-dashboard-"));
-  const node = await start(["dev", "--exec", "--http", "127.0.0.1:0", "--data", data], /(http:\/\/127\.0\.0\.1:\d+)/);
-  const stop = async () => {
-    await node.stop();
-    rmSync(data, { recursive: true, force: true });
-  };
-  return { url: node.url, nodes: [node], stop };
-}
-
-/**
- * Runs three nodes and two agents.
- * @returns {Promise<World>}
- */
+/** Runs three nodes that want a token. */
 export async function startCluster() {
   const data = mkdtempSync(join(tmpdir(), "orrery-dashboard-"));
-  const key = join(data, "key");
-  execFileSync(program, ["cluster", "key", "--out", key]);
-  const ports = [await freePort(), await freePort(), await freePort()];
-  const others = ports.map((p) => `127.0.0.1:${p}`).join(",");
+  const [key, tokenFile] = [join(data, "key"), join(data, "tokens")];
+  execFileSync(program, ["cluster", "key", "--out", key], { stdio: "ignore" });
+  writeFileSync(tokenFile, `ann: ${token}\n`, { mode: 0o600 });
+  const peers = await Promise.all([1, 2, 3].map(freeAddress));
   const nodes = await Promise.all(
-    ports.map((port, i) =>
-      start(
-        [
-          ...["server", "--data", join(data, `n${i + 1}`), "--http", "127.0.0.1:0"],
-          ...["--cluster", `127.0.0.1:${port}`, "--cluster-key-file", key, "--bootstrap-expect", "3", "--join", others],
-        ],
-        /(http:\/\/127\.0\.0\.1:\d+)/,
-      ),
-    ),
+    peers.map(async (peer, i) => {
+      const http = await freeAddress();
+      const url = "http://" + http;
+      const args = ["server", "--data", join(data, `n${i}`), "--http", http, "--token-file", tokenFile];
+      args.push("--cluster", peer, "--cluster-key-file", key, "--bootstrap-expect", "3", "--join", peers.join(","));
+      let kill = await start(args, url);
+      await until(async () => (await fetch(url + "/readyz")).ok);
+      const id = String((await apiOf(url)("GET", "/v1/cluster")).node);
+      return { id, url, kill: () => kill(), restart: async () => void (kill = await start(args, url)) };
+    }),
   );
   const addresses = nodes.map((n) => n.url).join(",");
-  await until(async () => (await fetch(nodes[0]?.url + "/readyz")).ok);
-  const agents = await Promise.all(
-    ["ant", "bee"].map((id) =>
-      start(["agent", "--addr", addresses, "--id", id, "--exec", "--slots", "2"], /connected/),
-    ),
-  );
-  const stop = async () => {
-    await Promise.all([...agents, ...nodes].map((p) => p.stop("SIGKILL")));
-    rmSync(data, { recursive: true, force: true });
+  return {
+    nodes,
+    tokenFile,
+    /** Returns what kills the agent. @param {string[]} args */
+    startAgent: (...args) =>
+      start(["agent", "--addr", addresses, "--token-file", tokenFile, "--exec", ...args], "connected"),
+    stop: async () => {
+      children.forEach((c) => c.kill("SIGKILL"));
+      await Promise.all(nodes.map((n) => n.kill()));
+      rmSync(data, { recursive: true, force: true });
+    },
   };
-  return { url: nodes[0]?.url ?? "", nodes, stop };
 }
 
 /**
- * Waits until something holds; the test's own time ends it when it never does.
- * @param {() => Promise<unknown>} f
+ * Waits until f returns something that is true, and returns that.
+ * @param {() => any} f
  */
-export async function until(f) {
-  while (!(await f().catch(() => false))) await new Promise((go) => setTimeout(go, 100));
+export async function until(f, within = patience) {
+  const error = new Error(`it never came true: ${f}`);
+  for (const end = Date.now() + within; Date.now() < end; await delay(50)) {
+    try {
+      const result = await f();
+      if (result) return result;
+    } catch (err) {
+      error.cause = err;
+    }
+  }
+  throw error;
 }
 
 /**
- * Asks the API, again while there is no leader.
- * @param {string} url  Of the node.
- * @param {string} method
- * @param {string} path
- * @param {unknown} [body]
- * @returns {Promise<any>}
+ * Returns what asks the API of a node, again while there is no leader. A string is sent as YAML.
+ * @param {string} url
+ * @returns {Api}
  */
-export async function api(url, method, path, body) {
-  const headers = { "Content-Type": "application/json", "Orrery-Request-Id": randomUUID() };
-  for (;;) {
-    const answer = await fetch(url + path, {
-      method,
-      ...(method !== "GET" && { headers }),
-      ...(body !== undefined && { body: JSON.stringify(body) }),
+export const apiOf =
+  (url, namespace = "default") =>
+  async (method, path, body) => {
+    const yaml = typeof body === "string";
+    const headers = {
+      Authorization: "Bearer " + token,
+      "Orrery-Namespace": namespace,
+      ...(method !== "GET" && {
+        "Content-Type": yaml ? "application/yaml" : "application/json",
+        "Orrery-Request-Id": randomUUID(),
+      }),
+    };
+    const answer = await until(async () => {
+      const a = await fetch(url + path, { method, headers, body: yaml ? body : JSON.stringify(body) });
+      if (a.status >= 500) throw new Error(await a.text());
+      return a;
     });
     const text = await answer.text();
-    if (answer.ok) return text ? JSON.parse(text) : null;
-    if (answer.status < 500) throw new Error(`${method} ${path}: ${answer.status} ${text}`);
-    await new Promise((go) => setTimeout(go, 200));
-  }
-}
-
-export const openBrowser = () =>
-  chromium.launch({ executablePath: process.env["ORRERY_CHROMIUM"] ?? "chromium", args: ["--no-sandbox"] });
-
-/**
- * Opens a page that notes everything that goes wrong in it.
- * @param {import("playwright-core").BrowserContext | import("playwright-core").Browser} browser
- * @param {string} url
- */
-export async function openPage(browser, url) {
-  const page = await browser.newPage();
-  /** @type {string[]} */
-  const errors = [];
-  page.on("pageerror", (e) => errors.push(String(e.stack)));
-  page.on("console", (m) => m.type() === "error" && errors.push(m.text()));
-  page.setDefaultTimeout(30_000);
-  await page.goto(url);
-  return { page, errors };
-}
-
-/**
- * What of a page not everybody can use, by the rules of axe.
- * @param {import("playwright-core").Page} page
- * @returns {Promise<string[]>}
- */
-export async function barriers(page) {
-  const found = await page.evaluate("axe.run()").catch(async () => {
-    // Through the browser's own protocol: the page's policy lets no other script in.
-    const { readFile } = await import("node:fs/promises");
-    await page.evaluate(await readFile(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8"));
-    return page.evaluate("axe.run()");
-  });
-  return /** @type {any} */ (found).violations.map(
-    (/** @type {any} */ v) => `${v.id}: ${v.nodes.map((/** @type {any} */ n) => n.html).join(" ")}`,
-  );
-}
+    if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${text}`);
+    return text ? JSON.parse(text) : null;
+  };

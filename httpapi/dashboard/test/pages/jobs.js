@@ -2,26 +2,95 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { until } from "../world.js";
+import { token, until } from "../world.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
 /** @param {Tools} t */
-export async function submit_by_keyboard_alone({ page, api }) {
-  await page.keyboard.press("n");
-  await page.getByRole("combobox", { name: "Type" }).waitFor();
-  await page.keyboard.type("echo");
-  await page.keyboard.press("Tab");
-  await page.keyboard.type('{"by": "keyboard"}');
-  await page.getByText("It would begin at once").waitFor();
-  const submit = page.getByRole("button", { name: "Submit", exact: true });
-  for (let i = 0; i < 30 && !(await submit.evaluate((b) => b === document.activeElement)); i++)
-    await page.keyboard.press("Tab");
-  await page.keyboard.press("Enter");
-  await page.getByRole("heading", { name: /^echo #/ }).waitFor();
-  await page.locator("h1").getByText("completed").waitFor();
-  const id = /\d+$/.exec(page.url())?.[0];
-  assert.deepEqual((await api("GET", `/v1/jobs/${id}`)).payload, { by: "keyboard" });
+export async function submitted_found_and_deleted_by_keyboard_alone({
+  page,
+  api,
+  go,
+  see,
+  state,
+  button,
+  tabTo,
+  dialog,
+}) {
+  const { keyboard } = page;
+  await go("");
+  await keyboard.press("n");
+  await page.locator("#job-type:focus").waitFor();
+  await keyboard.type("echo");
+  await keyboard.press("Tab");
+  await keyboard.insertText('{"exact": 9007199254740993}');
+  await see("It would begin at once");
+  await tabTo(button("Submit"));
+  await keyboard.press("Enter");
+  await state("completed");
+  await see("9007199254740993");
+
+  await keyboard.type("gj");
+  await page.locator(".rows").waitFor();
+  await keyboard.type("/state=comp");
+  await page.getByRole("option", { name: "completed" }).waitFor();
+  await keyboard.press("ArrowDown");
+  await keyboard.press("Enter");
+  await page.getByRole("listbox").waitFor({ state: "hidden" });
+  await keyboard.press("Enter");
+  await page.waitForURL(/state%3Dcompleted/);
+  await page.locator(".rows").waitFor();
+  await tabTo(page.getByRole("grid"));
+  await keyboard.press("ArrowDown");
+  await keyboard.press("Enter");
+  await state("completed");
+
+  await keyboard.press("Control+k");
+  await keyboard.type("delete\n");
+  await dialog.getByText("for good").waitFor();
+  await keyboard.press("Enter");
+  await see("There are no jobs yet");
+  assert.deepEqual((await api("GET", "/v1/jobs")).jobs, []);
+}
+
+/** @param {Tools} t */
+export async function a_waiting_job_is_steered({ page, api, go, act, state, dialog, confirm, button }) {
+  const { id, created_at } = await api("POST", "/v1/jobs", { type: "sleep", payload: { for: "1m" }, delay: "1h" });
+  await go(`jobs/${id}`);
+  const time = page.locator(".facts time").first();
+  assert.ok(
+    (await time.innerText()).endsWith(new Date(created_at).toLocaleTimeString("en-GB", { timeZone: "Asia/Tokyo" })),
+  );
+  assert.match(String(await time.getAttribute("title")), new RegExp(created_at.slice(11, 19) + ".* UTC"));
+  await act("Change …");
+  await dialog.getByLabel("Priority").fill("8");
+  await dialog.getByLabel("Queue").fill("not a name");
+  await button("Change", dialog).click();
+  await dialog.getByRole("alert").waitFor();
+  await confirm({ Queue: "default" });
+  assert.equal((await api("GET", `/v1/jobs/${id}`)).priority, 8, "what was typed outlives an error");
+  await act("Pause", { Reason: "not yet" });
+  await act("Resume");
+  await act("Run now");
+  await page.getByRole("progressbar").waitFor();
+  await act("Cancel", {});
+  await state("cancelled");
+  await act("Delete", {});
+  await page.waitForURL(/jobs$/);
+  await assert.rejects(api("GET", `/v1/jobs/${id}`), /404/);
+}
+
+/** @param {Tools} t */
+export async function a_lost_answer_makes_no_second_job({ page, api, go, button, state }) {
+  await go("jobs/new?type=echo");
+  const lose = async (/** @type {import("playwright-core").Route} */ route) => {
+    await route.fetch({ headers: { ...route.request().headers(), Authorization: "Bearer " + token } });
+    await route.abort();
+  };
+  await page.route("**/v1/jobs", lose, { times: 1 });
+  await button("Submit").click();
+  await state("completed");
+  assert.deepEqual((await api("GET", "/v1/stats")).counts, { completed: 1 });
 }
 
 /** @param {Tools} t */
@@ -51,12 +120,14 @@ export async function form_of_a_type({ page, api, go }) {
 /** @param {Tools} t */
 export async function log_of_a_job({ page, api, go }) {
   const script =
-    'i=0; while [ $i -lt 300 ]; do i=$((i+1)); printf "\\033[32mline %s\\033[0m\\n" $i; done; sleep 2; echo the end';
-  const job = await api("POST", "/v1/jobs", { type: "exec", payload: { argv: ["sh", "-c", script] } });
+    'i=0; while [ $i -lt 300 ]; do i=$((i+1)); printf "\\033[32mline %s\\033[0m\\n" $i; done; echo the end';
+  const job = await api("POST", "/v1/jobs", { type: "exec", payload: { argv: ["sh", "-c", script] }, delay: "1h" });
   await go(`jobs/${job.id}`);
+  await api("POST", `/v1/jobs/${job.id}/promote`);
   const log = page.getByRole("log");
   await log.getByText("the end").waitFor(); // live, and followed
   await page.locator("h1").getByText("completed").waitFor();
+  assert.equal(await log.locator(".ansi-2").count(), 300);
   await page.keyboard.press("s");
   await page.keyboard.type("line 299");
   await page.getByText("1 line", { exact: true }).waitFor();
@@ -69,42 +140,50 @@ export async function log_of_a_job({ page, api, go }) {
 }
 
 /** @param {Tools} t */
-export async function failed_attempts_and_another_run({ page, api, go }) {
-  const job = await api("POST", "/v1/jobs?wait=30s", {
-    ...{
-      type: "fail",
-      payload: { message: "disk full" },
-      max_attempts: 2,
-      retry: { backoff: "fixed", initial: "10ms" },
-    },
-  });
+export async function failed_attempts_and_another_run({ page, api, go, act }) {
+  const payload = { argv: ["sh", "-c", "echo attempt $ORRERY_ATTEMPT; exit 1"] };
+  const retry = { backoff: "fixed", initial: "10ms" };
+  const job = await api("POST", "/v1/jobs?wait=30s", { type: "exec", payload, max_attempts: 2, retry });
   await go(`jobs/${job.id}`);
   await page.getByRole("heading", { name: "2 attempts" }).waitFor();
-  await page.getByRole("button", { name: "Run again" }).click();
-  await page.getByRole("heading", { name: /^[34] attempts/ }).waitFor();
-  await page.getByRole("button", { name: "Submit again" }).click();
-  await page.getByRole("heading", { name: "Submit a job" }).waitFor();
-  await until(async () => (await page.locator("#job-payload").inputValue()).includes("disk full"));
+  await act("Run again");
+  await page
+    .getByRole("log")
+    .getByText(/^attempt [34]$/)
+    .first()
+    .waitFor();
+  await act("Submit again …");
+  await until(async () => (await page.locator("#job-payload").inputValue()).includes("exit 1"));
 }
 
 /** @param {Tools} t */
-export async function many_at_once({ page, api, go }) {
-  const jobs = Array.from({ length: 250 }, () => ({ type: "nobody", queue: "many" }));
-  await api("POST", "/v1/jobs/batch", jobs);
-  await go("jobs");
-  await page.getByRole("combobox", { name: "Filter" }).fill("queue=many");
-  await page.keyboard.press("Enter");
-  await page.getByRole("row", { name: "nobody" }).first().waitFor();
-  await page.getByRole("button", { name: "Select all" }).click();
-  await page.getByRole("button", { name: "Cancel 250" }).click();
-  await page.getByRole("dialog").getByRole("button", { name: "Cancel 250 jobs" }).click();
-  await page.getByText("250 jobs cancelled", { exact: true }).waitFor();
-  await until(async () => (await api("GET", "/v1/queues/many")).counts.cancelled === 250);
-}
-
-/** @param {Tools} t */
-export async function searches_and_columns({ page, go }) {
+export async function many_at_once_searches_and_columns({ page, api, go, see, act, button, confirm }) {
+  await api("POST", "/v1/jobs/batch", Array(250).fill({ type: "nobody", queue: "many" }));
   await go("jobs?filter=queue%3Dmany");
+  const last = page.locator('[aria-rowindex="251"]');
+  await until(() =>
+    page
+      .getByRole("grid")
+      .press("End")
+      .then(() => last.isVisible()),
+  );
+  assert.ok((await page.locator(".rows .row").count()) < 50, "only rows on the screen are elements");
+  await last.getByRole("checkbox").check();
+  await act("Change", { Queue: "other" });
+  await confirm();
+  await until(async () => (await api("GET", "/v1/jobs?queue=other")).jobs.length === 1);
+  await button("Select all").click();
+  await button("Cancel 249").click();
+  await confirm();
+  await see(/^249 jobs cancelled/);
+  await page.getByRole("row", { name: "cancelled" }).last().getByRole("checkbox").check();
+  await act("Run again", {});
+  await until(async () => (await api("GET", "/v1/jobs?queue=many&state=pending")).jobs.length === 1);
+  await button("Select all").click();
+  await button("Delete 248").click();
+  await confirm();
+  await see(/^248 jobs deleted/);
+
   await page.getByRole("button", { name: "Searches" }).click();
   await page.getByRole("textbox", { name: "Save" }).fill("The many");
   await page.getByRole("button", { name: "Save" }).click();

@@ -17,49 +17,82 @@ steps:
 `;
 
 /** @param {Tools} t */
-export async function is_written_run_approved_and_signalled({ page, go }) {
+export async function editor_completes_validates_and_dry_runs({ page, go, see, act, button, confirm }) {
   await go("workflows/new");
-  const editor = page.getByLabel("Definition", { exact: true });
-  await editor.fill(source.replace("job: echo", "jbo: echo"));
-  await page
-    .getByRole("button", { name: /did you mean|jbo/ })
-    .first()
-    .waitFor();
-  assert.ok(await page.getByRole("button", { name: "Save" }).isDisabled(), "a wrong definition can't be saved");
-  await editor.fill(source.replace("Says hello to many", "<img src=x onerror=alert(1)>"));
-  await page.getByText("fine", { exact: true }).waitFor();
-  await page.getByRole("button", { name: "Save" }).click();
-  await page.getByText("<img src=x onerror=alert(1)>").waitFor();
+  const editor = page.getByRole("textbox", { name: "Definition" });
+  const write = (/** @type {string} */ text) => editor.press("Control+a").then(() => page.keyboard.insertText(text));
+  for (const [text, offer] of /** @type {const} */ ([
+    ["on_failure: c", "compensate"],
+    ["steps:\n  - id: a\n    fore", "foreach"],
+    ["steps:\n  - {id: a, wait: {si", "signal"],
+  ])) {
+    await write(text);
+    await page.keyboard.press("Control+Space");
+    await page.getByRole("option", { name: offer }).click();
+    await editor.getByText(offer).waitFor();
+  }
+  await page.keyboard.type("n"); // the page's own keys are letters here
+  await write(source.replace("job: echo", "jbo: echo"));
+  await button(/^6:\d+ .*jbo/).waitFor();
+  await page.locator(".cm-lintRange-error", { hasText: "jbo" }).waitFor();
+  assert.ok(await button("Save").isDisabled(), "a wrong definition can't be saved");
+  await write(source);
+  await button("Dry run").click();
+  await confirm({ names: "ann\nbob" });
+  await see("2 items");
+  await editor.press("Control+s");
 
-  await page.getByRole("button", { name: "Run", exact: true }).click();
-  await page.getByLabel("names").fill("ann\nbob\neve");
-  await page.getByRole("dialog").getByRole("button", { name: "Run" }).click();
-  await page.getByRole("heading", { name: "Go on?" }).waitFor();
-  await page.getByLabel("Reason").fill("why not");
-  await page.getByRole("button", { name: "Approve" }).click();
-  await page.locator("input:invalid").waitFor(); // the ticket is missing
-  await page.getByLabel("ticket").fill("T-17");
-  await page.getByRole("button", { name: "Approve" }).click();
-  await page.getByRole("heading", { name: "go waits for the signal ready" }).waitFor();
-  await page.getByRole("button", { name: "each", exact: false }).click();
-  await page.getByRole("heading", { name: "3 items" }).waitFor();
-  await page.getByRole("button", { name: "Send" }).click();
-  await page.locator(".page-head .state", { hasText: "completed" }).waitFor();
+  await act("Edit");
+  await write(source.replace("to many", "to all"));
+  await button("Save").click();
+  await button("Versions").click();
+  await see("+description: Says hello to all");
+  await button("Definition").click();
+  await editor.getByText("Says hello to all").waitFor();
+  await act("Delete", {});
+  await see("There are no workflows yet");
 }
 
 /** @param {Tools} t */
-export async function failed_run_goes_on_with_another_input({ page, api, go }) {
+export async function run_is_approved_signalled_rejected_and_cancelled({ page, api, go, see, act, button, state }) {
+  await api("PUT", "/v1/workflows/welcome", source);
+  await go("workflows/welcome");
+  await act("Run", { names: Array.from({ length: 60 }, (_, i) => "name-" + i).join("\n") });
+  await button("Approve").waitFor();
+  await go("");
+  await page.getByText("1 run of welcome waits for approval").click();
+  await page.getByLabel("ticket").fill("T-17");
+  await button("Approve").click();
+  await button("Send").waitFor();
+  assert.deepEqual((await api("GET", "/v1/overview")).attention, [], "a signal is no approval");
+  await button(/^each 60 of 60/).click();
+  await button("Next 50").click();
+  await page.locator(".items").getByText("name-59").waitFor();
+  await act("Pause", {});
+  await act("Resume");
+  await button("Send").click();
+  await state("completed");
+
+  await act("Run again", {});
+  await button("Reject").click();
+  await state("failed");
+  await act("Resume from failure");
+  await act("Cancel", {});
+  await state("cancelled");
+  await act("Delete", {});
+  await see(/^Run \d+ is deleted/);
+}
+
+/** @param {Tools} t */
+export async function failed_run_resumes_with_another_input({ api, go, see, act, state }) {
   await api("PUT", "/v1/workflows/fails", {
     workflow: "fails",
     input: { code: { type: "integer", default: 3 } },
     steps: [{ id: "a", job: "exec", max_attempts: 1, with: { argv: ["sh", "-c", "exit ${{ input.code }}"] } }],
   });
   const run = await api("POST", "/v1/workflows/fails/runs?wait=30s", {});
-  assert.equal(run.state, "failed");
   await go(`runs/${run.id}`);
-  await page.getByText("exit status 3").first().waitFor();
-  await page.getByRole("button", { name: "Go on with changes" }).click();
-  await page.getByLabel("code").fill("0");
-  await page.getByRole("button", { name: "Go on", exact: true }).click();
-  await page.locator(".page-head .state", { hasText: "completed" }).waitFor();
+  await see("exit status 3");
+  await act("Resume with changes", { code: "0" });
+  await state("completed");
 }

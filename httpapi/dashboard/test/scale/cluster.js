@@ -4,9 +4,8 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { pages } from "../../web/pages.js";
 import { makeExamples } from "../examples.js";
-import { api, freePort, until } from "../world.js";
+import { apiOf, freePort, until } from "../world.js";
 import { launch } from "./processes.js";
 
 /** @typedef {{dir: string, url: string, pid: number, urls: string[]}} Cluster  url and pid are of the node that serves the pages. */
@@ -33,7 +32,7 @@ export async function startNodes(dir, count) {
   });
   for (const { url } of nodes) await until(async () => (await fetch(url + "/readyz")).ok);
   for (const { url, pid } of nodes) {
-    const { node, leader } = await api(url, "GET", "/v1/cluster");
+    const { node, leader } = await apiOf(url)("GET", "/v1/cluster");
     if (count === 1 || node !== leader) return { dir, url, pid, urls: nodes.map((n) => n.url) };
   }
   throw new Error("there is no node");
@@ -65,12 +64,12 @@ export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) 
     console.log(`${what} after ${Math.round((Date.now() - began) / 1000)} s`);
   const addr = "--addr=" + urls.join(",");
   orrery("agent", addr, "--id", "ant", "--exec", "--slots", 64);
-  const examples = await makeExamples((method, path, body) => api(url, method, path, body));
+  const examples = await makeExamples(apiOf(url), "some text");
 
   const [waiting, dead] = [Math.ceil(jobs / 50), Math.ceil(jobs / 1000)];
   const failing = { type: "fail", payload: { message: "no such customer", permanent: true } };
   for (let left = dead; left > 0; left -= 500) {
-    await api(url, "POST", "/v1/jobs/batch", Array(Math.min(left, 500)).fill(failing));
+    await apiOf(url)("POST", "/v1/jobs/batch", Array(Math.min(left, 500)).fill(failing));
   }
   await orrery("bench", "e2e", addr, "--keep", "--slots", 500, "--jobs", jobs - waiting - dead).ended;
   await orrery("bench", "submit", addr, "--keep", "--batch", 500, "--connections", 4, "--jobs", waiting).ended;
@@ -88,11 +87,11 @@ export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) 
 
   const duration = `--duration=${minutes}m`;
   orrery("bench", "idle-agents", addr, duration, "--agents", agents);
-  await until(async () => (await api(url, "GET", "/v1/overview")).agents.ready > agents);
+  await until(async () => (await apiOf(url)("GET", "/v1/overview")).agents.ready > agents, minutes * 60_000);
   done(`${agents} agents`);
   // A job is three events: submitted, dispatched, completed.
   orrery("bench", "e2e", addr, duration, "--keep", "--agents", 1, "--rate", 340, "--batch", 34);
 
   const searches = ["jobs?filter=state=failed", "jobs?filter=type=echo", "agents?view=list"];
-  return [...pages.map(({ path }) => examples[path] ?? path), ...searches];
+  return [...examples, ...searches];
 }

@@ -6,7 +6,7 @@
 import { once } from "node:events";
 import { get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import { openBrowser } from "../world.js";
+import { openBrowser } from "../browser.js";
 import { ask } from "./cluster.js";
 import { countEvents } from "./live.js";
 import { cpuTime } from "./processes.js";

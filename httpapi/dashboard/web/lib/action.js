@@ -1,11 +1,13 @@
 // What a person can do: a button that asks first when it must, says what was done, and shows itself as a command.
 
-import { cx, html, useRef, useState } from "./ui.js";
-import { cli, curl, send } from "./api.js";
+import { cx, html, useEffect, useRef, useState } from "./ui.js";
+import { cli, curl, quote, requestId, send } from "./api.js";
 import { ask, openDialog } from "./dialog.js";
+import { refresh } from "./feed.js";
 import { Icon } from "./icons.js";
 import { useCommands } from "./keys.js";
-import { may } from "./session.js";
+import { docsOf } from "./openapi.js";
+import { may, session } from "./session.js";
 import { failed, toast } from "./toast.js";
 
 /**
@@ -24,6 +26,29 @@ import { failed, toast } from "./toast.js";
  * @property {(answer: any) => void} [then]
  * @property {() => void} [run]  What the button does instead of call, when there is more to be said first.
  */
+
+/** How long a change is tried again, in milliseconds: longer than an election takes. */
+const patience = 15_000;
+
+/**
+ * Sends a change and returns its answer. While there is no leader it is sent again with the same request id, so that it
+ * happens once. Routes about the cluster itself know no such id, and are tried once.
+ * @param {import("./api.js").Call} call
+ */
+export async function change(call) {
+  const headers = { "Orrery-Request-Id": requestId(), ...call.headers };
+  const end = call.path.startsWith("/v1/cluster/") ? 0 : Date.now() + patience;
+  for (;;) {
+    try {
+      const answer = await send({ ...call, headers });
+      if (call.method !== "DELETE") refresh();
+      return answer;
+    } catch (err) {
+      if (!(/** @type {import("./api.js").Problem} */ (err).temporary) || Date.now() > end) throw err;
+      await new Promise((go) => setTimeout(go, 500));
+    }
+  }
+}
 
 /**
  * Does it, and reports whether that was done.
@@ -47,12 +72,12 @@ export async function perform(action) {
     if (why) call = { ...call, body: { .../** @type {object} */ (call.body ?? {}), reason: why } };
   }
   try {
-    const answer = await send(call);
+    const answer = await change(call);
     const { undo } = action;
     if (action.done) {
       toast({
         text: action.done,
-        ...(undo && { action: { label: "Undo", run: () => void send(undo).catch((e) => failed(e, "Undo")) } }),
+        ...(undo && { action: { label: "Undo", run: () => void change(undo).catch((e) => failed(e, "Undo")) } }),
       });
     }
     action.then?.(answer);
@@ -64,31 +89,32 @@ export async function perform(action) {
 }
 
 /** @param {{of: Action}} props */
-export function ActionButton({ of }) {
+function ActionButton({ of }) {
   const [busy, setBusy] = useState(false);
   if (!may(of.needs)) return null;
   const run = async () => {
+    if (busy) return; // a disabled button would lose the focus
     setBusy(true);
     await perform(of);
     setBusy(false);
   };
   const look = cx(of.danger && "danger", of.primary && "primary");
-  return html`<button type="button" class=${look} disabled=${busy} onClick=${run}>
+  return html`<button type="button" class=${look} aria-disabled=${busy} onClick=${run}>
     ${of.icon && html`<${Icon} name=${of.icon} />`}${of.label}
   </button>`;
 }
 
 /**
  * Buttons for some actions, and one that shows them all as commands. The palette has them too.
- * @param {{of: (Action | false | null | undefined)[]}} props
+ * @param {{of: (Action | false | null | undefined)[], about?: string}} props  about tells them apart there.
  */
-export function Actions({ of }) {
+export function Actions({ of, about = "Here" }) {
   const all = /** @type {Action[]} */ (of.filter((a) => a && may(a.needs)));
   const newest = useRef(all);
   newest.current = all;
   useCommands(
     all.map(({ label }) => ({
-      group: "Here",
+      group: about,
       label,
       run: () => {
         const action = newest.current.find((a) => a.label === label);
@@ -114,7 +140,7 @@ export function Actions({ of }) {
 
 /**
  * Shows actions as lines for a terminal.
- * @param {{label: string, call?: import("./api.js").Call, cli?: (string | number)[]}[]} actions
+ * @param {{label: string, call?: import("./api.js").Call, cli?: (string | number)[], stdin?: string}[]} actions
  */
 export const showCommands = (actions) =>
   openDialog(
@@ -123,13 +149,20 @@ export const showCommands = (actions) =>
       html`<div class="commands">
         ${actions.map(
           (a) =>
-            html`<h3>${a.label}</h3>
-              ${a.cli && html`<${Command} text=${cli(...a.cli)} />`}
-              ${a.call && html`<${Command} text=${curl(a.call)} />`}`,
+            html`<h3>${a.label} ${a.call && html`<${DocsLink} call=${a.call} />`}</h3>
+              ${a.cli && html`<${Command} text=${(a.stdin ? `printf %s ${quote(a.stdin)} | ` : "") + cli(...a.cli)} />`}
+              ${a.call && html`<${Command} text=${curl(a.call, !!session.value?.name)} />`}`,
         )}
       </div>`,
     { wide: true },
   );
+
+/** @param {{call: import("./api.js").Call}} props */
+function DocsLink({ call }) {
+  const [href, setHref] = useState("docs");
+  useEffect(() => void docsOf(call).then(setHref, () => {}), [call]);
+  return html`<a href=${href} target="_blank" rel="noopener">API reference</a>`;
+}
 
 /**
  * A line to copy.

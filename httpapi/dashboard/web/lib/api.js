@@ -31,6 +31,8 @@ export class Problem extends Error {
     this.hint = p.hint || "";
     this.reference = p.reference || "";
     this.errors = p.errors || [];
+    /** The node or its leader is away: the same request may succeed later. */
+    this.temporary = [0, 502, 503, 504].includes(p.status);
   }
 }
 
@@ -74,7 +76,7 @@ export async function ask(call, signal) {
     answer = await fetch(call.path.slice(1) + search(call.query), init);
   } catch (err) {
     if (signal?.aborted) throw err;
-    throw new Problem({ status: 0, detail: "The node can't be reached.", hint: "The page tries again by itself." });
+    throw new Problem({ status: 0, detail: "The node can't be reached." });
   }
   if (answer.ok) return answer;
   const text = await answer.text();
@@ -116,17 +118,19 @@ export const open = (path, query, { accept = "*/*", signal, headers } = {}) =>
 export const get = (path, query, signal) => send({ method: "GET", path, query: query ?? {} }, signal);
 
 /** @param {string} text */
-const quote = (text) => (/^[\w./:=@%+,-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
+export const quote = (text) => (/^[\w./:=@%+,-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
 /**
  * The same request for a terminal.
  * @param {Call} call
+ * @param {boolean} token  Whether the node wants one.
  */
-export function curl(call) {
+export function curl(call, token) {
   const words = ["curl"];
   if (call.method !== "GET" && !(call.method === "POST" && call.body !== undefined)) words.push("-X", call.method);
   const query = namespace.value === "default" ? call.query : { ...call.query, namespace: namespace.value };
   words.push(quote(new URL(call.path.slice(1) + search(query), document.baseURI).href));
+  if (token) words.push("-H", '"Authorization: Bearer $ORRERY_TOKEN"');
   for (const [name, value] of Object.entries(call.headers || {})) words.push("-H", quote(`${name}: ${value}`));
   if (call.body !== undefined) words.push("--json", quote(JSON.stringify(call.body)));
   if (call.text !== undefined) words.push("--data-binary", quote(call.text));
@@ -141,3 +145,16 @@ export function cli(...words) {
   const where = namespace.value === "default" ? [] : ["--namespace", namespace.value];
   return ["orrery", ...words, ...where].map((w) => quote(String(w))).join(" ");
 }
+
+/**
+ * Returns flags of the command orrery, without those that are empty: {run_at: "1m"} is --run-at 1m.
+ * @param {Record<string, unknown>} values
+ */
+export const flags = (values) =>
+  Object.entries(values).flatMap(([name, v]) => {
+    if (v === undefined || v === "") return [];
+    return ["--" + name.replaceAll("_", "-"), typeof v === "string" && name !== "payload" ? v : JSON.stringify(v)];
+  });
+
+/** Returns an id by which the cluster recognises a repeated request. crypto.randomUUID is missing without TLS. */
+export const requestId = () => crypto.getRandomValues(new Uint32Array(4)).join("-");

@@ -2,8 +2,7 @@
 // that was typed is lost.
 
 import { html, useState } from "./ui.js";
-import { showCommands } from "./action.js";
-import { send } from "./api.js";
+import { change, showCommands } from "./action.js";
 import { openDialog } from "./dialog.js";
 import { initial, JsonInput, SchemaField } from "./form.js";
 import { Failure } from "./states.js";
@@ -39,7 +38,7 @@ function Form({ of, close }) {
     e.preventDefault();
     setBusy(true);
     try {
-      close((await send(of.call(value))) ?? null);
+      close((await change(of.call(value))) ?? null);
     } catch (err) {
       setProblem(/** @type {import("./api.js").Problem} */ (err));
       setBusy(false);
@@ -58,7 +57,7 @@ function Form({ of, close }) {
     ${problem && html`<${Failure} error=${problem} />`}
     <footer>
       <button type="button" class="plain" onClick=${show}>As a command</button>
-      <button type="button" onClick=${() => close()}>Not now</button>
+      <button type="button" onClick=${() => close()}>Back</button>
       <button class="primary" disabled=${busy}>${of.yes}</button>
     </footer>
   </form>`;
@@ -79,7 +78,7 @@ export function AnyField({ schema, value, onChange, pointer = "", errors = [], t
     />`;
   }
   return html`<label class="field">
-    <span>${title} <small>any JSON, may be empty</small></span>
+    <span>${title} <small>JSON, optional</small></span>
     <${JsonInput} value=${value} onChange=${onChange} rows="4" />
     ${errors.map((e) => html`<small class="wrong">${e.detail}</small>`)}
   </label>`;

@@ -1,4 +1,4 @@
-// Small charts of minutes: bars that stand on each other.
+// Small charts over time: bars that stand on each other.
 
 import { html } from "./ui.js";
 import { moment } from "./units.js";
@@ -13,17 +13,23 @@ import { moment } from "./units.js";
  * @param {{at: string}[]} props.rows  Oldest first.
  * @param {Series[]} props.series  The first one stands at the bottom.
  * @param {(n: number) => string} props.show  Numbers with their unit.
+ * @param {string} [props.since]  When the first row was.
  */
-export function Bars({ label, rows, series, show }) {
+export function Bars({ label, rows, series, show, since = "an hour ago" }) {
   const sums = rows.map((r) => series.reduce((n, s) => n + s.of(r), 0));
-  const most = Math.max(1, ...sums);
-  return html`<div class="chart">
+  // The axis ends at a round number whose half is whole.
+  const highest = Math.max(2, ...sums);
+  const step = 2 * 10 ** Math.floor(Math.log10(highest / 2));
+  const most = Math.ceil(highest / step) * step;
+  return html`<div class="chart" dir="ltr">
+    <div class="axis" aria-hidden="true">${[most, most / 2, 0].map((n) => html`<span>${show(n)}</span>`)}</div>
     <svg
       viewBox=${`0 0 ${rows.length} 100`}
       preserveAspectRatio="none"
       role="img"
       aria-label=${`${label}, at most ${show(most)}`}
     >
+      <path d=${`M0 0H${rows.length}M0 50H${rows.length}`} />
       ${rows.map((r, i) => {
         let top = 100;
         const says = series.map((s) => `${s.name}: ${show(s.of(r))}`).join("\n");
@@ -33,7 +39,7 @@ export function Bars({ label, rows, series, show }) {
           ${series.map((s) => {
             const n = s.of(r);
             if (!n) return null;
-            const height = Math.max(2, (96 * n) / most);
+            const height = Math.max(2, (100 * n) / most);
             top -= height;
             return html`<rect x=${i + 0.12} y=${top} width="0.76" height=${height} class=${s.look} />`;
           })}
@@ -41,8 +47,7 @@ export function Bars({ label, rows, series, show }) {
       })}
     </svg>
     <p>
-      <span>an hour ago</span><span>${sums.some(Boolean) ? `${show(most)} at most` : "nothing yet"}</span
-      ><span>now</span>
+      <span>${since}</span><span>${series.map((s) => html`<i class=${s.look}></i>${s.name}`)}</span><span>now</span>
     </p>
   </div>`;
 }

@@ -1,6 +1,6 @@
 // Dialogs: one function asks, and returns a promise of the answer.
 
-import { html, signal, useEffect, useId, useRef, useState } from "./ui.js";
+import { html, signal, useId, useLayoutEffect, useRef, useState } from "./ui.js";
 import { Icon } from "./icons.js";
 
 /**
@@ -32,9 +32,10 @@ function Dialog({ of }) {
   const element = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const answer = useRef(/** @type {any} */ (undefined));
   const title = useId();
-  useEffect(() => {
+  useLayoutEffect(() => {
     const before = document.activeElement;
     element.current?.showModal();
+    /** @type {HTMLElement | null | undefined} */ (element.current?.querySelector("input, select, textarea"))?.focus();
     return () => {
       if (before instanceof HTMLElement && before.isConnected) before.focus();
     };
@@ -89,12 +90,12 @@ function Question({ text, yes, danger, reason, close }) {
     ${
       reason &&
       html`<label class="field">
-        <span>Reason <small>for the others, may be empty</small></span>
+        <span>Reason <small>optional</small></span>
         <input autofocus maxlength="500" value=${why} onInput=${(/** @type {any} */ e) => setWhy(e.target.value)} />
       </label>`
     }
     <footer>
-      <button type="button" onClick=${() => close()}>Not now</button>
+      <button type="button" onClick=${() => close()}>Back</button>
       <button class=${danger ? "danger" : "primary"} autofocus=${!reason}>${yes}</button>
     </footer>
   </form>`;

@@ -3,9 +3,9 @@
 // Tabs compete for a lock. Who has it opens the stream, and tells the others by a channel what comes; when its tab is
 // closed the next one gets the lock. Without locks (plain HTTP from another machine) each tab has a stream of its own.
 
-import { effect, signal } from "./ui.js";
-import { namespace, search } from "./api.js";
-import { mustSignIn, session } from "./session.js";
+import { computed, effect, signal } from "./ui.js";
+import { namespace, refused, search } from "./api.js";
+import { session } from "./session.js";
 
 /**
  * @typedef {object} Changes  See GET /v1/changes.
@@ -42,12 +42,15 @@ export function onChanges(f) {
  * @param {string[]} subjects
  */
 export function concerns(c, subjects) {
-  return subjects.some((subject) => {
-    const colon = subject.indexOf(":");
-    const kind = colon < 0 ? subject : subject.slice(0, colon);
-    const names = c.changed[kind];
-    return c.all || (!!names && (colon < 0 || c.partial?.includes(kind) || names.includes(subject.slice(colon + 1))));
-  });
+  return (
+    !!c.all ||
+    subjects.some((subject) => {
+      const colon = subject.indexOf(":");
+      const kind = colon < 0 ? subject : subject.slice(0, colon);
+      const names = c.changed[kind];
+      return !!names && (colon < 0 || c.partial?.includes(kind) || names.includes(subject.slice(colon + 1)));
+    })
+  );
 }
 
 /** @typedef {{changes?: Changes, connected?: boolean, hello?: boolean}} Message */
@@ -58,12 +61,17 @@ function hear(m) {
   const c = m.changes;
   if (!c) return;
   live.value = { connected: true, at: Date.now() };
+  const elected = !c.all && leader.value !== null && leader.value !== c.leader;
   if (!c.all) leader.value = c.leader;
   for (const f of listeners) f(c);
+  if (elected) refresh(); // what failed for want of a leader
 }
 
 /** Everything may have changed. */
 const anew = { at: "", leader: "", events: {}, changed: {}, all: true };
+
+/** Has everything on the screen read again, without waiting for the stream. */
+export const refresh = () => listeners.forEach((f) => f(anew));
 
 /** How long there may be nothing before the stream counts as broken: the node says something every five seconds. */
 const silence = 12_000;
@@ -97,7 +105,11 @@ function listen(where, tell, end) {
       alive();
       tell({ changes: JSON.parse(/** @type {MessageEvent} */ (e).data) });
     });
-    source.onerror = again;
+    source.onerror = () => {
+      // The node has answered, and refused: the token may have been revoked.
+      if (source.readyState === EventSource.CLOSED) refused.value++;
+      again();
+    };
   };
   const again = () => {
     source.close();
@@ -147,8 +159,9 @@ function share(where, end) {
 
 /** Follows the changes of the namespace that is shown, while somebody is signed in. */
 export function follow() {
+  const signedIn = computed(() => session.value?.signed_in);
   effect(() => {
-    if (!session.value || mustSignIn.value) return;
+    if (!signedIn.value) return;
     const end = new AbortController();
     share(namespace.value, end.signal);
     return () => end.abort();

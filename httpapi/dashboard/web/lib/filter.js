@@ -129,7 +129,7 @@ export function Filter({ path, value, onChange, placeholder = "state=failed queu
       aria-expanded=${!!found?.offers.length}
       aria-controls="filter-offers"
       aria-activedescendant=${at >= 0 ? "filter-offer-" + at : undefined}
-      spellcheck="false"
+      spellcheck=${false}
       autocapitalize="off"
       autocomplete="off"
       placeholder=${placeholder}

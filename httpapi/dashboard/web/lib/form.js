@@ -1,7 +1,7 @@
 // Forms from JSON Schema. What has no field of its own is written as JSON; nothing that was typed is ever lost.
 
 import { html, useEffect, useId, useState } from "./ui.js";
-import { pretty } from "./json.js";
+import { parse, pretty } from "./json.js";
 
 /**
  * @typedef {object} Schema
@@ -51,7 +51,10 @@ export function initial(schema) {
   if (schema.const !== undefined) return schema.const;
   if (typeOf(schema) !== "object") return undefined;
   const fields = Object.entries(schema.properties ?? {}).map(([name, s]) => [name, initial(s)]);
-  return Object.fromEntries(fields.filter(([, v]) => v !== undefined));
+  // An optional object without defaults is left out: {} would lack what it requires.
+  return Object.fromEntries(
+    fields.filter(([name, v]) => v !== undefined && (JSON.stringify(v) !== "{}" || schema.required?.includes(name))),
+  );
 }
 
 /**
@@ -99,7 +102,7 @@ function ObjectField({ schema, value, onChange, name, required: needed, pointer 
         onChange=${(/** @type {any} */ v) => {
           const next = { ...value, [key]: v };
           if (v === undefined) delete next[key];
-          onChange(next);
+          onChange(name && !needed && !Object.keys(next).length ? undefined : next);
         }}
       />`,
   );
@@ -188,7 +191,7 @@ export function JsonInput({ value, onChange, rows, ...common }) {
   useEffect(() => {
     // Somebody else has changed the value: the form beside this field, or a reset.
     try {
-      if (JSON.stringify(text.trim() ? JSON.parse(text) : undefined) !== JSON.stringify(value))
+      if (JSON.stringify(text.trim() ? parse(text) : undefined) !== JSON.stringify(value))
         setText(value === undefined ? "" : pretty(value));
     } catch {
       // It is being typed.
@@ -198,17 +201,17 @@ export function JsonInput({ value, onChange, rows, ...common }) {
     const next = e.target.value;
     setText(next);
     try {
-      onChange(next.trim() ? JSON.parse(next) : undefined);
+      onChange(next.trim() ? parse(next) : undefined);
       setWrong("");
       e.target.setCustomValidity("");
     } catch (err) {
       setWrong(/** @type {Error} */ (err).message);
-      e.target.setCustomValidity("This is no JSON yet.");
+      e.target.setCustomValidity("This is not valid JSON.");
     }
   };
   return html`<textarea
       class="code"
-      spellcheck="false"
+      spellcheck=${false}
       ...${common}
       rows=${rows ?? Math.min(14, Math.max(3, text.split("\n").length))}
       value=${text}

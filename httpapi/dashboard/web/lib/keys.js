@@ -1,6 +1,6 @@
 // Keys, and the commands behind them. A page says with useCommands what can be done on it; the palette lists them all.
 
-import { signal, useEffect } from "./ui.js";
+import { signal, useLayoutEffect } from "./ui.js";
 
 /**
  * @typedef {object} Command
@@ -19,7 +19,7 @@ export const commands = signal(/** @type {Command[]} */ ([]));
  * @param {unknown[]} [inputs]  What the commands depend on.
  */
 export function useCommands(list, inputs = []) {
-  useEffect(() => {
+  useLayoutEffect(() => {
     commands.value = [...commands.peek(), ...list];
     return () => void (commands.value = commands.peek().filter((c) => !list.includes(c)));
   }, inputs);
@@ -39,7 +39,7 @@ let forget;
 addEventListener("keydown", (e) => {
   if (e.defaultPrevented || e.altKey) return;
   const key = nameOf(e);
-  if (!key.startsWith("mod+") && (types(e.target) || document.querySelector("dialog[open]"))) return;
+  if (!key.startsWith("mod+") && (types(e.composedPath()[0] ?? null) || document.querySelector("dialog[open]"))) return;
   // The newest wins: a page may use a key that means something else elsewhere.
   const find = (/** @type {string} */ keys) => commands.value.findLast((c) => c.keys === keys);
   const command = (before && find(before + " " + key)) || find(key);
@@ -61,5 +61,5 @@ export const keyNames = (keys) =>
     .map((k) =>
       k
         .replace("mod+", /Mac|iPhone|iPad/.test(navigator.userAgent) ? "⌘" : "Ctrl ")
-        .replace(/^[a-z]$/, (c) => c.toUpperCase()),
+        .replace(/\b[a-z]$/, (c) => c.toUpperCase()),
     );

@@ -63,11 +63,12 @@ export function merge(s, part, answer, { items, key }) {
 /**
  * A list of the API with next_cursor.
  * @param {string} path
- * @param {{items: string, key: (row: any) => string, kind?: string, query?: import("./api.js").Call["query"], size?: number, every?: number}} options
- *   items names the field of the answer that has the rows, kind is that of the feed that they are; every is as for useResource.
+ * @param {{items: string, key: (row: any) => string, kind?: string, counts?: string, query?: import("./api.js").Call["query"], size?: number, every?: number}} options
+ *   items names the field of the answer that has the rows, kind is that of the feed that they are, counts another
+ *   kind whose changes show in them; every is as for useResource.
  * @returns {List}
  */
-export function useList(path, { items, key, kind, query, size = 100, every }) {
+export function useList(path, { items, key, kind, counts, query, size = 100, every }) {
   const of = JSON.stringify([path, query, namespace.value]);
   /** @type {ListState} */
   const none = { of, rows: [], parts: [], next: undefined, ended: false, scanned: 0, error: undefined };
@@ -86,7 +87,8 @@ export function useList(path, { items, key, kind, query, size = 100, every }) {
         state.current = merge(state.current, part, answer, { items, key });
       } catch (err) {
         if (end.signal.aborted) return;
-        state.current = { ...state.current, error: /** @type {import("./api.js").Problem} */ (err) };
+        const error = /** @type {import("./api.js").Problem} */ (err);
+        state.current = { ...state.current, error };
       }
       set(state.current);
     };
@@ -114,7 +116,7 @@ export function useList(path, { items, key, kind, query, size = 100, every }) {
       refresh,
       (c) => {
         if (!kind) return false;
-        if (c.all || c.partial?.includes(kind)) return true;
+        if (c.all || c.partial?.includes(kind) || (counts && c.changed[counts])) return true;
         const changed = c.changed[kind];
         if (!changed) return false;
         // At its top a list shows what is new; further down only what is there matters.

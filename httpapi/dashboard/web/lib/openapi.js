@@ -48,3 +48,14 @@ export async function schemaOf(name) {
   };
   return fill(doc.components.schemas[name], 0);
 }
+
+/**
+ * Returns the address at which the node documents the route of a call.
+ * @param {import("./api.js").Call} call
+ */
+export async function docsOf({ method, path }) {
+  const { paths } = await openapi();
+  const fits = Object.keys(paths).filter((p) => new RegExp(`^${p.replace(/\{\w+\}/g, "[^/]*")}$`).test(path));
+  const route = [path, ...fits].map((p) => paths[p]?.[method.toLowerCase()]).find(Boolean);
+  return route ? "docs#" + route.operationId : "docs";
+}

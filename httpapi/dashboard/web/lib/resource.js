@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from "./ui.js";
 import { get, namespace } from "./api.js";
-import { concerns, live, onChanges } from "./feed.js";
+import { concerns, onChanges } from "./feed.js";
 
 /**
  * @typedef {object} Watch
@@ -87,7 +87,7 @@ export function useResource(path, { query, watch = [], every } = {}) {
         if (end.signal.aborted) return;
         const error = /** @type {import("./api.js").Problem} */ (err);
         // An old answer is better than none while the node is away; the header says how old it is.
-        set((old) => (old.key === key && old.data !== undefined && !error.status ? old : { key, error }));
+        set((old) => (old.key === key && old.data !== undefined && error.temporary ? old : { key, error }));
       }
     };
     const keeper = keepCurrent(load, (c) => concerns(c, watch), every);
@@ -105,6 +105,3 @@ export function useResource(path, { query, watch = [], every } = {}) {
     reload: () => again.current(),
   };
 }
-
-/** Whether what is shown may be old. */
-export const isStale = () => !live.value.connected;

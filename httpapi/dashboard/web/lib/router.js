@@ -20,7 +20,9 @@ addEventListener("hashchange", () => (place.value = read()));
  * @param {Record<string, string | undefined>} [query]
  */
 export function link(path, query) {
-  const parts = Array.isArray(path) ? path.map((p) => encodeURIComponent(p)).join("/") : path;
+  // What is called "new" must not lead to the form at schedules/new.
+  const encode = (/** @type {string | number} */ p) => (p === "new" ? "%6Eew" : encodeURIComponent(p));
+  const parts = Array.isArray(path) ? path.map(encode).join("/") : path;
   const given = Object.entries(query || {}).filter((e) => e[1]);
   const text = new URLSearchParams(/** @type {[string, string][]} */ (given)).toString();
   return "#/" + parts + (text ? "?" + text : "");

@@ -37,7 +37,7 @@ async function who() {
     unreachable.value = null;
   } catch (err) {
     unreachable.value = /** @type {Error} */ (err);
-    setTimeout(who, 2000);
+    if (!session.value) setTimeout(who, 2000);
   }
 }
 

@@ -1,6 +1,6 @@
 // What stands around every page: the menu, the namespace, how old what is shown is.
 
-import { cx, html, signal, useEffect, useRef, useState } from "./ui.js";
+import { cx, html, signal, useEffect, useErrorBoundary, useState } from "./ui.js";
 import { pages } from "../pages.js";
 import { namespace } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
@@ -65,7 +65,7 @@ function Shell() {
     document.title = (found ? found.page.title + " · " : "") + "Orrery";
     menuOpen.value = false;
   }, [found?.page]);
-  return html`<a class="skip" href="#main" onClick=${skip}>To the content</a>
+  return html`<a class="skip" href="#main" onClick=${skip}>Skip to content</a>
     <${Menu} />
     <${TopBar} />
     <main id="main" tabindex="-1">
@@ -96,7 +96,11 @@ function PageView({ page, params }) {
     );
   };
   useEffect(load, [page]);
-  if (view.error) return html`<${Failure} error=${view.error} retry=${load} />`;
+  const [crash, recover] = useErrorBoundary((err) => reportError(err));
+  if (!may(page.needs)) return html`<${Failure} error=${new Error(`This page needs the permission ${page.needs}.`)} />`;
+  if (crash) return html`<${Failure} error=${crash} retry=${recover} />`;
+  // A browser never asks again for a module that has failed to load.
+  if (view.error) return html`<${Failure} error=${view.error} retry=${() => location.reload()} />`;
   return view.show ? html`<${view.show} params=${params} query=${place.value.query} />` : html`<${Loading} />`;
 }
 
@@ -126,7 +130,7 @@ function Menu() {
     )}
     <ul class="last">
       <li>
-        <a href="docs" target="_blank" rel="noopener"><${Icon} name="docs" />API</a>
+        <a href="docs" target="_blank" rel="noopener"><${Icon} name="docs" />API reference</a>
       </li>
       ${
         session.value?.name &&
@@ -165,12 +169,10 @@ function TopBar() {
 function Namespaces() {
   const { data } = useResource("/v1/namespaces", { watch: ["namespace"] });
   const names = data?.namespaces.map((/** @type {any} */ n) => n.name) ?? [namespace.value];
-  const select = useRef(/** @type {HTMLSelectElement | null} */ (null));
   if (!names.includes(namespace.value)) names.push(namespace.value);
-  if (names.length < 2) return html`<span class="spacer"></span>`;
   return html`<label class="namespace"
-    ><span class="hidden">Namespace</span>
-    <select ref=${select} onChange=${(/** @type {any} */ e) => (namespace.value = e.target.value)}>
+    ><span>Namespace</span>
+    <select onChange=${(/** @type {any} */ e) => (namespace.value = e.target.value)}>
       ${names.map((/** @type {string} */ n) => html`<option value=${n} selected=${n === namespace.value}>${n}</option>`)}
     </select>
   </label>`;

@@ -37,6 +37,11 @@ const meaning = {
   failed: "bad",
   timed_out: "bad",
   lost: "bad",
+  away: "bad",
+  disconnected: "bad",
+  run: "good",
+  fail: "bad",
+  maybe: "waiting",
   unreachable: "bad",
   gone: "bad",
   running: "busy",
@@ -95,7 +100,7 @@ export const Facts = ({ of }) =>
   html`<dl class="facts">
     ${of.map(
       (f) =>
-        f &&
+        !!f &&
         f[1] !== undefined &&
         f[1] !== "" &&
         html`<div>

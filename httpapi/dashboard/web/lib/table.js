@@ -97,6 +97,10 @@ export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect
         .map((c) => track(c.width))
         .join(" "),
   };
+  const notice =
+    (list?.error && html`<${Failure} error=${list.error} retry=${list.reload} />`) ||
+    (list?.loading && html`<${Loading} />`) ||
+    (!rows.length && (!list || list.ended) && html`<div class="empty">${empty ?? "There are none."}</div>`);
   const activeAt = rows.findIndex((r) => rowKey(r) === active);
   return html`<div
     class="table"
@@ -151,8 +155,6 @@ export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect
         })}
       </div>`
     }
-    ${list?.error && html`<${Failure} error=${list.error} retry=${list.reload} />`}
-    ${list?.loading && html`<${Loading} />`}
-    ${!rows.length && !list?.error && !list?.loading && (!list || list.ended) && html`<div class="empty">${empty ?? "There are none."}</div>`}
+    ${notice && html`<div role="row"><div role="gridcell">${notice}</div></div>`}
   </div>`;
 }

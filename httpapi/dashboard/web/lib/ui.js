@@ -6,7 +6,7 @@ import htm from "../vendor/htm.mjs";
 /** @typedef {import("../vendor/preact.mjs").ComponentChildren} Children */
 
 export { render };
-export { useEffect, useLayoutEffect, useMemo, useRef, useState, useId } from "../vendor/hooks.mjs";
+export { useEffect, useErrorBoundary, useLayoutEffect, useMemo, useRef, useState, useId } from "../vendor/hooks.mjs";
 export { batch, computed, effect, signal, untracked, useComputed, useSignal } from "../vendor/signals.mjs";
 
 /** Makes elements from a template: html`<b class=${c}>${text}</b>`. Texts are texts, never markup. */

@@ -2,7 +2,7 @@
 
 import { html, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
-import { path, send } from "../lib/api.js";
+import { flags, path, send } from "../lib/api.js";
 import { AnyField } from "../lib/ask-form.js";
 import { initial } from "../lib/form.js";
 import { JsonView } from "../lib/json-view.js";
@@ -22,11 +22,12 @@ export function Call({ types, total, first, selector }) {
     (/** @type {any} */ t) => t.name === type,
   )?.schema;
   if (!may("submit")) return null;
+  const body = payload ?? (schema && initial(schema));
   const call = {
     method: "POST",
     path: path`/v1/call/${type}`,
     query: { selector, timeout: "30s", target: "all" },
-    body: payload ?? null,
+    body: body ?? null,
   };
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
@@ -39,14 +40,8 @@ export function Call({ types, total, first, selector }) {
     }
     setBusy(false);
   };
-  const cli = [
-    "call",
-    type,
-    ...(selector ? ["--select", selector] : []),
-    "--all",
-    ...(payload === undefined ? [] : ["--payload", JSON.stringify(payload)]),
-  ];
-  return html`<${Card} title="Have them answer at once" class="asks">
+  const cli = ["call", type, ...(selector ? ["--select", selector] : []), "--all", ...flags({ payload: body })];
+  return html`<${Card} title="Call a handler" class="form">
       <form onSubmit=${submit}>
         <label class="field">
           <span>Type</span>
@@ -59,10 +54,10 @@ export function Call({ types, total, first, selector }) {
             ${types.map((t) => html`<option value=${t} selected=${t === type}>${t}</option>`)}
           </select>
         </label>
-        <${AnyField} key=${type + !!schema} schema=${schema} value=${payload ?? (schema && initial(schema))} onChange=${setPayload} title="Payload" errors=${problem?.errors ?? []} />
+        <${AnyField} key=${type + !!schema} schema=${schema} value=${body} onChange=${setPayload} title="Payload" errors=${problem?.errors ?? []} />
         ${problem && html`<${Failure} error=${problem} />`}
         <div class="actions">
-          <button class="primary" disabled=${busy || !total}>${busy ? "They are asked …" : `Call ${total === 1 ? first : `all ${number(total)}`}`}</button>
+          <button class="primary" disabled=${busy || !total}>${busy ? "Calling …" : `Call ${total === 1 ? first : `all ${number(total)}`}`}</button>
           <button type="button" class="plain" onClick=${() => showCommands([{ label: "Call", call, cli }])}>As a command</button>
         </div>
       </form>

@@ -5,6 +5,9 @@ import { link } from "../lib/router.js";
 import { Card } from "../lib/states.js";
 import { count, number } from "../lib/units.js";
 
+/** Up to so many agents have tiles with their names. */
+const mostNamed = 60;
+
 /** @param {{fleet: any, by: string, color: string, selector: string}} props  fleet is of GET /v1/agent-groups. */
 export function AgentMap({ fleet, by, color, selector }) {
   if (!fleet.total) return html`<div class="empty">No agent fits.</div>`;
@@ -19,7 +22,7 @@ export function AgentMap({ fleet, by, color, selector }) {
         actions=${html`<small>${count(size, "agent")}, ${away > 0 && `${number(away)} away, `}${shown(mean, color)} on average</small>`}
       >
         <div class="tiles">
-          ${agents.map((/** @type {any} */ a) => html`<${Tile} key=${a.id} agent=${a} color=${color} top=${top} />`)}
+          ${agents.map((/** @type {any} */ a) => html`<${Tile} key=${a.id} agent=${a} color=${color} top=${top} named=${fleet.total <= mostNamed} />`)}
           ${size > agents.length && html`<small>and ${number(size - agents.length)} more</small>`}
         </div>
       </>`;
@@ -34,16 +37,17 @@ const shown = (value, color) =>
     ? Math.round(value * 100) + " % busy"
     : `${color} ${value >= 100 ? number(value) : value.toFixed(2).replace(/\.?0+$/, "")}`;
 
-/** @param {{agent: any, color: string, top: number}} props */
-function Tile({ agent: a, color, top }) {
+/** @param {{agent: any, color: string, top: number, named: boolean}} props */
+function Tile({ agent: a, color, top, named }) {
   const { value, state } = a;
   const away = state === "lost" || state === "disconnected" || state === "left";
   const says = `${a.id}: ${state}${value === undefined || away ? "" : ", " + shown(value, color)}`;
   return html`<a
-    class=${cx("tile", away && "away", state === "cordoned" && "cordoned")}
+    class=${cx("tile", named && "named", away && "away", state === "cordoned" && "cordoned")}
     href=${link(["agents", a.id])}
     title=${says}
-    aria-label=${says}
+    aria-label=${named ? undefined : says}
     style=${away || value === undefined ? undefined : { "--part": Math.round((Math.min(value, top) / top) * 100) + "%" }}
-  ></a>`;
+    >${named && html`<b>${a.id}</b><small>${value === undefined || a.state !== "ready" ? a.state : shown(value, color)}</small>`}</a
+  >`;
 }

@@ -6,10 +6,11 @@ import { path } from "../lib/api.js";
 import { askForm } from "../lib/ask-form.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
-import { go, link } from "../lib/router.js";
+import { link } from "../lib/router.js";
 import { Card, Facts, Head, Loaded, State } from "../lib/states.js";
 import { toast } from "../lib/toast.js";
-import { Time, number } from "../lib/units.js";
+import { Time, count, number } from "../lib/units.js";
+import { actionsOfOne, isConnected } from "./agent-actions.js";
 import { Call } from "./agent-call.js";
 
 /** @param {{params: Record<string, string>}} props */
@@ -21,69 +22,14 @@ export default function Agent({ params }) {
 
 /** @param {{agent: any}} props */
 function Shown({ agent: a }) {
-  const at = path`/v1/agents/${a.id}`;
-  const gone = !["ready", "draining"].includes(a.status);
-  const uncordon = { method: "POST", path: at + "/uncordon" };
-  const cordon = { method: "POST", path: at + "/cordon" };
-  const note = html`<${State} of=${a.cordoned ? "cordoned" : a.status} />
-    ${a.cordoned && html`since <${Time} at=${a.cordoned.at} ago />${a.cordoned.by && ` by ${a.cordoned.by}`}${a.cordoned.reason && `: ${a.cordoned.reason}`}`}
-    ${a.order && `is told to ${a.order.restart ? "restart" : "end"} after its last job`}`;
-  return html`<${Head} title=${a.id} note=${note}>
-      <${Actions}
-        of=${[
-          a.cordoned
-            ? {
-                label: "Uncordon",
-                needs: "operate",
-                primary: true,
-                call: uncordon,
-                undo: cordon,
-                cli: ["agents", "uncordon", a.id],
-                done: `${a.id} is given jobs again`,
-              }
-            : {
-                label: "Cordon",
-                needs: "operate",
-                reason: true,
-                confirm: "It is given no more jobs. Those that it has go on.",
-                call: cordon,
-                undo: uncordon,
-                cli: ["agents", "cordon", a.id],
-                done: `${a.id} is given no more jobs`,
-              },
-          {
-            label: "Restart",
-            needs: "operate",
-            reason: true,
-            confirm: "It finishes its jobs, and begins anew.",
-            call: { method: "POST", path: at + "/restart" },
-            cli: ["agents", "restart", a.id],
-            done: `${a.id} restarts after its last job`,
-          },
-          {
-            label: "Shut down",
-            needs: "operate",
-            reason: true,
-            danger: true,
-            confirm: "It finishes its jobs, and ends.",
-            call: { method: "POST", path: at + "/shutdown" },
-            cli: ["agents", "shutdown", a.id],
-            done: `${a.id} ends after its last job`,
-          },
-          gone && {
-            label: "Forget",
-            needs: "operate",
-            danger: true,
-            call: { method: "DELETE", path: at },
-            cli: ["agents", "rm", a.id],
-            done: `${a.id} is forgotten`,
-            then: () => go(link("agents")),
-          },
-        ]}
-      />
-    </>
+  const gone = !isConnected(a);
+  const note = html`<${State} of=${a.state} />
+    ${a.cordoned && html` cordoned <${Time} at=${a.cordoned.at} ago />${a.cordoned.by && ` by ${a.cordoned.by}`}${a.cordoned.reason && `: ${a.cordoned.reason}`}`}
+    ${a.order && ` · ${a.order.to} requested, ${count(a.load?.held ?? 0, "job")} left`}
+    ${a.order?.until && html`, until <${Time} at=${a.order.until} />`}`;
+  return html`<${Head} title=${a.id} note=${note}><${Actions} of=${actionsOfOne(a)} /></>
     ${a.load?.held_back && html`<p class="card why waiting">${a.load.held_back.reason ?? "It is given less than it has slots."}</p>`}
-    <div class="beside">
+    <div class="beside even">
       <${Card} title="Now">
         <${Facts}
           of=${[
@@ -97,12 +43,12 @@ function Shown({ agent: a }) {
               k,
               typeof v === "number" ? Math.round(v * 100) / 100 : v,
             ]),
-            a.load?.last_heartbeat && ["Heard of", html`<${Time} at=${a.load.last_heartbeat} ago />`],
+            a.load?.last_heartbeat && ["Last seen", html`<${Time} at=${a.load.last_heartbeat} ago />`],
             ["Node", a.node],
           ]}
         />
       </>
-      <${Card} title="About">
+      <${Card} title="Details">
         <${Facts}
           of=${[
             [
@@ -118,8 +64,25 @@ function Shown({ agent: a }) {
         />
       </>
     </div>
-    <${Twin} id=${a.id} />
+    <div class="beside even"><${Twin} id=${a.id} /><${History} id=${a.id} /></div>
     ${!gone && html`<${Call} types=${a.capabilities.map((/** @type {any} */ c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
+}
+
+/** What has happened to it, newest first. @param {{id: string}} props */
+function History({ id }) {
+  const history = useResource(path`/v1/agents/${id}/history`, { watch: ["agent:" + id] });
+  const line = (/** @type {any} */ c) =>
+    html`<li>
+      <${State} of=${c.what} />
+      <span class="text" title=${c.detail}>${c.detail ?? c.node}</span>
+      <small>${c.by && `${c.by}, `}<${Time} at=${c.at} ago /></small>
+    </li>`;
+  return html`<${Card} title="History">
+    <${Loaded} of=${history}>${(/** @type {any} */ h) =>
+      html`<ul class="items">
+        ${h.changes.toReversed().map(line)}
+      </ul>`}</>
+  </>`;
 }
 
 /** What it should be, and what it says it is. @param {{id: string}} props */
@@ -129,11 +92,12 @@ function Twin({ id }) {
   const edit = async () => {
     const { desired } = twin ?? {};
     const answer = await askForm({
-      title: `What ${id} should be`,
+      title: `Desired state of ${id}`,
       text: "A connected agent is told at once, others when they come back.",
       schema: null,
       value: desired?.state ?? {},
-      yes: "Say so",
+      yes: "Save",
+      cli: (value) => ["twin", "set", id, "--replace", JSON.stringify(value ?? {})],
       call: (value) => ({
         method: "PUT",
         path: at + "/desired",
@@ -145,20 +109,20 @@ function Twin({ id }) {
     reload();
   };
   const change = {
-    label: twin?.desired.version ? "Change" : "Say what it should be",
+    label: "Set desired state",
     needs: "operate",
     call: { method: "PUT", path: at + "/desired", body: {} },
     cli: ["twin", "set", id, "FIELD=VALUE"],
     run: () => void edit(),
   };
   if (!twin?.desired.version && !twin?.reported.version)
-    return html`<${Card} title="Twin" actions=${html`<${Actions} of=${[change]} />`}><p class="dim">Nobody has said what it should be.</p></>`;
+    return html`<${Card} title="Twin" actions=${html`<${Actions} of=${[change]} />`}><p class="dim">It has no desired state.</p></>`;
   const differs = twin.difference !== undefined;
-  return html`<${Card} title=${html`Twin <small>${differs ? "is not as it should be" : "is as it should be"}</small>`} actions=${html`<${Actions} of=${[change]} />`}>
+  return html`<${Card} title=${html`Twin <small>${differs ? "differs" : "in sync"}</small>`} actions=${html`<${Actions} of=${[change]} />`}>
     ${twin.error && html`<p class="wrong">${twin.error}</p>`}
-    <div class="cards">
-      <div><h3>Should be</h3><${JsonView} value=${twin.desired.state ?? null} /></div>
-      <div><h3>Says it is</h3><${JsonView} value=${twin.reported.state ?? null} /></div>
+    <div class="facts">
+      <div><h3>Desired</h3><${JsonView} value=${twin.desired.state ?? null} /></div>
+      <div><h3>Reported</h3><${JsonView} value=${twin.reported.state ?? null} /></div>
       ${
         differs &&
         html`<div>

@@ -1,29 +1,30 @@
 // All agents: as a map by group, node or label, coloured by how busy they are, or as a list; and what is done to many.
 
-import { html } from "../lib/ui.js";
-import { Actions, perform } from "../lib/action.js";
-import { send } from "../lib/api.js";
+import { html, useLayoutEffect, useState } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
 import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { go, link, setQuery } from "../lib/router.js";
 import { Head, Loaded, State } from "../lib/states.js";
 import { Table } from "../lib/table.js";
-import { failed, toast } from "../lib/toast.js";
 import { Time, count, number } from "../lib/units.js";
+import { actionsOfMany } from "./agent-actions.js";
 import { Call } from "./agent-call.js";
 import { AgentMap } from "./agent-map.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Agents({ query }) {
   const selector = query["select"] ?? "";
+  const [typed, setTyped] = useState(selector);
+  useLayoutEffect(() => setTyped(selector), [selector]);
   const gauge = query["color"] === "busy" ? undefined : query["color"];
   const agents = useResource("/v1/agent-groups", {
     query: { selector, by: query["by"], gauge },
     watch: ["agent"],
     every: 5000,
   });
-  return html`<${Head} title="Agents" note=${agents.data && count(agents.data.total, "agent")}><${Many} selector=${selector} /></>
+  return html`<${Head} title="Agents" note=${agents.data && count(agents.data.total, "agent")}><${Actions} of=${selector ? actionsOfMany(selector) : []} /></>
     <form
       class="bar"
       role="search"
@@ -37,11 +38,12 @@ export default function Agents({ query }) {
         <input
           name="select"
           aria-label="Which agents"
-          spellcheck="false"
+          spellcheck=${false}
           autocapitalize="off"
           autocomplete="off"
           placeholder="env=prod,disk>=200 …"
-          value=${selector}
+          value=${typed}
+          onInput=${(/** @type {any} */ e) => setTyped(e.target.value)}
           onBlur=${(/** @type {any} */ e) => setQuery({ select: e.target.value.trim() })}
         />
       </div>
@@ -52,7 +54,7 @@ export default function Agents({ query }) {
           ? html`<${Shown} fleet=${all} query=${query} selector=${selector} />`
           : html`<div class="empty">
               <p>No agent has connected yet. One begins with:</p>
-              <code>orrery agent --server ${location.origin}</code>
+              <code>orrery agent --addr ${location.origin}</code>
             </div>`}
     </>`;
 }
@@ -65,22 +67,20 @@ function Shown({ fleet, query, selector }) {
   const pick = (/** @type {string} */ name) => (/** @type {any} */ e) => setQuery({ [name]: e.target.value });
   const option = (/** @type {string} */ value, /** @type {string} */ now) =>
     html`<option value=${value} selected=${value === now}>${value}</option>`;
-  return html`<div class="bar">
+  return html`<div class="bar tabs">
       <button type="button" aria-pressed=${view === "map"} onClick=${() => setQuery({ view: "" })}>Map</button>
       <button type="button" aria-pressed=${view === "list"} onClick=${() => setQuery({ view: "list" })}>List</button>
-      <button type="button" aria-pressed=${view === "call"} onClick=${() => setQuery({ view: "call" })}>
-        Call them
-      </button>
+      <button type="button" aria-pressed=${view === "call"} onClick=${() => setQuery({ view: "call" })}>Call</button>
       ${
         view === "map" &&
         html`<label
-            >by
+            >Group by
             <select onChange=${pick("by")}>
               ${["group", "node", "version", "status", ...fleet.labels].map((g) => option(g, by))}
             </select></label
           >
           <label
-            >in the colour of
+            >Colour by
             <select onChange=${pick("color")}>
               ${["busy", ...fleet.gauges].map((c) => option(c, color))}
             </select></label
@@ -117,7 +117,7 @@ function List({ selector }) {
       {
         title: "Status",
         width: "7rem",
-        cell: (/** @type {any} */ a) => html`<${State} of=${a.cordoned ? "cordoned" : a.status} />`,
+        cell: (/** @type {any} */ a) => html`<${State} of=${a.state} />`,
       },
       {
         title: "Jobs",
@@ -135,49 +135,6 @@ function List({ selector }) {
         end: true,
         cell: (/** @type {any} */ a) => html`<${Time} at=${a.disconnected_at ?? a.connected_at} ago />`,
       },
-    ]}
-  />`;
-}
-
-/**
- * What is done to all agents that fit, after they were counted.
- * @param {{selector: string}} props
- */
-function Many({ selector }) {
-  const one = (/** @type {string} */ label, /** @type {string} */ verb, /** @type {string} */ says, danger = false) => {
-    const call = { method: "POST", path: "/v1/agents/" + verb, query: { selector } };
-    return {
-      label,
-      needs: "operate",
-      danger,
-      call,
-      cli: ["agents", verb, "--select", selector],
-      run: async () => {
-        try {
-          const { agents } = await send({ ...call, query: { selector, dry_run: true } });
-          const names = agents.slice(0, 5).join(", ") + (agents.length > 5 ? " …" : "");
-          const confirm = html`${count(agents.length, "agent")} (${names}) ${says}`;
-          await perform({
-            label,
-            danger,
-            reason: verb !== "uncordon",
-            confirm,
-            call,
-            then: (a) => toast({ text: `${count(a.changed, "agent")} changed` }),
-          });
-        } catch (err) {
-          failed(err, label);
-        }
-      },
-    };
-  };
-  if (!selector) return null;
-  return html`<${Actions}
-    of=${[
-      one("Cordon", "cordon", "will be given no more jobs."),
-      one("Uncordon", "uncordon", "will be given jobs again."),
-      one("Restart", "restart", "will finish their jobs, and begin anew."),
-      one("Shut down", "shutdown", "will finish their jobs, and end.", true),
     ]}
   />`;
 }

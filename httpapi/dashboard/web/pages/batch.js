@@ -58,15 +58,15 @@ function Shown({ batch: b }) {
         ]}
       />
     </>
-    <${Card} title=${`${number(b.progress.ended)} of ${count(b.progress.total, "job")} have ended`} actions=${html`<a href=${link("jobs", { filter: "batch=" + b.id })}>All of them</a>`}>
+    <${Card} title=${`${number(b.progress.ended)} of ${count(b.progress.total, "job")} have ended`} actions=${html`<a href=${link("jobs", { filter: "batch=" + b.id })}>Show all</a>`}>
       <${Counts} counts=${b.jobs} total=${b.progress.total} words />
       ${bad > 0 && html`<p><a href=${link("dead-letters", { filter: "batch=" + b.id })}>See what went wrong with ${count(bad, "job")}</a></p>`}
     </>
     ${why?.reasons?.length > 0 && html`<section class="card why" aria-label="Why it has not ended">${[...why.reasons, ...why.next].map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}</section>`}
-    <${Card} title="About">
+    <${Card} title="Details">
       <${Facts}
         of=${[
-          ["Took", html`<${Took} from=${b.created_at} to=${b.ended_at} />`],
+          ["Duration", html`<${Took} from=${b.created_at} to=${b.ended_at} />`],
           b.parent && ["Part of", html`<a href=${link(["batches", b.parent])}>batch ${b.parent}</a>`],
           b.tags && ["Tags", b.tags.join(", ")],
           callback("At its end", b.on_complete, b.callbacks?.complete),

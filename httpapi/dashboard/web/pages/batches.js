@@ -17,6 +17,7 @@ export default function Batches({ query }) {
     items: "batches",
     key: (b) => String(b.id),
     kind: "batch",
+    counts: "job",
     query: toQuery(filter),
   });
   return html`<${Head} title="Batches" note="Jobs that are counted together" />
@@ -57,7 +58,7 @@ export default function Batches({ query }) {
           cell: (/** @type {any} */ b) => number(b.progress.total),
         },
         {
-          title: "Made",
+          title: "Created",
           width: "7rem",
           wide: true,
           end: true,

@@ -2,7 +2,7 @@
 
 import { html, useMemo } from "../lib/ui.js";
 import { Actions, perform } from "../lib/action.js";
-import { get, send } from "../lib/api.js";
+import { flags, get, search, send } from "../lib/api.js";
 import { askForm } from "../lib/ask-form.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery, withTerm } from "../lib/filter-text.js";
@@ -15,6 +15,9 @@ import { failed, toast } from "../lib/toast.js";
 import { Time, count, number } from "../lib/units.js";
 
 /** @typedef {Record<string, string>} Query */
+
+/** The flags of the command orrery for a filter. @param {Query} filter */
+const selection = (filter) => (search(filter) ? ["--filter", search(filter).slice(1)] : ["--all"]);
 
 /** Says what was done, or where it goes on when there are many. @param {any} answer @param {string} verb */
 function done(answer, verb) {
@@ -40,13 +43,14 @@ async function redriveWith(filter) {
       schema: {
         type: "object",
         properties: {
-          payload: { description: "Of all of them. This is the newest one's." },
+          payload: { description: "For all of them." },
           queue: { type: "string" },
         },
       },
       value: total === 1 ? { payload: jobs[0]?.payload } : {},
       yes: "Run again",
       call: (value) => ({ method: "POST", path: "/v1/dead-letters/redrive", body: { filter, ...value } }),
+      cli: ({ payload, queue }) => ["dead", "redrive", ...selection(filter), ...flags({ payload, to_queue: queue })],
     });
     if (answer) done(answer, "run again");
   } catch (err) {
@@ -80,10 +84,7 @@ export default function DeadLetters({ query }) {
   const filter = useMemo(() => toQuery(text), [text]);
   const all = useResource("/v1/dead-letters", { query: { ...filter, limit: 1 }, watch: ["job"] });
   const total = all.data?.total ?? 0;
-  const words = Object.entries(filter)
-    .map(([k, v]) => `${k}=${v}`)
-    .join("&");
-  const which = words ? ["--filter", words] : ["--all"];
+  const which = selection(filter);
   const redrive = { method: "POST", path: "/v1/dead-letters/redrive", body: { filter } };
   return html`<${Head} title="Dead letters" note=${all.data && `${count(total, "job")}${all.data.at_least ? " or more" : ""} failed with no attempts left`}>
       ${
@@ -99,7 +100,13 @@ export default function DeadLetters({ query }) {
               cli: ["dead", "redrive", ...which],
               then: (/** @type {any} */ a) => done(a, "run again"),
             },
-            { label: "Run again with changes", needs: "operate", call: redrive, run: () => void redriveWith(filter) },
+            {
+              label: "Run again with changes",
+              needs: "operate",
+              call: redrive,
+              cli: ["dead", "redrive", ...which, "--payload", "@payload.json"],
+              run: () => void redriveWith(filter),
+            },
             {
               label: "Remove",
               needs: "operate",

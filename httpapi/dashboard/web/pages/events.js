@@ -131,19 +131,19 @@ export default function Events({ query }) {
       columns=${[
         { title: "When", width: "6.5rem", cell: (/** @type {any} */ e) => html`<${Time} at=${e.time} />` },
         {
-          title: "What",
+          title: "Event",
           width: "10rem",
           cell: (/** @type {any} */ e) => html`<span class=${"state " + look(e.type)}>${e.type}</span>`,
         },
         {
-          title: "Of",
+          title: "Subject",
           width: "1fr",
           cell: (/** @type {any} */ e) =>
             html`<a href=${where(e)}>${e.subject.name ?? `${e.subject.kind} ${e.subject.id ?? ""}`}</a>`,
         },
         { title: "Type", width: "1fr", wide: true, cell: (/** @type {any} */ e) => e.job_type },
         {
-          title: "More",
+          title: "Detail",
           width: "2fr",
           wide: true,
           cell: (/** @type {any} */ e) =>

@@ -22,33 +22,44 @@ export const kindOf = (s) => [s.each ? "each" : "", kinds[s.kind] ?? s.kind, s.n
 export function Graph({ steps, states = [], selected, onSelect }) {
   const box = useRef(/** @type {HTMLElement | null} */ (null));
   const [room, setRoom] = useState(Infinity);
+  const [zoomed, setZoomed] = useState(0);
   useLayoutEffect(() => setRoom((box.current?.clientWidth ?? Infinity) - 8), []);
-  // Where they don't fit side by side the steps are narrower; more than that is scrolled.
-  const l = useMemo(() => {
-    const wide = layout(steps, 190);
-    return wide.width > room ? layout(steps, 126) : wide;
-  }, [steps, room]);
+  // A run brings the same steps with every change of its state.
+  const l = useMemo(() => layout(steps), [JSON.stringify(steps)]);
+  // At first it fits the width, as long as it stays legible.
+  const zoom = zoomed || Math.max(0.7, Math.min(1, room / l.width));
   const of = new Map(states.map((s) => [s.id, s]));
-  return html`<div class="graph" role="group" aria-label="Steps" ref=${box}>
-    <div dir="ltr" style=${{ width: l.width + "px", height: l.height + "px" }}>
-      ${l.boxes.filter((b) => b.group).map((b) => html`<div key=${b.step.id} class="group" style=${place(b)}></div>`)}
-      <svg width=${l.width} height=${l.height} aria-hidden="true">
-        ${l.lines.map((x) => html`<path key=${x.from + " " + x.to} d=${x.path} class=${of.get(x.from)?.ended_at && of.has(x.to) && "done"} />`)}
-      </svg>
-      ${l.labels.map((x) => html`<small style=${{ left: x.x + "px", top: x.y + "px" }}>${x.text}</small>`)}
-      ${l.boxes.map(
-        (b) =>
-          html`<${Node}
-            key=${b.step.id}
-            box=${b}
-            state=${of.get(b.step.id)}
-            undone=${of.get("~" + b.step.id)}
-            selected=${b.step.id === selected}
-            onSelect=${onSelect}
-          />`,
-      )}
+  return html`<div class="zoom" role="group" aria-label="Zoom">
+      <button type="button" class="plain" aria-label="Zoom out" onClick=${() => setZoomed(Math.max(0.1, zoom / 1.25))}>
+        −
+      </button>
+      <button type="button" class="plain" title="Reset" onClick=${() => setZoomed(0)}>
+        ${Math.round(zoom * 100)} %
+      </button>
+      <button type="button" class="plain" aria-label="Zoom in" onClick=${() => setZoomed(Math.min(2, zoom * 1.25))}>
+        +
+      </button>
     </div>
-  </div>`;
+    <div class="graph" role="group" aria-label="Steps" ref=${box}>
+      <div dir="ltr" style=${{ width: l.width + "px", height: l.height + "px", zoom: String(zoom) }}>
+        ${l.boxes.filter((b) => b.group).map((b) => html`<div key=${b.step.id} class="group" style=${place(b)}></div>`)}
+        <svg width=${l.width} height=${l.height} aria-hidden="true">
+          ${l.lines.map((x) => html`<path key=${x.from + " " + x.to} d=${x.path} class=${of.get(x.from)?.ended_at && of.has(x.to) && "done"} />`)}
+        </svg>
+        ${l.labels.map((x) => html`<small style=${{ left: x.x + "px", top: x.y + "px" }}>${x.text}</small>`)}
+        ${l.boxes.map(
+          (b) =>
+            html`<${Node}
+              key=${b.step.id}
+              box=${b}
+              state=${of.get(b.step.id)}
+              undone=${of.get("~" + b.step.id)}
+              selected=${b.step.id === selected}
+              onSelect=${onSelect}
+            />`,
+        )}
+      </div>
+    </div>`;
 }
 
 /** @param {{x: number, y: number, width: number, height: number}} b */

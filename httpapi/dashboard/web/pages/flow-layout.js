@@ -1,5 +1,7 @@
 // Where the steps of a workflow stand when they are drawn: what comes later stands below, what is done at the same time
-// side by side, and what is part of a step within it. Nothing here draws.
+// side by side, and what is part of a step within it. dagre lays out each list of steps; this file nests the lists.
+
+import * as dagre from "../vendor/lazy/dagre.mjs";
 
 /**
  * @typedef {object} Step  See WorkflowStep in the API.
@@ -23,6 +25,8 @@
  * @typedef {{width: number, height: number, place: (x: number, y: number, to: Layout) => void}} Part
  */
 
+/** Of a step, in pixels. */
+const width = 180;
 const gap = { x: 16, y: 30 };
 const inset = 12;
 const head = 46;
@@ -30,18 +34,17 @@ const labelHeight = 20;
 
 /**
  * @param {Step[]} steps
- * @param {number} [width]  That of a step.
  * @returns {Layout}
  */
-export function layout(steps, width = 190) {
+export function layout(steps) {
   /** @type {Map<string, Step[]>} */
   const within = new Map();
   for (const s of steps) {
     const key = s.within ?? (s.finally ? "\0finally" : "");
     within.set(key, [...(within.get(key) ?? []), s]);
   }
-  const first = list(within.get("") ?? [], within, width);
-  const last = list(within.get("\0finally") ?? [], within, width);
+  const first = list(within.get("") ?? [], within);
+  const last = list(within.get("\0finally") ?? [], within);
   /** @type {Layout} */
   const all = { width: Math.max(first.width, last.width), height: first.height, boxes: [], labels: [], lines: [] };
   first.place((all.width - first.width) / 2, 0, all);
@@ -58,10 +61,9 @@ export function layout(steps, width = 190) {
  * One step, with what is part of it.
  * @param {Step} step
  * @param {Map<string, Step[]>} within
- * @param {number} width
  * @returns {Part}
  */
-function one(step, within, width) {
+function one(step, within) {
   const inner = within.get(step.id);
   if (!inner) {
     const height = 50;
@@ -78,7 +80,6 @@ function one(step, within, width) {
     part: list(
       inner.filter((s) => (s.branch ?? "") === name),
       within,
-      width,
     ),
   }));
   const sum = branches.reduce((w, b) => w + b.part.width, 0) + gap.x * (branches.length - 1);
@@ -99,103 +100,49 @@ function one(step, within, width) {
   };
 }
 
-/** @typedef {{id: string, part: Part, before: Item[], layer: number, order: number, x: number, y: number, real: boolean}} Item */
-
 /**
- * Steps of which some need others, in layers.
+ * Steps of which some need others.
  * @param {Step[]} steps
  * @param {Map<string, Step[]>} within
- * @param {number} width
  * @returns {Part}
  */
-function list(steps, within, width) {
+function list(steps, within) {
   if (!steps.length) return { width: 0, height: 0, place: () => {} };
-  /** @type {Map<string, Item>} */
-  const items = new Map();
-  for (const s of steps) {
-    const before = (s.needs ?? []).flatMap((id) => items.get(id) ?? []);
-    const layer = Math.max(-1, ...before.map((b) => b.layer)) + 1;
-    items.set(s.id, { id: s.id, part: one(s, within, width), before, layer, order: 0, x: 0, y: 0, real: true });
-  }
-  const layers = arrange([...items.values()]);
-  const widths = layers.map((l) => l.reduce((w, i) => w + i.part.width, 0) + gap.x * (l.length - 1));
-  const all = Math.max(...widths);
-  let y = 0;
-  layers.forEach((layer, n) => {
-    const height = Math.max(...layer.map((i) => i.part.height));
-    let x = (all - (widths[n] ?? 0)) / 2;
-    for (const item of layer) {
-      item.x = x;
-      item.y = y;
-      x += item.part.width + gap.x;
-      if (!item.real) item.part = { ...item.part, height };
-    }
-    y += height + gap.y;
-  });
+  const graph = new dagre.graphlib.Graph().setGraph({ nodesep: gap.x, ranksep: gap.y });
+  // dagre keeps nodes in plain objects, where a step called "constructor" would be there already.
+  const key = (/** @type {string} */ id) => "step " + id;
+  const parts = new Map(steps.map((s) => [s.id, one(s, within)]));
+  const edges = steps.flatMap((s) => (s.needs ?? []).filter((id) => parts.has(id)).map((from) => ({ from, to: s.id })));
+  for (const [id, part] of parts) graph.setNode(key(id), { width: part.width, height: part.height });
+  for (const e of edges) graph.setEdge(key(e.from), key(e.to), {});
+  dagre.layout(graph);
   return {
-    width: all,
-    height: y - gap.y,
+    width: graph.graph().width,
+    height: graph.graph().height,
     place: (left, top, to) => {
-      for (const item of layers.flat()) {
-        if (!item.real) continue;
-        item.part.place(left + item.x, top + item.y, to);
-        for (const b of item.before) to.lines.push(line(b, item, left, top));
+      for (const [id, part] of parts) {
+        const { x, y } = graph.node(key(id));
+        part.place(left + x - part.width / 2, top + y - part.height / 2, to);
+      }
+      for (const e of edges) {
+        const [a, b] = [graph.node(key(e.from)), graph.node(key(e.to))];
+        const bends = graph.edge(key(e.from), key(e.to)).points.slice(1, -1);
+        const points = [
+          { x: a.x, y: a.y + a.height / 2 },
+          ...(bends.length > 1 ? bends : []),
+          { x: b.x, y: b.y - b.height / 2 },
+        ];
+        to.lines.push({ ...e, path: curve(points.map((p) => ({ x: left + p.x, y: top + p.y }))) });
       }
     },
   };
 }
 
-/**
- * Puts items into layers, each near those that it needs. Where a line passes a layer it gets a place of its own there.
- * @param {Item[]} items
- * @returns {Item[][]}
- */
-function arrange(items) {
-  /** @type {Item[][]} */
-  const layers = [];
-  const add = (/** @type {Item} */ i) => (layers[i.layer] ??= []).push(i);
-  for (const item of items) {
-    item.before = item.before.map((b) => {
-      let last = b;
-      for (let layer = b.layer + 1; layer < item.layer; layer++) {
-        const part = { width: 10, height: 0, place: () => {} };
-        last = { id: b.id, part, before: [last], layer, order: 0, x: 0, y: 0, real: false };
-        add(last);
-      }
-      return last;
-    });
-    add(item);
-  }
-  for (const layer of layers) {
-    layer.forEach((i, n) => {
-      i.order = i.before.length ? i.before.reduce((sum, b) => sum + b.order, 0) / i.before.length : n;
-    });
-    layer.sort((a, b) => a.order - b.order);
-    layer.forEach((i, n) => (i.order = n - (layer.length - 1) / 2));
-  }
-  return layers;
-}
-
-/**
- * The line between two steps, through the places that it has in the layers between.
- * @param {Item} from
- * @param {Item} to
- * @param {number} left
- * @param {number} top
- * @returns {Line}
- */
-function line(from, to, left, top) {
-  const middle = (/** @type {Item} */ i) => left + i.x + i.part.width / 2;
-  let path = "";
-  let [x, y] = [middle(to), top + to.y];
-  for (let at = from; ; at = /** @type {Item} */ (at.before[0])) {
-    const [fx, fy] = [middle(at), top + at.y + at.part.height];
-    const bend = (y - fy) / 2;
-    path = `C${fx} ${fy + bend} ${x} ${y - bend} ${x} ${y}` + path;
-    [x, y] = [fx, fy];
-    if (at.real) break;
-    [x, y] = [fx, top + at.y];
-    path = `L${fx} ${fy}` + path;
-  }
-  return { from: from.id, to: to.id, path: `M${x} ${y}` + path };
-}
+/** Returns an SVG path that passes each point downwards. @param {{x: number, y: number}[]} points */
+const curve = (points) =>
+  points
+    .map(({ x, y }, i) => {
+      const from = points[i - 1];
+      return from ? `C${from.x} ${(from.y + y) / 2} ${x} ${(from.y + y) / 2} ${x} ${y}` : `M${x} ${y}`;
+    })
+    .join("");

@@ -1,11 +1,9 @@
 // What can be done with a job, as it stands.
 
-import { path } from "../lib/api.js";
-import { openDialog } from "../lib/dialog.js";
-import { html, useState } from "../lib/ui.js";
-import { SchemaField } from "../lib/form.js";
+import { flags, path } from "../lib/api.js";
+import { askForm } from "../lib/ask-form.js";
 import { go, link } from "../lib/router.js";
-import { perform } from "../lib/action.js";
+import { toast } from "../lib/toast.js";
 
 /** What of a waiting job can be changed: see PATCH /v1/jobs/{id}. */
 const changes = {
@@ -18,33 +16,20 @@ const changes = {
   },
 };
 
-/** @param {{job: any, close: (body?: any) => void}} props */
-function Change({ job, close }) {
-  const [value, setValue] = useState({ priority: job.priority, queue: job.queue, payload: job.payload });
-  const submit = (/** @type {Event} */ e) => {
-    e.preventDefault();
-    const changed = Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(job[k]));
-    close(changed.length ? Object.fromEntries(changed) : undefined);
-  };
-  return html`<form onSubmit=${submit}>
-    <${SchemaField} schema=${changes} value=${value} onChange=${setValue} />
-    <footer>
-      <button type="button" onClick=${() => close()}>Not now</button>
-      <button class="primary">Change</button>
-    </footer>
-  </form>`;
-}
-
 /** @param {any} job */
 async function change(job) {
-  const body = await openDialog(`Change job ${job.id}`, (close) => html`<${Change} job=${job} close=${close} />`);
-  if (!body) return;
+  const changed = (/** @type {object} */ value) =>
+    Object.fromEntries(Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(job[k])));
   const headers = { "If-Match": `"${job.revision}"` };
-  await perform({
-    label: "Change",
-    done: `Job ${job.id} is changed`,
-    call: { method: "PATCH", path: path`/v1/jobs/${job.id}`, body, headers },
+  const answer = await askForm({
+    title: `Change job ${job.id}`,
+    schema: changes,
+    value: { priority: job.priority, queue: job.queue, payload: job.payload },
+    yes: "Change",
+    call: (value) => ({ method: "PATCH", path: path`/v1/jobs/${job.id}`, body: changed(value), headers }),
+    cli: ({ delay, ...value }) => ["job", "set", job.id, ...flags({ ...changed(value), run_at: delay })],
   });
+  if (answer) toast({ text: `Job ${job.id} is changed` });
 }
 
 /**
@@ -114,6 +99,7 @@ export function actionsOf(job) {
       needs: "submit",
       run: () => go(link("jobs/new", { from: String(id) })),
       call: { method: "POST", path: "/v1/jobs", body: submissionOf(job) },
+      cli: ["job", "submit", job.type, ...flags({ payload: job.payload, queue: job.queue })],
     },
     !!job.finished_at && {
       label: "Delete",

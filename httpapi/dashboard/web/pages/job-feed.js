@@ -59,15 +59,18 @@ export function take(state, parts) {
 
 /**
  * Follows a job from one of its attempts on, or reads an attempt that is over.
- * @param {number | string} id
+ * @param {any} job
  * @param {number} attempt  0 for the newest, and all that follow.
- * @param {boolean} live  Whether anything may still come.
  * @returns {JobFeed & {earlier: (() => void) | null}}  earlier loads the lines before the first one.
  */
-export function useJobFeed(id, attempt, live) {
+export function useJobFeed(job, attempt) {
+  const { id, finished_at: finished } = job;
   const [state, set] = useState(nothing);
-  const began = useRef(live);
-  const key = `${id} ${attempt}`;
+  // A job that is run again after its end has a new log to follow.
+  const life = useRef({ finished, n: 0 });
+  const again = life.current.finished && life.current.finished !== finished;
+  life.current = { finished, n: life.current.n + (again ? 1 : 0) };
+  const key = `${id} ${attempt} ${life.current.n}`;
   useEffect(() => {
     const end = new AbortController();
     set(nothing);
@@ -79,7 +82,7 @@ export function useJobFeed(id, attempt, live) {
       });
       if (end.signal.aborted) return;
       set((s) => ({ ...s, loading: false, groups: append([], log.lines) }));
-      if (attempt || !began.current) return;
+      if (attempt || finished) return;
       const from = log.attempt ? `${log.attempt}.${log.lines.at(-1)?.seq ?? 0}.0` : "";
       await follow(
         path`/v1/jobs/${id}/stream`,

@@ -1,8 +1,8 @@
 // A new job: a form from what is said of its type, and what would become of it while it is written.
 
-import { html, useEffect, useRef, useState } from "../lib/ui.js";
-import { showCommands } from "../lib/action.js";
-import { get, path, send } from "../lib/api.js";
+import { html, useEffect, useLayoutEffect, useRef, useState } from "../lib/ui.js";
+import { change, showCommands } from "../lib/action.js";
+import { get, path, requestId, send } from "../lib/api.js";
 import { initial, JsonInput, SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useResource } from "../lib/resource.js";
@@ -24,16 +24,18 @@ export default function NewJob({ query }) {
   const [busy, setBusy] = useState(false);
   const [fields, setFields] = useState(/** @type {any} */ (null));
   // The same form sent twice is one job.
-  const request = useRef(crypto.randomUUID?.() ?? String(Math.random()));
+  const request = useRef(requestId());
   useEffect(() => {
     schemaOf("Submission").then(setFields, setProblem);
     const from = query["from"];
     if (from) get(path`/v1/jobs/${from}`).then((j) => setJob(submissionOf(j)), setProblem);
   }, [query["from"]]);
+  const typeField = useRef(/** @type {HTMLElement | null} */ (null));
+  useLayoutEffect(() => typeField.current?.focus(), []); // autofocus works once in a document
   const known = useKnownTypes();
   const type = useTypeSchema(job["type"]);
-  const change = (/** @type {Submission} */ next) => {
-    request.current = crypto.randomUUID?.() ?? String(Math.random());
+  const edit = (/** @type {Submission} */ next) => {
+    request.current = requestId();
     setJob(next);
   };
   const call = { method: "POST", path: "/v1/jobs", body: job };
@@ -41,7 +43,7 @@ export default function NewJob({ query }) {
     e.preventDefault();
     setBusy(true);
     try {
-      const made = await send({ ...call, headers: { "Orrery-Request-Id": request.current } });
+      const made = await change({ ...call, headers: { "Orrery-Request-Id": request.current } });
       toast({ text: `Job ${made.id} is submitted` });
       go(link(["jobs", made.id]));
     } catch (err) {
@@ -57,33 +59,33 @@ export default function NewJob({ query }) {
     };
   return html`<${Head} title="Submit a job" />
     <form class="new-job" onSubmit=${submit}>
-      <${Card} title="What">
+      <${Card} title="Job">
         <div class="fields">
           <div class="field">
             <label for="job-type">Type</label>
             <input
               id="job-type"
               required
-              autofocus
+              ref=${typeField}
               list="job-types"
               autocomplete="off"
-              spellcheck="false"
+              spellcheck=${false}
               value=${job["type"]}
-              onInput=${(/** @type {any} */ e) => change({ ...job, type: e.target.value })}
+              onInput=${(/** @type {any} */ e) => edit({ ...job, type: e.target.value })}
             />
             <datalist id="job-types">${known.map((t) => html`<option value=${t}></option>`)}</datalist>
             ${type?.description && html`<small>${type.description}</small>`}
           </div>
-          <${PayloadField} schema=${type?.schema} job=${job} onChange=${change} errors=${errors} />
+          <${PayloadField} schema=${type?.schema} job=${job} onChange=${edit} errors=${errors} />
         </div>
       </>
       <div class="fields">
         <${Foreseen} job=${job} />
-        <${Card} title="How">
-          ${fields && html`<${SchemaField} schema=${part((n) => usual.includes(n))} value=${job} errors=${errors} onChange=${change} />`}
+        <${Card} title="Options">
+          ${fields && html`<${SchemaField} schema=${part((n) => usual.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
           <details class="more">
             <summary>All fields</summary>
-            ${fields && html`<${SchemaField} schema=${part((n) => !usual.includes(n) && !elsewhere.includes(n))} value=${job} errors=${errors} onChange=${change} />`}
+            ${fields && html`<${SchemaField} schema=${part((n) => !usual.includes(n) && !elsewhere.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
           </details>
         </>
         ${problem && html`<${Failure} error=${problem} />`}

@@ -1,52 +1,30 @@
 // The steps that a handler has done once and for all, and what it waits for.
 
-import { html, useState } from "../lib/ui.js";
-import { perform } from "../lib/action.js";
-import { path } from "../lib/api.js";
-import { openDialog } from "../lib/dialog.js";
-import { JsonInput } from "../lib/form.js";
+import { html } from "../lib/ui.js";
+import { flags, path } from "../lib/api.js";
+import { askForm } from "../lib/ask-form.js";
 import { JsonView } from "../lib/json-view.js";
 import { may } from "../lib/session.js";
 import { Card } from "../lib/states.js";
 import { Time } from "../lib/units.js";
-
-/** @param {{name: string, close: (payload?: any) => void}} props */
-function Signal({ name, close }) {
-  const [payload, setPayload] = useState(/** @type {any} */ (undefined));
-  return html`<form
-    onSubmit=${(/** @type {Event} */ e) => {
-      e.preventDefault();
-      close({ payload: payload ?? null });
-    }}
-  >
-    <label class="field"
-      ><span>What the handler gets with ${name}, as JSON</span
-      ><${JsonInput} autofocus value=${payload} onChange=${setPayload}
-    /></label>
-    <footer>
-      <button type="button" onClick=${() => close()}>Not now</button>
-      <button class="primary">Send</button>
-    </footer>
-  </form>`;
-}
 
 /** @param {{job: any}} props */
 export function Steps({ job }) {
   const steps = job.steps;
   if (!steps) return null;
   const { done = [], wait, signals = [] } = steps;
-  const send = async () => {
-    const given = await openDialog(
-      `Signal ${wait.signal}`,
-      (close) => html`<${Signal} name=${wait.signal} close=${close} />`,
-    );
-    if (!given) return;
-    await perform({
-      label: "Signal",
-      done: `Job ${job.id} has got ${wait.signal}`,
-      call: { method: "POST", path: path`/v1/jobs/${job.id}/signals/${wait.signal}`, body: given.payload },
+  const send = () =>
+    askForm({
+      title: `Signal ${wait.signal}`,
+      schema: null,
+      yes: "Send",
+      call: (payload) => ({
+        method: "POST",
+        path: path`/v1/jobs/${job.id}/signals/${wait.signal}`,
+        body: payload ?? null,
+      }),
+      cli: (payload) => ["job", "signal", job.id, wait.signal, ...flags({ payload })],
     });
-  };
   return html`<${Card} title="Steps">
     <ol class="steps">
       ${done.map(

@@ -25,8 +25,7 @@ export default function Job({ params }) {
 /** @param {{job: any}} props */
 function View({ job }) {
   const [attempt, setAttempt] = useState(0);
-  const ended = !!job.finished_at;
-  const feed = useJobFeed(job.id, attempt, !ended);
+  const feed = useJobFeed(job, attempt);
   return html`<${Head}
       title=${html`${job.type} <span class="dim">#${job.id}</span> <${State} of=${job.state} />`}
       note=${html`in <a href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</a>, submitted${" "}
@@ -38,12 +37,12 @@ function View({ job }) {
     <${Why} job=${job} />
     <${Attempts} job=${job} />
     <${Steps} job=${job} />
+    <${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />
     <div class="cards">
       <${Payload} title="Payload" job=${job} part="payload" />
       ${(job.result !== undefined || job.result_bytes) && html`<${Payload} title="Result" job=${job} part="result" />`}
     </div>
     <${Output} feed=${feed} job=${job} />
-    <${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />
     <${Details} job=${job} />`;
 }
 
@@ -94,7 +93,7 @@ function Payload({ title, job, part }) {
   return html`<${Card} title=${title} actions=${html`<a href=${href} download=${`job-${job.id}-${part}`}>Download</a>`}>
     ${
       raw
-        ? html`<p class="dim">${bytes(Math.floor((raw.length * 3) / 4))} that are no JSON.</p>`
+        ? html`<p class="dim">${bytes(Math.floor((raw.length * 3) / 4))} of binary data.</p>`
         : job[part] === undefined
           ? html`<p class="dim">None.</p>`
           : html`<div class="payload" tabindex="0" role="region" aria-label=${title}>
@@ -112,7 +111,7 @@ function Details({ job }) {
     <${Facts}
       of=${[
         ["Submitted", html`<${Time} at=${job.created_at} />`],
-        ["Newest start", job.started_at && html`<${Time} at=${job.started_at} />`],
+        ["Last started", job.started_at && html`<${Time} at=${job.started_at} />`],
         ["Waited", job.started_at && job.ready_at && html`<${Took} from=${job.ready_at} to=${job.started_at} />`],
         ["Priority", job.priority],
         ["Attempts", `${job.failures} of ${job.max_attempts} failed` + (job.lost ? `, ${job.lost} lost` : "")],

@@ -1,8 +1,8 @@
 // What is done to many jobs at once: to those that were selected one by one, or to all that fit the filter.
 
 import { html, useEffect, useState } from "../lib/ui.js";
-import { showCommands } from "../lib/action.js";
-import { get, path, search, send } from "../lib/api.js";
+import { change, showCommands } from "../lib/action.js";
+import { flags, get, path, search, send } from "../lib/api.js";
 import { ask, openDialog } from "../lib/dialog.js";
 import { onChanges } from "../lib/feed.js";
 import { toQuery } from "../lib/filter-text.js";
@@ -63,8 +63,8 @@ function Settings({ close }) {
     <p>Only jobs that wait can be changed. What is left empty stays as it is.</p>
     <${SchemaField} schema=${settable} value=${value} onChange=${setValue} />
     <footer>
-      <button type="button" onClick=${() => close()}>Not now</button>
-      <button class="primary" disabled=${!Object.keys(value).length}>Go on</button>
+      <button type="button" onClick=${() => close()}>Back</button>
+      <button class="primary" disabled=${!Object.keys(value).length}>Continue</button>
     </footer>
   </form>`;
 }
@@ -72,7 +72,7 @@ function Settings({ close }) {
 /** Shows an operation until it has ended. @param {any} op @param {Way} way */
 function watch(op, way) {
   const stop = () =>
-    void send({ method: "POST", path: path`/v1/operations/${op.id}/cancel` }).catch((e) => failed(e, "Stop"));
+    void change({ method: "POST", path: path`/v1/operations/${op.id}/cancel` }).catch((e) => failed(e, "Stop"));
   const show = toast({
     kind: "busy",
     text: `${way.label}: ${count(op.total, "job")}`,
@@ -110,7 +110,7 @@ async function each(ids, way, body) {
   const wrong = [];
   for (const id of ids) {
     try {
-      await send({ method: way.method, path: path`/v1/jobs/${id}` + way.end, ...(body && { body }) });
+      await change({ method: way.method, path: path`/v1/jobs/${id}` + way.end, ...(body && { body }) });
       done++;
     } catch (err) {
       wrong.push(/** @type {Error} */ (err).message);
@@ -176,7 +176,7 @@ export function Bulk({ filter, all, onAll, selected, onSelect }) {
     const more = { ...(reason && { reason }), ...(set && { set }) };
     if (all) {
       try {
-        watch(await send(operation(way.verb, filter, more)), way);
+        watch(await change(operation(way.verb, filter, more)), way);
       } catch (err) {
         return failed(err, way.label);
       }
@@ -185,10 +185,15 @@ export function Bulk({ filter, all, onAll, selected, onSelect }) {
   };
   const commands = () =>
     showCommands(
-      ways.map((w) => ({
-        label: w.label,
-        call: operation(w.verb, filter, w.verb === "set" ? { set: { priority: 9 } } : {}),
-      })),
+      ways.map(({ label, verb, method, end }) => {
+        const set = verb === "set" ? { priority: 9 } : undefined;
+        const [first = ""] = selected;
+        return {
+          label,
+          call: all ? operation(verb, filter, { set }) : { method, path: path`/v1/jobs/${first}` + end, body: set },
+          cli: ["job", verb, ...(all ? ["--filter", search(toQuery(filter)).slice(1)] : selected), ...flags(set ?? {})],
+        };
+      }),
     );
   return html`<div class="bulk" role="group" aria-label="Selected jobs">
     <b role="status">${all ? "All that fit the filter" : count(selected.size, "job") + " selected"}</b>
@@ -206,7 +211,9 @@ export function Bulk({ filter, all, onAll, selected, onSelect }) {
             ${w.label} ${all && html`<small>${matched(n)}</small>`}
           </button>`;
         })}
-      ${all && html`<button type="button" class="plain" aria-label="Show as commands" onClick=${commands}><${Icon} name="terminal" /></button>`}
+      <button type="button" class="plain" aria-label="Show as commands" onClick=${commands}>
+        <${Icon} name="terminal" />
+      </button>
       <button type="button" class="plain" aria-label="Select none" onClick=${clear}><${Icon} name="close" /></button>
     </span>
   </div>`;

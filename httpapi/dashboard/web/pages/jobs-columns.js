@@ -23,7 +23,7 @@ export const columns = [
   { title: "Tenant", wide: true, cell: (j) => j.fairness_key },
   { title: "Correlation", wide: true, cell: (j) => j.correlation_id },
   {
-    title: "What it says",
+    title: "Message",
     width: "2fr",
     wide: true,
     cell: (j) => html`<span class="dim" title=${says(j)}>${says(j)}</span>`,
@@ -37,7 +37,7 @@ export const columns = [
     cell: (j) => html`<${Took} from=${j.ready_at} to=${j.started_at ?? j.finished_at} />`,
   },
   {
-    title: "Took",
+    title: "Duration",
     width: "6rem",
     wide: true,
     end: true,
@@ -45,7 +45,7 @@ export const columns = [
   },
 ];
 
-export const usualColumns = ["Id", "State", "Type", "Queue", "What it says", "Submitted", "Took"];
+export const usualColumns = ["Id", "State", "Type", "Queue", "Message", "Submitted", "Duration"];
 
 /**
  * Asks which columns to show. The promise has undefined when that stays as it is.

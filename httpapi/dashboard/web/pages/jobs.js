@@ -32,6 +32,7 @@ export default function Jobs({ query }) {
   const setFilter = (/** @type {string} */ text) => {
     setQuery({ filter: text });
     setAll(false);
+    setSelected(new Set()); // nothing is done to jobs that are no longer shown
   };
   const [selected, setSelected] = useState(/** @type {Set<string>} */ (new Set()));
   const [shown, setShown] = useState(() => recall("jobs.columns", usualColumns));
@@ -76,7 +77,7 @@ export default function Jobs({ query }) {
           ? html`<p>No job fits the filter.</p>
               <button type="button" onClick=${() => setFilter("")}>Show all jobs</button>`
           : html`<p>There are no jobs yet.</p>
-              <a class="button primary" href=${link("jobs/new")}>Submit the first one</a>`
+              ${may("submit") && html`<a class="button primary" href=${link("jobs/new")}>Submit the first one</a>`}`
       }
     />
     ${list.scanned > 0 && html`<p class="dim">${number(list.scanned)} jobs were looked at one by one for this: no index answers for all of the filter.</p>`}`;

@@ -44,6 +44,7 @@ function Shown({ limit: l }) {
                 primary: true,
                 call: resume,
                 undo: pause,
+                cli: ["limit", "resume", l.key],
                 done: `${l.key} goes on`,
               }
             : {
@@ -53,10 +54,11 @@ function Shown({ limit: l }) {
                 confirm: "Nothing that names this key is started until it is resumed.",
                 call: pause,
                 undo: resume,
+                cli: ["limit", "pause", l.key],
                 done: `${l.key} is paused`,
               },
           l.declared && {
-            label: "Take back",
+            label: "Delete",
             needs: "operate",
             danger: true,
             confirm: "What the jobs themselves say counts again.",

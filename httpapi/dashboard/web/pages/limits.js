@@ -1,7 +1,7 @@
 // All limits: how much may run at once or start per time of what names the same key, and how much does.
 
 import { html } from "../lib/ui.js";
-import { path } from "../lib/api.js";
+import { flags, path } from "../lib/api.js";
 import { askForm } from "../lib/ask-form.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useResource } from "../lib/resource.js";
@@ -45,6 +45,12 @@ export async function declare(limit) {
     value: given,
     yes: "Set",
     call: ({ key, ...rest } = {}) => ({ method: "PUT", path: path`/v1/limits/${limit?.key ?? key ?? ""}`, body: rest }),
+    cli: ({ key, rate, ...rest } = {}) => [
+      "limit",
+      "set",
+      limit?.key ?? key ?? "KEY",
+      ...flags({ ...rest, rate: rate && `${rate.n}/${rate.per}` + (rate.burst ? `,burst=${rate.burst}` : "") }),
+    ],
   });
   if (made) toast({ text: `${made.key} is set` });
 }
@@ -71,22 +77,22 @@ export default function Limits() {
                 html`<a href=${link(["limits", l.key])}>${l.key}</a> ${l.paused && html`<${State} of="paused" />`}`,
             },
             {
-              title: "Runs",
+              title: "Running",
               width: "6rem",
               end: true,
               cell: (/** @type {any} */ l) =>
                 `${number(l.use?.running ?? 0)} of ${l.concurrency ?? l.use?.concurrency ?? "any"}`,
             },
-            { title: "Waits", width: "5rem", end: true, cell: (/** @type {any} */ l) => number(l.use?.waiting ?? 0) },
+            { title: "Waiting", width: "5rem", end: true, cell: (/** @type {any} */ l) => number(l.use?.waiting ?? 0) },
             {
-              title: "Starts",
+              title: "Rate",
               width: "9rem",
               wide: true,
               end: true,
               cell: (/** @type {any} */ l) => pace(l.rate ?? l.use?.rate),
             },
             {
-              title: "For",
+              title: "Description",
               width: "2fr",
               wide: true,
               cell: (/** @type {any} */ l) =>

@@ -1,7 +1,7 @@
 // What is being done to many jobs at once, with how far it is.
 
 import { html } from "../lib/ui.js";
-import { ActionButton } from "../lib/action.js";
+import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
@@ -9,7 +9,7 @@ import { Card, Head, Loaded, State } from "../lib/states.js";
 import { Time, count, number } from "../lib/units.js";
 
 export default function Operations() {
-  const operations = useResource("/v1/operations", { watch: ["operation"], every: 2000 });
+  const operations = useResource("/v1/operations", { watch: ["operation", "job"] });
   return html`<${Head} title="Operations" note="What is done to all jobs that fit a filter" />
     <${Loaded} of=${operations}>
       ${(/** @type {any} */ all) =>
@@ -26,17 +26,25 @@ export default function Operations() {
 function Operation({ of: o }) {
   const title = html`${o.action} <code>${o.filter || "all jobs"}</code>`;
   const running = o.state === "running";
+  const stop = {
+    label: "Stop",
+    needs: "operate",
+    danger: true,
+    call: { method: "POST", path: path`/v1/operations/${o.id}/cancel` },
+    cli: ["operation", "cancel", o.id],
+    done: "It stops. What was done stays done.",
+  };
   return html`<${Card}
     title=${title}
     actions=${html`<div class="actions">
       <${State} of=${o.state} />
-      ${running && html`<${ActionButton} of=${{ label: "Stop", needs: "operate", danger: true, call: { method: "POST", path: path`/v1/operations/${o.id}/cancel` }, done: "It stops. What was done stays done." }} />`}
+      <${Actions} about=${"Operation " + o.id} of=${[running && stop]} />
     </div>`}
   >
     <progress max="100" value=${o.progress} aria-label="Progress"></progress>
     <p class="dim">
-      ${number(o.done)} of ${count(o.total, "job")}${o.skipped ? `, ${number(o.skipped)} had nothing to do` : ""}${o.failed ? `, ${number(o.failed)} refused` : ""} ·
-      begun <${Time} at=${o.created_at} ago />${o.created_by && ` by ${o.created_by}`}${o.reason && ` · ${o.reason}`}
+      ${number(o.done)} of ${count(o.total, "job")}${o.skipped ? `, ${number(o.skipped)} had nothing to do` : ""}${o.failed ? `, ${number(o.failed)} refused` : ""} ·${" "}
+      started <${Time} at=${o.created_at} ago />${o.created_by && ` by ${o.created_by}`}${o.reason && ` · ${o.reason}`}
     </p>
     ${o.error && html`<p class="wrong">${o.error}</p>`}
     ${o.errors?.slice(0, 5).map((/** @type {any} */ e) => html`<p><a href=${link(["jobs", e.job])}>Job ${e.job}</a>: ${e.message}</p>`)}

@@ -1,8 +1,10 @@
 // What to do first with a node that has nothing to do.
 
-import { html, useState } from "../lib/ui.js";
-import { ActionButton } from "../lib/action.js";
+import { html, recall, remember, useEffect, useState } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { namespace } from "../lib/api.js";
 import { link, go } from "../lib/router.js";
+import { may } from "../lib/session.js";
 import { Card } from "../lib/states.js";
 
 /** @type {{text: string, action: import("../lib/action.js").Action}[]} */
@@ -28,39 +30,40 @@ const first = [
         path: "/v1/schedules/first",
         body: { expressions: ["@every 10s"], template: { type: "echo", payload: { from: "a schedule" } } },
       },
+      cli: ["schedule", "create", "first", "--every", "10s", "--type", "echo"],
       done: "A job comes every ten seconds",
       then: () => go(link("jobs", { filter: "schedule=first" })),
     },
   },
   {
-    text: "An attempt that fails is followed by another one; here the third succeeds.",
+    text: "An attempt that hangs is killed after two seconds, and retried until the job is a dead letter.",
     action: {
-      label: "Have attempts fail",
+      label: "Kill an attempt",
       needs: "submit",
       call: {
         method: "POST",
         path: "/v1/jobs",
-        body: {
-          type: "fail",
-          payload: { message: "killed on purpose", times: 2 },
-          retry: { backoff: "fixed", initial: "2s" },
-        },
+        body: { type: "sleep", payload: { for: "1m" }, timeout: "2s", max_attempts: 3 },
       },
+      cli: ["job", "submit", "sleep", "--payload", '{"for":"1m"}', "--timeout", "2s", "--max-attempts", 3],
       then: (job) => go(link(["jobs", job.id])),
     },
   },
 ];
 
-export function Try() {
-  const [hidden, hide] = useState(false);
-  if (hidden) return null;
-  return html`<${Card} title="Try it" class="try" actions=${html`<button type="button" class="plain" onClick=${() => hide(true)}>Not now</button>`}>
+/** It appears while there are no jobs, and stays until it is dismissed. @param {{empty: boolean}} props */
+export function Try({ empty }) {
+  const key = "try." + namespace.value;
+  const [shown, show] = useState(() => empty || recall(key, false));
+  useEffect(() => remember(key, shown), [shown]);
+  if (!shown || !may("submit")) return null;
+  return html`<${Card} title="Try it" class="try" actions=${html`<button type="button" class="plain" onClick=${() => show(false)}>Dismiss</button>`}>
     <ol>
       ${first.map(
         ({ text, action }) =>
           html`<li>
             <p>${text}</p>
-            <${ActionButton} of=${action} />
+            <${Actions} of=${[action]} />
           </li>`,
       )}
     </ol>

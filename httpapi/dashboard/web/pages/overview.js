@@ -7,7 +7,8 @@ import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { may } from "../lib/session.js";
 import { Card, Head, Loaded, State } from "../lib/states.js";
-import { compact, count, duration, now, number, Time } from "../lib/units.js";
+import { compact, count, duration, moment, now, number, Time } from "../lib/units.js";
+import { Live } from "./overview-live.js";
 import { Try } from "./overview-try.js";
 
 /** @type {Record<string, number>} */
@@ -22,7 +23,7 @@ const milliseconds = (text) =>
 
 export default function Overview() {
   const stats = useResource("/v1/stats", { watch: ["job", "queue"], every: 20_000 });
-  const overview = useResource("/v1/overview", { watch: ["job", "agent", "queue", "type"], every: 20_000 });
+  const overview = useResource("/v1/overview", { watch: ["job", "agent", "queue", "type", "run"], every: 20_000 });
   return html`<${Head} title="Overview">
       ${may("submit") && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit a job</a>`}
     </>
@@ -40,14 +41,14 @@ function View({ stats, overview }) {
   const counts = stats.counts;
   const waiting = counts.pending ?? 0;
   const running = (counts.running ?? 0) + (counts.dispatched ?? 0);
-  const last = minutes.at(-2) ?? minutes[0];
+  const last = minutes.at(-2).started ? minutes.at(-2) : minutes.at(-1);
   const none = !Object.keys(counts).length;
-  return html`<${Attention} of=${attention} />
-    ${none && html`<${Try} />`}
+  return html`<${Try} empty=${none} />
     <div class="figures">
-      <${Figure} name="Completed in a minute" href=${link("jobs", { filter: "state=completed" })} value=${compact(stats.completed_last_minute)} />
+      <${Figure} name="Completed" note="in the last minute" href=${link("jobs", { filter: "state=completed" })} value=${compact(stats.completed_last_minute)} />
       <${Figure}
-        name="Failed in a minute"
+        name="Failed"
+        note="in the last minute"
         href=${link("jobs", { filter: "state=failed,timed_out" })}
         value=${compact(stats.failed_last_minute)}
         look=${stats.failed_last_minute > 0 ? "bad" : ""}
@@ -66,12 +67,16 @@ function View({ stats, overview }) {
       />
       <${Figure} name="Time to start" value=${last.started ? duration(milliseconds(last.waited)) : "–"} note=${last.started ? `${duration(milliseconds(last.longest_wait))} at most` : "nothing started"} />
     </div>
+    <div class="beside edits even">
+      <${Card} title="Jobs per second"><${Live} /></>
+      <${Attention} of=${attention} />
+    </div>
     <div class="cards">
-      <${Card} title="Done in the last hour">
+      <${Card} title="Jobs per minute">
         <${Bars}
           label="Jobs by the minute"
           rows=${minutes}
-          show=${(/** @type {number} */ n) => number(n)}
+          show=${compact}
           series=${[
             { name: "completed", look: "good", of: (/** @type {any} */ m) => m.completed },
             { name: "failed", look: "bad", of: (/** @type {any} */ m) => m.failed },
@@ -87,7 +92,7 @@ function View({ stats, overview }) {
         />
       </>
     </div>
-    <div class="cards">
+    <div class="cards narrow">
       <${Backlog} stats=${stats} />
       <${Failures} />
       <${Who} agents=${agents} />
@@ -114,6 +119,10 @@ function say(a) {
   switch (a.kind) {
     case "agents_away":
       return [`${count(a.count, "agent")} ${a.count === 1 ? "has" : "have"} vanished`, link("agents")];
+    case "approvals":
+      return [`${count(a.count, "run")} of ${a.workflow} ${waits} for approval`, link(["runs", a.run])];
+    case "certificate":
+      return [`The TLS certificate of this node is valid only until ${moment(a.until)}`, link("cluster")];
     case "dead_letters":
       return [`${jobs} ${a.count === 1 ? "has" : "have"} failed for good`, link("dead-letters")];
     case "no_agent":
@@ -135,19 +144,17 @@ function say(a) {
 
 /** @param {{of: any[]}} props */
 function Attention({ of }) {
-  if (!of.length) return null;
-  return html`<section class="card attention" aria-labelledby="attention">
-    <h2 id="attention">Needs somebody</h2>
-    <ul>
-      ${of.slice(0, 5).map((a) => {
+  return html`<${Card} title="Needs attention" actions=${of.length > 0 && html`<span class="state waiting">${of.length}</span>`}>
+    ${!of.length && html`<p class="dim">Nothing: no dead letters, pending approvals, stuck jobs or lost agents.</p>`}
+    <ul class="attention">
+      ${of.map((a) => {
         const [text, href] = say(a);
         return html`<li>
-          <a href=${href}>${text}</a> ${a.since && html`<small>since <${Time} at=${a.since} /></small>`}
+          <a href=${href}>${text}</a> ${a.since && html`<small><${Time} at=${a.since} ago /></small>`}
         </li>`;
       })}
     </ul>
-    ${of.length > 5 && html`<p class="dim">and ${of.length - 5} more</p>`}
-  </section>`;
+  </>`;
 }
 
 /** What waits, by type, the oldest first. @param {{stats: any}} props */
@@ -157,7 +164,7 @@ function Backlog({ stats }) {
     .sort((/** @type {any} */ a, /** @type {any} */ b) =>
       (a.oldest_waiting_at ?? "~").localeCompare(b.oldest_waiting_at ?? "~"),
     );
-  return html`<${Card} title="Waits longest">
+  return html`<${Card} title="Backlog">
     ${types.length === 0 && html`<p class="dim">Nothing waits.</p>`}
     <ul class="ranks">
       ${types.slice(0, 6).map(
@@ -177,7 +184,7 @@ function Backlog({ stats }) {
 /** Dead letters by what went wrong. */
 function Failures() {
   const dead = useResource("/v1/dead-letters", { query: { limit: 1 }, watch: ["job"], every: 60_000 });
-  return html`<${Card} title="Fails most">
+  return html`<${Card} title="Top errors">
     <${Loaded} of=${dead}>
       ${(/** @type {any} */ d) =>
         d.groups.length
@@ -185,7 +192,7 @@ function Failures() {
               ${d.groups.slice(0, 6).map(
                 (/** @type {any} */ g) =>
                   html`<li>
-                    <a href=${link("jobs", { filter: `error_group=${g.error_group}` })} title=${g.message}
+                    <a href=${link("dead-letters", { filter: `error_group=${g.error_group}` })} title=${g.message}
                       >${g.type}: ${g.message}</a
                     >
                     <span class="num">${compact(g.count)}</span>

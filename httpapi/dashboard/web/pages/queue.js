@@ -59,17 +59,17 @@ function Shown({ queue: q }) {
         ]}
       />
     </>
-    <${Card} title="Jobs" actions=${html`<a href=${link("jobs", { filter: "queue=" + q.name })}>All of them</a>`}>
+    <${Card} title="Jobs" actions=${html`<a href=${link("jobs", { filter: "queue=" + q.name })}>Show all</a>`}>
       <${Counts} counts=${q.counts} />
       <${Facts}
         of=${[
           ["Waiting", html`<a href=${jobs("pending")}>${number(sum(q.counts, "pending"))}</a>`],
-          ["Longest since", html`<${Time} at=${q.oldest_waiting_at} ago />`],
+          ["Oldest", html`<${Time} at=${q.oldest_waiting_at} ago />`],
           [
             "Running",
             html`<a href=${jobs("running,dispatched")}>${number(sum(q.counts, "running", "dispatched"))}</a>`,
           ],
-          ["Later", html`<a href=${jobs("scheduled")}>${number(sum(q.counts, "scheduled"))}</a>`],
+          ["Scheduled", html`<a href=${jobs("scheduled")}>${number(sum(q.counts, "scheduled"))}</a>`],
           ["Completed last minute", number(q.completed_last_minute)],
           ["Failed last minute", number(q.failed_last_minute)],
           [
@@ -104,7 +104,7 @@ function Shown({ queue: q }) {
               cell: (/** @type {any} */ t) => number(sum(t.counts, "running", "dispatched")),
             },
             {
-              title: "Done a minute",
+              title: "Completed/min",
               width: "7.5rem",
               wide: true,
               end: true,

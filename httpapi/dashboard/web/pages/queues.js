@@ -52,14 +52,14 @@ export default function Queues() {
               cell: (/** @type {any} */ q) => number(sum(q.counts, "running", "dispatched")),
             },
             {
-              title: "Later",
+              title: "Scheduled",
               width: "5rem",
               wide: true,
               end: true,
               cell: (/** @type {any} */ q) => number(sum(q.counts, "scheduled")),
             },
             {
-              title: "Done a minute",
+              title: "Completed/min",
               width: "7.5rem",
               wide: true,
               end: true,

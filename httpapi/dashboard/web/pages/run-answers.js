@@ -1,8 +1,8 @@
 // What a run waits for from people: approvals with their form, and signals.
 
 import { html, useState } from "../lib/ui.js";
-import { showCommands } from "../lib/action.js";
-import { path, send } from "../lib/api.js";
+import { change, showCommands } from "../lib/action.js";
+import { flags, path } from "../lib/api.js";
 import { AnyField } from "../lib/ask-form.js";
 import { initial } from "../lib/form.js";
 import { may } from "../lib/session.js";
@@ -37,7 +37,7 @@ function Approval({ run, step, asks }) {
   });
   const answer = async (/** @type {string} */ word) => {
     try {
-      await send(call(word));
+      await change(call(word));
       setProblem(null);
       toast({ text: `${step.id} is ${word}${word.endsWith("e") ? "d" : "ed"}` });
     } catch (err) {
@@ -59,7 +59,7 @@ function Approval({ run, step, asks }) {
       </p>
       ${asks.form && html`<${AnyField} schema=${asks.form} value=${form} onChange=${setForm} pointer="/form" errors=${problem?.errors ?? []} title="Answer" />`}
       <label class="field">
-        <span>Reason <small>for the others, may be empty</small></span>
+        <span>Reason <small>optional</small></span>
         <input maxlength="1000" value=${reason} onInput=${(/** @type {any} */ e) => setReason(e.target.value)} />
       </label>
       ${problem && html`<${Failure} error=${problem} />`}
@@ -74,7 +74,7 @@ function Approval({ run, step, asks }) {
               ["approve", "reject"].map((word) => ({
                 label: word,
                 call: call(word),
-                cli: ["run", word, run.id, "--step", step.id],
+                cli: ["run", word, run.id, ...flags({ step: step.id, reason, form })],
               })),
             )}
         >
@@ -93,7 +93,7 @@ function Signal({ run, step, name }) {
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     try {
-      await send(call);
+      await change(call);
       toast({ text: `The signal ${name} is sent` });
     } catch (err) {
       setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
@@ -102,11 +102,11 @@ function Signal({ run, step, name }) {
   return html`<${Card} title=${html`${step.id} waits for the signal ${name}`} class="asks">
     <form onSubmit=${submit}>
       ${step.until && html`<p class="dim">Until <${Time} at=${step.until} />.</p>`}
-      <${AnyField} schema=${null} value=${payload} onChange=${setPayload} title="What goes with it" />
+      <${AnyField} schema=${null} value=${payload} onChange=${setPayload} title="Payload" />
       ${problem && html`<${Failure} error=${problem} />`}
       <div class="actions">
         <button class="primary">Send</button>
-        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Send", call, cli: ["run", "signal", run.id, name] }])}>
+        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Send", call, cli: ["run", "signal", run.id, name, ...flags({ payload })] }])}>
           As a command
         </button>
       </div>

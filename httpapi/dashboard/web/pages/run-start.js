@@ -37,17 +37,17 @@ export async function retryWith(run) {
   try {
     const workflow = await get(path`/v1/workflows/${run.workflow}`, { version: run.version });
     const answer = await askForm({
-      title: `Go on with run ${run.id}`,
+      title: `Resume run ${run.id}`,
       text: "What has completed keeps its result. Only what failed, and what comes after it, sees the new input.",
       schema: workflow.input ?? null,
       value: run.input,
       pointer: "/input",
-      yes: "Go on",
+      yes: "Resume",
       call: (value) => ({ method: "POST", path: path`/v1/runs/${run.id}/retry`, body: { input: value } }),
       cli: (value) => ["run", "retry", run.id, "--input", JSON.stringify(value)],
     });
     if (answer) toast({ text: `Run ${run.id} goes on` });
   } catch (err) {
-    failed(err, "Go on");
+    failed(err, "Resume");
   }
 }

@@ -1,6 +1,7 @@
 // One step of a run: how it stands, what it was given, what came of it, and its log.
 
 import { html, useState } from "../lib/ui.js";
+import { ansi } from "../lib/ansi.js";
 import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
@@ -21,10 +22,10 @@ export function Step({ run, id, graph }) {
         step &&
         html`<${Facts}
             of=${[
-              step.started_at && ["Began", html`<${Time} at=${step.started_at} />`],
+              step.started_at && ["Started", html`<${Time} at=${step.started_at} />`],
               step.started_at &&
-                step.state !== "skipped" && ["Took", html`<${Took} from=${step.started_at} to=${step.ended_at} />`],
-              step.times > 1 && ["Begun", `${step.times} times`],
+                step.state !== "skipped" && ["Duration", html`<${Took} from=${step.started_at} to=${step.ended_at} />`],
+              step.times > 1 && ["Attempts", step.times],
               step.until && !step.ended_at && ["Until", html`<${Time} at=${step.until} />`],
               step.job && ["Job", html`<a href=${link(["jobs", step.job])}>${step.job}</a>`],
               step.run && ["Run", html`<a href=${link(["runs", step.run])}>${step.run}</a>`],
@@ -39,7 +40,7 @@ export function Step({ run, id, graph }) {
           ${step.votes?.map(
             (/** @type {any} */ v) =>
               html`<p>
-                ${v.approve ? "Approved" : "Rejected"} ${v.by && `by ${v.by}`}
+                ${v.approve ? "Approved" : "Rejected"} ${v.by && `by ${v.by}`}${" "}
                 <${Time} at=${v.at} ago />${v.reason && `: ${v.reason}`}
               </p>`,
           )}
@@ -84,11 +85,11 @@ function JobOf({ id }) {
     watch: ["job:" + id],
     ...(!job?.finished_at && { every: 2000 }),
   }).data;
-  return html`${job?.payload !== undefined && html`<${Card} title="Given"><${JsonView} value=${job.payload} /></>`}
+  return html`${job?.payload !== undefined && html`<${Card} title="Input"><${JsonView} value=${job.payload} /></>`}
   ${
     log?.lines.length > 0 &&
     html`<${Card} title="Log" actions=${html`<a href=${link(["jobs", id])}>All of job ${id}</a>`}>
-      <pre class="step-log" tabindex="0">${log.lines.map((/** @type {any} */ l) => html`<span class=${l.level === "stderr" || l.level === "error" ? "wrong" : ""}>${l.text}${"\n"}</span>`)}</pre>
+      <pre class="step-log" tabindex="0">${log.lines.map((/** @type {any} */ l) => html`<span class=${l.level === "stderr" || l.level === "error" ? "wrong" : ""}>${ansi(l.text)}${"\n"}</span>`)}</pre>
     </>`
   }`;
 }
@@ -143,7 +144,7 @@ function Items({ run, step }) {
       ${data?.items.length === 0 && html`<li class="dim">None${state && " that are " + state}.</li>`}
     </ul>
     <div class="bar">
-      <button type="button" disabled=${begins.length < 2} onClick=${() => setBegins(begins.slice(0, -1))}>Before</button>
+      <button type="button" disabled=${begins.length < 2} onClick=${() => setBegins(begins.slice(0, -1))}>Previous</button>
       <button type="button" disabled=${!data?.next} onClick=${() => setBegins([...begins, data.next])}>Next ${page}</button>
     </div>
   </>`;

@@ -2,7 +2,7 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { flags, path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { go, link, setQuery } from "../lib/router.js";
@@ -12,6 +12,7 @@ import { Graph } from "./flow-graph.js";
 import { Answers } from "./run-answers.js";
 import { retryWith, startRun } from "./run-start.js";
 import { Step } from "./run-step.js";
+import { Timeline } from "./run-timeline.js";
 
 const ended = ["completed", "failed", "cancelled", "timed_out"];
 
@@ -40,12 +41,12 @@ function Shown({ run, step }) {
   const open = !ended.includes(run.state);
   return html`<${Head}
       title=${html`${run.workflow} <span class="dim">#${run.id}</span>`}
-      note=${html`<${State} of=${run.state} /> ${run.reason && html`${run.reason} · `}begun <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}`}
+      note=${html`<${State} of=${run.state} /> ${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}`}
     >
       <${RunActions} run=${run} open=${open} />
     </>
     ${run.error && html`<${Wrong} run=${run} />`}
-    ${open && html`<${Answers} run=${run} graph=${graph} />`} ${open && html`<${Why} run=${run} />`}
+    ${open && html`<${Why} run=${run} />`}
     <div class="beside">
       <${Card} title="Steps">
         <${Graph}
@@ -55,12 +56,16 @@ function Shown({ run, step }) {
           onSelect=${(/** @type {string} */ s) => setQuery({ step: s })}
         />
       </>
-      ${chosen && html`<${Step} key=${chosen} run=${run} id=${chosen} graph=${graph} />`}
+      <div class="step-parts">
+        ${open && html`<${Answers} run=${run} graph=${graph} />`}
+        ${chosen && html`<${Step} key=${chosen} run=${run} id=${chosen} graph=${graph} />`}
+        <${Timeline} run=${run} />
+      </div>
     </div>
     <div class="cards">
       <${Card} title="Input"><${JsonView} value=${run.input ?? null} /></>
       ${run.output !== undefined && html`<${Card} title="Output"><${JsonView} value=${run.output} /></>`}
-      <${Card} title="About">
+      <${Card} title="Details">
         <${Facts}
           of=${[
             [
@@ -69,7 +74,7 @@ function Shown({ run, step }) {
                 >${run.workflow}, version ${run.version}</a
               >`,
             ],
-            ["Took", html`<${Took} from=${run.started_at} to=${run.ended_at} />`],
+            ["Duration", html`<${Took} from=${run.started_at} to=${run.ended_at} />`],
             run.deadline && open && ["Times out", html`<${Time} at=${run.deadline} ago />`],
             run.parent && [
               "Part of",
@@ -77,10 +82,10 @@ function Shown({ run, step }) {
                 >run ${run.parent.run}, ${run.parent.step}</a
               >`,
             ],
-            run.cause?.kind && ["Begun by", `${run.cause.kind} ${run.cause.name ?? ""}`],
-            run.key && ["Takes turns by", run.key],
+            run.cause?.kind && ["Started by", `${run.cause.kind} ${run.cause.name ?? ""}`],
+            run.key && ["Concurrency key", run.key],
             run.tags && ["Tags", run.tags.join(", ")],
-            run.retries && ["Went on after failures", `${run.retries} times`],
+            run.retries && ["Resumed", `${run.retries} times`],
           ]}
         />
       </>
@@ -114,7 +119,7 @@ function RunActions({ run, open }) {
         done: `${name} goes on`,
       },
       goesOn && {
-        label: "Go on where it failed",
+        label: "Resume from failure",
         needs: "submit",
         primary: true,
         call: to("retry"),
@@ -123,16 +128,17 @@ function RunActions({ run, open }) {
       },
       goesOn &&
         !run.parent && {
-          label: "Go on with changes",
+          label: "Resume with changes",
           needs: "submit",
           call: to("retry"),
-          cli: ["run", "retry", run.id, "--input", "…"],
+          cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
           run: () => void retryWith(run),
         },
       !run.parent && {
         label: "Run again",
         needs: "submit",
         call: { method: "POST", path: path`/v1/workflows/${run.workflow}/runs`, body: { input: run.input } },
+        cli: ["workflow", "run", run.workflow, ...flags({ input: run.input })],
         run: () => void startRun(run.workflow, run.input),
       },
       open &&

@@ -38,9 +38,9 @@ export function RunTable({ query, of, empty }) {
     { title: "State", width: "7.5rem", cell: (r) => html`<${State} of=${r.state} />` },
     { title: "Workflow", width: "1.5fr", cell: (r) => r.workflow },
     { title: "Now", width: "2fr", wide: true, cell: standing },
-    { title: "Begun", width: "7rem", end: true, cell: (r) => html`<${Time} at=${r.created_at} ago />` },
+    { title: "Started", width: "7rem", wide: true, end: true, cell: (r) => html`<${Time} at=${r.created_at} ago />` },
     {
-      title: "Took",
+      title: "Duration",
       width: "6rem",
       wide: true,
       end: true,

@@ -1,7 +1,7 @@
 // The form for a schedule. While one types, the node says in plain words when it would fire, and what to know before.
 
 import { html, useEffect, useState } from "../lib/ui.js";
-import { showCommands } from "../lib/action.js";
+import { change, showCommands } from "../lib/action.js";
 import { get, path, send } from "../lib/api.js";
 import { SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
@@ -16,6 +16,9 @@ import { Calendar } from "./schedule-calendar.js";
 
 /** What most schedules say of their job; the rest is behind "More". */
 const usual = ["type", "payload", "queue", "max_attempts", "timeout"];
+
+/** What a schedule says instead when it starts a workflow. */
+const ofRuns = ["workflow", "input"];
 
 const examples = ["*/15 * * * *", "0 9 * * mon-fri", "@daily", "@every 90s", "0 8 1 * *"];
 
@@ -56,18 +59,21 @@ function Form({ name, body: before, revision, schemas }) {
   const [to, setTo] = useState(name ?? "");
   const [body, setBody] = useState(before);
   const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
+  const [runs, setRuns] = useState(!!before.workflow);
+  const { template, workflow, input, ...times } = body;
+  const meant = runs ? { ...times, workflow, input } : { ...times, template };
   const errors = problem?.errors ?? [];
   const set = (/** @type {string} */ field) => (/** @type {any} */ value) => setBody({ ...body, [field]: value });
   const call = {
     method: "PUT",
     path: path`/v1/schedules/${to}`,
-    body,
+    body: meant,
     headers: name ? { "If-Match": `"${revision}"` } : { "If-None-Match": "*" },
   };
   const save = async (/** @type {Event} */ e) => {
     e.preventDefault();
     try {
-      await send(call);
+      await change(call);
       toast({ text: `${to} is set` });
       go(link(["schedules", to]));
     } catch (err) {
@@ -76,7 +82,7 @@ function Form({ name, body: before, revision, schemas }) {
   };
   return html`<${Head} title=${name ? `Edit ${name}` : "New schedule"} />
     <form class="beside" onSubmit=${save}>
-      <${Card} title="When, and what">
+      <${Card} title="Schedule">
         <div class="fields">
           ${!name && html`<${SchemaField} schema=${{ type: "string", examples: ["nightly-backup"] }} name="Name" required value=${to} onChange=${(/** @type {string} */ v) => setTo(v ?? "")} />`}
           <${SchemaField}
@@ -92,24 +98,43 @@ function Form({ name, body: before, revision, schemas }) {
             ${examples.map((x) => html`<button type="button" class="plain" onClick=${() => set("expressions")([x])}><code>${x}</code></button>`)}
           </div>
           <${SchemaField} schema=${{ type: "string", description: "In which zone the times are read" }} name="Zone" pointer="/timezone" errors=${errors} value=${body.timezone} onChange=${set("timezone")} />
-          <${SchemaField} schema=${part(schemas[1], (n) => usual.includes(n))} pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
+          <div class="tabs" role="group" aria-label="What it starts">
+            <button type="button" aria-pressed=${!runs} onClick=${() => setRuns(false)}>A job</button>
+            <button type="button" aria-pressed=${runs} onClick=${() => setRuns(true)}>A workflow</button>
+          </div>
+          ${
+            runs
+              ? html`<${SchemaField}
+                  schema=${{ ...part(schemas[0], (n) => ofRuns.includes(n)), required: ["workflow"] }}
+                  errors=${errors}
+                  value=${body}
+                  onChange=${setBody}
+                />`
+              : html`<${SchemaField}
+                  schema=${part(schemas[1], (n) => usual.includes(n))}
+                  pointer="/template"
+                  errors=${errors}
+                  value=${body.template}
+                  onChange=${set("template")}
+                />`
+          }
           <details class="more">
             <summary>More about the schedule</summary>
-            <${SchemaField} schema=${part(schemas[0], (n) => !["expressions", "timezone", "template"].includes(n))} errors=${errors} value=${body} onChange=${setBody} />
+            <${SchemaField} schema=${part(schemas[0], (n) => !["expressions", "timezone", "template", ...ofRuns].includes(n))} errors=${errors} value=${body} onChange=${setBody} />
           </details>
-          <details class="more">
+          <details class="more" hidden=${runs}>
             <summary>More about its jobs</summary>
             <${SchemaField} schema=${part(schemas[1], (n) => !usual.includes(n) && n !== "payload_bytes")} pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
           </details>
           ${problem && html`<${Failure} error=${problem} />`}
           <div class="actions">
             <button class="primary">Save</button>
-            <a class="button" href=${name ? link(["schedules", name]) : link("schedules")}>Not now</a>
-            <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call }])}>As a command</button>
+            <a class="button" href=${name ? link(["schedules", name]) : link("schedules")}>Back</a>
+            <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call, cli: ["schedule", "apply", "-f", "-"], stdin: JSON.stringify({ name: to, ...meant }) }])}>As a command</button>
           </div>
         </div>
       </>
-      <${Preview} name=${to} body=${body} />
+      <${Preview} name=${to} body=${meant} />
     </form>`;
 }
 
@@ -122,7 +147,7 @@ function Preview({ name, body }) {
     ...body,
     name: name || undefined,
     n: 1000,
-    template: body.template?.type ? body.template : { type: "echo" },
+    template: body.workflow || body.template?.type ? body.template : { type: "echo" },
   });
   useEffect(() => {
     if (!body.expressions?.join("").trim()) return setSeen(null);

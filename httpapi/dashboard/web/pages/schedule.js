@@ -2,7 +2,7 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { flags, path } from "../lib/api.js";
 import { askForm } from "../lib/ask-form.js";
 import { JsonView } from "../lib/json-view.js";
 import { useList } from "../lib/list.js";
@@ -26,9 +26,10 @@ export default function Schedule({ params }) {
 /** @param {{schedule: any}} props */
 function Shown({ schedule: s }) {
   const next = useResource(path`/v1/schedules/${s.name}/next`, {
-    query: { n: most, revision: undefined },
+    query: { n: most },
     watch: ["schedule:" + s.name],
   }).data;
+  const given = s.workflow ? s.input : s.template.payload;
   return html`<${Head} title=${s.name} note=${html`<${State} of=${s.state} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
       <${ScheduleActions} schedule=${s} />
     </>
@@ -36,9 +37,9 @@ function Shown({ schedule: s }) {
     ${
       s.paused &&
       html`<p class="card why waiting">
-        Paused${s.paused_by && ` by ${s.paused_by}`}
+        Paused${s.paused_by && ` by ${s.paused_by}`}${" "}
         <${Time} at=${s.paused_at} ago />${s.pause_reason && `: ${s.pause_reason}`}.
-        ${s.paused_until && html`It goes on at <${Time} at=${s.paused_until} />.`}
+        ${s.paused_until && html` It goes on at <${Time} at=${s.paused_until} />.`}
       </p>`
     }
     <div class="beside">
@@ -48,15 +49,16 @@ function Shown({ schedule: s }) {
       <${Card} title="What it does">
         <${Facts}
           of=${[
-            [
-              "Makes",
-              html`<a href=${link("jobs", { filter: "schedule=" + s.name })}>jobs of type ${s.template.type}</a>`,
+            s.workflow && ["Workflow", html`<a href=${link(["workflows", s.workflow])}>${s.workflow}</a>`],
+            s.template && [
+              "Job type",
+              html`<a href=${link("jobs", { filter: "schedule=" + s.name })}>${s.template.type}</a>`,
             ],
-            ["Queue", s.template.queue],
+            ["Queue", s.template?.queue],
             ["Times", html`<code>${s.expressions.join(", ")}</code>`],
             ["Zone", s.timezone],
-            ["While jobs of it are open", s.overlap.replaceAll("_", " ")],
-            ["After an outage", `${s.catch_up.policy}, up to ${s.catch_up.window ?? "any time"} late`],
+            ["Overlap", s.overlap.replaceAll("_", " ")],
+            ["Catch-up", `${s.catch_up.policy}, up to ${s.catch_up.window ?? "any time"} late`],
             ["Fired", number(s.ticks.fired)],
             ["Missed", number(s.ticks.missed)],
             ["Skipped", number(s.ticks.skipped)],
@@ -64,9 +66,9 @@ function Shown({ schedule: s }) {
           ]}
         />
         ${
-          s.template.payload !== undefined &&
-          html`<h3>Payload</h3>
-            <${JsonView} value=${s.template.payload} />`
+          given !== undefined &&
+          html`<h3>${s.workflow ? "Input" : "Payload"}</h3>
+            <${JsonView} value=${given} />`
         }
       </>
     </div>
@@ -86,8 +88,11 @@ function ScheduleActions({ schedule: s }) {
         primary: true,
         call: { method: "POST", path: at + "/run" },
         cli: ["schedule", "run", s.name],
-        then: (/** @type {any} */ job) =>
-          toast({ text: `Job ${job.id} is made`, action: { label: "Show", run: () => go(link(["jobs", job.id])) } }),
+        then: (/** @type {any} */ { id }) =>
+          toast({
+            text: `${s.workflow ? "Run" : "Job"} ${id} is submitted`,
+            action: { label: "Show", run: () => go(link([s.workflow ? "runs" : "jobs", id])) },
+          }),
       },
       s.paused
         ? {
@@ -152,7 +157,7 @@ async function backfill(name) {
     value: body,
     yes: "Count",
     call: (value) => ({ method: "POST", path: at, body: { ...(range = value), dry_run: true } }),
-    cli: (value) => ["schedule", "backfill", name, "--from", value.from, "--to", value.to],
+    cli: (value) => ["schedule", "backfill", name, ...flags(value), "--dry-run"],
   });
   if (!counted) return;
   if (!counted.count) return void toast({ text: "There are no planned times in that range." });
@@ -162,6 +167,7 @@ async function backfill(name) {
     schema: { type: "object", properties: { reason: { type: "string", description: "Why, for the others" } } },
     yes: `Make ${count(counted.count, "job")}`,
     call: (value) => ({ method: "POST", path: at, body: { ...range, ...value } }),
+    cli: (value) => ["schedule", "backfill", name, ...flags({ ...range, ...value })],
   });
   if (made)
     toast({
@@ -169,6 +175,9 @@ async function backfill(name) {
       action: { label: "Show", run: () => go(link("jobs", { filter: "schedule=" + name })) },
     });
 }
+
+/** The page of what a tick has started, "" for nothing. @param {any} t */
+const started = (t) => (t.run ? link(["runs", t.run]) : t.job ? link(["jobs", t.job]) : "");
 
 /** Which colour says how a tick went. @type {Record<string, string>} */
 const looks = {
@@ -193,7 +202,7 @@ function History({ name }) {
     list=${list}
     rows=${list.rows}
     rowKey=${(/** @type {any} */ t) => String(t.seq)}
-    onOpen=${(/** @type {any} */ t) => t.job && go(link(["jobs", t.job]))}
+    onOpen=${(/** @type {any} */ t) => started(t) && go(started(t))}
     empty="It has not fired yet."
     columns=${[
       {
@@ -203,23 +212,23 @@ function History({ name }) {
           html`<${Time} at=${t.planned_at} />${t.count > 1 && ` and ${number(t.count - 1)} more`}`,
       },
       {
-        title: "Came to",
+        title: "Outcome",
         width: "6.5rem",
         cell: (/** @type {any} */ t) =>
           html`<span class=${"state " + (looks[t.action] ?? "")}>${t.action.replaceAll("_", " ")}</span>`,
       },
       {
-        title: "Why",
+        title: "Reason",
         width: "3fr",
         wide: true,
         cell: (/** @type {any} */ t) => html`<span title=${t.reason}>${t.reason}</span>`,
       },
       { title: "Late", width: "5rem", end: true, wide: true, cell: (/** @type {any} */ t) => t.late },
       {
-        title: "Job",
+        title: "Started",
         width: "5rem",
         end: true,
-        cell: (/** @type {any} */ t) => t.job && html`<a href=${link(["jobs", t.job])}>${t.job}</a>`,
+        cell: (/** @type {any} */ t) => started(t) && html`<a href=${started(t)}>${t.run ?? t.job}</a>`,
       },
     ]}
   />`;

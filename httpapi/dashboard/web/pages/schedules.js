@@ -39,7 +39,12 @@ export default function Schedules({ query }) {
           cell: (/** @type {any} */ s) => html`<a href=${link(["schedules", s.name])}>${s.name}</a>`,
         },
         { title: "When", width: "3fr", cell: (/** @type {any} */ s) => s.summary },
-        { title: "Makes", width: "1.5fr", wide: true, cell: (/** @type {any} */ s) => s.template.type },
+        {
+          title: "Starts",
+          width: "1.5fr",
+          wide: true,
+          cell: (/** @type {any} */ s) => (s.workflow ? "workflow " + s.workflow : s.template.type),
+        },
         { title: "State", width: "6rem", wide: true, cell: (/** @type {any} */ s) => html`<${State} of=${s.state} />` },
         {
           title: "Last",

@@ -1,14 +1,14 @@
 // The settings of the cluster, and its namespaces.
 
 import { html, useState } from "../lib/ui.js";
-import { ActionButton, perform } from "../lib/action.js";
+import { Actions, perform } from "../lib/action.js";
 import { namespace, path } from "../lib/api.js";
 import { askForm } from "../lib/ask-form.js";
 import { useResource } from "../lib/resource.js";
 import { may } from "../lib/session.js";
 import { Card, Head, Loaded } from "../lib/states.js";
 import { toast } from "../lib/toast.js";
-import { count, number } from "../lib/units.js";
+import { count } from "../lib/units.js";
 
 export default function Settings() {
   const settings = useResource("/v1/settings", { watch: ["settings"] });
@@ -18,7 +18,7 @@ export default function Settings() {
   return html`<${Head} title="Settings" />
     <${Namespaces} />
     <${Card}
-      title="Of the whole cluster"
+      title="Cluster settings"
       actions=${html`<input type="search" aria-label="Find a setting" placeholder="Find a setting" value=${find} onInput=${(/** @type {any} */ e) => setFind(e.target.value)} />`}
     >
       <${Loaded} of=${settings}>
@@ -34,21 +34,35 @@ export default function Settings() {
 function Setting({ of: s }) {
   const [value, setValue] = useState(/** @type {string | null} */ (null));
   const call = (/** @type {string | null} */ v) => ({ method: "PATCH", path: "/v1/settings", body: { [s.name]: v } });
-  const save = async (/** @type {Event} */ e) => {
+  const undo = call(s.set ? s.value : null);
+  const set = {
+    label: "Set",
+    needs: "admin",
+    primary: true,
+    call: call(value),
+    undo,
+    cli: ["settings", "set", `${s.name}=${value}`],
+    done: `${s.name} is ${value}`,
+    then: () => setValue(null),
+  };
+  const reset = {
+    label: "Reset",
+    needs: "admin",
+    call: call(null),
+    undo,
+    cli: ["settings", "reset", s.name],
+    done: `${s.name} is ${s.default}`,
+  };
+  const save = (/** @type {Event} */ e) => {
     e.preventDefault();
-    const before = s.set ? s.value : null;
-    if (
-      value !== null &&
-      (await perform({ label: "Set", call: call(value), undo: call(before), done: `${s.name} is ${value}` }))
-    )
-      setValue(null);
+    if (value !== null) void perform(set);
   };
   return html`<li>
     <form onSubmit=${save}>
       <label for=${"set-" + s.name}><code>${s.name}</code></label>
       <small
         >${s.description} ${s.range && html`<span>${s.range}.</span>`}
-        ${s.set && html`<b>By default ${s.default}.</b>`}</small
+        ${s.set && html`<b> By default ${s.default}.</b>`}</small
       >
       <div class="bar">
         <input
@@ -58,12 +72,22 @@ function Setting({ of: s }) {
           value=${value ?? s.value}
           onInput=${(/** @type {any} */ e) => setValue(e.target.value === s.value ? null : e.target.value)}
         />
-        ${value !== null && html`<button class="primary">Set</button>`}
-        ${value === null && s.set && html`<${ActionButton} of=${{ label: "Reset", needs: "admin", call: call(null), undo: call(s.value), done: `${s.name} is ${s.default}` }} />`}
+        <${Actions} about=${s.name} of=${[value === null ? s.set && reset : set]} />
       </div>
     </form>
   </li>`;
 }
+
+/** @param {string} name */
+const removal = (name) => ({
+  label: "Remove",
+  needs: "admin",
+  danger: true,
+  confirm: "It must be empty.",
+  call: { method: "DELETE", path: path`/v1/namespaces/${name}` },
+  cli: ["namespace", "rm", name],
+  done: `${name} is removed`,
+});
 
 function Namespaces() {
   const all = useResource("/v1/namespaces", { watch: ["namespace"] });
@@ -76,14 +100,14 @@ function Namespaces() {
         required: ["name"],
         properties: { name: { type: "string" }, description: { type: "string" } },
       },
-      yes: "Make it",
+      yes: "Create",
       call: ({ name, ...body } = {}) => ({ method: "PUT", path: path`/v1/namespaces/${name ?? ""}`, body }),
       cli: ({ name } = {}) => ["namespace", "create", name ?? "NAME"],
     });
     if (made)
       toast({
         text: `The namespace ${made.name} is there`,
-        action: { label: "Go there", run: () => (namespace.value = made.name) },
+        action: { label: "Switch to it", run: () => (namespace.value = made.name) },
       });
   };
   return html`<${Card} title="Namespaces" actions=${may("admin") && html`<button type="button" onClick=${create}>New namespace</button>`}>
@@ -97,10 +121,10 @@ function Namespaces() {
               <b>${n.name}</b>
               <span class="text">${n.description}</span>
               <small
-                >${count(Number(jobs), "job")}, ${count(n.schedules, "schedule")}, ${number(n.agents)} agents</small
+                >${count(Number(jobs), "job")}, ${count(n.schedules, "schedule")}, ${count(n.agents, "agent")}</small
               >
-              ${!here && html`<button type="button" onClick=${() => (namespace.value = n.name)}>Go there</button>`}
-              ${!here && n.name !== "default" && jobs === 0 && html`<${ActionButton} of=${{ label: "Remove", needs: "admin", danger: true, confirm: "It must be empty.", call: { method: "DELETE", path: path`/v1/namespaces/${n.name}` }, done: `${n.name} is removed` }} />`}
+              ${!here && html`<button type="button" onClick=${() => (namespace.value = n.name)}>Switch to it</button>`}
+              <${Actions} about=${n.name} of=${[!here && n.name !== "default" && jobs === 0 && removal(n.name)]} />
             </li>`;
           })}
         </ul>`}

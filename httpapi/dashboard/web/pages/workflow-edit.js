@@ -1,11 +1,12 @@
 // The editor for definitions: what is wrong is said while one types, with its line, and the graph is drawn beside it.
 
 import { html, useEffect, useState } from "../lib/ui.js";
-import { showCommands } from "../lib/action.js";
+import { change, showCommands } from "../lib/action.js";
 import { get, path, send } from "../lib/api.js";
+import { askForm } from "../lib/ask-form.js";
 import { go, link } from "../lib/router.js";
 import { useCommands } from "../lib/keys.js";
-import { Card, Failure, Head, Loading } from "../lib/states.js";
+import { Card, Failure, Head, Loading, State } from "../lib/states.js";
 import { toast } from "../lib/toast.js";
 import { count } from "../lib/units.js";
 import { Editor } from "./flow-editor.js";
@@ -26,6 +27,9 @@ steps:
 `;
 
 const yaml = { "Content-Type": "application/yaml" };
+
+/** @param {string} text */
+const validation = (text) => ({ method: "POST", path: "/v1/workflows/validate", text, headers: yaml });
 
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 export default function Edit({ params, query }) {
@@ -51,10 +55,7 @@ function useCheck(source) {
   useEffect(() => {
     const end = new AbortController();
     const timer = setTimeout(() => {
-      send({ method: "POST", path: "/v1/workflows/validate", text: source, headers: yaml }, end.signal).then(
-        setCheck,
-        () => {},
-      );
+      send(validation(source), end.signal).then(setCheck, () => {});
     }, 250);
     return () => {
       clearTimeout(timer);
@@ -70,7 +71,19 @@ function Form({ name, before, revision }) {
   const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
   const check = useCheck(source);
   const [steps, setSteps] = useState(/** @type {any[]} */ ([]));
-  useEffect(() => check?.valid && setSteps(check.steps ?? []), [check]);
+  useEffect(() => void (check?.valid && setSteps(check.steps ?? [])), [check]);
+  const [dry, setDry] = useState(/** @type {{source: string, plan: any[]} | null} */ (null));
+  const dryRun = async () => {
+    const answer = await askForm({
+      title: "Dry run",
+      text: "Shows which steps a run with this input would do. Nothing is saved or started.",
+      schema: check.input ?? null,
+      pointer: "/input",
+      yes: "Show the plan",
+      call: (input) => ({ ...validation(source), query: { input: JSON.stringify(input ?? {}) } }),
+    });
+    if (answer?.plan) setDry({ source, plan: answer.plan });
+  };
   const says = /^workflow:\s*["']?([^\s"'#]+)/m.exec(source)?.[1];
   const to = name ?? says ?? "";
   const changed = source !== before || !name;
@@ -83,7 +96,7 @@ function Form({ name, before, revision }) {
   };
   const save = async () => {
     try {
-      const w = await send(call);
+      const w = await change(call);
       toast({ text: `${w.name} is set, version ${w.version}` });
       go(link(["workflows", w.name]));
     } catch (err) {
@@ -94,11 +107,12 @@ function Form({ name, before, revision }) {
   const problems = check?.problems ?? [];
   return html`<${Head}
       title=${name ? `Edit ${name}` : "New workflow"}
-      note=${name ? "Runs under way keep the version with which they began." : "The text begins with its name."}
+      note=${name ? "Runs under way keep the version with which they began." : "Ctrl Space completes, Ctrl S saves."}
     >
       <div class="actions">
-        <a class="button" href=${name ? link(["workflows", name]) : link("workflows")}>Not now</a>
+        <a class="button" href=${name ? link(["workflows", name]) : link("workflows")}>Back</a>
         <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call, cli: ["workflow", "apply", "-f", `${to}.yaml`] }])}>As a command</button>
+        <button type="button" disabled=${!check?.valid} onClick=${dryRun}>Dry run</button>
         <button type="button" class="primary" disabled=${!changed || !to || problems.length > 0} onClick=${save}>Save</button>
       </div>
     </>
@@ -106,10 +120,21 @@ function Form({ name, before, revision }) {
     <div class="beside edits">
       <${Card}
         title="Definition"
-        actions=${check && html`<span class=${problems.length ? "state bad" : "state good"} role="status">${problems.length ? count(problems.length, "problem") : "fine"}</span>`}
+        actions=${check && html`<span class=${problems.length ? "state bad" : "state good"} role="status">${problems.length ? count(problems.length, "problem") : "valid"}</span>`}
       >
-        <${Editor} label="Definition" value=${source} onChange=${setSource} problems=${problems} />
+        <${Editor} value=${before} onChange=${setSource} problems=${check?.problems} />
       </>
-      <${Card} title="Steps"><${Graph} steps=${steps} /></>
+      <div class="step-parts">
+        ${dry?.source === source && html`<${Plan} steps=${dry.plan} />`}
+        <${Card} title="Steps"><${Graph} steps=${steps} /></>
+      </div>
     </div>`;
 }
+
+/** The result of a dry run. @param {{steps: any[]}} props */
+const Plan = ({ steps }) =>
+  html`<${Card} title="Plan">
+    <ul class="items">
+      ${steps.map((s) => html`<li><b>${s.id}</b> <${State} of=${s.will} /> <small>${s.items ? count(s.items, "item") : s.reason}</small></li>`)}
+    </ul>
+  </>`;

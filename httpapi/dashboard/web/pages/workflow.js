@@ -10,7 +10,7 @@ import { Card, Head, Loaded } from "../lib/states.js";
 import { Time } from "../lib/units.js";
 import { Diff } from "./flow-diff.js";
 import { Graph, kindOf } from "./flow-graph.js";
-import { YAML } from "./flow-yaml.js";
+import { Editor } from "./flow-editor.js";
 import { startRun } from "./run-start.js";
 import { RunTable } from "./runs.js";
 
@@ -44,7 +44,7 @@ function Shown({ workflow: w, version, query }) {
             label: "Edit",
             needs: "operate",
             call: { method: "GET", path: path`/v1/workflows/${w.name}` },
-            cli: ["workflow", "show", w.name, "--source"],
+            cli: ["workflow", "show", w.name],
             run: () =>
               go(link(["workflows", w.name, "edit"], { version: version === w.version ? "" : String(version) })),
           },
@@ -61,7 +61,7 @@ function Shown({ workflow: w, version, query }) {
         ]}
       />
     </>
-    <div class="bar" role="group" aria-label="View">
+    <div class="bar tabs" role="group" aria-label="View">
       ${Object.entries(tabs).map(
         ([key, title]) =>
           html`<button
@@ -83,8 +83,8 @@ function Shown({ workflow: w, version, query }) {
         <${Graph} steps=${w.steps ?? []} selected=${step?.id} onSelect=${(/** @type {string} */ s) => setQuery({ step: s })} />
       </>`
     }
-    ${tab === "source" && html`<${Card} title="Definition"><${YAML} text=${w.source ?? ""} /></>`}
-    ${tab === "versions" && html`<${Versions} name=${w.name} version=${version} newest=${w.version} />`}
+    ${tab === "source" && html`<${Card} title="Definition"><${Editor} key=${version} value=${w.source ?? ""} /></>`}
+    ${tab === "versions" && html`<${Versions} name=${w.name} version=${version} newest=${w.version} source=${w.source} />`}
     <${Card} title="Runs" class="holds-table" actions=${html`<a href=${link("runs", { filter: "workflow=" + w.name })}>Filter</a>`}>
       <${RunTable}
         query=${{ workflow: w.name }}
@@ -97,12 +97,10 @@ function Shown({ workflow: w, version, query }) {
 
 /**
  * The definitions that there were, each with what it changed.
- * @param {{name: string, version: number, newest: number}} props
+ * @param {{name: string, version: number, newest: number, source: string}} props
  */
-function Versions({ name, version, newest }) {
+function Versions({ name, version, newest, source }) {
   const list = useResource(path`/v1/workflows/${name}/versions`, { watch: ["workflow:" + name] });
-  const before = useResource(version > 1 ? path`/v1/workflows/${name}` : null, { query: { version: version - 1 } });
-  const after = useResource(path`/v1/workflows/${name}`, { query: { version } });
   return html`<div class="beside picks">
     <${Card} title="Versions">
       <${Loaded} of=${list}>
@@ -124,9 +122,7 @@ function Versions({ name, version, newest }) {
       </>
     </>
     <${Card} title=${version > 1 ? `From version ${version - 1} to ${version}` : "Version 1"}>
-      <${Loaded} of=${after}>
-        ${(/** @type {any} */ w) => (version > 1 ? before.data && html`<${Diff} before=${before.data.source} after=${w.source} />` : html`<${YAML} text=${w.source} />`)}
-      </>
+      ${version > 1 ? html`<${Diff} name=${name} version=${version} />` : html`<${Editor} value=${source} />`}
     </>
   </div>`;
 }

@@ -16,7 +16,7 @@ const open = ["pending", "running", "paused", "stopping", "compensating", "finis
 const runs = (w, ...states) => states.reduce((n, s) => n + (w.runs[s] ?? 0), 0);
 
 export default function Workflows() {
-  const list = useList("/v1/workflows", { items: "workflows", key: (w) => w.name, kind: "workflow" });
+  const list = useList("/v1/workflows", { items: "workflows", key: (w) => w.name, kind: "workflow", counts: "run" });
   return html`<${Head} title="Workflows" note="Steps that are done one after the other, side by side, or for many items">
       <div class="actions">
         <a class="button" href=${link("runs")}>All runs</a>

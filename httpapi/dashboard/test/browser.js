@@ -1,0 +1,118 @@
+// A signed-in browser, and what tests do with a page.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { chromium } from "playwright-core";
+import { apiOf, patience, program, token, until } from "./world.js";
+
+/** @typedef {import("playwright-core").Locator} Locator */
+/** @typedef {Awaited<ReturnType<typeof openTab>>} Tab */
+
+export const openBrowser = () =>
+  chromium.launch({
+    executablePath: process.env["ORRERY_CHROMIUM"] ?? "chromium",
+    args: ["--no-sandbox", "--disable-gpu"],
+  });
+
+/**
+ * Opens an empty tab in a browser profile of its own. errors collects what goes wrong in it.
+ * @param {import("playwright-core").Browser} browser
+ * @param {string} url  Of a node.
+ * @param {string} namespace
+ */
+export async function openTab(browser, url, namespace) {
+  const context = await browser.newContext({
+    viewport: { width: 1280, height: 800 },
+    locale: "en-GB",
+    timezoneId: "Asia/Tokyo",
+    reducedMotion: "reduce",
+  });
+  context.setDefaultTimeout(patience);
+  await context.addInitScript(`if (origin !== "null") localStorage["orrery.namespace"] ??= '"${namespace}"'`);
+  const value = Buffer.from(token).toString("base64url");
+  await context.addCookies([
+    { name: "__Host-orrery", value, domain: "127.0.0.1", path: "/", secure: true, httpOnly: true },
+  ]);
+  if (process.env["ORRERY_FROM_DISK"]) {
+    const files = /^.*\/dashboard\/\w{12}\//;
+    await context.route(files, (r) =>
+      r.fulfill({ path: join(import.meta.dirname, "../web", r.request().url().replace(files, "")) }),
+    );
+  }
+  const page = await context.newPage();
+  /** @type {string[]} */
+  const errors = [];
+  page.on("pageerror", (e) => errors.push(String(e.stack)));
+  // Refusals of the API are the page's to show. Violations of its policy are among the rest.
+  page.on(
+    "console",
+    (m) => m.type() === "error" && !m.text().startsWith("Failed to load resource") && errors.push(m.text()),
+  );
+
+  const main = page.locator("main");
+  const dialog = page.locator("dialog").last();
+  /** @param {string | RegExp} name */
+  const button = (name, within = main) => within.getByRole("button", { name, exact: true });
+
+  /** Opens a page, "jobs/1", and waits until it has loaded. @param {string} path */
+  const go = async (path) => {
+    await page.goto(`${url}/#/${path}`);
+    await page.evaluate(() => new Promise(requestAnimationFrame));
+    await page.locator("main:not(:has(.loading)) :is(h1, .failure)").first().waitFor();
+    assert.deepEqual(await page.locator(".failure").allTextContents(), [], path);
+  };
+
+  /** Fills in the dialog that is open, and submits it. @param {Record<string, string>} [fields]  By label. */
+  const confirm = async (fields = {}) => {
+    for (const [label, text] of Object.entries(fields)) await dialog.getByLabel(label).fill(text);
+    const open = await dialog.elementHandle();
+    await dialog.locator("footer button").last().press("Enter");
+    await open?.waitForElementState("hidden");
+  };
+
+  /** Returns the lines for a terminal that a button shows for an action. @param {Locator} opener */
+  const commands = async (opener, label = "") => {
+    await opener.press("Enter");
+    const heading = page.locator(".commands h3", { hasText: label }).first();
+    await heading.waitFor();
+    const [cli = "", curl = ""] = await heading.locator("~ .command").allTextContents();
+    await page.keyboard.press("Escape");
+    await heading.waitFor({ state: "detached" });
+    assert.match(cli, /(^|\| )orrery /, label);
+    assert.match(curl, /^curl /, label);
+    return { cli, curl };
+  };
+
+  /** Runs a line in a shell, and returns its output. @param {string} line */
+  const shell = async (line) => {
+    const env = { ...process.env, ORRERY_ADDR: url, ORRERY_TOKEN: token };
+    return (await promisify(execFile)("sh", ["-c", `orrery() { command "$0" "$@"; }; ${line}`, program], { env }))
+      .stdout;
+  };
+
+  /**
+   * Does an action by keyboard, after checking that it shows a curl line, and a line that the command orrery knows.
+   * @param {string} label
+   * @param {Record<string, string>} [fields]  For the dialog, if the action has one.
+   */
+  const act = async (label, fields, within = main) => {
+    const it = button(label, within);
+    const { cli } = await commands(it.locator('~ [aria-label="Show as commands"]'), label);
+    assert.doesNotMatch(await shell(cli + " --help"), /Available Commands/, cli);
+    await it.press("Enter");
+    if (fields) await confirm(fields);
+  };
+
+  return {
+    ...{ page, context, url, errors, dialog, button, go, confirm, commands, shell, act },
+    api: apiOf(url, namespace),
+    /** Waits for a text. @param {string | RegExp} text */
+    see: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
+    /** Waits for the state in the head of the page. @param {string} word */
+    state: (word) => page.locator(".page-head .state", { hasText: word }).waitFor(),
+    /** Presses Tab until an element has the focus. @param {Locator} to */
+    tabTo: (to) => until(async () => (await to.evaluate((e) => e.matches(":focus"))) || page.keyboard.press("Tab")),
+  };
+}

@@ -1,0 +1,93 @@
+// What holds for every page.
+
+import assert from "node:assert/strict";
+import axe from "axe-core";
+import { pages } from "../../web/pages.js";
+import { makeExamples } from "../examples.js";
+
+/** @typedef {import("../pages.test.js").Tools} Tools */
+
+/**
+ * Returns what axe finds on a page.
+ * @param {Tools["page"]} page
+ * @param {object} [options]
+ */
+async function violations(page, options) {
+  // Through the browser's own protocol: the page's policy lets no other script in.
+  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
+  const run = `axe.run(${JSON.stringify({ preload: false, resultTypes: ["violations"], ...options })}).then((r) => r.violations)`;
+  const found = /** @type {import("axe-core").Result[]} */ (await page.evaluate(run));
+  return found.map((v) => `${page.url()} ${v.id}: ${v.nodes[0]?.html}`);
+}
+
+/** @param {Tools} t */
+export async function pass_axe_in_both_themes({ page, api, go, dialog, see }) {
+  const found = [];
+  await go("jobs");
+  await see("There are no jobs yet");
+  found.push(...(await violations(page)));
+  for (const path of await makeExamples(api, "some text")) {
+    await go(path);
+    await page.emulateMedia({ colorScheme: "light" });
+    found.push(...(await violations(page)));
+    await page.emulateMedia({ colorScheme: "dark" });
+    found.push(...(await violations(page, { runOnly: ["color-contrast"] })));
+  }
+  await go("limits");
+  for (const open of [() => page.keyboard.press("Control+k"), () => page.getByText("New limit").click()]) {
+    await open();
+    await dialog.waitFor();
+    found.push(...(await violations(page)));
+    await page.keyboard.press("Escape");
+  }
+  assert.deepEqual(found, []);
+}
+
+/** @param {Tools} t */
+export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ page, api, go }) {
+  const markup = `"><img/src=x/onerror=owned=1><script>owned=1</script>`;
+  // Names don't take it in the first place.
+  for (const job of [{ type: markup }, { type: "echo", queue: markup }])
+    await assert.rejects(api("POST", "/v1/jobs", job), /: 400 /);
+  // These show names and numbers alone, or the text in fields. All others must show it, or nothing would be tested.
+  const without = /^(runs|schedules|queues|cluster|\w+\/new|schedules\/\w+\/edit)$/;
+  await page.setViewportSize({ width: 360, height: 740 });
+  const tooWide = [];
+  for (const path of await makeExamples(api, markup)) {
+    await go(path);
+    if (!without.test(path)) await page.getByText("<script>owned=1</script>").first().waitFor({ state: "attached" });
+    assert.equal(await page.locator("main img, body script").count(), 0, path);
+    for (const dir of ["rtl", "ltr"]) {
+      const excess = await page.evaluate((dir) => {
+        document.dir = dir;
+        return Math.max(
+          ...[...document.querySelectorAll("html, main, .top, .card, .table")].map(
+            (e) => e.scrollWidth - e.clientWidth,
+          ),
+        );
+      }, dir);
+      if (excess > 0) tooWide.push(`${path}, ${dir}: ${excess} px`);
+    }
+  }
+  assert.deepEqual(tooWide, []);
+  assert.equal(await page.evaluate("window.owned"), undefined);
+}
+
+/** @param {Tools} t */
+export async function open_by_their_keys_within_the_size_budget({ page, go }) {
+  await go("");
+  await page.evaluate(() => performance.setResourceTimingBufferSize(5000));
+  // The form for a job takes the focus, so it comes last.
+  for (const { keys, title } of [...pages.filter((p) => p.icon), ...pages.filter((p) => p.keys && !p.icon)]) {
+    for (const key of keys?.split(" ") ?? []) await page.keyboard.press(key);
+    await page.getByRole("heading", { level: 1, name: title }).waitFor();
+  }
+  const loaded = await page.evaluate(() => performance.getEntriesByType("resource").map((r) => r.toJSON()));
+  assert.deepEqual(
+    loaded.filter((r) => r.name.includes("/lazy/")),
+    [],
+    "editor and graph are loaded when used",
+  );
+  const size = loaded.filter((r) => r.name.includes("/dashboard/")).reduce((n, r) => n + r.encodedBodySize, 0);
+  assert.ok(size > 0 && size <= 300_000, `${size} bytes`);
+}

@@ -1,0 +1,106 @@
+// What stands around the pages: signing in, permissions, namespaces, the stream of changes.
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { token, until } from "../world.js";
+
+/** @typedef {import("../pages.test.js").Tools} Tools */
+
+/** @param {Tools} t */
+export async function sign_in_sign_out_and_revocation({ page, context, url, cluster, see }) {
+  const guest = "guest-" + token;
+  writeFileSync(cluster.tokenFile, `ann: ${token}\nbob: ${guest}\n`);
+  await context.clearCookies();
+  await page.goto(url);
+  const field = page.getByLabel("Token");
+  const signIn = (/** @type {string} */ text) => field.fill(text).then(() => field.press("Enter"));
+  await signIn("not the token at all");
+  await page.getByRole("alert").waitFor();
+  await signIn(token);
+  await see("Sign out ann");
+  const cookies = (await context.cookies()).map((c) => [c.name, c.httpOnly, c.secure, c.sameSite]);
+  assert.deepEqual(cookies, [["__Host-orrery", true, true, "Strict"]]);
+  assert.equal(await page.evaluate("document.cookie"), "");
+  assert.ok(!String(await page.evaluate("JSON.stringify([localStorage, sessionStorage])")).includes(token));
+  await page.getByText("Sign out ann").click();
+  await field.waitFor();
+  assert.deepEqual(await context.cookies(), []);
+
+  await until(async () => (await fetch(url + "/v1/stats", { headers: { Authorization: "Bearer " + guest } })).ok);
+  await page.goto(url + "/#/queues"); // it polls nothing
+  await signIn(guest);
+  await see("There are no queues yet");
+  writeFileSync(cluster.tokenFile, `ann: ${token}\n`);
+  await field.waitFor();
+}
+
+/** @param {Tools} t */
+export async function a_viewer_is_offered_no_actions({ page, url, api, go, see }) {
+  // Every token may do everything so far, so the node's answer is replaced.
+  await page.route("**/dashboard/session", (r) => r.fulfill({ json: { signed_in: true, permissions: ["view"] } }));
+  const job = await api("POST", "/v1/jobs", { type: "nobody" });
+  for (const path of [
+    "",
+    "jobs",
+    `jobs/${job.id}`,
+    "queues/default",
+    "schedules",
+    "workflows",
+    "limits",
+    "agents/ant",
+    "cluster",
+    "settings",
+  ]) {
+    await go(path);
+    assert.deepEqual(await page.locator("main :is(.primary, .danger, .actions button)").allTextContents(), [], path);
+  }
+  await page.goto(url + "/#/jobs/new");
+  await see("needs the permission submit");
+}
+
+/** @param {Tools} t */
+export async function tabs_share_one_stream({ page, context, url, api, go, see }) {
+  let streams = 0;
+  context.on("request", (r) => r.resourceType() === "eventsource" && streams++);
+  await go("jobs");
+  await see(/^live$/);
+  const second = await context.newPage();
+  await second.goto(url + "/#/jobs");
+  await second.getByText("There are no jobs yet").waitFor();
+  await api("POST", "/v1/jobs", { type: "for.both" });
+  await Promise.all([see("for.both"), second.getByText("for.both").waitFor()]);
+  assert.equal(streams, 1);
+  await page.close();
+  await api("POST", "/v1/jobs", { type: "for.the.second" });
+  await second.getByText("for.the.second").waitFor();
+  assert.equal(streams, 2);
+}
+
+/** @param {Tools} t */
+export async function namespaces_settings_and_theme({ page, api, go, see, button, confirm, act }) {
+  await api("POST", "/v1/jobs", { type: "mine" });
+  await go("settings");
+  await page.getByLabel("Find a setting").fill("cancel_grace");
+  await page.getByLabel("cancel_grace").fill("41s");
+  await act("Set");
+  await see("By default");
+  assert.match(JSON.stringify(await api("GET", "/v1/settings")), /"41s"/);
+  await act("Reset");
+  await button("Reset").waitFor({ state: "detached" });
+
+  await button("New namespace").click();
+  await confirm({ name: "fresh" });
+  await go("jobs");
+  await see("mine");
+  await page.getByLabel("Namespace").selectOption("fresh");
+  await see("There are no jobs yet");
+  await page.getByLabel("Namespace").selectOption("default");
+  await go("settings");
+  const row = page.locator("main li", { hasText: /^fresh/ });
+  await act("Remove", {}, row);
+  await row.waitFor({ state: "detached" });
+
+  await page.getByLabel("Light or dark").click();
+  await page.reload();
+  await page.locator("html[data-theme=dark]").waitFor();
+}

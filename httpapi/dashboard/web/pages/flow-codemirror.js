@@ -1,0 +1,90 @@
+// CodeMirror, set up for workflow definitions in the colours of the page.
+
+import { autocompletion, closeBrackets, closeBracketsKeymap } from "../vendor/lazy/codemirror-autocomplete.mjs";
+import { defaultKeymap, history, historyKeymap } from "../vendor/lazy/codemirror-commands.mjs";
+import { yaml } from "../vendor/lazy/codemirror-lang-yaml.mjs";
+import { bracketMatching, HighlightStyle, syntaxHighlighting } from "../vendor/lazy/codemirror-language.mjs";
+import { lintGutter, setDiagnostics } from "../vendor/lazy/codemirror-lint.mjs";
+import { EditorState } from "../vendor/lazy/codemirror-state.mjs";
+import { EditorView, keymap, lineNumbers } from "../vendor/lazy/codemirror-view.mjs";
+import { tags } from "../vendor/lazy/lezer-highlight.mjs";
+import { complete } from "./flow-complete.js";
+
+/** @typedef {{line: number, column: number, message: string}} Problem */
+
+const colors = HighlightStyle.define([
+  { tag: tags.propertyName, color: "var(--busy)" },
+  { tag: tags.string, color: "var(--good)" },
+  { tag: [tags.comment, tags.punctuation], color: "var(--dim)" },
+]);
+
+const theme = EditorView.theme({
+  "&": { maxHeight: "68dvh", border: "1px solid var(--line)", borderRadius: "6px", fontSize: "13px" },
+  "&.cm-focused": { outline: "2px solid var(--accent)" },
+  ".cm-scroller": { fontFamily: "var(--mono)", lineHeight: "1.6", borderRadius: "6px" },
+  ".cm-content": { minHeight: "22rem", caretColor: "var(--text)" },
+  ".cm-gutters": { border: "0", background: "var(--sunken)", color: "var(--dim)" },
+  ".cm-tooltip": { border: "1px solid var(--line)", background: "var(--raised)", boxShadow: "var(--shadow)" },
+  ".cm-tooltip-autocomplete ul li[aria-selected]": { background: "var(--accent)", color: "var(--on-accent)" },
+});
+
+/** Left to itself, Chromium keeps the colour of replaced text in an inline style, which the page's policy forbids. */
+const typeOver = EditorView.domEventHandlers({
+  beforeinput({ inputType, data }, view) {
+    if (inputType !== "insertText" || !data || view.state.selection.main.empty) return false;
+    view.dispatch(view.state.replaceSelection(data), { userEvent: "input.type", scrollIntoView: true });
+    return true;
+  },
+});
+
+/**
+ * Puts an editor into an element, and returns what controls it.
+ * @param {HTMLElement} host
+ * @param {string} doc
+ * @param {(text: string) => void} [onChange]
+ */
+export function mount(host, doc, onChange) {
+  const editing = [
+    history(),
+    typeOver,
+    closeBrackets(),
+    lintGutter(),
+    autocompletion({ override: [complete], icons: false }),
+    // Tab is left alone, so that the keyboard can leave the editor.
+    keymap.of([...closeBracketsKeymap, ...defaultKeymap, ...historyKeymap]),
+    EditorView.updateListener.of((u) => u.docChanged && onChange?.(u.state.doc.toString())),
+  ];
+  const view = new EditorView({
+    doc,
+    // In a shadow root CodeMirror adopts a style sheet. Elsewhere it adds a <style>, which the page's policy forbids.
+    parent: host.attachShadow({ mode: "open" }),
+    extensions: [
+      lineNumbers(),
+      yaml(),
+      syntaxHighlighting(colors),
+      bracketMatching(),
+      theme,
+      EditorView.lineWrapping,
+      EditorView.contentAttributes.of({ "aria-label": "Definition", tabindex: "0" }),
+      onChange ? editing : EditorState.readOnly.of(true),
+    ],
+  });
+  /** The text may have changed since the node found the problem. @param {Problem} p */
+  const offset = (p) => {
+    const line = view.state.doc.line(Math.max(1, Math.min(p.line || 1, view.state.doc.lines)));
+    return Math.min(line.to, line.from + (p.column || 1) - 1);
+  };
+  /** @param {Problem} p @returns {import("../vendor/lazy/codemirror-lint.mjs").Diagnostic} */
+  const diagnostic = (p) => {
+    const from = offset(p);
+    return { from, to: view.state.wordAt(from)?.to ?? from, severity: "error", message: p.message };
+  };
+  return {
+    mark: (/** @type {Problem[]} */ problems) => view.dispatch(setDiagnostics(view.state, problems.map(diagnostic))),
+    show: (/** @type {Problem} */ p) => {
+      view.dispatch({ selection: { anchor: offset(p) }, scrollIntoView: true });
+      view.focus();
+    },
+    destroy: () => view.destroy(),
+  };
+}

@@ -1,0 +1,60 @@
+// Completion of keys and values in a workflow definition, from the JSON Schema that the node serves.
+
+import { yamlLanguage } from "../vendor/lazy/codemirror-lang-yaml.mjs";
+import { get } from "../lib/api.js";
+
+/** @type {any} */
+let root;
+
+/**
+ * Returns the schemas that a schema stands for: itself, what it refers to, its alternatives, its items.
+ * @param {any} s
+ * @returns {any[]}
+ */
+function expand(s) {
+  if (typeof s !== "object") return [];
+  return [s, ...[s.$ref && root.$defs[s.$ref.split("/").pop()], s.items, ...(s.anyOf ?? [])].flatMap(expand)];
+}
+
+/**
+ * Returns the keys that lead to the last value of a text, outermost first.
+ * @param {string} text
+ */
+function keysAtEnd(text) {
+  const keys = [];
+  const cursor = yamlLanguage.parser.parse(text).cursorAt(text.length, -1);
+  while (cursor.parent()) {
+    const key = cursor.name === "Pair" && cursor.node.getChild("Key");
+    if (key) keys.unshift(text.slice(key.from, key.to));
+  }
+  return keys;
+}
+
+/** @param {string[]} keys */
+const schemasAt = (keys) =>
+  keys.reduce((all, key) => all.flatMap((s) => expand(s.properties?.[key] ?? s.additionalProperties)), expand(root));
+
+/** @param {string[]} keys @returns {Promise<string[]>} */
+async function valuesAt(keys) {
+  const schemas = schemasAt(keys);
+  if (keys.at(-1) === "job" && schemas.length) {
+    const { types } = await get("/v1/stats").catch(() => ({ types: [] }));
+    return types.map((/** @type {any} */ t) => t.type);
+  }
+  return schemas.flatMap((s) => s.enum ?? (s.type === "boolean" ? ["true", "false"] : []));
+}
+
+/** @param {import("../vendor/lazy/codemirror-autocomplete.mjs").CompletionContext} context */
+export async function complete(context) {
+  const word = context.matchBefore(/[\w.]*/);
+  if (!word || (!word.text && !context.explicit)) return null;
+  root ??= await get("/v1/schemas/workflow.json").catch(() => undefined);
+  const before = context.state.sliceDoc(0, word.from);
+  const found = { from: word.from, validFor: /^[\w.]*$/ };
+  // Half a pair doesn't parse as one, so a placeholder finishes it.
+  if (/: +$/.test(before))
+    return { ...found, options: (await valuesAt(keysAtEnd(before + "x"))).map((label) => ({ label })) };
+  if (!/(^|\n|- |[{,]) *$/.test(before) || /(#|\$\{\{)[^}\n]*$/.test(before)) return null;
+  const fields = schemasAt(keysAtEnd(before + "x: x").slice(0, -1)).flatMap((s) => Object.entries(s.properties ?? {}));
+  return { ...found, options: fields.map(([label, s]) => ({ label, apply: label + ": ", info: s.description })) };
+}

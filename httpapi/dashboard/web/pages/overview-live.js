@@ -1,0 +1,38 @@
+// Throughput second by second since the page was opened. The feed counts the events anyway, so it costs no request.
+
+import { html, useEffect, useMemo } from "../lib/ui.js";
+import { Bars } from "../lib/chart.js";
+import { onChanges } from "../lib/feed.js";
+import { compact, now } from "../lib/units.js";
+
+const seconds = 60;
+
+export function Live() {
+  /** Counts of events by type, for each of the last seconds. @type {Map<number, Record<string, number>>} */
+  const counts = useMemo(() => new Map(), []);
+  useEffect(
+    () =>
+      onChanges(({ events }) => {
+        const second = Math.floor(Date.now() / 1000);
+        const sums = counts.get(second) ?? {};
+        for (const [type, n] of Object.entries(events)) sums[type] = (sums[type] ?? 0) + n;
+        counts.set(second, sums);
+        for (const old of counts.keys()) if (old < second - seconds) counts.delete(old);
+      }),
+    [],
+  );
+  const rows = Array.from({ length: seconds }, (_, i) => {
+    const second = Math.floor(now.value / 1000) - seconds + i;
+    return { at: new Date(second * 1000).toISOString(), ...counts.get(second) };
+  });
+  const sum =
+    (/** @type {string[]} */ ...types) =>
+    (/** @type {any} */ row) =>
+      types.reduce((n, t) => n + (row[t] ?? 0), 0);
+  const series = [
+    { name: "completed", look: "good", of: sum("job.completed") },
+    { name: "retried", look: "waiting", of: sum("job.retrying") },
+    { name: "failed", look: "bad", of: sum("job.failed", "job.timed_out") },
+  ];
+  return html`<${Bars} label="Jobs per second" since="a minute ago" rows=${rows} show=${compact} series=${series} />`;
+}

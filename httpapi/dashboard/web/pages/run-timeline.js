@@ -1,0 +1,30 @@
+// The steps of a run on one line of time.
+
+import { html } from "../lib/ui.js";
+import { Card } from "../lib/states.js";
+import { duration, now, Took } from "../lib/units.js";
+
+/** @param {{run: any}} props */
+export function Timeline({ run }) {
+  const steps = /** @type {any[]} */ (run.steps).filter((s) => s.started_at && s.state !== "skipped");
+  if (!steps.length) return null;
+  const time = (/** @type {string | undefined} */ at) => (at ? Date.parse(at) : now.value);
+  const begin = time(run.created_at);
+  const span = Math.max(1, time(run.ended_at) - begin);
+  const place = (/** @type {any} */ s) => ({
+    insetInlineStart: `${(99 * (time(s.started_at) - begin)) / span}%`,
+    width: `${(100 * (time(s.ended_at) - time(s.started_at))) / span}%`,
+  });
+  return html`<${Card} title="Timeline" actions=${html`<small>${duration(span)}</small>`}>
+    <ul class="timeline">
+      ${steps.map(
+        (s) =>
+          html`<li key=${s.id}>
+            <span>${s.id}</span>
+            <span class="track" aria-hidden="true"><i class=${s.state} style=${place(s)}></i></span>
+            <${Took} from=${s.started_at} to=${s.ended_at} />
+          </li>`,
+      )}
+    </ul>
+  </>`;
+}
