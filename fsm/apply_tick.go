@@ -234,9 +234,17 @@ func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
 		}
 		return a.make(s, planned)
 	}
+	record := func(t job.Tick, made job.ID) {
+		if c.Run != nil {
+			t.Run = made
+		} else {
+			t.Job = made
+		}
+		a.history(s, t)
+	}
 	if len(c.Times) == 0 {
 		r.Job = make(0)
-		a.history(s, job.Tick{Planned: a.now, Count: 1, Action: job.TickManual, Reason: c.Reason, Job: r.Job})
+		record(job.Tick{Planned: a.now, Count: 1, Action: job.TickManual, Reason: c.Reason}, r.Job)
 		r.Jobs, r.Count = []job.ID{r.Job}, 1
 	}
 	for _, planned := range c.Times {
@@ -245,11 +253,11 @@ func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
 	}
 	if n := len(c.Times); n > 0 {
 		// One entry: thousands would take the place of everything else.
-		t := job.Tick{Planned: c.Times[0], Count: n, Action: job.TickBackfilled, Reason: c.Reason, Job: r.Jobs[0]}
+		t := job.Tick{Planned: c.Times[0], Count: n, Action: job.TickBackfilled, Reason: c.Reason}
 		if n > 1 {
 			t.Through = c.Times[n-1]
 		}
-		a.history(s, t)
+		record(t, r.Jobs[0])
 	}
 	a.schedules.put(s.Key(), s)
 	return nil
