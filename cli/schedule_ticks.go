@@ -106,6 +106,8 @@ func (a *app) showTicks(ticks []*client.Tick) error {
 		}
 		if x.Job != 0 {
 			id = x.Job.String()
+		} else if x.Run != 0 {
+			id = "run " + x.Run.String()
 		}
 		why := x.Reason
 		if x.Through != 0 {
