@@ -41,7 +41,7 @@ function Shown({ agent: a }) {
             ],
             ...Object.entries(a.load?.gauges ?? {}).map(([k, v]) => [
               k,
-              typeof v === "number" ? Math.round(v * 100) / 100 : v,
+              k === "cpu" || k === "memory" ? Math.round(v * 100) + " %" : Math.round(v * 100) / 100,
             ]),
             a.load?.last_heartbeat && ["Last seen", html`<${Time} at=${a.load.last_heartbeat} ago />`],
             ["Node", a.node],
@@ -64,7 +64,8 @@ function Shown({ agent: a }) {
         />
       </>
     </div>
-    <div class="beside even"><${Twin} id=${a.id} /><${History} id=${a.id} /></div>
+    <${Twin} id=${a.id} />
+    <${History} id=${a.id} />
     ${!gone && html`<${Call} types=${a.capabilities.map((/** @type {any} */ c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
 }
 
@@ -120,7 +121,7 @@ function Twin({ id }) {
   const differs = twin.difference !== undefined;
   return html`<${Card} title=${html`Twin <small>${differs ? "differs" : "in sync"}</small>`} actions=${html`<${Actions} of=${[change]} />`}>
     ${twin.error && html`<p class="wrong">${twin.error}</p>`}
-    <div class="facts">
+    <div class="cards narrow">
       <div><h3>Desired</h3><${JsonView} value=${twin.desired.state ?? null} /></div>
       <div><h3>Reported</h3><${JsonView} value=${twin.reported.state ?? null} /></div>
       ${

@@ -155,7 +155,9 @@ export default function DeadLetters({ query }) {
 
 /** @param {{filter: Query}} props */
 function Jobs({ filter }) {
-  const list = useList("/v1/dead-letters", { items: "jobs", key: (j) => String(j.id), kind: "job", query: filter });
+  // The brief form of jobs has neither payloads nor stack traces.
+  const query = { brief: true, state: "failed,timed_out", ...filter };
+  const list = useList("/v1/jobs", { items: "jobs", key: (j) => String(j.id), kind: "job", query });
   return html`<${Table}
     label="Dead letters"
     list=${list}
@@ -168,11 +170,11 @@ function Jobs({ filter }) {
       { title: "Type", width: "1fr", cell: (/** @type {any} */ j) => j.type },
       { title: "Error", width: "3fr", wide: true, cell: (/** @type {any} */ j) => j.error?.message },
       {
-        title: "Attempts",
+        title: "Failures",
         width: "5.5rem",
         wide: true,
         end: true,
-        cell: (/** @type {any} */ j) => number(j.attempts?.length),
+        cell: (/** @type {any} */ j) => number(j.failures),
       },
       {
         title: "Failed",

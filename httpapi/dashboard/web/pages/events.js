@@ -69,11 +69,14 @@ export default function Events({ query }) {
       busy = true;
       try {
         const newest = async () => Number((await get("/v1/changes", {}, end.signal)).index);
-        if (!after) after = `${Math.max(0, (await newest()) - back)}.0`;
+        const first = !after;
+        if (first) after = `${Math.max(0, (await newest()) - back)}.0`;
         for (let n = 1, more = true; more; n++) {
           const asked = { ...toQuery(filter), namespace: namespace.value, after, limit: page };
           const answer = await get("/v1/events", asked, end.signal);
           const fresh = answer.events.toReversed();
+          // The log is of all namespaces, so its end may have little that fits.
+          if (first && n === 1 && fresh.length < 100 && back < most) return setBack(most);
           more = fresh.length === page;
           after = answer.next || after;
           // More than can be shown: on with the later half of what is left, without what was before it.

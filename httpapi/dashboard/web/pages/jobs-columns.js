@@ -11,7 +11,7 @@ const says = (j) => j.error?.message ?? j.progress?.message ?? j.paused?.reason 
 
 /** @type {import("../lib/table.js").Column[]} */
 export const columns = [
-  { title: "Id", width: "4.5rem", cell: (j) => html`<a href=${link(["jobs", j.id])} tabindex="-1">${j.id}</a>` },
+  { title: "Id", width: "5.2rem", cell: (j) => html`<a href=${link(["jobs", j.id])} tabindex="-1">${j.id}</a>` },
   { title: "State", width: "6.5rem", cell: (j) => html`<${State} of=${j.paused ? "paused" : j.state} />` },
   { title: "Type", width: "2fr", cell: (j) => j.type },
   { title: "Queue", wide: true, cell: (j) => j.queue },

@@ -92,7 +92,7 @@ function View({ stats, overview }) {
         />
       </>
     </div>
-    <div class="cards narrow">
+    <div class="beside even">
       <${Backlog} stats=${stats} />
       <${Failures} />
       <${Who} agents=${agents} />

@@ -175,7 +175,7 @@ function Preview({ name, body }) {
         html`<p><b>${seen.summary}</b></p>
           ${seen.warnings.map((/** @type {string} */ w) => html`<p class="warns">${w}</p>`)}`
       }
-      ${!wrong && !seen && html`<p class="dim">Type when, and it stands here in plain words.</p>`}
+      ${!wrong && !seen && html`<p class="dim">Enter a time to see it in plain words and on a calendar.</p>`}
     </div>
     ${
       !wrong &&
