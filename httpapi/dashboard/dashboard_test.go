@@ -75,8 +75,13 @@ func TestVendored_are_released_files(t *testing.T) {
 func TestImports_are_there(t *testing.T) {
 	s := Load()
 	imports := regexp.MustCompile(`(?:^|[^"\w.])(?:from|import)\s*\(?["']([\w@./-]+)["']`)
+	statements := regexp.MustCompile(`(?m)^(?:import|export) .* from ["'](.+)["']`)
 	for name, f := range s.files {
-		for _, m := range imports.FindAllSubmatch(f.plain, -1) {
+		find := imports
+		if path.Dir(name) == "vendor/lazy" {
+			find = statements // their comments have examples
+		}
+		for _, m := range find.FindAllSubmatch(f.plain, -1) {
 			if to := path.Join(path.Dir(name), string(m[1])); s.files[to] == nil || !strings.HasPrefix(string(m[1]), ".") {
 				t.Errorf("%s imports %s, which is not there", name, m[1])
 			}
