@@ -58,7 +58,7 @@ fi
 export ORRERY_CHROMIUM
 if [[ ${1-} == --screenshots ]]; then
 	cd ../..
-	timeout -k 10 900 node httpapi/dashboard/test/screenshots.js "${2?which folder}"
+	timeout --foreground -k 10 900 node httpapi/dashboard/test/screenshots.js "${2?which folder}"
 else
-	timeout -k 10 900 node --test-reporter=spec --test-name-pattern="${2-.}" test/pages.test.js
+	timeout --foreground -k 10 900 node --test-reporter=spec --test-name-pattern="${2-.}" test/pages.test.js
 fi
