@@ -160,6 +160,10 @@ func attentionText(x client.Attention) string {
 	switch x.Kind {
 	case "agents_away":
 		return count(x.Count, "agent") + " vanished: `orrery agents`"
+	case "approvals":
+		return count(x.Count, "run") + " waiting for approval: `orrery run ls`"
+	case "certificate":
+		return "the TLS certificate of the node expires soon, or has expired"
 	case "dead_letters":
 		return jobs + " failed for good: `orrery dead ls`"
 	case "no_agent":
