@@ -117,10 +117,8 @@ type API struct {
 	hub       Hub
 	caller    Caller
 	cluster   Cluster
-	draining  func() bool
-	expiry    func() time.Time
+	nodeStatus
 	approvals approvalCache
-	waiting   func() string
 	scratch   string
 	version   string
 	gatherer  prometheus.Gatherer
@@ -143,6 +141,13 @@ type API struct {
 	lasting lasting
 }
 
+// nodeStatus is what the server knows of this node beside Raft; see Config.
+type nodeStatus struct {
+	draining func() bool
+	waiting  func() string
+	expiry   func() time.Time
+}
+
 // oneAtATime are locks on what takes the whole node.
 type oneAtATime struct {
 	// restoring is held while a restore is taken, backingUp while a backup is made and sent.
@@ -152,23 +157,21 @@ type oneAtATime struct {
 // New makes an API.
 func New(cfg Config) *API {
 	a := &API{
-		machine:   cfg.Machine,
-		node:      cfg.Node,
-		scheduler: cfg.Scheduler,
-		hub:       cfg.Hub,
-		caller:    cfg.Caller,
-		cluster:   cfg.Cluster,
-		draining:  cfg.Draining,
-		waiting:   cfg.Waiting,
-		expiry:    cfg.Expiry,
-		scratch:   cfg.Scratch,
-		version:   cfg.Version,
-		memory:    cfg.Room,
-		drainTime: drainTime,
-		gatherer:  cfg.Gatherer,
-		log:       cfg.Log,
-		guard:     newGuard(cfg.Tokens, cfg.Hosts),
-		mux:       http.NewServeMux(),
+		machine:    cfg.Machine,
+		node:       cfg.Node,
+		scheduler:  cfg.Scheduler,
+		hub:        cfg.Hub,
+		caller:     cfg.Caller,
+		cluster:    cfg.Cluster,
+		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, expiry: cfg.Expiry},
+		scratch:    cfg.Scratch,
+		version:    cfg.Version,
+		memory:     cfg.Room,
+		drainTime:  drainTime,
+		gatherer:   cfg.Gatherer,
+		log:        cfg.Log,
+		guard:      newGuard(cfg.Tokens, cfg.Hosts),
+		mux:        http.NewServeMux(),
 	}
 	if a.guard.secret = cfg.Secret; a.guard.secret == nil {
 		a.guard.secret = func(string) ([]byte, error) { return nil, errNoSecret }
