@@ -52,7 +52,7 @@ export async function openTab(browser, url, namespace) {
   );
 
   const main = page.locator("main");
-  const dialog = page.locator("dialog").last();
+  const dialog = page.locator("dialog[open]").last();
   /** @param {string | RegExp} name */
   const button = (name, within = main) => within.getByRole("button", { name, exact: true });
 
@@ -69,7 +69,7 @@ export async function openTab(browser, url, namespace) {
     for (const [label, text] of Object.entries(fields)) await dialog.getByLabel(label).fill(text);
     const open = await dialog.elementHandle();
     await dialog.locator("footer button").last().press("Enter");
-    await open?.waitForElementState("hidden");
+    await until(() => open?.evaluate((e) => !e.isConnected));
   };
 
   /** Returns the lines for a terminal that a button shows for an action. @param {Locator} opener */

@@ -83,7 +83,7 @@ export async function namespaces_settings_and_theme({ page, api, go, see, button
   await page.getByLabel("Find a setting").fill("cancel_grace");
   await page.getByLabel("cancel_grace").fill("41s");
   await act("Set");
-  await see("By default");
+  await button("Reset").waitFor();
   assert.match(JSON.stringify(await api("GET", "/v1/settings")), /"41s"/);
   await act("Reset");
   await button("Reset").waitFor({ state: "detached" });
