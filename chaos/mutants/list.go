@@ -100,6 +100,11 @@ var mutants = []mutant{
 		edits: []edit{{"runs/service.go", `if events[i].Type != job.RunEnded {`, `if events[i].Type == job.RunSubmitted {`}},
 	},
 	{
+		name: "step", missing: "the third turn of a run submits the jobs of its steps twice",
+		invariants: "21", faults: "agent-kill", duration: "8s",
+		edits: []edit{{"runs/turn.go", `for i := range what.Runs {`, `if r.Turn == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range what.Runs {`}},
+	},
+	{
 		name: "turn", missing: "a turn of a run is recorded although the run has had another one since",
 		pkg: "./runs", test: "TestTurn_again",
 		edits: []edit{{"fsm/apply_run.go", `if old.Turn != c.Turn {`, `if false {`}},
