@@ -233,12 +233,9 @@ func (m *Machine) WokenRuns(ctx context.Context, until job.Time, after Woken, li
 	return list, err
 }
 
-// mostOfKey bounds how many runs of a key are looked at.
-const mostOfKey = 10_000
-
-// RunsOfKey returns the open runs of a workflow that share a key, by id. It may be a flush old.
-func (m *Machine) RunsOfKey(ctx context.Context, workflow job.Key, key string) ([]*job.Run, error) {
-	return m.runsOf(ctx, sqlRunsOfKey, keyOfRuns(workflow, key), mostOfKey)
+// RunsOfKey returns the oldest open runs of a workflow that share a key, up to limit. It may be a flush old.
+func (m *Machine) RunsOfKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
+	return m.runsOf(ctx, sqlRunsOfKey, keyOfRuns(workflow, key), limit)
 }
 
 // PendingRuns returns the runs of all namespaces that wait for their key, after a flush.

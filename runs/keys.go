@@ -137,10 +137,34 @@ func (t *term) admit(ctx context.Context, _ uint64) error {
 	}
 }
 
+// How many runs of a key are read: at first, and at most.
+const (
+	headOfKey = 128
+	mostOfKey = 20_000
+)
+
+// openRuns returns the runs of a key, oldest first. Of a long queue it returns only the head, which has more than
+// may begin: runs are admitted in order, so none goes on behind one that is pending.
+func (t *term) openRuns(ctx context.Context, x keyed) ([]*job.Run, error) {
+	read := func(limit int) ([]*job.Run, error) {
+		open, err := t.Machine.RunsOfKey(ctx, x.workflow, x.key, limit)
+		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !waitsForKey(r) }), err // since the last flush
+	}
+	if w := t.Machine.Workflow(x.workflow); w != nil {
+		d, err := t.Definitions.Of(ctx, x.workflow, w.Version)
+		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
+			head, err := read(headOfKey + d.Concurrency.Limit)
+			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && len(head[n-1].Inbox) == 0 {
+				return head, err
+			}
+		}
+	}
+	return read(mostOfKey)
+}
+
 // admitKey decides for the runs of a key: which begin, and what becomes of others while it is full.
 func (t *term) admitKey(ctx context.Context, x keyed) error {
-	open, err := t.Machine.RunsOfKey(ctx, x.workflow, x.key)
-	open = slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !waitsForKey(r) }) // since the last flush
+	open, err := t.openRuns(ctx, x)
 	if err != nil || len(open) == 0 {
 		return err
 	}
@@ -148,7 +172,7 @@ func (t *term) admitKey(ctx context.Context, x keyed) error {
 	tell := func(r *job.Run, word job.RunWord, text string) {
 		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: job.RunMessage{Word: word, Text: text}}})
 	}
-	going := 0
+	going, queued := 0, false
 	for _, r := range open {
 		if !waitsForKey(r) {
 			going++
@@ -166,13 +190,15 @@ func (t *term) admitKey(ctx context.Context, x keyed) error {
 				tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
 			}
 		case !waits:
-		case going < limit:
+		case going < limit && !queued:
 			tell(r, job.RunAdmit, "")
 			going++
 		case full == job.KeepNewest && i < len(open)-1:
 			tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
 		case full == job.DropWhenFull:
 			tell(r, job.RunCancel, fmt.Sprintf("run %d goes on with the same key", open[0].ID))
+		default:
+			queued = true // not even a run of a version with a higher limit passes it
 		}
 	}
 	if len(items) == 0 {

@@ -2,6 +2,7 @@ package runs
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -166,6 +167,50 @@ func TestTurn_again(t *testing.T) {
 		}
 		if jobs := b.round(); len(jobs) != 1 {
 			b.t.Errorf("%d jobs do the step", len(jobs))
+		}
+	})
+}
+
+// TestKeys_long: a long queue is served in order and within its limit, and only its head is read.
+func TestKeys_long(t *testing.T) {
+	playOnce(t, "{workflow: w, concurrency: {limit: 30}, steps: [{job: one}]}", true, func(b *bundle) {
+		var ids []job.ID
+		for range 180 {
+			ids = append(ids, b.start("{}"))
+		}
+		synctest.Wait()
+		if open, err := b.service.term.Load().openRuns(b.t.Context(), keyedOf(b.run(ids[0]))); err != nil || len(open) == len(ids) {
+			b.t.Errorf("%d runs are read, %v", len(open), err)
+		}
+		for want := range slices.Chunk(ids, 30) {
+			var got []job.ID
+			for _, j := range b.round() {
+				got = append(got, j.Of.Run)
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				b.t.Fatalf("runs %v go on, want %v", got, want)
+			}
+		}
+	})
+}
+
+// TestWaits_many: one event wakes many runs, in several proposals.
+func TestWaits_many(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}]}", true, func(b *bundle) {
+		for range turnsAtOnce + 1 {
+			b.start("{}")
+		}
+		synctest.Wait()
+		b.Refuse(func(items []command.Item) error {
+			if len(items) > turnsAtOnce {
+				b.t.Errorf("a proposal has %d items", len(items))
+			}
+			return nil
+		})
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		synctest.Wait()
+		if n := b.Machine.Workflow("w").Runs.Open(); n > 0 {
+			b.t.Errorf("%d runs still wait", n)
 		}
 	})
 }

@@ -194,10 +194,10 @@ func (t *term) heard(ctx context.Context, e *job.Event) {
 			}})
 		}
 	}
-	if len(items) == 0 {
-		return
-	}
-	if _, err := t.Propose(ctx, items...); err != nil && ctx.Err() == nil {
-		t.log.ErrorContext(ctx, "runs not told of an event", obs.Err(err))
+	// In parts, so that an event for which many wait does not fill the log ahead of everybody else.
+	for part := range slices.Chunk(items, turnsAtOnce) {
+		if !t.record(ctx, part...) {
+			return
+		}
 	}
 }
