@@ -231,7 +231,7 @@ func (f *jobStream) attempt(ctx context.Context, j *job.Job, alive <-chan time.T
 		}
 		if f.held == nil && f.s.buf.Len() < streamBuffer/2 {
 			runtime.Gosched() // fetchOutput offers the next part, if it has one
-			select { // what is there already goes into the same write
+			select {          // what is there already goes into the same write
 			case c, more := <-parts:
 				parts, err = f.take(parts, c, more)
 				continue
