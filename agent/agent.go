@@ -200,7 +200,7 @@ func (a *Agent) drain(refused <-chan error) error {
 	a.exec.drain("the agent is stopping")
 	timeout := time.NewTimer(a.cfg.DrainTimeout) // fires at once when negative
 	defer timeout.Stop()
-	awaited := []<-chan struct{}{a.exec.empty()}
+	awaited := append(a.calls.returned(), a.exec.empty())
 	if a.local != nil {
 		awaited = append(awaited, a.local.Drain())
 	}
@@ -222,9 +222,10 @@ func (a *Agent) drain(refused <-chan error) error {
 func (a *Agent) stopHandlers() {
 	a.exec.drain("the agent is stopping")
 	a.exec.abort()
+	a.calls.abort()
 	grace := time.NewTimer(stopGrace)
 	defer grace.Stop()
-	awaited := []<-chan struct{}{a.exec.idle()}
+	awaited := append(a.calls.returned(), a.exec.idle())
 	if a.local != nil {
 		awaited = append(awaited, a.local.Abort(&stopCause{why: ErrStopped}))
 	}
@@ -233,7 +234,7 @@ func (a *Agent) stopHandlers() {
 		case <-idle:
 		case <-grace.C:
 			runs, _ := a.exec.unfinished()
-			a.log.Warn("handlers don't return and are left behind", "count", runs)
+			a.log.Warn("handlers don't return and are left behind", "count", runs+len(a.calls.returned()))
 			return
 		}
 	}

@@ -19,6 +19,9 @@ type calls struct {
 
 	mu   sync.Mutex
 	open map[uint64]*call
+	// running are those whose handlers have not returned, of former connections too; each has a
+	// channel that is closed then.
+	running map[*call]chan struct{}
 }
 
 // call is one of them. What its handler says goes to whoever waits for the answer.
@@ -60,9 +63,9 @@ func (cs *calls) begin(m *wire.Call) {
 	}
 	cs.mu.Lock()
 	if cs.open == nil {
-		cs.open = make(map[uint64]*call)
+		cs.open, cs.running = make(map[uint64]*call), make(map[*call]chan struct{})
 	}
-	cs.open[m.Call] = c
+	cs.open[m.Call], cs.running[c] = c, make(chan struct{})
 	cs.mu.Unlock()
 	raw := &RawJob{
 		Type: m.Type, Attempt: 1, MaxAttempts: 1, Payload: m.Payload, PayloadBytes: m.PayloadBytes,
@@ -74,12 +77,33 @@ func (cs *calls) begin(m *wire.Call) {
 			cancel(nil)
 			cs.mu.Lock()
 			defer cs.mu.Unlock()
+			close(cs.running[c])
+			delete(cs.running, c)
 			if cs.open[m.Call] == c {
 				delete(cs.open, m.Call)
 			}
 		}()
 		c.answer(h, raw)
 	}()
+}
+
+// returned returns a channel for each handler that runs, which is closed when it has returned.
+func (cs *calls) returned() (all []<-chan struct{}) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, done := range cs.running {
+		all = append(all, done)
+	}
+	return all
+}
+
+// abort tells all handlers to stop, because the agent ends.
+func (cs *calls) abort() {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for c := range cs.running {
+		c.cancel(&stopCause{why: ErrStopped})
+	}
 }
 
 // answer calls the handler, and tells what became of it.

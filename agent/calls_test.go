@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -36,4 +37,28 @@ func TestCall_afterReconnect(t *testing.T) {
 		free <- "the second"
 		expectAll(t, "messages of the other", l.kinds(), "chunk", "chunk", "reply")
 	})
+}
+
+func TestCall_whileDraining(t *testing.T) {
+	for name, finishes := range map[string]bool{"it is answered before the goodbye": true, "it is stopped when the time is over": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHold()
+				n := start(t, Config{Slots: 1, DrainTimeout: time.Second}, func(a *Agent) { Handle(a, "hold", h.run) })
+				l := n.welcomed()
+				l.send(wire.Message{Call: &wire.Call{Call: 1, Type: "hold"}})
+				synctest.Wait()
+				n.stop()
+				expectAll(t, "messages", l.kinds(), "drain")
+				if finishes {
+					h.free <- nil
+				}
+				expect(t, "Run", n.wait(), nil)
+				last := l.all()
+				if len(last) != 2 || last[0].Reply == nil || (last[0].Reply.Outcome == "completed") != finishes || last[1].Bye == nil {
+					t.Errorf("last words: %+v", last)
+				}
+			})
+		})
+	}
 }

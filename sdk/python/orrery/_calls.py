@@ -197,6 +197,16 @@ class Calls:
     def _close(self, call: Call) -> None:
         if call.over and self._open.get(call.id) is call:
             del self._open[call.id]
+            self._bell.ring()
+
+    async def answered(self) -> None:
+        """Waits until no call is open. Unlike the other methods it takes the lock itself."""
+        while True:
+            with self._executor.lock:
+                if not self._open:
+                    return
+                change = self._bell.next()
+            await change
 
     def allow(self, m: dict[str, Any]) -> None:
         """Gives a call new credit."""

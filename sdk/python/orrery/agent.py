@@ -201,7 +201,7 @@ class Agent:
             if not ended.done():
                 log.info("draining")
                 e.drain("the agent is stopping")
-                await _first(ended, hurry.wait(), e.until(lambda: not e.holdings), timeout=self._drain_timeout)
+                await _first(ended, hurry.wait(), self._finished(e, calls), timeout=self._drain_timeout)
         finally:
             for number in handled:
                 loop.remove_signal_handler(number)
@@ -212,6 +212,12 @@ class Agent:
             ended.result()
         except Fatal as why:
             raise Refused(why.code, str(why)) from None
+
+    @staticmethod
+    async def _finished(e: Executor, calls: Calls) -> None:
+        """Waits until all jobs and calls of an agent that takes no new ones are done."""
+        await e.until(lambda: not e.holdings)
+        await calls.answered()
 
     async def _stop(self, link: Link, e: Executor, calls: Calls, heartbeats: Heartbeats, polite: bool) -> None:
         """Tells all handlers to stop, waits a little for them, and says goodbye."""

@@ -13,7 +13,7 @@ from nodes import SDK, binary
 # What the agent of the example doesn't have.
 _ABSENT = {
     "calls", "calls-credit", "checkpoints", "failures", "hello", "log", "log-resend", "log-without-ack", "messagepack",
-    "progress", "snooze", "output", "calls-input",
+    "progress", "snooze", "output", "calls-input", "calls-drain",
 }  # fmt: skip
 
 

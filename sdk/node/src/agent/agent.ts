@@ -79,7 +79,12 @@ export class Agent {
 		});
 		const silent = () => this.#session?.fail(new Error("the node does not answer heartbeats"));
 		this.#beats = new Heartbeats(this.#exec, () => s.gauges?.() ?? {}, silent);
-		this.#calls = new Calls(this.#exec.handlers, () => this.#exec.draining, (message) => this.#out.send(message));
+		this.#calls = new Calls(
+			this.#exec.handlers,
+			() => this.#exec.draining,
+			(message) => this.#out.send(message),
+			() => this.#changed(),
+		);
 		this.#nodes = new Nodes(s.addrs);
 	}
 
@@ -149,7 +154,7 @@ export class Agent {
 			await this.#when(() => this.#leaving || this.#closing || refused !== undefined);
 			if (refused === undefined) {
 				this.#exec.draining = true;
-				await this.#when(() => this.#exec.empty || this.#closing || refused !== undefined, this.#settings.drainTimeout);
+				await this.#when(() => (this.#exec.empty && this.#calls.idle) || this.#closing || refused !== undefined, this.#settings.drainTimeout);
 			}
 			await this.#stopAll(refused === undefined);
 		} finally {

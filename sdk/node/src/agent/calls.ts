@@ -15,12 +15,19 @@ type Send = (message: string) => void;
  */
 export class Calls {
 	readonly #open = new Map<string, OpenCall>();
+	readonly #running = new Set<OpenCall>();
 
 	constructor(
 		readonly handlers: ReadonlyMap<string, Execute>,
 		readonly draining: () => boolean,
 		readonly send: Send,
+		readonly answered: () => void,
 	) {}
+
+	/** No handler runs, also none that was called over a former connection. */
+	get idle(): boolean {
+		return this.#running.size === 0;
+	}
 
 	/** Has the handler of a call's type answer it. */
 	begin(m: Call): void {
@@ -38,7 +45,10 @@ export class Calls {
 		} else {
 			const call = new OpenCall(id, m, this.send);
 			this.#open.set(id, call);
+			this.#running.add(call);
 			void call.answer(handler, m).finally(() => {
+				this.#running.delete(call);
+				this.answered();
 				if (this.#open.get(id) === call) {
 					this.#open.delete(id);
 				}
@@ -74,7 +84,7 @@ export class Calls {
 
 	/** Tells all handlers to stop, because the agent ends. */
 	stop(): void {
-		for (const call of this.#open.values()) {
+		for (const call of this.#running) {
 			call.leave("stopped");
 		}
 	}
