@@ -222,7 +222,7 @@ const instructMost = 1000
 // instructAgents records what is said of all agents that the selector takes.
 func (a *API) instructAgents(read instructions) handler {
 	return func(w *response, r *http.Request, q *query) error {
-		s, dry := q.selector("selector"), q.boolean("dry_run", false)
+		s, dry := q.selector(), q.boolean("dry_run", false)
 		if s == nil && len(q.fields) == 0 {
 			q.fail("missing_parameter", "selector", "is required; id=* takes every agent")
 		}

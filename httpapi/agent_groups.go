@@ -64,7 +64,7 @@ func (a *API) groupAgents(w *response, r *http.Request, q *query) error {
 	if _, err := accept(r, typeJSON); err != nil {
 		return err
 	}
-	s, by, gauge := q.selector("selector"), q.value("by", job.MaxName), q.value("gauge", job.MaxName)
+	s, by, gauge := q.selector(), q.value("by", job.MaxName), q.value("gauge", job.MaxName)
 	if err := a.fresh(r.Context(), w, q, false); err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 	if _, err := accept(r, typeJSON); err != nil {
 		return err
 	}
-	s := q.selector("selector")
+	s := q.selector()
 	limit, scope, after := int(q.number("limit", 0, 1, maxPage)), q.scope("agents"), ""
 	if text, ok := q.text("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {

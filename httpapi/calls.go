@@ -231,7 +231,7 @@ func (a *API) callAgents(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	s := q.selector("selector")
+	s := q.selector()
 	c.enough = int(q.number("enough", 0, 1, 1<<20))
 	target, _ := q.text("target")
 	all := a.agentsIn(w.namespace)

@@ -14,12 +14,12 @@ var selectorParam = param{
 	doc: "Which agents: terms that must all fit, or an expression in CEL. docs/agents.md has both.",
 }
 
-// selector reads a parameter such as "env=prod,group!=web"; nil takes every agent.
-func (q *query) selector(name string) *selector.Selector {
-	text, _ := q.text(name)
+// selector reads selectorParam, such as "env=prod,group!=web"; nil takes every agent.
+func (q *query) selector() *selector.Selector {
+	text, _ := q.text(selectorParam.name)
 	s, err := selector.Parse(text)
 	if err != nil {
-		q.fail("invalid_selector", name, "%v", err)
+		q.fail("invalid_selector", selectorParam.name, "%v", err)
 	}
 	return s
 }
