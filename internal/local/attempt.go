@@ -163,8 +163,13 @@ func (r *Runner) supersede(e *entry) {
 		cancel(r.cfg.Superseded)
 		return
 	}
+	r.giveUp(e, job.TickSkipped, "a newer tick took its place while it waited")
+}
+
+// giveUp ends a job that does not run. The tick of one that never began gets the action instead.
+func (r *Runner) giveUp(e *entry, action job.TickAction, reason string) {
 	if e.last() == nil {
-		e.Tick.Job, e.Tick.Action, e.Tick.Reason = nil, job.TickSkipped.String(), "a newer tick took its place while it waited"
+		e.Tick.Job, e.Tick.Action, e.Tick.Reason = nil, action.String(), reason
 	}
 	e.end()
 	r.saveOrKeep(e)

@@ -230,6 +230,26 @@ func TestRunner(t *testing.T) {
 			executed: "1 4", reported: "1 completed, 2-3 paused, 4 completed",
 		},
 		{
+			name:     "a pause gives up the tick that waits for another one",
+			setup:    overlap(job.OverlapQueueOne),
+			play:     func(b *bundle) { b.until(2); b.row.Paused = true; b.tell(); b.until(6) },
+			executed: "1", reported: "1 completed, 2 paused",
+		},
+		{
+			name: "a process hears what has changed before it catches up",
+			play: func(b *bundle) {
+				b.until(1)
+				b.kill()
+				b.until(4)
+				b.start()
+				synctest.Wait()
+				b.row.Paused = true
+				b.tell()
+				b.until(5)
+			},
+			executed: "1", reported: "1 completed",
+		},
+		{
 			name:     "new times plan nothing in the past",
 			setup:    func(b *bundle) { b.row.Expressions = []string{"@daily"} },
 			play:     func(b *bundle) { b.until(3); b.row.Expressions = []string{"* * * * *"}; b.tell(); b.until(4) },

@@ -17,6 +17,9 @@ const (
 	// askEvery is how often the agent asks whether its schedules have changed. The leader says so
 	// by itself, but that may be lost.
 	askEvery = 30 * time.Second
+	// firstWait is how long a new process waits for its schedules before it goes by those on its
+	// disk: they may have been paused or changed while it did not run.
+	firstWait = time.Second
 )
 
 // Config is what a Runner is made of. Everything must be set.
@@ -53,6 +56,7 @@ type Runner struct {
 	// version is that of the list that they are from; "" before this process has got one.
 	version string
 	asked   time.Time
+	opened  time.Time
 	used    int64 // bytes of ticks on disk
 	running map[*entry]context.CancelCauseFunc
 	// draining means that nothing is decided or begun. idle is closed once nothing runs then.
@@ -67,7 +71,7 @@ type Runner struct {
 func Open(cfg Config) (*Runner, error) {
 	r := &Runner{
 		cfg: cfg, calls: make(chan func()), done: make(chan struct{}), wake: make(chan struct{}, 1),
-		running: make(map[*entry]context.CancelCauseFunc), idle: make(chan struct{}),
+		running: make(map[*entry]context.CancelCauseFunc), idle: make(chan struct{}), opened: time.Now(),
 	}
 	if err := r.load(); err != nil {
 		return nil, err
@@ -102,7 +106,7 @@ func (r *Runner) Run(ctx context.Context) {
 
 // advance decides the ticks that are due, and begins the attempts that may.
 func (r *Runner) advance(ctx context.Context) error {
-	if r.draining {
+	if r.draining || r.starting() > 0 {
 		return nil
 	}
 	var errs []error
@@ -112,10 +116,21 @@ func (r *Runner) advance(ctx context.Context) error {
 	return errors.Join(append(errs, r.fill(ctx))...)
 }
 
+// starting returns how much longer this process waits for its schedules.
+func (r *Runner) starting() time.Duration {
+	if r.version != "" {
+		return 0
+	}
+	return firstWait - time.Since(r.opened)
+}
+
 // sleep returns how long there is nothing to do.
 func (r *Runner) sleep() time.Duration {
 	if len(r.schedules) == 0 {
 		return askEvery
+	}
+	if left := r.starting(); left > 0 {
+		return left
 	}
 	wait, from := maxSleep, now()
 	if r.draining || r.failing {
@@ -141,15 +156,13 @@ func (r *Runner) logTrouble(err error) {
 	r.failing = err != nil
 }
 
-// do runs f in Run's goroutine. It reports false when that has ended.
-func (r *Runner) do(f func()) bool {
+// do runs f in Run's goroutine, unless that has ended.
+func (r *Runner) do(f func()) {
 	ran := make(chan struct{})
 	select {
 	case r.calls <- func() { f(); close(ran) }:
 		<-ran
-		return true
 	case <-r.done:
-		return false
 	}
 }
 

@@ -199,6 +199,9 @@ func (r *Runner) set(row *job.Schedule, sent job.Time) error {
 		return err
 	}
 	s.definition, s.rule, s.announced = next, rule, 0
+	if n := len(s.open); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.open[n-1].last() == nil {
+		r.giveUp(s.open[n-1], job.TickPaused, "the schedule was paused while it waited")
+	}
 	return nil
 }
 
