@@ -183,10 +183,11 @@ func TestCalled(t *testing.T) {
 		if got := agenttest.Run(t, count, agenttest.Job{Called: true, Payload: 0, Timeout: time.Hour}); got.State != "timed_out" {
 			t.Errorf("got %+v", got)
 		}
-		for _, end := range []func(*agenttest.Attempt){(*agenttest.Attempt).Stop, (*agenttest.Attempt).LoseLease} {
+		// An agent that stops tells the caller; one that is cut off can't.
+		for want, end := range map[string]func(*agenttest.Attempt){"cancelled": (*agenttest.Attempt).Stop, "": (*agenttest.Attempt).LoseLease} {
 			at = agenttest.Start(t, count, agenttest.Job{Called: true, Payload: 0})
 			end(at)
-			if got := at.Wait(); got.State != "" {
+			if got := at.Wait(); got.State != want {
 				t.Errorf("got %+v", got)
 			}
 		}
