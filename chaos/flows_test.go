@@ -144,7 +144,7 @@ steps:
 `, model: func(in *flowInput, _ *flowSeen) flowSeen {
 			x := chain(in, "a", "b")
 			if in.fails(3) {
-				x.state, x.failed = job.RunFailed, append(x.failed, "c")
+				x.state, x.output, x.failed = job.RunFailed, "", append(x.failed, "c")
 			} else {
 				x.done = append(x.done, "c")
 			}
@@ -288,12 +288,17 @@ func undoneFlows() []flow {
 			return x
 		}},
 		{name: "flow-cancelled", steer: cancelsRun, source: threeUndone, model: func(in *flowInput, seen *flowSeen) flowSeen {
-			if seen.state == job.RunCompleted { // it was faster
-				return chain(&flowInput{}, "a", "b", "c")
+			// It goes its way as far as it comes, which may be to its end.
+			x := chain(in, "a", "b", "c")
+			if seen.state == job.RunCancelled {
+				x.state, x.output = job.RunCancelled, ""
+				if len(seen.failed) == 0 {
+					x.done, x.failed = x.done[:min(len(seen.done), len(x.done))], nil
+				}
 			}
-			names := []string{"a", "b", "c"}
-			x := flowSeen{state: job.RunCancelled, done: names[:min(len(seen.done), 3)]}
-			x.undone = undone(x.done)
+			if x.state != job.RunCompleted {
+				x.undone = undone(x.done)
+			}
 			return x
 		}},
 		{name: "flow-deep", source: `on_failure: compensate
