@@ -56,13 +56,15 @@ type flowSeen struct {
 	done, failed, undone []string
 }
 
+// flowHead begins every definition. Steps go before other jobs: faults leave a backlog of half a
+// minute, through which a run would wait once for each of its steps.
 const flowHead = `workflow: %s
 input:
   token: {type: string}
   n: {type: integer}
   items: {type: array, items: {type: string}}
   bad: {type: array, items: {type: integer}}
-defaults: {max_attempts: 20, retry: {backoff: fixed, initial: 50ms}}
+defaults: {priority: 9, max_attempts: 20, retry: {backoff: fixed, initial: 50ms}}
 `
 
 // definition is the whole text of a workflow.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,7 +40,7 @@ func newJobLoad(addrs []string, pause time.Duration) *jobLoad {
 func (l *jobLoad) client(r *rand.Rand) *client.Client {
 	addrs := append([]string(nil), l.addrs...)
 	r.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
-	c, err := client.New(client.Config{Insecure: true, Token: token, Addrs: addrs, Timeout: 10 * time.Second})
+	c, err := client.New(client.Config{Insecure: true, Token: token, Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooled})
 	if err != nil {
 		panic(err)
 	}
@@ -154,3 +155,7 @@ func pauseFor(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+// pooled has the connections of the load's clients. Many of those make one request only, and each
+// would leave a connection open.
+var pooled = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}

@@ -197,7 +197,10 @@ func (n *network) serveBoth(party, target string) (string, error) {
 // carry joins a connection with the party behind the proxy.
 func (n *network) carry(c net.Conn, to, target string) {
 	defer c.Close()
-	from := ownerOf(c)
+	from := clients // nobody else reaches a proxy from a namespace, and asking the kernel is slow
+	if n.spaces == nil {
+		from = ownerOf(c)
+	}
 	if from == "" {
 		return // it is gone already
 	}
