@@ -158,7 +158,7 @@ func TestSticky(t *testing.T) {
 					a := b.agent("a", 1)
 					b.submit(spec)
 					a.take()
-					other := b.agent("b", 1)
+					other := b.agent("b", 2) // the job of a lost agent comes back, and may be first
 					second := b.submit(spec)
 					b.is(second, job.Pending)
 					away(b, a)
