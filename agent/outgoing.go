@@ -158,7 +158,7 @@ func (f *frame) addLines(at *attempt) (more bool) {
 
 // next fills f and reports whether there is anything to write. The order matters:
 // control messages first, so that a heartbeat never waits for logs; then results,
-// each after the log of its attempt; then lines and progress of running attempts.
+// each after the output and the log of its attempt; then lines and progress of running attempts.
 func (o *outgoing) next(f *frame) bool {
 	f.reset()
 	o.mu.Lock()
@@ -179,7 +179,7 @@ func (o *outgoing) next(f *frame) bool {
 	n = 0
 	for _, at := range o.results {
 		size := at.result.Msgsize()
-		if f.addLines(at) || f.full(size) {
+		if o.hasOutput(at.result) || f.addLines(at) || f.full(size) {
 			break
 		}
 		if !at.revoked.Load() {
@@ -201,6 +201,12 @@ func (o *outgoing) next(f *frame) bool {
 		o.checkFlushed()
 	}
 	return o.busy
+}
+
+// hasOutput reports whether output of a result's job is still queued: the node takes none after
+// the result. o.mu is held.
+func (o *outgoing) hasOutput(r *wire.Result) bool {
+	return r.Sent > 0 && slices.ContainsFunc(o.control, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
 }
 
 // flushed returns a channel that is closed as soon as everything queued has been
