@@ -135,14 +135,18 @@ tests() { go test -timeout 15m ./...; }
 # two goroutines of a bubble that find a timer due at the same moment share one context
 # of the race detector, which crashes. Races are found by what happens before what,
 # which one processor shows as well.
+#
+# SQLite itself, which is translated C, is not instrumented: that made tests with a
+# database three to four times slower.
 race() {
 	local all bubbles others status=0
+	local flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false -short -timeout 15m)
 	all=$(go list ./...)
 	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!bench/peers' | xargs -n1 dirname | sort -u |
 		sed 's|^|./|' | xargs go list)
 	others=$(grep -vxF "$bubbles" <<<"$all")
-	CGO_ENABLED=1 xargs go test -race -short -timeout 15m <<<"$others" || status=1
-	CGO_ENABLED=1 xargs go test -race -short -cpu 1 -timeout 15m <<<"$bubbles" || status=1
+	CGO_ENABLED=1 xargs go test "${flags[@]}" <<<"$others" || status=1
+	CGO_ENABLED=1 xargs go test "${flags[@]}" -cpu 1 <<<"$bubbles" || status=1
 	return $status
 }
 
