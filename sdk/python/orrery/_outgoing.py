@@ -44,7 +44,10 @@ class Outgoing:
         self._wake = wake
         self.linked = False
         self._control: deque[bytes] = deque()
-        self._results: deque[Held] = deque()
+        # How many control messages have left. Each result says how many must have before it: the
+        # output of its job is among them, and the node takes none after the result.
+        self._taken = 0
+        self._results: deque[tuple[Held, int]] = deque()
         self._logging: deque[Held] = deque()
         self._busy = False
 
@@ -56,7 +59,7 @@ class Outgoing:
 
     def again(self, results: list[Held]) -> None:
         """Queues all results once more."""
-        self._results = deque(results)
+        self._results = deque((at, self._taken + len(self._control)) for at in results)
         self._wake()
 
     def end(self) -> None:
@@ -82,7 +85,7 @@ class Outgoing:
     def report(self, at: Held) -> None:
         """Queues the result of an attempt."""
         if self.linked:
-            self._results.append(at)
+            self._results.append((at, self._taken + len(self._control)))
             self._wake()
 
     def touch(self, at: Held) -> None:
@@ -99,9 +102,10 @@ class Outgoing:
         frame = _Frame()
         while self._control and frame.room(len(self._control[0])):
             frame.add(self._control.popleft())
+            self._taken += 1
         while self._results:
-            at = self._results[0]
-            if self._add_lines(frame, at) or not frame.room(len(at.result)):
+            at, after = self._results[0]
+            if self._taken < after or self._add_lines(frame, at) or not frame.room(len(at.result)):
                 break
             if not at.revoked:
                 frame.add(at.result)

@@ -61,7 +61,10 @@ class Frame {
 export class Outgoing {
 	#link: Link | undefined;
 	#control: string[] = [];
-	#results: Attempt[] = [];
+	/** How many control messages have left. */
+	#taken = 0;
+	/** Each follows so many control messages: its job's output is among them, and the node takes none after a result. */
+	#results: { attempt: Attempt; after: number }[] = [];
 	readonly #logging = new Set<Attempt>();
 	#due: "no" | "soon" | "now" = "no";
 	/** Frames that have not left. */
@@ -82,7 +85,7 @@ export class Outgoing {
 
 	/** Queues all results once more, for a new leader. */
 	again(results: Attempt[]): void {
-		this.#results = results;
+		this.#results = results.map((attempt) => ({ attempt, after: this.#taken + this.#control.length }));
 		this.#soon();
 	}
 
@@ -104,7 +107,7 @@ export class Outgoing {
 	/** Queues the result of an attempt. */
 	report(attempt: Attempt): void {
 		if (this.#link) {
-			this.#results.push(attempt);
+			this.#results.push({ attempt, after: this.#taken + this.#control.length });
 			this.#soon();
 		}
 	}
@@ -171,8 +174,9 @@ export class Outgoing {
 			n++;
 		}
 		this.#control.splice(0, n);
-		for (n = 0; n < this.#results.length; n++) {
-			const attempt = this.#results[n]!;
+		this.#taken += n;
+		for (n = 0; n < this.#results.length && this.#results[n]!.after <= this.#taken; n++) {
+			const { attempt } = this.#results[n]!;
 			if (!frame.addLines(attempt) || (!attempt.revoked && attempt.result !== undefined && !frame.add(attempt.result))) {
 				break;
 			}
