@@ -23,7 +23,8 @@ func testDeposedLeader(t *testing.T) {
 	}})
 	both := 0
 	h.under(1, 24, 12, func(*rand.Rand) {
-		for range 2 {
+		// Raft draws its timeouts: in some rounds the old leader has stepped down before there is a new one.
+		for round := 0; round < 2 || both == 0 && round < 100; round++ {
 			l := h.c.Leader()
 			others := h.c.Followers()
 			for _, f := range others {
