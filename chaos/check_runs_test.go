@@ -122,12 +122,12 @@ func (e *env) checkRuns(ctx context.Context) {
 	ended := map[job.RunState]int{}
 	for _, x := range e.flows.runs {
 		list := has[x.in.Token]
-		if delete(has, x.in.Token); x.id != 0 && (len(list) != 1 || list[0].ID != x.id) || len(list) > 1 {
+		if delete(has, x.in.Token); len(list) != 1 || list[0].ID != x.id {
 			e.found.violated(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.in.Token, x.id)
 			continue
 		}
-		if len(list) == 0 || x.id == 0 && x.steer != nil || e.flows.late[x.in.Token] {
-			continue // nobody knew of it, to steer it, or it still waits
+		if e.flows.late[x.in.Token] {
+			continue // it still waits
 		}
 		ended[list[0].State]++
 		seen := did[x.in.Token]

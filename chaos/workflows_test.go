@@ -33,7 +33,7 @@ type flowLoad struct {
 type flowRun struct {
 	*flow
 	in flowInput
-	// id is zero when nobody has answered: it may be there all the same.
+	// id is zero until somebody has answered.
 	id job.ID
 }
 
@@ -89,7 +89,8 @@ func someInput(r *rand.Rand, token string) flowInput {
 	return in
 }
 
-// begin asks for a run with a key, of several nodes at once now and then: there must be one.
+// begin asks for a run with a key, of several nodes at once now and then: there must be one. It asks until it is
+// answered, also when the load ends meanwhile: a run that nobody knows of would wait for its signal for ever.
 func (l *flowLoad) begin(ctx context.Context, r *rand.Rand, x *flowRun) {
 	l.mu.Lock()
 	l.runs = append(l.runs, x)
@@ -97,12 +98,15 @@ func (l *flowLoad) begin(ctx context.Context, r *rand.Rand, x *flowRun) {
 	ids := make([]job.ID, 1+r.IntN(3)/2)
 	var wg sync.WaitGroup
 	for i := range ids {
-		c := l.load.client(r)
+		own := rand.New(rand.NewPCG(r.Uint64(), 0))
 		wg.Go(func() {
-			got, err := c.StartRun(ctx, x.name, &x.in, client.RunOptions{Tags: []string{x.in.Token}, Key: x.in.Token})
-			if err == nil {
-				ids[i] = got.ID
-			}
+			l.certainly(ctx, own, "beginning a run", func(ctx context.Context, c *client.Client) error {
+				got, err := c.StartRun(ctx, x.name, &x.in, client.RunOptions{Tags: []string{x.in.Token}, Key: x.in.Token})
+				if err == nil {
+					ids[i] = got.ID
+				}
+				return err
+			})
 		})
 	}
 	wg.Wait()
