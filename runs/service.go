@@ -64,6 +64,8 @@ type term struct {
 	keys   *keys
 	acts   *acts
 	watch  *watch
+	// lastOther is the job.Time of the last turn for which steps with many items make way.
+	lastOther atomic.Int64
 }
 
 // shards is how many goroutines look at runs: while one waits for its entry to be recorded, others

@@ -3,6 +3,7 @@ package runs
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
@@ -26,14 +27,21 @@ type shard struct {
 	kick    chan struct{}
 	// adopted are runs that had a turn elsewhere, and wait for something that the leader has to know.
 	adopted map[job.ID]struct{}
+	// resting are runs that make way for others (fair.go).
+	resting map[job.ID]struct{}
 
 	// memories are of runs that were looked at lately, and kept is how large they are together; the goroutine's.
 	memories map[job.ID]*workflow.Memory
 	kept     int
+	// paced is when the items that were begun would all have been at itemPace; the goroutine's.
+	paced time.Time
 }
 
 func newShard() *shard {
-	return &shard{waiting: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), adopted: make(map[job.ID]struct{}), memories: make(map[job.ID]*workflow.Memory)}
+	return &shard{
+		waiting: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), adopted: make(map[job.ID]struct{}),
+		resting: make(map[job.ID]struct{}), memories: make(map[job.ID]*workflow.Memory),
+	}
 }
 
 // add has a run looked at, once however often it is added meanwhile.

@@ -38,6 +38,9 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 	var items []command.Item
 	var made []*turn
 	for _, id := range ids {
+		if s.rests(id) {
+			continue
+		}
 		x, err := t.decide(ctx, s, id)
 		switch {
 		case err != nil && ctx.Err() == nil:
@@ -65,6 +68,7 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 			s.add(x.run.ID) // it is another one now
 			continue
 		}
+		t.makeWay(s, x)
 		t.metrics.turns.Inc()
 		t.recorded(ctx, x)
 	}
@@ -156,7 +160,9 @@ func (t *term) turnOf(ctx context.Context, r *job.Run, w *world) (x *turn, err e
 	if idle(r, what) {
 		return nil, nil //nolint:nilnil // nothing has changed
 	}
-	return x, t.commands(ctx, x, what, w)
+	err = t.commands(ctx, x, what, w)
+	t.noteOther(x, w.now)
+	return x, err
 }
 
 // idle reports whether a turn changes nothing.
