@@ -128,6 +128,7 @@ func (s *session) trimLines(g *gathered) {
 		g.lines = g.lines[1:]
 		g.size -= size
 		s.pending -= size
+		s.surplus += size
 		s.hub.metrics.logDropped.Inc()
 	}
 }

@@ -3,6 +3,7 @@ package agentconn
 import (
 	"context"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 
@@ -84,7 +85,53 @@ func (s *session) restrain(ctx context.Context) {
 			Code: "too_much_noise", Ignored: "result", Message: "the node reads slowly, because most of what this agent says is of no use: results of attempts that it was not given, answers to calls that are over, messages that an agent does not send",
 		}}})
 	}
-	t := time.NewTimer(pause)
+	s.pause(pause)
+}
+
+// doorPause is how long a request to connect waits that comes from a machine whose agents keep breaking rules. Such
+// an agent may take a new id each time, or not stay for the pause after its hello. It is short, because good agents
+// may have the same address.
+const doorPause = 250 * time.Millisecond
+
+// machineOf is the name in noise of where a connection comes from; no agent has such an id.
+func machineOf(remote string) string {
+	host, _, _ := net.SplitHostPort(remote)
+	return " " + host
+}
+
+// holdAtDoor waits before a connection is upgraded, when its machine has made much noise.
+func (h *Hub) holdAtDoor(remote string) {
+	if h.noise.add(time.Now(), machineOf(remote), 0) > 0 {
+		h.metrics.noisy.Inc()
+		time.Sleep(doorPause)
+	}
+}
+
+// blame counts a connection that has ended with an error.
+func (s *session) blame(e *wire.Error) {
+	if s.agent != "" {
+		s.hub.noise.add(time.Now(), s.agent, faultNoise)
+	}
+	if e.Fatal {
+		s.hub.noise.add(time.Now(), machineOf(s.remote), faultNoise)
+	}
+}
+
+// surplusRate is how many bytes of log lines that are not recorded are read from an agent per second. It is far above
+// noiseRate because such an agent breaks no rule: its heartbeats wait behind some megabytes in the sockets, and must
+// not come late.
+const surplusRate = 16 << 20
+
+// paceLogs waits for as long as the lines that were left out may take. Their handler waits in turn, as at a slow pipe.
+func (s *session) paceLogs() {
+	if pause := time.Duration(s.surplus) * time.Second / surplusRate; pause >= time.Millisecond {
+		s.surplus = 0
+		s.pause(pause)
+	}
+}
+
+func (s *session) pause(d time.Duration) {
+	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:

@@ -1,6 +1,8 @@
 package agentconn
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,5 +88,45 @@ func TestBadAgent_floods(t *testing.T) {
 				t.Errorf("%v pauses, want 1", counted.Counter.GetValue())
 			}
 		})
+	}
+}
+
+// TestBadAgent_logsEndlessly sends far more lines than are recorded: they are read no faster than surplusRate, and what
+// follows them arrives.
+func TestBadAgent_logsEndlessly(t *testing.T) {
+	const line, surplus = 32 << 10, surplusRate / 2
+	b := setup(t)
+	p := b.welcomed(t, "a1")
+	text, began := strings.Repeat("x", line), time.Now()
+	for seq := range int64((logBurst + logTail + surplus) / line) {
+		p.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
+	}
+	p.send(t, wire.Message{Beat: &wire.Beat{}})
+	if e := p.receive(t)[0].Error; e == nil || e.Code != "unexpected_message" {
+		t.Fatalf("the answer to what follows the lines is %+v", e)
+	}
+	if took := time.Since(began); took < time.Second/2 { // a slow machine can't make this fail
+		t.Errorf("%d bytes too many were read in %s", surplus, took)
+	}
+}
+
+// TestBadAgent_comesBackAsAnother breaks a rule under a new id each time: its machine has to wait, and still gets in.
+func TestBadAgent_comesBackAsAnother(t *testing.T) {
+	b := setup(t)
+	var pauses dto.Metric
+	for i := 0; pauses.GetCounter().GetValue() == 0; i++ {
+		if i == 50*noiseBurst/faultNoise {
+			t.Fatalf("no pause after %d faults", i)
+		}
+		p := b.welcomed(t, fmt.Sprint("bad-", i))
+		if err := p.conn.Write(t.Context(), websocket.MessageBinary, []byte("no frame")); err != nil {
+			t.Fatal(err)
+		}
+		p.receive(t) // the reason
+		p.conn.CloseNow()
+		b.leader.ended(t)
+		if err := b.hub.metrics.noisy.Write(&pauses); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -62,6 +62,7 @@ type heard struct {
 	useless    int
 	restrained bool
 	beat       time.Time // the last heartbeat
+	surplus    int       // bytes of log lines that were left out since the last pause
 }
 
 // greeted is what a session is called and whose it is. The reader sets it when it has the hello,
@@ -172,6 +173,7 @@ func (s *session) read(ctx context.Context) {
 			if s.useless > 0 {
 				s.restrain(ctx)
 			}
+			s.paceLogs()
 			s.touch()
 		}
 	}
@@ -328,8 +330,8 @@ func (s *session) finish(ctx context.Context) {
 
 	s.hub.forget(s)
 	s.hub.metrics.closed.WithLabelValues(e.code).Inc()
-	if e.last.Error != nil && s.agent != "" {
-		s.hub.noise.add(time.Now(), s.agent, faultNoise)
+	if e.last.Error != nil {
+		s.blame(e.last.Error)
 	}
 	level := slog.LevelInfo
 	if e.last.Error != nil {

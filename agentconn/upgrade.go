@@ -38,6 +38,7 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"offer the subprotocol "+strings.Join(wire.Subprotocols(), " or ")+" in Sec-WebSocket-Protocol")
 		return
 	}
+	h.holdAtDoor(r.RemoteAddr)
 	s := &session{
 		hub:     h,
 		origin:  origin{remote: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
@@ -120,8 +121,15 @@ const maxDiscarded = 2 * wire.MaxFrame
 // Read implements io.Reader.
 func (c *socket) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.refused.Load() && c.discarded.Add(int64(n)) > maxDiscarded {
+	if !c.refused.Load() {
+		return n, err
+	}
+	all := c.discarded.Add(int64(n))
+	if all > maxDiscarded {
 		return 0, net.ErrClosed
+	}
+	if all%(surplusRate/1000) < int64(n) { // a millisecond's worth is full
+		time.Sleep(time.Millisecond)
 	}
 	return n, err
 }
