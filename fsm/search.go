@@ -351,6 +351,9 @@ func (x *search) mayHave(doc []byte) bool {
 	if !has(f.CorrelationID) || !hasFold(doc, f.Text) {
 		return false
 	}
+	if len(f.Types) > 0 && !slices.ContainsFunc(f.Types, has) {
+		return false
+	}
 	for _, t := range f.Tags {
 		if !has(t) {
 			return false

@@ -133,6 +133,7 @@ func (a *API) listDeadLetters(w *response, r *http.Request, q *query) error {
 	if err := a.fresh(r.Context(), w, q, true); err != nil {
 		return err
 	}
+	began := time.Now()
 	groups, err := a.machine.DeadLetterGroups(r.Context(), f, listTime)
 	if err != nil {
 		return err
@@ -149,6 +150,7 @@ func (a *API) listDeadLetters(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
+	searchedSince(w, began)
 	list.Jobs, list.Scanned = append([]*job.Job{}, found.Jobs...), max(list.Scanned, found.Scanned)
 	if found.Next != 0 {
 		list.NextCursor = encodeCursor(found.Next, p.scope)

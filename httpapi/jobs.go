@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"reflect"
@@ -350,10 +351,12 @@ func (a *API) listJobs(w *response, r *http.Request, q *query) error {
 	if err := a.fresh(r.Context(), w, q, true); err != nil {
 		return err
 	}
+	began := time.Now()
 	found, err := a.machine.ListJobs(r.Context(), f, p.after, p.limit, listTime)
 	if err != nil {
 		return err
 	}
+	searchedSince(w, began)
 	list := JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.Scanned}
 	if brief {
 		for i, j := range list.Jobs {
@@ -383,6 +386,12 @@ func inBrief(j *job.Job) *job.Job {
 
 // listTime bounds how long a list looks at jobs one by one.
 const listTime = 500 * time.Millisecond
+
+// searchedSince tells how many milliseconds a search has taken (W3C Server Timing), so that who repeats it can do so
+// the more seldom the more it costs.
+func searchedSince(w *response, began time.Time) {
+	w.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(began).Seconds()*1000))
+}
 
 // maxPageBytes ends a page early, so that large payloads don't add up.
 const maxPageBytes = 1 << 20

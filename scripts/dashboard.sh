@@ -8,7 +8,7 @@
 #   scripts/dashboard.sh --screenshots DIR   write a picture of each page in both themes
 #   scripts/dashboard.sh --static   without the browser
 #   scripts/dashboard.sh --vendor   copy the modules of others to web/vendor, in the versions of package.json
-#   scripts/dashboard.sh --scale    measure each page with 10 million jobs, 100,000 schedules and 10,000 agents (6 minutes)
+#   scripts/dashboard.sh --scale    measure each page with 10 million jobs, 100,000 schedules and 10,000 agents (10 minutes)
 #   scripts/dashboard.sh --live     measure the memory of open tabs over an hour of 1,000 events/s
 #
 # The last two need Linux and a quiet machine, print each figure beside its bound, and fail when one is missed. After them

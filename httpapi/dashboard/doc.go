@@ -35,6 +35,7 @@
 //
 //   - ui.js: html`…`, hooks and signals, for everything that is drawn; recall and remember, for what a browser keeps
 //   - resource.js: useResource, one thing of the API, read again when the feed says that it has changed
+//   - current.js: how soon that is
 //   - list.js and table.js: useList and Table, lists of any length with only the rows on the screen
 //   - states.js: Loaded, Failure, Head, Card, Facts, State; units.js: Time, Took, duration, bytes, number, count
 //   - action.js: Actions, buttons that ask, do, can be undone, and show themselves as commands; change, for other writes

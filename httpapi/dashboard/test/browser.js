@@ -106,7 +106,7 @@ export async function openTab(browser, url, namespace) {
   };
 
   return {
-    ...{ page, context, url, errors, dialog, button, go, confirm, commands, shell, act },
+    ...{ page, context, url, namespace, errors, dialog, button, go, confirm, commands, shell, act },
     api: apiOf(url, namespace),
     /** Waits for a text. @param {string | RegExp} text */
     see: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),

@@ -195,3 +195,21 @@ export async function many_at_once_searches_and_columns({ page, api, go, see, ac
   await page.reload();
   await page.getByRole("columnheader", { name: "Priority" }).waitFor();
 }
+
+/** @param {Tools} t */
+export async function a_costly_search_is_repeated_when_asked({ page, api, go, see, button }) {
+  await page.route("**/v1/jobs?*", async (route) => {
+    const headers = { ...route.request().headers(), Authorization: "Bearer " + token };
+    const response = await route.fetch({ headers });
+    const timing = response.headers()["server-timing"]?.replace(/[\d.]+$/, "2000") ?? "";
+    await route.fulfill({ response, headers: { ...response.headers(), "server-timing": timing } });
+  });
+  await go("jobs?filter=type%3Drare");
+  await until(() => api("POST", "/v1/jobs", { type: "other" }).then(() => button("Search again").isVisible()));
+  await api("POST", "/v1/jobs", { type: "rare" });
+  await api("GET", "/v1/jobs?consistency=linearizable");
+  await see("No job fits the filter");
+  await button("Search again").click();
+  await page.getByRole("row", { name: "rare" }).waitFor();
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+}

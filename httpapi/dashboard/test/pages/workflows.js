@@ -96,3 +96,24 @@ export async function failed_run_resumes_with_another_input({ api, go, see, act,
   await act("Resume with changes", { code: "0" });
   await state("completed");
 }
+
+/** @param {Tools} t */
+export async function a_hundred_thousand_items_are_counts_and_pages({ page, api, go, see, act, button, state }) {
+  const step = { id: "each", foreach: "${{ range(100000) }}", limit: 120, job: "nobody" };
+  await api("PUT", "/v1/workflows/many", { workflow: "many", steps: [step] });
+  await go(`runs/${(await api("POST", "/v1/workflows/many/runs", {})).id}`);
+  const node = button(/^each 0 of 100,000/);
+  const width = async () => Number((await node.boundingBox())?.width);
+  const before = await width();
+  await button("Zoom in").click();
+  await button("125 %").waitFor();
+  assert.ok((await width()) > before * 1.2, "the graph is larger");
+  if ((await node.getAttribute("aria-pressed")) !== "true") await node.click();
+  await see("99,880 not begun");
+  await button("120 running").click();
+  await button("Next 50").click();
+  await page.locator(".items .num").getByText("100", { exact: true }).waitFor();
+  assert.equal(await page.locator(".items li").count(), 50);
+  await act("Cancel", {});
+  await state("cancelled");
+}

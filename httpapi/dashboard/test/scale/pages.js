@@ -12,8 +12,8 @@ import { countEvents } from "./live.js";
 import { cpuTime } from "./processes.js";
 import { atMost, percentile, row } from "./report.js";
 
-/** For how many milliseconds open tabs are watched: two rounds of what is read every five seconds. */
-const watchFor = 11_000;
+/** For how many milliseconds open tabs are watched: long enough for a costly search to be repeated. */
+const watchFor = 31_000;
 
 /** How many tabs are watched at once: so few that none of them is slowed down. */
 const together = 10;

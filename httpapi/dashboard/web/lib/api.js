@@ -117,6 +117,19 @@ export const open = (path, query, { accept = "*/*", signal, headers } = {}) =>
  */
 export const get = (path, query, signal) => send({ method: "GET", path, query: query ?? {} }, signal);
 
+/**
+ * As get, with the milliseconds that the node has searched for the answer: 0 when it doesn't say.
+ * @param {string} path
+ * @param {Call["query"]} query
+ * @param {AbortSignal} signal
+ * @returns {Promise<{data: any, cost: number}>}
+ */
+export async function getWithCost(path, query, signal) {
+  const answer = await open(path, query, { accept: "application/json", signal });
+  const cost = /\bsearch;dur=([\d.]+)/.exec(answer.headers.get("Server-Timing") ?? "")?.[1];
+  return { data: parse(await answer.text()), cost: Number(cost ?? 0) };
+}
+
 /** @param {string} text */
 export const quote = (text) => (/^[\w./:=@%+,-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 

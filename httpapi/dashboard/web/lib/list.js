@@ -1,8 +1,8 @@
 // Long lists: pages are loaded as the reader gets to them, and only what is on the screen is kept current.
 
 import { useEffect, useRef, useState } from "./ui.js";
-import { get, namespace } from "./api.js";
-import { keepCurrent } from "./resource.js";
+import { getWithCost, namespace } from "./api.js";
+import { keepCurrent } from "./current.js";
 
 /**
  * A part of the list that one request has answered: it begins after the row with the key, at the cursor.
@@ -75,22 +75,23 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
   const [shown, set] = useState(none);
   const state = useRef(none);
   const seen = useRef({ first: 0, last: 0 });
-  const more = useRef(() => {});
+  const more = useRef(async () => {});
   const again = useRef(() => {});
   useEffect(() => {
     state.current = none;
     const end = new AbortController();
     let loading = false;
+    /** Milliseconds that the node has searched since a refresh began, also for the pages that follow from it. */
+    let spent = 0;
     const load = async (/** @type {Part} */ part) => {
       try {
-        const answer = await get(path, { ...query, limit: size, cursor: part.cursor }, end.signal);
-        state.current = merge(state.current, part, answer, { items, key });
+        const { data, cost } = await getWithCost(path, { ...query, limit: size, cursor: part.cursor }, end.signal);
+        set((state.current = merge(state.current, part, data, { items, key })));
+        spent += cost;
       } catch (err) {
-        if (end.signal.aborted) return;
         const error = /** @type {import("./api.js").Problem} */ (err);
-        state.current = { ...state.current, error };
+        if (!end.signal.aborted) set((state.current = { ...state.current, error }));
       }
-      set(state.current);
     };
     more.current = async () => {
       const { rows, next, ended, error } = state.current;
@@ -99,10 +100,11 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
       loading = true;
       await load({ after: rows.length ? key(rows[rows.length - 1]) : null, cursor: next });
       loading = false;
-      more.current(); // a page may be short, or empty, although there is more
+      await more.current(); // a page may be short, or empty, although there is more
     };
     /** Reads again what is on the screen. */
     const refresh = async () => {
+      spent = 0;
       const { parts, rows } = state.current;
       const keys = rows.map(key);
       const begins = parts.map((p) => (p.after === null ? 0 : keys.indexOf(p.after) + 1));
@@ -110,7 +112,8 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
         (_, i) => (begins[i] ?? 0) <= seen.current.last && (begins[i + 1] ?? Infinity) > seen.current.first,
       );
       for (const part of visible.length ? visible : [{ after: null, cursor: undefined }]) await load(part);
-      more.current();
+      await more.current();
+      return spent;
     };
     const keeper = keepCurrent(
       refresh,
@@ -145,7 +148,7 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
     error: s.error,
     show: (first, last) => {
       seen.current = { first, last };
-      more.current();
+      void more.current();
     },
     reload: () => again.current(),
   };

@@ -4,6 +4,7 @@ import { html, useMemo } from "../lib/ui.js";
 import { Actions, perform } from "../lib/action.js";
 import { flags, get, search, send } from "../lib/api.js";
 import { askForm } from "../lib/ask-form.js";
+import { Deferred } from "../lib/current.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery, withTerm } from "../lib/filter-text.js";
 import { useList } from "../lib/list.js";
@@ -122,6 +123,7 @@ export default function DeadLetters({ query }) {
     <div class="bar">
       <${Filter} path="/v1/dead-letters" value=${text} placeholder="type=email.send text=refused …" onChange=${(/** @type {string} */ t) => setQuery({ filter: t })} />
     </div>
+    <${Deferred} />
     ${all.error && html`<${Failure} error=${all.error} retry=${all.reload} />`}
     ${
       all.data?.groups.length > 0 &&

@@ -1,6 +1,7 @@
 // All jobs that fit a filter, and what can be done with many of them at once.
 
 import { html, recall, remember, useState } from "../lib/ui.js";
+import { Deferred } from "../lib/current.js";
 import { Filter } from "../lib/filter.js";
 import { terms, toQuery, withTerm } from "../lib/filter-text.js";
 import { Icon } from "../lib/icons.js";
@@ -80,6 +81,7 @@ export default function Jobs({ query }) {
               ${may("submit") && html`<a class="button primary" href=${link("jobs/new")}>Submit the first one</a>`}`
       }
     />
+    <${Deferred} />
     ${list.scanned > 0 && html`<p class="dim">${number(list.scanned)} jobs were looked at one by one for this: no index answers for all of the filter.</p>`}`;
 }
 

@@ -1,0 +1,54 @@
+// What only a handler in code does: output in parts, and steps that wait for a signal.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import WebSocket from "ws";
+import { token } from "../world.js";
+
+/** @typedef {import("../pages.test.js").Tools} Tools */
+
+/**
+ * Plays an agent for jobs of the type order (docs/agent-protocol.md), and returns what ends it.
+ * @param {Tools} t
+ */
+async function takeOrders({ url, namespace }) {
+  const headers = { Authorization: "Bearer " + token, "Orrery-Namespace": namespace };
+  const socket = new WebSocket(url + "/v1/agents/connect", "orrery.v1.json", { headers });
+  const say = (/** @type {object[]} */ ...messages) => socket.send(JSON.stringify(messages));
+  socket.on("message", (frame) => {
+    for (const { dispatch, step_ack } of JSON.parse(String(frame))) {
+      const { job, fence, steps = [] } = dispatch ?? step_ack ?? {};
+      const attempt = { job, fence };
+      if (dispatch) say({ ack: attempt });
+      if (dispatch && steps.length === 0) {
+        say({ step: { ...attempt, name: "charge", result: "ch_7" } });
+      } else if (steps.length === 2) {
+        say({ chunk: { ...attempt, data: "<b>packed</b>" } });
+        say({ result: { ...attempt, outcome: "completed", result: steps[1].result } });
+      } else if (job) {
+        const wait = { step: "signal approved 1", signal: "approved" };
+        say({ result: { ...attempt, outcome: "snoozed", snooze_ms: 3_600_000, wait } });
+      }
+    }
+  });
+  await once(socket, "open");
+  say({ hello: { protocol: 1, id: "shop", capabilities: [{ type: "order" }], slots: 1 } });
+  return () => socket.close();
+}
+
+/** @param {Tools} t */
+export async function steps_a_signal_and_output(t) {
+  const { page, api, go, see, button, confirm, state } = t;
+  const { id } = await api("POST", "/v1/jobs", { type: "order" });
+  await go(`jobs/${id}`);
+  let leave = await takeOrders(t);
+  await see("ch_7");
+  await button("Send it …").click();
+  leave(); // it sends no heartbeats, so it stays no longer than it has to
+  await confirm({ Input: '{"by": "ann"}' });
+  leave = await takeOrders(t);
+  await page.locator('pre[aria-label="Output"]').getByText("<b>packed</b>").waitFor();
+  await state("completed");
+  leave();
+  assert.deepEqual((await api("GET", `/v1/jobs/${id}`)).result, { by: "ann" });
+}
