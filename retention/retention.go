@@ -32,6 +32,7 @@ const (
 // waits for it.
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 	wait, before := sweepEvery, new(looked)
+	runs, batches := s.runs(), s.batches()
 	for {
 		if !leader.Sleep(ctx, wait) {
 			return nil
@@ -47,13 +48,13 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 		if err := s.forgetAgents(ctx); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "agents not forgotten", obs.Err(err))
 		}
-		if err := s.forgetRuns(ctx); err != nil && ctx.Err() == nil {
+		if err := runs.sweep(ctx, s); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "runs not forgotten", obs.Err(err))
 		}
 		if err := s.forgetSticky(ctx); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "sticky keys not forgotten", obs.Err(err))
 		}
-		if err := s.forgetBatches(ctx); err != nil && ctx.Err() == nil {
+		if err := batches.sweep(ctx, s); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "batches not forgotten", obs.Err(err))
 		}
 	}

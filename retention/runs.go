@@ -5,58 +5,37 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/leader"
 )
 
-// forgetRuns goes once through all runs, and removes those that have been kept for long enough, and those
-// whose namespace is there no more. A run that another one has begun is kept as long as that: it may have
-// to undo what it did.
-func (s *Service) forgetRuns(ctx context.Context) error {
-	for after := job.ID(0); ; {
-		rows, err := s.machine.AllRuns(ctx, after, deleteMax)
-		if err != nil || len(rows) == 0 {
-			return err
-		}
-		now, rules := job.At(wallclock.Now()), s.rules()
-		var ids []job.ID
-		for _, r := range rows {
-			after = r.ID
-			orphan := !s.machine.HasNamespace(r.Namespace)
-			if !orphan && (!r.State.Ended() || rules.keepRun(r) > now) {
-				continue
-			}
-			if r.Parent != nil {
-				if _, err := s.machine.WorkflowRun(ctx, r.Parent.Run); err == nil {
-					continue
-				}
-			}
-			ids = append(ids, r.ID)
-		}
-		if len(ids) > 0 {
-			if _, err := s.propose(ctx, command.Item{Command: &command.DeleteRuns{Runs: ids, Anywhere: true}}); err != nil {
-				return err
-			}
-		}
-		if len(rows) < deleteMax || !leader.Sleep(ctx, sweepPause) {
-			return nil
-		}
+func (s *Service) runs() *table[*job.Run] {
+	return &table[*job.Run]{
+		list: s.machine.AllRuns, judge: s.judgeRun,
+		remove: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, Anywhere: true} },
 	}
 }
 
-// keepRun is until when a run that has ended is kept: for as long as its definition says, or as a job that
-// has ended so.
-func (r *rules) keepRun(x *job.Run) job.Time {
-	state := job.Failed
-	switch x.State { //nolint:exhaustive // the other ends
-	case job.RunCompleted:
-		state = job.Completed
-	case job.RunCancelled:
-		state = job.Cancelled
-	case job.RunTimedOut:
-		state = job.TimedOut
+// runEnds are the states of jobs that are kept as long as runs which have ended so.
+var runEnds = map[job.RunState]job.State{
+	job.RunCompleted: job.Completed, job.RunFailed: job.Failed, job.RunCancelled: job.Cancelled, job.RunTimedOut: job.TimedOut,
+}
+
+// judgeRun keeps a run for as long as its definition says, or as a job that has ended so. One that another has begun
+// is kept as long as that: it may have to undo what it did.
+func (s *Service) judgeRun(ctx context.Context, r *rules, x *job.Run, now job.Time) verdict {
+	keep := func(state job.State) job.Duration { return cmp.Or(x.Retention, r.keptIn(x.Namespace, state)) }
+	// It may end at any moment and in any way, also once more.
+	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))
+	if x.State.Ended() {
+		due = min(due, x.EndedAt.Add(keep(cmp.Or(runEnds[x.State], job.Failed))))
 	}
-	space := r.namespaces[x.Namespace]
-	return x.EndedAt.Add(cmp.Or(x.Retention, space.Of(state), r.cluster[state]))
+	if due <= now && x.Parent != nil {
+		switch parent, err := s.machine.WorkflowRun(ctx, x.Parent.Run); {
+		case err == nil:
+			due = max(now+1, s.judgeRun(ctx, r, parent, now).due)
+		case job.KindOf(err) != job.NotFound:
+			due = now + 1
+		}
+	}
+	return verdict{x.ID, x.Namespace, due}
 }

@@ -1,6 +1,8 @@
 package retention
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -42,5 +44,44 @@ func TestEndedRuns(t *testing.T) {
 		if exists(long) || !exists(child) || !exists(open) {
 			t.Error("after an hour the open one should be left, and the one that it has begun")
 		}
+	})
+}
+
+func TestRuns_areNotReadWithEverySweep(t *testing.T) {
+	logtest.Play(t, func(t *testing.T, l *logtest.Log) {
+		const all = 2*deleteMax + 7
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		var starts []command.Command
+		for range all {
+			starts = append(starts, &command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}})
+		}
+		first := l.Record(starts...)[0].Job
+		s := New(Config{Machine: l.Machine, Propose: l.Propose})
+		runs, read := s.runs(), 0
+		runs.list = func(ctx context.Context, after job.ID, limit int) ([]*job.Run, error) {
+			rows, err := l.Machine.AllRuns(ctx, after, limit)
+			read += len(rows)
+			return rows, err
+		}
+		sweep := func(when string, want int) {
+			t.Helper()
+			read = 0
+			if err := errors.Join(l.Machine.Flush(t.Context()), runs.sweep(t.Context(), s)); err != nil || read != want {
+				t.Errorf("%s: %d runs were read, want %d; %v", when, read, want, err)
+			}
+		}
+		sweep("at first", all)
+		sweep("once more", 7)
+		set(l, "retention_completed", job.Hour)
+		sweep("by other rules", all)
+		head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
+		l.Record(&command.AdvanceRun{Run: first, Change: job.RunTurn{Head: head, Ended: true}})
+		pass(time.Hour)
+		sweep("when one that was open may be due", all)
+		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
+			t.Errorf("the run that has ended an hour ago: %v", err)
+		}
+		sweep("after a page has changed", deleteMax+7)
+		sweep("at last", 7)
 	})
 }

@@ -139,8 +139,7 @@ func runs(ctx context.Context, n *node) error {
 
 // waits has many runs wait for a signal, and says what each costs.
 func (n *node) waits(ctx context.Context, count int) error {
-	const quiet = 20 * time.Second // what was used to begin them is given back meanwhile
-	idle := func() (memory, cpu float64, err error) {
+	idle := func(quiet time.Duration) (memory, cpu float64, err error) {
 		time.Sleep(quiet)
 		before, err := n.metric(ctx, "process_cpu_seconds_total")
 		if err != nil {
@@ -153,14 +152,15 @@ func (n *node) waits(ctx context.Context, count int) error {
 		memory, err = n.metric(ctx, "process_resident_memory_bytes")
 		return memory, 100 * (cpu - before) / quiet.Seconds(), err
 	}
-	memory, cpu, err := idle()
+	memory, cpu, err := idle(15 * time.Second)
 	if err != nil {
 		return err
 	}
 	if err := n.begin(ctx, "waits", count); err != nil {
 		return err
 	}
-	more, busy, err := idle()
+	// Longer than from one sweep to the next: the first reads what is new, and the second is measured.
+	more, busy, err := idle(70 * time.Second)
 	if err != nil {
 		return err
 	}
