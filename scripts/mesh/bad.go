@@ -105,7 +105,8 @@ func misbehave(ctx context.Context, url string) error {
 	var all sync.WaitGroup
 	for name, f := range map[string]func(b *badAgent, ctx context.Context){
 		"garbage":  func(b *badAgent, ctx context.Context) { b.write(ctx, []byte("this is no frame")) },
-		"flood":    (*badAgent).flood,
+		"flood":    func(b *badAgent, ctx context.Context) { b.flood(ctx, 1) },
+		"refused":  func(b *badAgent, ctx context.Context) { b.flood(ctx, 0) },
 		"invents":  (*badAgent).invent,
 		"sleeps":   (*badAgent).sleep,
 		"same-one": func(b *badAgent, ctx context.Context) { b.read(ctx) },
@@ -161,14 +162,14 @@ func (b *badAgent) read(ctx context.Context) {
 	}
 }
 
-// flood sends as fast as the node takes it.
-func (b *badAgent) flood(ctx context.Context) {
+// flood sends as fast as the node takes it. With zero for seen its heartbeats break a rule, and it goes on all the same.
+func (b *badAgent) flood(ctx context.Context, seen uint64) {
 	go b.read(ctx)
 	many := make([]wire.Message, 100)
 	for i := range many {
 		many[i] = wire.Message{Reply: &wire.Reply{Call: uint64(i), Outcome: "completed"}}
 	}
-	for seq := uint64(1); b.say(ctx, many...) && b.say(ctx, wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}}); seq++ {
+	for seq := uint64(1); b.say(ctx, many...) && b.say(ctx, wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Seen: seen}}); seq++ {
 	}
 }
 

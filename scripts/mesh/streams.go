@@ -75,7 +75,11 @@ func stream(ctx context.Context, c *cluster) error {
 	began := time.Now()
 	close(begin)
 	block := make([]byte, blockSize)
+	var halfway int64
 	for at := 0; at < streamed; at += blockSize {
+		if at == streamed/2 {
+			halfway = largest.Load()
+		}
 		if _, err := io.ReadFull(out, block); err != nil {
 			return fmt.Errorf("after %d bytes: %w", at, err)
 		}
@@ -88,7 +92,9 @@ func stream(ctx context.Context, c *cluster) error {
 		return fmt.Errorf("after the end come %d bytes, %w", n, err)
 	}
 	least("1 GB from an agent to a reader at another node, in order", streamed/took/1e6, 200, "MB/s")
-	most("  memory of all nodes grows by", float64(largest.Load())/1e6, 100, "MB")
+	tell("  memory of all nodes grows by", float64(largest.Load())/1e6, "MB")
+	// The collector lets a small heap grow to five times what is live. Memory is bounded when it stays there.
+	most("  of that, in the second half", float64(largest.Load()-halfway)/1e6, 50, "MB")
 	return nil
 }
 

@@ -38,7 +38,7 @@ func history(ctx context.Context, n *node) error {
 		return err
 	}
 	typ, middle := last.Type, last.CreatedAt.Time().Add(-time.Minute)
-	for _, query := range []string{"", "&state=completed", "&state=failed", "&type=" + typ + "&created_before=" + url.QueryEscape(middle.Format(time.RFC3339))} {
+	for _, query := range []string{"", "&state=completed", "&state=failed", "&type=rare", "&type=" + typ + "&created_before=" + url.QueryEscape(middle.Format(time.RFC3339))} {
 		took, err := n.times(ctx, 20, func() string { return "/v1/jobs?limit=50" + query })
 		if err != nil {
 			return err
@@ -117,14 +117,13 @@ func (n *node) forget(ctx context.Context, count int) error {
 	if err != nil {
 		return err
 	}
-	before, err := n.ended(ctx)
+	before, err := n.benched(ctx)
 	if err != nil {
 		return err
 	}
 	var began time.Time
-	left := before
 	sample := func(int) (bool, error) {
-		left, err = n.ended(ctx)
+		left, err := n.benched(ctx)
 		if left < before-1000 && began.IsZero() {
 			began = time.Now()
 		}
@@ -185,11 +184,13 @@ func (n *node) times(ctx context.Context, count int, path func() string) (float6
 	return median(list), nil
 }
 
-// ended counts the completed jobs of all queues.
-func (n *node) ended(ctx context.Context) (count int64, err error) {
+// benched counts the completed jobs of orrery bench, which has queues of its own.
+func (n *node) benched(ctx context.Context) (count int64, err error) {
 	queues, err := n.Queues(ctx)
 	for i := range queues {
-		count += queues[i].Counts[job.Completed]
+		if queues[i].Name != job.DefaultQueue {
+			count += queues[i].Counts[job.Completed]
+		}
 	}
 	return count, err
 }
@@ -200,10 +201,10 @@ func (n *node) latencies(ctx context.Context, goOn func(i int) (bool, error)) (l
 		if more, err := goOn(i); !more || err != nil {
 			return list, err
 		}
-		j, err := n.SubmitAndWait(ctx, client.Submission{Type: "ping"})
-		if err != nil {
+		began := time.Now()
+		if _, err := n.SubmitAndWait(ctx, client.Submission{Type: "ping"}); err != nil {
 			return nil, err
 		}
-		list = append(list, float64(j.FinishedAt-j.CreatedAt)+0.5)
+		list = append(list, time.Since(began).Seconds())
 	}
 }
