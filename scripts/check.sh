@@ -32,6 +32,8 @@ done
 
 # The product is built without cgo; only the race detector needs it.
 export CGO_ENABLED=0
+# As a release is built, so that everything is compiled once.
+export GOFLAGS="$(go env GOFLAGS) -trimpath"
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
@@ -140,7 +142,7 @@ tests() { go test -timeout 15m ./...; }
 # database three to four times slower.
 race() {
 	local all bubbles others status=0
-	local flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false -short -timeout 15m)
+	local flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false -vet=off -short -timeout 15m)
 	all=$(go list ./...)
 	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!bench/peers' | xargs -n1 dirname | sort -u |
 		sed 's|^|./|' | xargs go list)
@@ -150,13 +152,13 @@ race() {
 	return $status
 }
 
-# fuzz_one PACKAGE NAME runs one fuzz test for a moment; the first builds everything anew,
-# instrumented, which takes minutes on a busy machine. What it finds is kept by
-# go test as a file in testdata/fuzz and named in the output.
+# fuzz_one PACKAGE NAME runs one fuzz test of $tmp/fuzz.test for a moment. What it finds is kept
+# as a file in testdata/fuzz and named in the output.
 fuzz_one() {
 	local try
 	for try in 1 2 3; do
-		timeout -k 10 900 go test -run '^$' -fuzz "^$2\$" -fuzztime "${ORRERY_FUZZ_TIME:-2s}" -parallel 2 "$1" \
+		(cd "$1" && timeout -k 10 900 "$tmp/fuzz.test" -test.run '^$' -test.fuzz "^$2\$" -test.parallel 2 \
+			-test.fuzztime "${ORRERY_FUZZ_TIME:-2s}" -test.fuzzcachedir "$(go env GOCACHE)/fuzz/$(go list)") \
 			</dev/null 2>&1 | tee "$tmp/fuzz" && return
 		# The end of the fuzz time can itself be reported as a failure, without
 		# an input that failed (a known weakness of go test): try again.
@@ -168,16 +170,16 @@ fuzz_one() {
 	return 1
 }
 
-# fuzz finds the fuzz tests. Only packages that have some are asked for their
-# names, because asking builds the test binary.
+# fuzz runs all fuzz tests. Each package that has some is linked once: that takes longer than they do.
 fuzz() {
 	local pkg name count=0
 	while IFS= read -r pkg; do
+		go test -c -vet=off -ldflags=-w -fuzz . -o "$tmp/fuzz.test" "$pkg"
 		while IFS= read -r name; do
 			echo "$pkg $name"
 			fuzz_one "$pkg" "$name"
 			count=$((count + 1))
-		done < <(go test -list '^Fuzz' "$pkg" | grep '^Fuzz' || true)
+		done < <(cd "$pkg" && "$tmp/fuzz.test" -test.list '^Fuzz' | grep '^Fuzz')
 	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!bench/peers' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
 	echo "$count fuzz tests"
 }
