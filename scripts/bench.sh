@@ -170,7 +170,7 @@ if $render; then
 	exit 0
 fi
 say "building"
-CGO_ENABLED=0 go build -trimpath -o "$work/orrery" .
+CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o "$work/orrery" . # as it is released
 orrery=$work/orrery # the bench is always this revision's
 program=$orrery     # that of the nodes
 revision=$(git describe --always --dirty 2>/dev/null || echo unknown)
