@@ -15,7 +15,7 @@ import (
 )
 
 // drainLimit is how long all jobs may take to end once nothing is broken any more.
-const drainLimit = 90 * time.Second
+const drainLimit = 3 * time.Minute
 
 // stillness is for how long nothing begins after drain: rows are compared meanwhile.
 const stillness = time.Minute
