@@ -34,7 +34,7 @@ async function load(page, url) {
 }
 
 /**
- * Returns the time to load each page with an empty cache, in a window that is open already.
+ * Returns the time to load each page with an empty cache, in a window that is open already: the median of three.
  * @param {import("playwright-core").Page} page
  * @param {string} url
  * @param {string[]} paths
@@ -43,9 +43,13 @@ async function loadTimes(page, url, paths) {
   const tab = await page.context().newCDPSession(page);
   const times = [];
   for (const path of paths) {
-    await page.goto("about:blank");
-    await tab.send("Network.clearBrowserCache");
-    times.push(await load(page, `${url}/#/${path}`));
+    const tries = [];
+    while (tries.length < 3) {
+      await page.goto("about:blank");
+      await tab.send("Network.clearBrowserCache");
+      tries.push(await load(page, `${url}/#/${path}`));
+    }
+    times.push(percentile(tries, 50));
   }
   return times;
 }
