@@ -45,10 +45,7 @@ type attempt struct {
 	// kib is what it counts for until it is acknowledged.
 	kib int
 
-	// mark is the list that named it last.
-	mark uint64
-	// outboxUntil is how long the result that the agent has announced is awaited.
-	outboxUntil time.Duration
+	listing
 	// begunAt is since when the handler is known to run; 0 is not known.
 	begunAt time.Duration
 
@@ -63,6 +60,16 @@ type attempt struct {
 	account
 	deadlines
 	timer timer
+}
+
+// listing is what the lists of its agent have said of an attempt.
+type listing struct {
+	// mark is the list that named it last.
+	mark uint64
+	// omittedUntil is when its lease ends at the latest, since a hello did not list it; 0 while none has left it out.
+	omittedUntil time.Duration
+	// outboxUntil is how long the result that the agent has announced is awaited.
+	outboxUntil time.Duration
 }
 
 // stopping is why an attempt is to end before its handler has done its work.
@@ -208,7 +215,7 @@ func (t *term) dispatchTo(att *attempt, row *job.Job, now time.Duration, fx *eff
 	att.step(stepSend)
 	decided := cmp.Or(att.sentAt, max(now, 1)) // also of one that is sent again
 	att.unsent, att.session, att.sentAt, att.inflight = nil, a.session, max(now, 1), a.inflight()
-	att.number = t.numberFor(a, now)
+	att.number, att.omittedUntil = t.numberFor(a, now), 0
 	if att.kib == 0 {
 		t.charge(att, row)
 	}

@@ -124,7 +124,7 @@ func (t *term) list(a *agent, held, outbox []wire.Held, now time.Duration, fx *e
 
 // named notes that the newest list has an attempt.
 func (t *term) named(a *agent, att *attempt) {
-	att.mark, att.session = t.marks, a.session
+	att.mark, att.session, att.omittedUntil = t.marks, a.session, 0
 	t.acknowledge(att)
 }
 
@@ -152,6 +152,7 @@ func (t *term) heartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duratio
 	drop := t.list(a, hb.Held, hb.Outbox, now, fx)
 	a.seen = hb.Seen
 	for _, att := range a.held {
+		att.omittedUntil = 0 // the answer renews the lease also of what is on its way
 		switch {
 		case att.outboxUntil > now, !t.missing(att, hb.Seen):
 		case t.endOverdue(att, fx):
@@ -229,6 +230,8 @@ func (t *term) rebind(a *agent, env wire.Envelope, now time.Duration, fx *effect
 			}
 		case att.phase.over(), att.phase == unsent:
 			continue
+		case !env.Again && t.omit(att, now, fx):
+			continue
 		case env.Again || !t.missing(att, env.Up.Seen):
 			// What was sent over this connection, perhaps by the leader before, may have
 			// been lost on its way to the node.
@@ -250,6 +253,22 @@ func (t *term) rebind(a *agent, env wire.Envelope, now time.Duration, fx *effect
 		t.arm(att)
 	}
 	return drop
+}
+
+// omit notes that a hello does not list an attempt, and ends that when hellos have left it out for a whole lease: they
+// renew only what they list. Else a process that dies before its first heartbeat, again and again, would keep what was
+// given to those before it for ever. It reports whether the attempt was ended.
+func (t *term) omit(att *attempt, now time.Duration, fx *effects) bool {
+	if att.omittedUntil == 0 {
+		att.omittedUntil = max(att.agent.leaseEnd, now+att.lease)
+	}
+	if now < att.omittedUntil {
+		return false
+	}
+	att.session = att.agent.session // it counts against whichever process is there
+	t.failed(att, failedLost, now)
+	t.lose(att, "for as long as its lease the agent has connected again and again without the attempt", fx)
+	return true
 }
 
 // await gives the agent its time to acknowledge a dispatch, if it does not run yet.

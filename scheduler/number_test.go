@@ -170,3 +170,30 @@ func TestNumber(t *testing.T) {
 		})
 	})
 }
+
+// TestHello_renewsOnlyWhatItLists has a process connect again and again that never comes as far as a heartbeat.
+func TestHello_renewsOnlyWhatItLists(t *testing.T) {
+	play(t, Config{}, func(b *bundle) {
+		x := b.agent("x", 2)
+		x.silent = true
+		b.submit(job.Spec{})
+		omitted := x.take()
+		b.submit(job.Spec{})
+		listed := x.take()
+		x.drop()
+		hello := x.hello
+		hello.Seen, hello.Held = 0, []wire.Held{{Job: listed.Job, Fence: listed.Fence}}
+		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
+			ghost := &player{b: b, id: "x", session: since.String()}
+			ghost.deliver(wire.Envelope{Up: &hello})
+			ghost.deliver(wire.Envelope{Down: &wire.Error{Code: "gone"}})
+			if lost := b.job(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
+				t.Errorf("after %s of a lease of 15s the attempt that is left out is lost: %t", since, lost)
+			}
+			b.pass(2 * time.Second)
+		}
+		if at := b.job(listed.Job).Attempts[0]; at.Outcome != 0 {
+			t.Errorf("the attempt that is listed has ended: %+v", at)
+		}
+	})
+}
