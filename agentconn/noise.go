@@ -85,7 +85,7 @@ func (s *session) restrain(ctx context.Context) {
 			Code: "too_much_noise", Ignored: "result", Message: "the node reads slowly, because most of what this agent says is of no use: results of attempts that it was not given, answers to calls that are over, messages that an agent does not send",
 		}}})
 	}
-	s.pause(pause)
+	sleepUnless(s.written, pause)
 }
 
 // doorPause is how long a request to connect waits that comes from a machine whose agents keep breaking rules. Such
@@ -108,12 +108,12 @@ func (h *Hub) holdAtDoor(remote string) {
 }
 
 // blame counts a connection that has ended with an error.
-func (s *session) blame(e *wire.Error) {
-	if s.agent != "" {
-		s.hub.noise.add(time.Now(), s.agent, faultNoise)
+func (l *noise) blame(agent, remote string, e *wire.Error) {
+	if agent != "" {
+		l.add(time.Now(), agent, faultNoise)
 	}
 	if e.Fatal {
-		s.hub.noise.add(time.Now(), machineOf(s.remote), faultNoise)
+		l.add(time.Now(), machineOf(remote), faultNoise)
 	}
 }
 
@@ -123,18 +123,18 @@ func (s *session) blame(e *wire.Error) {
 const surplusRate = 16 << 20
 
 // paceLogs waits for as long as the lines that were left out may take. Their handler waits in turn, as at a slow pipe.
-func (s *session) paceLogs() {
-	if pause := time.Duration(s.surplus) * time.Second / surplusRate; pause >= time.Millisecond {
-		s.surplus = 0
-		s.pause(pause)
+func (h *heard) paceLogs(ended <-chan struct{}) {
+	if pause := time.Duration(h.surplus) * time.Second / surplusRate; pause >= time.Millisecond {
+		h.surplus = 0
+		sleepUnless(ended, pause)
 	}
 }
 
-func (s *session) pause(d time.Duration) {
+func sleepUnless(ended <-chan struct{}, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-s.written: // the session has ended
+	case <-ended:
 	}
 }

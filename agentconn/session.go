@@ -173,7 +173,7 @@ func (s *session) read(ctx context.Context) {
 			if s.useless > 0 {
 				s.restrain(ctx)
 			}
-			s.paceLogs()
+			s.paceLogs(s.written)
 			s.touch()
 		}
 	}
@@ -331,7 +331,7 @@ func (s *session) finish(ctx context.Context) {
 	s.hub.forget(s)
 	s.hub.metrics.closed.WithLabelValues(e.code).Inc()
 	if e.last.Error != nil {
-		s.blame(e.last.Error)
+		s.hub.noise.blame(s.agent, s.remote, e.last.Error)
 	}
 	level := slog.LevelInfo
 	if e.last.Error != nil {
