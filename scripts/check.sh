@@ -144,7 +144,7 @@ race() {
 	local all bubbles others status=0
 	local flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false -vet=off -short -timeout 15m)
 	all=$(go list ./...)
-	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!bench/peers' | xargs -n1 dirname | sort -u |
+	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!bench/peers' | xargs -n1 dirname | sort -ru | # server takes longest
 		sed 's|^|./|' | xargs go list)
 	others=$(grep -vxF "$bubbles" <<<"$all")
 	CGO_ENABLED=1 xargs go test "${flags[@]}" <<<"$others" || status=1
