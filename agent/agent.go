@@ -36,9 +36,10 @@ type Agent struct {
 	nodes *nodes
 	// local is nil without Config.Outbox.
 	local *local.Runner
-	// dial is replaced by tests.
-	dial func(ctx context.Context, addr string) (conn, error)
-	link atomic.Pointer[session]
+	// dial and leaderless are replaced by tests.
+	dial       func(ctx context.Context, addr string) (conn, error)
+	leaderless func(ctx context.Context) bool
+	link       atomic.Pointer[session]
 	// saidGoodbye is set when the goodbye has been sent.
 	saidGoodbye atomic.Bool
 	// woken has room for one token; it has the next tick of runHeartbeats come at once.
@@ -75,7 +76,7 @@ func New(cfg Config) (*Agent, error) {
 		done:     make(chan struct{}),
 		handlers: make(map[string]HandlerFunc),
 	}
-	a.dial = a.dialWebSocket
+	a.dial, a.leaderless = a.dialWebSocket, a.askNodes
 	a.exec = &executor{
 		slots: cfg.Slots, out: newOutgoing(), now: newClock(suspended).now, wake: a.wake, log: a.log,
 		hooks: cfg.Hooks, held: make(map[job.ID]*attempt),

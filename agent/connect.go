@@ -111,13 +111,6 @@ func backoff(last time.Duration) time.Duration {
 	return min(maxBackoff, minBackoff+rand.N(3*last-minBackoff))
 }
 
-// dropLink ends the present connection, if there is one.
-func (a *Agent) dropLink(reason string) {
-	if s := a.link.Load(); s != nil {
-		s.fail(errors.New(reason))
-	}
-}
-
 // learn takes the addresses of nodes that the node at over told, but for those that it
 // may not be believed.
 func (a *Agent) learn(addrs []string, over string) {
@@ -166,6 +159,12 @@ func (n *nodes) next() string {
 	addr := n.all[n.at]
 	n.at++
 	return addr
+}
+
+func (n *nodes) list() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.all)
 }
 
 func (n *nodes) count() int {

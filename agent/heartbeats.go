@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/wire"
@@ -57,6 +58,8 @@ func (e *executor) heartbeatSoon() {
 func (a *Agent) runHeartbeats(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var givingUp sync.WaitGroup
+	defer givingUp.Wait()
 	for {
 		select {
 		case <-ctx.Done():
@@ -64,7 +67,7 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		case <-a.woken:
 		case <-timer.C:
 		}
-		t := a.exec.tick()
+		s, t := a.link.Load(), a.exec.tick()
 		if t.heartbeat {
 			var gauges map[string]float64
 			if a.cfg.Gauges != nil {
@@ -72,8 +75,8 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 			}
 			a.exec.heartbeat(gauges)
 		}
-		if t.silent {
-			a.dropLink("the node does not answer heartbeats")
+		if s != nil && !s.silent.Swap(t.silent) && t.silent {
+			givingUp.Go(func() { s.giveUp(ctx) })
 		}
 		timer.Reset(t.wait)
 	}

@@ -194,7 +194,7 @@ func start(t *testing.T, cfg Config, begin func(*Agent)) *fakeNode {
 	}
 	begin(a)
 	n := &fakeNode{t: t, agent: a, links: make(chan *fakeLink, 100), ended: make(chan error, 1)}
-	a.dial = n.dial
+	a.dial, a.leaderless = n.dial, func(context.Context) bool { return false }
 	ctx, cancel := context.WithCancel(t.Context())
 	n.stop = cancel
 	go func() { n.ended <- a.Run(ctx) }()

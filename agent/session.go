@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/wire"
@@ -22,6 +23,8 @@ type session struct {
 	agent *Agent
 	conn  conn
 	addr  string
+	// silent means that the answer to a heartbeat is overdue.
+	silent atomic.Bool
 
 	once sync.Once
 	// ended is closed when the session is; why is set before.

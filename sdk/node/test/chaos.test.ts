@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Client } from "orrery";
 
@@ -58,6 +59,17 @@ describe("agents in trouble", () => {
 		assert(all.lastIndexOf("one works") < all.indexOf("two begins"), "both worked at the same time");
 		await client.cancel(id);
 		assert.equal((await client.wait(id)).state, "cancelled");
+		client.close();
+	});
+
+	it("answers calls without a majority of the nodes", async () => {
+		const [own, ...others] = await startCluster(3);
+		const client = new Client({ addrs: own!.addr });
+		company(own!.addr, own!.data).worker("stays");
+		await client.wait((await client.submit({ type: "slow", payload: 0 })).id);
+		await Promise.all(others.map((node) => kill(node.child)));
+		await sleep(12_000); // more than two heartbeats
+		assert.equal(await client.ask("slow", 0, { agent: "stays" }), "stays");
 		client.close();
 	});
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 import random
 import ssl
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from urllib.parse import SplitResult, urlsplit
 
 DEFAULT = "http://127.0.0.1:7700"
@@ -112,6 +112,9 @@ class Nodes:
 
     def __len__(self) -> int:
         return len(self._all)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._all)
 
     def next(self) -> str:
         self._at %= len(self._all)

@@ -22,6 +22,7 @@ from ._calls import Calls
 from ._executor import Executor
 from ._heartbeats import Heartbeats
 from ._session import Fatal, Redirected, Replaced, Session
+from ._silence import leaderless
 from ._websocket import Refused, WebSocket
 from ._within import within
 
@@ -85,6 +86,7 @@ class Link:
         self._access = access
         self._nodes = Nodes(access.addresses)
         self._ws: WebSocket | None = None
+        self._giving_up: asyncio.Task[None] | None = None
         self._main: asyncio.Task[None] | None = None
         # Set when the agent says goodbye: the node closes the connection then.
         self.leaving = False
@@ -143,13 +145,29 @@ class Link:
             due = self._heartbeats.tick()
             if due.heartbeat:
                 self._heartbeats.send()
-            if due.silent and self._ws is not None:
-                log.warning("the node does not answer heartbeats")
-                self._ws.cut()
+            if not due.silent:
+                self._stay()
+            elif self._ws is not None and self._giving_up is None:
+                self._giving_up = asyncio.create_task(self._give_up(self._ws))
             timer = self.loop.call_later(due.wait, woken.set) if due.wait < math.inf else None
             await woken.wait()
             if timer is not None:
                 timer.cancel()
+
+    async def _give_up(self, ws: WebSocket) -> None:
+        """Ends a connection whose heartbeats are not answered. While the cluster has no leader it stays: no
+        other node could welcome the agent, and this one still brings it calls."""
+        pause = _MIN_PAUSE
+        while await leaderless(self._nodes, self._access.tls):
+            pause = min(_MAX_PAUSE, random.uniform(_MIN_PAUSE, 3 * pause))
+            await asyncio.sleep(pause)
+        log.warning("the node does not answer heartbeats")
+        ws.cut()
+
+    def _stay(self) -> None:
+        if self._giving_up is not None:
+            self._giving_up.cancel()
+            self._giving_up = None
 
     async def _stay_connected(self) -> None:
         """Connects again and again, to one node after the other. When a good connection is lost, or a
@@ -209,6 +227,7 @@ class Link:
             return session.welcomed, why
         finally:
             self._ws = None
+            self._stay()
             ws.cut()
         raise AssertionError("a session ends with an exception")
 

@@ -133,6 +133,19 @@ class Survival(unittest.IsolatedAsyncioTestCase):
         for id in batch.job_ids:
             self.assert_never_two(id)
 
+    async def test_calls_are_answered_without_a_majority(self) -> None:
+        cluster = Cluster(3)
+        self.addCleanup(cluster.close)
+        cluster.request("PATCH", "/v1/settings", {"lease": "9s"})  # no busy moment has the agent move
+        client = orrery.Client(cluster.addresses[:1])
+        self.addCleanup(client.close)
+        self.agent("stays", addresses=cluster.addresses[:1])
+        await client.wait((await client.submit("test.work", {"seconds": 0})).id)
+        cluster.kill(1)
+        cluster.kill(2)
+        await asyncio.sleep(8)  # more than two heartbeats
+        self.assertEqual(await client.ask("test.work", {"seconds": 0}, agent="stays"), "stays")
+
 
 if __name__ == "__main__":
     unittest.main()

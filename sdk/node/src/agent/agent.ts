@@ -14,6 +14,7 @@ import { checkName, settings, trusts, type AgentOptions, type Settings } from ".
 import { Outgoing } from "./outgoing.js";
 import { Reconnection } from "./reconnection.js";
 import { dial, Session } from "./session.js";
+import { whileLeaderless } from "./silence.js";
 
 /** Executes one attempt of a job. What it returns is the result: raw bytes as they are, anything else as JSON. */
 export type Handler<Payload = unknown, Result = unknown> = (job: RunningJob<Payload>) => Result | Promise<Result>;
@@ -56,6 +57,8 @@ export class Agent {
 	readonly #middleware: Middleware[] = [];
 	readonly #capabilities: { type: string; version?: string }[] = [];
 	#session: Session | undefined;
+	/** The session that is about to be given up. */
+	#doubted: Session | undefined;
 	/** A hello has no answer yet. */
 	#greeting = false;
 	#begun = false;
@@ -77,7 +80,7 @@ export class Agent {
 			dropped: (attempt) => s.hooks?.dropped?.(told(attempt)),
 			warn: (text) => s.logger.warn(text),
 		});
-		const silent = () => this.#session?.fail(new Error("the node does not answer heartbeats"));
+		const silent = () => void this.#giveUp(this.#session);
 		this.#beats = new Heartbeats(this.#exec, () => s.gauges?.() ?? {}, silent);
 		this.#calls = new Calls(
 			this.#exec.handlers,
@@ -372,6 +375,20 @@ export class Agent {
 			attempt.sentAt = this.#exec.now();
 			attempt.lines.resend();
 			this.#out.touch(attempt);
+		}
+	}
+
+	/** Ends a session whose heartbeats are not answered, as soon as another one may do better. */
+	async #giveUp(session: Session | undefined): Promise<void> {
+		if (session === undefined || session === this.#doubted) {
+			return;
+		}
+		this.#doubted = session;
+		const silent = () => this.#session === session && this.#beats.overdue;
+		await whileLeaderless(this.#nodes, this.#settings.tls ?? {}, silent);
+		this.#doubted = undefined;
+		if (silent()) {
+			session.fail(new Error("the node does not answer heartbeats"));
 		}
 	}
 

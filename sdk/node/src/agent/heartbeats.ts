@@ -82,6 +82,12 @@ export class Heartbeats {
 		}
 	}
 
+	/** Whether the answer to a heartbeat should have come by now. */
+	get overdue(): boolean {
+		const { lease } = this.exec;
+		return lease.unanswered !== undefined && this.exec.now() - lease.unanswered >= Math.max(lease.heartbeat, 1000);
+	}
+
 	/** Does what is due. */
 	tick(): void {
 		const { exec } = this;
@@ -101,9 +107,8 @@ export class Heartbeats {
 			} else {
 				wait = lease.heartbeat - since;
 			}
-			const missing = lease.unanswered !== undefined && now - lease.unanswered >= Math.max(lease.heartbeat, 1000);
 			// This process may have stood still itself: then the answer is there, and about to be read.
-			this.#doubt = missing ? (this.#doubt ?? now) : undefined;
+			this.#doubt = this.overdue ? (this.#doubt ?? now) : undefined;
 			if (this.#doubt !== undefined && now - this.#doubt >= doubtFor) {
 				this.#doubt = undefined;
 				this.silent();

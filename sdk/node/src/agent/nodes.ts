@@ -15,6 +15,10 @@ export class Nodes {
 		this.#all = shuffled(given);
 	}
 
+	get all(): readonly string[] {
+		return this.#all;
+	}
+
 	get count(): number {
 		return this.#all.length;
 	}

@@ -1,0 +1,44 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestCalls_withoutAMajority kills two nodes of three. The agent of the third answers calls long after its heartbeats
+// were answered last, and takes jobs again when there is a leader.
+func TestCalls_withoutAMajority(t *testing.T) {
+	f := newTestCluster(t)
+	nodes := f.bootstrap(3)
+	c := nodes[0].client
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + nodes[0].http}, ID: "stays", Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	agent.Handle(a, "ping", func(context.Context, *agent.Job[any]) (any, error) { return "pong", nil })
+	go a.Run(t.Context())
+	defer a.Close()
+	answers := func() (bool, string) {
+		got, err := client.Ask[string](bounded(t), c, "ping", nil, client.CallOptions{Agent: "stays"})
+		return got == "pong", fmt.Sprint(err)
+	}
+	f.eventually("the agent answers", answers)
+	nodes[1].kill()
+	nodes[2].kill()
+	time.Sleep(12 * time.Second) // more than two heartbeats
+	if ok, why := answers(); !ok {
+		t.Fatalf("without a majority: %s", why)
+	}
+	nodes[1].spawn()
+	f.eventually("the agent executes a job", func() (bool, string) {
+		j, err := c.SubmitAndWait(bounded(t), client.Submission{Type: "ping"})
+		return err == nil && j.State == job.Completed, fmt.Sprint(err)
+	})
+}
