@@ -81,7 +81,7 @@ export async function startNode(args: readonly string[] = [], old?: Node): Promi
 
 /** Starts the nodes of a cluster. */
 export async function startCluster(count: number): Promise<Node[]> {
-	const key = join(work, "cluster.key");
+	const key = join(work, `cluster-${++nodes}.key`);
 	run("cluster", "key", "--out", key);
 	const ports = await freePorts(count);
 	const others = ports.map((port) => `127.0.0.1:${port}`).join();
