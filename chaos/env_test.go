@@ -312,7 +312,7 @@ func (e *env) keepHistory() (string, error) {
 	if err := os.MkdirAll(to, 0o750); err != nil {
 		return "", err
 	}
-	for _, pattern := range []string{"*.log", "*.jsonl", "*.html"} {
+	for _, pattern := range []string{"*.log", "*.jsonl", "*.html", "*.db"} {
 		files, err := filepath.Glob(filepath.Join(e.folder, pattern))
 		if err != nil {
 			return "", err

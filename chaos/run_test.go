@@ -5,7 +5,6 @@ package chaos
 import (
 	"bufio"
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -24,7 +22,6 @@ import (
 
 	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/job"
-	_ "modernc.org/sqlite" // integrity_check, from outside
 )
 
 // readers numbers the reads of askPaused, each a client of its own: two of one
@@ -344,6 +341,7 @@ func (e *env) verify(ctx context.Context) {
 		e.found.violated(4, "verify: %v", err)
 	case !v.Equal || len(v.Missing) > 0 || len(v.Hashes) != len(e.nodes):
 		e.found.violated(4, "verify at %d: equal %t, missing %v, hashes %v", v.Index, v.Equal, v.Missing, v.Hashes)
+		e.keepDatabases(ctx)
 	default:
 		e.say("verify: %d nodes are equal at %d", len(v.Hashes), v.Index)
 	}
@@ -367,32 +365,6 @@ func (e *env) stopAll(ctx context.Context) {
 			e.found.violated(6, "%s: %v", n.name, err)
 		}
 	}
-}
-
-// checkDatabase looks into the database of a stopped node.
-func checkDatabase(ctx context.Context, data string) error {
-	files, err := filepath.Glob(filepath.Join(data, "db", "gen-*", "state.db"))
-	if err != nil || len(files) == 0 {
-		return fmt.Errorf("no database in %s", data)
-	}
-	current, err := os.ReadFile(filepath.Join(data, "db", "CURRENT"))
-	if err != nil {
-		return err
-	}
-	file := filepath.Join(data, "db", strings.TrimSpace(string(current)), "state.db")
-	db, err := sql.Open("sqlite", "file:"+file+"?mode=ro")
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	var verdict string
-	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check").Scan(&verdict); err != nil {
-		return err
-	}
-	if verdict != "ok" {
-		return fmt.Errorf("integrity_check of %s: %s", file, verdict)
-	}
-	return nil
 }
 
 // report prints the figures of the run.

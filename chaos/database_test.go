@@ -1,0 +1,55 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	_ "modernc.org/sqlite" // the nodes' databases, from outside
+)
+
+// openDatabase opens the database in a node's folder for reading.
+func openDatabase(data string) (*sql.DB, error) {
+	current, err := os.ReadFile(filepath.Join(data, "db", "CURRENT"))
+	if err != nil {
+		return nil, err
+	}
+	return sql.Open("sqlite", "file:"+filepath.Join(data, "db", strings.TrimSpace(string(current)), "state.db")+"?mode=ro")
+}
+
+// checkDatabase looks into the database of a stopped node.
+func checkDatabase(ctx context.Context, data string) error {
+	db, err := openDatabase(data)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	var verdict string
+	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check").Scan(&verdict); err != nil {
+		return err
+	}
+	if verdict != "ok" {
+		return fmt.Errorf("integrity_check in %s: %s", data, verdict)
+	}
+	return nil
+}
+
+// keepDatabases copies the nodes' databases into the history: hashes don't say which rows differ.
+func (e *env) keepDatabases(ctx context.Context) {
+	for _, n := range e.nodes {
+		db, err := openDatabase(n.data())
+		if err == nil {
+			_, err = db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(e.folder, n.name+".db"))
+			err = errors.Join(err, db.Close())
+		}
+		if err != nil {
+			e.say("the database of %s is not kept: %v", n.name, err)
+		}
+	}
+}
