@@ -70,7 +70,7 @@ func (a *apply) takeSignal(j *job.Job) {
 		return
 	}
 	j.Steps.Done = append(j.Steps.Done, job.Step{Name: j.Steps.Wait.Step, Result: j.Steps.Signals[i].Payload, At: a.now})
-	j.Steps.Signals = slices.Delete(slices.Clone(j.Steps.Signals), i, i+1)
+	j.Steps.Signals = slices.Concat(j.Steps.Signals[:i], j.Steps.Signals[i+1:]) // nil for none, as it is read back
 	j.Steps.Wait = nil
 	j.ReadyAt = a.now
 }

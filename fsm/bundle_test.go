@@ -151,6 +151,7 @@ func (b *bundle) items(items ...command.Item) []command.Result {
 	}
 	b.gave = append(b.gave, all[0])
 	b.remember()
+	b.reread()
 	return all[0]
 }
 

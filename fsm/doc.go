@@ -29,7 +29,7 @@
 // The files apply*.go are a function of (state, entry): no clock, no randomness,
 // no goroutine, no map order that reaches a row. Everything with a policy was
 // decided by the leader and is in the command; apply checks preconditions and
-// stores.
+// stores. A row must be the same when it is read back: an empty list in it is nil.
 //
 // The local database is also the snapshot: a marker says which log index it stands
 // for, and CopyTo makes a consistent copy when another node needs one. A copy that

@@ -60,7 +60,7 @@ func (r *Run) After(t *RunTurn) *Run {
 	next := new(*r)
 	next.Turn++
 	next.RunHead = t.Head
-	next.Inbox = slices.Clone(r.Inbox[min(t.Seen, len(r.Inbox)):])
+	next.Inbox = orNone(slices.Clone(r.Inbox[min(t.Seen, len(r.Inbox)):]))
 	if len(t.Steps) == 0 {
 		return next
 	}
@@ -72,6 +72,6 @@ func (r *Run) After(t *RunTurn) *Run {
 			next.Steps = append(next.Steps, t.Steps[i])
 		}
 	}
-	next.Steps = slices.DeleteFunc(next.Steps, func(s RunStep) bool { return s.Forgotten() })
+	next.Steps = orNone(slices.DeleteFunc(next.Steps, func(s RunStep) bool { return s.Forgotten() }))
 	return next
 }

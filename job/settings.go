@@ -226,7 +226,7 @@ func (r *SettingsRow) Set(name string, value int64) {
 // Reset returns a setting to its default. The row must be the caller's own.
 func (r *SettingsRow) Reset(name string) {
 	if i, ok := r.find(name); ok {
-		r.Values = slices.Delete(r.Values, i, i+1)
+		r.Values = orNone(slices.Delete(r.Values, i, i+1))
 	}
 }
 

@@ -1,0 +1,63 @@
+package fsm
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// reread proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
+// next version depends on whether a node had the row in memory. An empty list is read back as none, for one.
+func (b *bundle) reread() {
+	b.m.applyMu.Lock()
+	defer b.m.applyMu.Unlock()
+	for _, k := range b.m.state.rows {
+		if k, ok := k.(interface{ reread(testing.TB) }); ok {
+			k.reread(b.t)
+		}
+	}
+}
+
+func (o *overlay[K, V]) reread(t testing.TB) {
+	for _, e := range o.dirty[max(0, len(o.dirty)-4):] {
+		row, ok := any(e.row).(msgp.Marshaler)
+		if !ok || e.row == nil || e.weight > packedBytes {
+			continue
+		}
+		doc, _ := row.MarshalMsg(nil)
+		again := any(new(V))
+		_, err := again.(msgp.Unmarshaler).UnmarshalMsg(doc)
+		if read, _ := again.(msgp.Marshaler).MarshalMsg(nil); err != nil || !bytes.Equal(doc, read) {
+			t.Errorf("row %v of %s is\n%q, and read back\n%q; %v", e.key, o.name, doc, read, err)
+		}
+	}
+}
+
+// TestRun_isTheSameAfterARestart has a turn take all that a run was told, and the next one nothing, as at the end of
+// a foreach.
+func TestRun_isTheSameAfterARestart(t *testing.T) {
+	ended := func(restart bool) []byte {
+		b := setupNewest(t)
+		b.do(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		id := b.do(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+		b.do(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.do(&command.AdvanceRun{Run: id, Change: job.RunTurn{Seen: 1, Head: job.RunHead{State: job.RunRunning}}})
+		if restart {
+			b.close()
+			b.open()
+		}
+		b.do(&command.AdvanceRun{Run: id, Turn: 1, Change: job.RunTurn{Head: job.RunHead{State: job.RunCancelled}, Ended: true}})
+		r, err := b.m.WorkflowRun(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		doc, _ := r.MarshalMsg(nil)
+		return doc
+	}
+	if with, without := ended(true), ended(false); !bytes.Equal(with, without) {
+		t.Errorf("with a restart the run is\n%q, without\n%q", with, without)
+	}
+}
