@@ -60,12 +60,12 @@ func parentOf(r *job.Run) job.ID {
 	return r.Parent.Run
 }
 
-// wakeOf is when the leader has to look at a run: at once (1) when it was told something, or has had
+// wakeOf is when the leader has to look at a run: at once when it was told something, or has had
 // no turn yet; 0 is never.
 func wakeOf(r *job.Run) job.Time {
 	switch {
 	case len(r.Inbox) > 0 || r.Turn == 0:
-		return 1
+		return job.WakeAtOnce
 	case r.State.Ended():
 		return 0
 	default:

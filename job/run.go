@@ -156,7 +156,7 @@ type RunHead struct {
 	Output  JSON     `json:"output,omitempty" msg:"ou,omitempty"`
 	// Error says why it doesn't complete: of the first step that failed.
 	Error *RunError `json:"error,omitempty" msg:"e,omitempty"`
-	// Wake is when the run has to be looked at if nothing happens before; zero means never. Apply
+	// Wake is when the run has to be looked at if nothing happens before; zero means never. See WakeAtOnce. Apply
 	// looks at once at one that has been told something.
 	Wake Time `json:"-" msg:"wk,omitempty"`
 
@@ -339,3 +339,7 @@ type RunTurn struct {
 	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
 	Ended bool `msg:"e,omitempty"`
 }
+
+// WakeAtOnce is the Wake of a run that waits for nothing. It has passed by every clock, which the time of its
+// last turn may not have: the clock may have been set back since, or be another leader's.
+const WakeAtOnce Time = 1

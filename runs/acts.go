@@ -183,7 +183,7 @@ func (t *term) resume(ctx context.Context) error {
 			t.log.ErrorContext(ctx, "run not taken over", obs.RunID(r.ID), obs.Err(err))
 			continue
 		}
-		want := d.Acts(r, &world{term: t, ctx: ctx, run: r, now: wall()})
+		want := d.Acts(r, &world{term: t, ctx: ctx, run: r, now: t.wall()})
 		t.watch.set(r, want)
 		for i := range want {
 			switch {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
@@ -162,7 +163,7 @@ func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error)
 	if err != nil {
 		return nil, err
 	}
-	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: wall()}
+	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.At(wallclock.Now())}
 	reasons := workflow.Explain(def, r, w)
 	return reasons, w.fault
 }

@@ -3,6 +3,7 @@ package runs
 import (
 	"container/heap"
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -49,11 +50,12 @@ func (w *wokens) Pop() any {
 	return last
 }
 
-// at has a run looked at when its time comes.
-func (d *due) at(when job.Time, id job.ID) {
+// at has a run looked at when its time comes. The horizon alone would not do: the clock may have been set
+// forward since it was reckoned.
+func (d *due) at(when, now job.Time, id job.ID) {
 	d.mu.Lock()
 	first := false
-	if when < d.horizon {
+	if when < max(d.horizon, now.Add(ahead)) {
 		heap.Push(&d.soon, fsm.Woken{ID: id, At: when})
 		first = d.soon[0].ID == id
 	}
@@ -79,10 +81,13 @@ func (d *due) next(now job.Time) (id job.ID, wait time.Duration) {
 	return heap.Pop(&d.soon).(fsm.Woken).ID, 0 //nolint:forcetypeassert // by this file only
 }
 
+// lookLater has a run looked at after lookAgain, by no clock that can be set.
+func (t *term) lookLater(id job.ID) { time.AfterFunc(lookAgain, func() { t.look(id) }) }
+
 // wait has runs looked at when their time comes.
 func (t *term) wait(ctx context.Context, _ uint64) error {
 	for {
-		id, wait := t.due.next(wall())
+		id, wait := t.due.next(t.wall())
 		if id != 0 {
 			t.look(id)
 			continue
@@ -104,7 +109,7 @@ func (t *term) wait(ctx context.Context, _ uint64) error {
 func (t *term) lookAhead(ctx context.Context, _ uint64) error {
 	after := fsm.Woken{}
 	for {
-		horizon := wall() + job.Time(ahead)
+		horizon := t.wall() + job.Time(ahead)
 		err := t.find(ctx, &after, horizon)
 		if err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "runs that wait not read", obs.Err(err))
@@ -132,18 +137,19 @@ func (t *term) find(ctx context.Context, after *fsm.Woken, horizon job.Time) err
 		if err != nil {
 			return err
 		}
-		now := wall()
+		now := t.wall()
 		for _, x := range list {
 			if x.At <= now {
 				t.look(x.ID)
 			} else {
-				t.due.at(x.At, x.ID)
+				t.due.at(x.At, now, x.ID)
 			}
 			*after = x
 		}
 		if len(list) < dueAtOnce {
-			// What comes due is read again from now on: it may have been set since.
-			*after = fsm.Woken{At: max(now, 1), ID: 1<<63 - 1}
+			// All that wait for a time are read again, also those whose time has come: by a clock
+			// that is set back it hasn't. Those that had their turn are not among them.
+			*after = fsm.Woken{At: job.WakeAtOnce, ID: math.MaxInt64}
 			return nil
 		}
 	}

@@ -34,7 +34,7 @@ func (t *term) noteOther(x *turn, now job.Time) {
 
 // makeWay has a run rest after a turn, when its shard is ahead of the pace.
 func (t *term) makeWay(s *shard, x *turn) {
-	if !x.bulk() || wall().Sub(job.Time(t.lastOther.Load())).Duration().Abs() > othersStay { // the wall clock may jump
+	if !x.bulk() || t.wall().Sub(job.Time(t.lastOther.Load())).Duration().Abs() > othersStay { // the wall clock may jump
 		return
 	}
 	ahead := max(0, time.Until(s.paced)) + time.Duration(len(x.command.Jobs)+len(x.command.Runs))*itemPace

@@ -92,7 +92,7 @@ func (t *term) then(c *command.Finish, made []prepared) *turn {
 	ended.State, ended.Result, ended.ResultBytes, ended.Error = c.Next, c.Result, c.ResultBytes, c.Error
 	r := new(*row)
 	m := fsm.StepEnded(ended)
-	m.At = wall()
+	m.At = t.wall()
 	r.Inbox = []job.RunMessage{*m}
 	return t.quickly(r)
 }
@@ -100,7 +100,7 @@ func (t *term) then(c *command.Finish, made []prepared) *turn {
 // quickly decides a turn from what is in memory, nil when that is not enough.
 func (t *term) quickly(r *job.Run) *turn {
 	ctx := context.Background()
-	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: wall(), quick: true})
+	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: t.wall(), quick: true})
 	if err != nil {
 		return nil
 	}

@@ -30,6 +30,8 @@ type bundle struct {
 	fails map[string]bool
 	// away means that the one agent is not connected.
 	away atomic.Bool
+	// ahead is the time.Duration by which the leader's clock is wrong.
+	ahead atomic.Int64
 }
 
 func submission(raw []byte) (*job.Template, []job.FieldError) {
@@ -72,6 +74,7 @@ func (b *bundle) lead() {
 		}
 		return []string{"a"}
 	}})
+	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }
 	if b.prepared {
 		b.Prepare(s.Prepare)
 	}

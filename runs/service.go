@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -44,6 +45,8 @@ type Config struct {
 type Service struct {
 	Config
 	metrics *metrics
+	// clock is the wall clock, which may be set at any moment.
+	clock func() time.Time
 	// term is nil on a node that does not lead.
 	term atomic.Pointer[term]
 }
@@ -52,7 +55,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Propose = leader.Retrying(cfg.Propose, cfg.Log)
-	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer)}
+	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), clock: wallclock.Now}
 }
 
 // term is what the service knows in one term of leadership.
@@ -123,4 +126,4 @@ func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
 func (t *term) look(id job.ID) { t.shards[uint64(id)%shards].add(id) } //nolint:gosec // ids are positive
 
 // wall is the wall clock in the words of the log.
-func wall() job.Time { return job.At(wallclock.Now()) }
+func (s *Service) wall() job.Time { return job.At(s.clock()) }

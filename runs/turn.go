@@ -45,7 +45,7 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 		switch {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
-			t.due.at(wall().Add(job.For(lookAgain)), id)
+			t.lookLater(id)
 		case x != nil:
 			made = append(made, x)
 			items = append(items, x.item())
@@ -62,7 +62,7 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 		if r := &results[i]; r.Err != nil {
 			if r.Err.Code != "run_advanced" && r.Err.Kind != job.NotFound {
 				t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.run.ID), obs.Err(r.Err))
-				t.due.at(wall().Add(job.For(lookAgain)), x.run.ID)
+				t.lookLater(x.run.ID)
 				continue
 			}
 			s.add(x.run.ID) // it is another one now
@@ -90,7 +90,7 @@ func (x *turn) item() command.Item {
 // recorded does what follows from a turn that was recorded.
 func (t *term) recorded(ctx context.Context, x *turn) {
 	if x.next.Wake != 0 && !x.next.State.Ended() {
-		t.due.at(x.next.Wake, x.run.ID)
+		t.due.at(x.next.Wake, t.wall(), x.run.ID)
 	}
 	t.begin(ctx, x.next, x.acts)
 }
@@ -104,7 +104,7 @@ func (t *term) decide(ctx context.Context, s *shard, id job.ID) (x *turn, err er
 		}
 		return nil, err
 	}
-	now := wall()
+	now := t.wall()
 	if len(r.Inbox) == 0 && r.Turn > 0 && (r.Wake == 0 || r.Wake > now || r.State.Ended()) || len(r.Inbox) == 0 && waitsForKey(r) {
 		if s.isAdopted(id) {
 			return nil, t.adopted(ctx, r, now)
@@ -175,7 +175,7 @@ func idle(r *job.Run, t *workflow.Turn) bool {
 func (t *term) broken(r *job.Run, err error) *turn {
 	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}}
 	if h := &c.Change.Head; !h.State.Ended() || r.Told(job.RunUndo) || r.Told(job.RunRetry) {
-		h.State, h.Outcome, h.EndedAt, h.Acts = job.RunFailed, job.RunFailed, wall(), false
+		h.State, h.Outcome, h.EndedAt, h.Acts = job.RunFailed, job.RunFailed, t.wall(), false
 		h.Error = &job.RunError{Kind: "definition", Message: err.Error()}
 		c.Change.Ended = true
 	}

@@ -158,7 +158,7 @@ func (t *turn) wake() {
 		return
 	}
 	if t.again {
-		h.Wake = t.clock
+		h.Wake = job.WakeAtOnce
 		return
 	}
 	if h.State == job.RunPaused {

@@ -102,6 +102,9 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) action {
 	a := new(waits)
 	if v.Kind == yaml.ScalarNode { // the short form
 		a.signal = p.text(v, path)
+		if _, err := job.ParseDuration(a.signal); err == nil {
+			p.bad(v, path, "this would wait for a signal with the name %s; to wait for so long, write delay: %[1]s", a.signal)
+		}
 	} else {
 		p.fields(v, path, "wait", []string{"signal", "event", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
 			switch name {

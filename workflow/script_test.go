@@ -277,7 +277,7 @@ func (s *script) turned(_ *workflow.Definition, before, after *job.Run, t *workf
 		s.say("  - stop %s: %s", workflowtest.Begun{Step: c.Step, Item: c.Item}, c.Reason)
 	}
 	if w := after.Wake; w > 0 && w != before.Wake {
-		s.say("  wake in %s", w.Sub(s.m.Now()))
+		s.say("  wake in %s", max(0, w.Sub(s.m.Now())))
 	}
 }
 
