@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,7 +71,7 @@ func (a *Agent) serve(ctx context.Context, addr string, c conn) (welcomed bool, 
 		for i := range rest {
 			s.take(&rest[i])
 		}
-		if rest, err = s.receive(); err != nil {
+		if rest, err = s.receive(rest); err != nil {
 			break
 		}
 	}
@@ -102,7 +103,7 @@ func (s *session) greet() (*wire.Welcome, []wire.Message, error) {
 		return nil, nil, fmt.Errorf("send the hello: %w", err)
 	}
 	for {
-		msgs, err := s.receive()
+		msgs, err := s.receive(nil)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -119,13 +120,14 @@ func (s *session) greet() (*wire.Welcome, []wire.Message, error) {
 	}
 }
 
-// receive reads one frame.
-func (s *session) receive() ([]wire.Message, error) {
+// receive reads one frame, in place of the messages of the one before.
+func (s *session) receive(before []wire.Message) ([]wire.Message, error) {
+	clear(before) // their payloads need not wait for it
 	b, err := s.conn.read()
 	if err != nil {
 		return nil, fmt.Errorf("read: %w", err)
 	}
-	return wire.DecodeFrame(s.conn.format(), b, wire.Limits{})
+	return wire.DecodeFrameInto(before, s.conn.format(), b, wire.Limits{})
 }
 
 // take carries out one message.
@@ -209,7 +211,7 @@ func errBye(b *wire.Bye) error {
 
 // writeLoop sends frames until the session ends. It waits for something to send,
 // never for more of it: what comes while a frame is being written goes into the
-// next.
+// next. Handlers that can run at once go first, so that their results share a frame.
 func (s *session) writeLoop() {
 	out := s.agent.exec.out
 	var f frame
@@ -220,7 +222,7 @@ func (s *session) writeLoop() {
 			return
 		case <-out.wake:
 		}
-		for out.next(&f) {
+		for runtime.Gosched(); out.next(&f); runtime.Gosched() {
 			if cap(buf) > 4*wire.SoftFrame {
 				buf = nil
 			}

@@ -161,8 +161,8 @@ func (h *Hub) Run(ctx context.Context) error {
 	return nil
 }
 
-// Deliver passes envelopes of the leader on to the agents. It does not block.
-// A dispatch to a session that is no more is answered with its Down.
+// Deliver passes envelopes of the leader on to the agents. It does not block, and keeps no
+// list of messages. A dispatch to a session that is no more is answered with its Down.
 func (h *Hub) Deliver(envs []wire.Envelope) {
 	for i := range envs {
 		env := &envs[i]

@@ -87,7 +87,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 		case m.Call != nil, m.Post != nil:
 			s.queue.bytes += m.Msgsize()
 		}
-		s.queue.msgs = append(s.queue.msgs, m)
+		s.queue.msgs = wire.Append(s.queue.msgs, &m)
 		s.queue.count++
 	}
 	if s.queue.count > s.hub.cfg.QueueMessages+2*s.slots {
@@ -142,10 +142,12 @@ func (s *session) armWrite() {
 // write sends what is queued, until there is no more or the session ends.
 func (s *session) write(ctx context.Context) {
 	for more := true; more; {
-		if msgs, e := s.take(); s.writeOut(ctx, msgs, e) {
+		msgs, e := s.take()
+		if s.writeOut(ctx, msgs, e) {
 			close(s.written)
 			return
 		}
+		wire.Release(msgs)
 		s.mu.Lock()
 		if more = len(s.queue.msgs) > 0 || s.ending != nil; !more {
 			s.queue = sendQueue{} // the next message starts a new writer

@@ -59,6 +59,9 @@ func (t *term) send() {
 			return
 		}
 		t.s.cfg.Send(envelopes)
+		for i := range envelopes {
+			wire.Release(envelopes[i].Messages)
+		}
 	}
 }
 
@@ -72,11 +75,11 @@ func (fx *effects) send(a *agent, m wire.Message) {
 // sendTo gives a message to the session that to names.
 func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
 	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == to.Session && fx.envelopes[n-1].Down == nil {
-		fx.envelopes[n-1].Messages = append(fx.envelopes[n-1].Messages, m)
+		fx.envelopes[n-1].Messages = wire.Append(fx.envelopes[n-1].Messages, &m)
 		return
 	}
 	if i, ok := fx.place[to.Session]; ok {
-		fx.envelopes[i].Messages = append(fx.envelopes[i].Messages, m)
+		fx.envelopes[i].Messages = wire.Append(fx.envelopes[i].Messages, &m)
 		return
 	}
 	if fx.place == nil {
@@ -84,7 +87,7 @@ func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
 	}
 	fx.place[to.Session] = len(fx.envelopes)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{
-		Session: to.Session, Node: to.Node, Agent: to.Agent, Messages: []wire.Message{m},
+		Session: to.Session, Node: to.Node, Agent: to.Agent, Messages: wire.Append(nil, &m),
 	})
 }
 

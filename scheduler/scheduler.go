@@ -26,7 +26,8 @@ type Config struct {
 	// called, by the word of a majority; nil is a node that leads alone.
 	Confirm func(ctx context.Context, term uint64) error
 	// Send brings envelopes to the nodes that hold the sessions. It must not
-	// block, and keeps the order within a session. Several goroutines call it.
+	// block, and keeps the order within a session. Several goroutines call it. The lists of
+	// messages are used again when it has returned; what they point to is not.
 	Send func(envelopes []wire.Envelope)
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger

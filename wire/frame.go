@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tinylib/msgp/msgp"
 )
@@ -90,17 +91,23 @@ func appendJSON(b []byte, msgs []Message) ([]byte, error) {
 // fields are ignored; anything else that is not right is an error, which wraps
 // ErrTooLarge or ErrMalformed and can be shown to the sender.
 func DecodeFrame(format Format, b []byte, limits Limits) ([]Message, error) {
+	return DecodeFrameInto(nil, format, b, limits)
+}
+
+// DecodeFrameInto is DecodeFrame for who is done with the messages of the frame before: it
+// overwrites them, if there is room.
+func DecodeFrameInto(before []Message, format Format, b []byte, limits Limits) ([]Message, error) {
 	l := limits.withDefaults()
 	if len(b) > l.Bytes {
 		return nil, fmt.Errorf("the frame %w: %d bytes, at most %d", ErrTooLarge, len(b), l.Bytes)
 	}
 	if format == JSON {
-		return decodeJSON(b, l)
+		return decodeJSON(before[:0], b, l)
 	}
-	return decodeMsgpack(b, l)
+	return decodeMsgpack(before[:0], b, l)
 }
 
-func decodeMsgpack(b []byte, l Limits) ([]Message, error) {
+func decodeMsgpack(msgs []Message, b []byte, l Limits) ([]Message, error) {
 	if err := checkMsgpack(b, l); err != nil {
 		return nil, err
 	}
@@ -111,7 +118,7 @@ func decodeMsgpack(b []byte, l Limits) ([]Message, error) {
 	if int64(n) > int64(l.Messages) {
 		return nil, fmt.Errorf("the frame %w: %d messages, at most %d", ErrTooLarge, n, l.Messages)
 	}
-	msgs := make([]Message, 0, n)
+	msgs = slices.Grow(msgs, int(n))
 	for i := range n {
 		var m Message
 		if b, err = m.UnmarshalMsg(b); err != nil {
@@ -124,12 +131,11 @@ func decodeMsgpack(b []byte, l Limits) ([]Message, error) {
 	return msgs, nil
 }
 
-func decodeJSON(b []byte, l Limits) ([]Message, error) {
+func decodeJSON(msgs []Message, b []byte, l Limits) ([]Message, error) {
 	s := splitter{b: b, limits: l}
 	if err := s.open(); err != nil {
 		return nil, err
 	}
-	var msgs []Message
 	for i := 0; ; i++ {
 		raw, err := s.next()
 		if err != nil {
