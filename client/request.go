@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonobject"
 	"github.com/orrery-io/orrery/job"
 
 	"github.com/go-json-experiment/json/v1"
@@ -297,19 +298,16 @@ func (b *releasing) Close() error {
 // encoded is a body that is JSON already.
 type encoded []byte
 
-// encode is json.Marshal without turning <, > and & into escapes, which would
-// make payloads longer than the user wrote them.
+// encode returns the body of a request.
 func encode(v any) (encoded, error) {
 	if text, ok := v.(encoded); ok {
 		return text, nil
 	}
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
+	text, err := jsonobject.Append(nil, v)
+	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
+	return text, nil
 }
 
 // pause waits, and returns why ctx ended when it does first.

@@ -51,7 +51,7 @@ func computeKeys(cache *expression.Cache, s *job.Spec, fairness string) []job.Fi
 	}
 	// They may be those of the type.
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
-	list := keysFrom(s, &fairness)
+	list := keysFrom(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
 	faults := evaluate(cache, s, list)
 	if len(faults) == 0 {
 		for _, x := range list {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/job"
 )
 
 // response is the ResponseWriter of one request; it remembers what was answered.
@@ -182,10 +183,23 @@ const (
 
 // encode appends v as JSON and a newline, without turning <, > and & into
 // escapes: payloads stay as users wrote them.
-func encode(b *bytes.Buffer, v any) error {
-	enc := json.NewEncoder(b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
+func encode(b *bytes.Buffer, v any) (err error) {
+	line := func(text []byte, err error) error {
+		b.Write(append(text, '\n'))
+		return err
+	}
+	switch v := v.(type) {
+	case *job.Job:
+		b.Grow(jobSize(v))
+		err = line(appendJob(b.AvailableBuffer(), v))
+	case *BatchAnswer:
+		err = line(appendBatchAnswer(b.AvailableBuffer(), v))
+	default:
+		enc := json.NewEncoder(b)
+		enc.SetEscapeHTML(false)
+		err = enc.Encode(v)
+	}
+	if err != nil {
 		return fmt.Errorf("encode answer: %w", err)
 	}
 	return nil

@@ -49,6 +49,11 @@ type Retry struct {
 	NoJitter bool `json:"no_jitter,omitempty" msg:"n,omitempty"`
 }
 
+// IsZero reports whether r says nothing; encoding/json's omitzero uses it.
+func (r Retry) IsZero() bool {
+	return r.Backoff == 0 && r.Initial == 0 && r.Max == 0 && r.Multiplier == 0 && len(r.Delays) == 0 && !r.NoJitter
+}
+
 // Spec is what a submission asks for, checked and with its defaults filled in.
 type Spec struct {
 	Type  string `json:"type" msg:"t"`

@@ -55,6 +55,9 @@ func (t Time) String() string { return string(t.append(make([]byte, 0, 32))) }
 // MarshalText implements encoding.TextMarshaler.
 func (t Time) MarshalText() ([]byte, error) { return t.append(make([]byte, 0, 24)), nil }
 
+// AppendText implements encoding.TextAppender.
+func (t Time) AppendText(b []byte) ([]byte, error) { return t.append(b), nil }
+
 // append appends what String returns. Package time is several times faster with the layout
 // RFC3339 than with any other, so the milliseconds are put in afterwards.
 func (t Time) append(b []byte) []byte {

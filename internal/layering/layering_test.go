@@ -51,7 +51,7 @@ var layers = [][]string{
 	{"command", "workflow", "selector"},
 	{"internal/local"},
 	{"internal/due"},
-	{"access", "job", "wire", "cron", "internal/folder", "internal/cork", "internal/token", "internal/trust"},
+	{"access", "job", "wire", "cron", "internal/folder", "internal/cork", "internal/jsonobject", "internal/token", "internal/trust"},
 }
 
 // exceptions are arrows between neighbours that are meant.
@@ -64,7 +64,7 @@ var exceptions = map[string][]string{
 // sdks are the public packages beside the layers, each with all it may import.
 // Users compile them into their own programs, so they stay small.
 var sdks = map[string][]string{
-	"client":          {"job", "internal/token", "internal/trust"},
+	"client":          {"job", "internal/jsonobject", "internal/token", "internal/trust"},
 	"agent":           {"job", "wire", "internal/folder", "internal/local", "internal/cork", "internal/token", "internal/trust"},
 	"agent/builtin":   {"agent", "job"},
 	"agent/agenttest": {"agent", "job", "wire"},
