@@ -133,6 +133,9 @@ func (m *Machine) flushLocked(why flushReason) error {
 	}
 	var feedBytes int64
 	err := m.store.conn.Raw(func(any) (err error) {
+		if err := m.store.paceCheckpoints(m.busy.Load()); err != nil {
+			return err
+		}
 		feedBytes, err = m.store.write(f, m.feedSize.Load(), why.sync, m.cfg.migrations)
 		return err
 	})

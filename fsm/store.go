@@ -35,7 +35,8 @@ type store struct {
 	segmented atomic.Bool // there is the table
 	unpacked  foldCache
 
-	trimmed uint64 // entries up to it are gone from feed; the flusher's
+	trimmed  uint64 // entries up to it are gone from feed; the flusher's
+	walPages int    // see paceCheckpoints; the flusher's
 
 	keyed *sql.DB // by-id reads, also those of apply; never long
 	lists *sql.DB // everything else
@@ -71,7 +72,6 @@ func writerDSN(path string) (string, error) {
 		"journal_size_limit(67108864)",
 		"synchronous(NORMAL)",
 		"temp_store(MEMORY)",
-		"wal_autocheckpoint(4000)",
 	)
 }
 

@@ -124,7 +124,9 @@ func (r *run) now() time.Duration { return time.Since(r.begun) }
 
 // sampleEvery keeps the samples of a long run to a number that can be drawn.
 func (r *run) sampleEvery() time.Duration {
-	if r.cfg.Mode == IdleAgents { // a sample costs a node with thousands of sockets as much as 100 heartbeats
+	// A sample costs a node with thousands of sockets as much as 100 heartbeats. And one of three nodes
+	// keeps two cores busy for 20 ms: once a second, that would be the p99 of an idle cluster.
+	if r.cfg.Mode == IdleAgents || r.cfg.Mode == Latency {
 		return max(10*time.Second, r.cfg.Duration/300)
 	}
 	return max(time.Second, r.cfg.Duration/300)

@@ -1,0 +1,40 @@
+package fsm
+
+import (
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+)
+
+// TestPaceCheckpoints: little waits to be synced at a quiet node, and more at a busy one.
+func TestPaceCheckpoints(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, Config{})
+		longest := func(flushes, jobs int) (pages int64) {
+			t.Helper()
+			for range flushes {
+				list := make([]command.Command, jobs)
+				for i := range list {
+					list[i] = submission(nil)
+				}
+				b.apply(list...)
+				time.Sleep(busyFlush)
+				synctest.Wait()
+			}
+			info, err := os.Stat(b.m.store.path + "-wal") // it doesn't shrink
+			if err != nil {
+				t.Fatal(err)
+			}
+			return info.Size() / 4096
+		}
+		if n := longest(150, 1); n > 2*quietPages {
+			t.Errorf("quiet: %d pages", n)
+		}
+		if n := longest(6, busyRows); n < 2*quietPages {
+			t.Errorf("busy: %d pages", n)
+		}
+	})
+}
