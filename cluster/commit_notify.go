@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/job"
 	"github.com/tinylib/msgp/msgp"
@@ -19,6 +20,9 @@ import (
 // would say, and the follower hands that to its raft. Raft's messages may come twice,
 // late and in any order, and this is one of them: the leader of that term has that
 // entry, and knows that it is committed.
+//
+// A node that has forwarded calls is told with their answer instead, also while the log goes
+// on: its callers would otherwise wait until the next entry is on two disks.
 
 const methodCommit = "cluster.commit"
 
@@ -31,16 +35,29 @@ type commitNotifier struct {
 	shared
 	wake chan struct{} // capacity 1: an entry was committed
 
-	mu      sync.Mutex
-	busy    map[string]bool // servers to which a notification is on its way
-	pending notification    // of an entry that is not in the log yet
+	mu        sync.Mutex
+	followers map[string]*notified
+	// newest is what a follower was told; pending means that its entry is not in the log yet.
+	newest  notification
+	pending bool
 }
 
-// notification says that the entry at index, of that term, is committed.
-type notification struct{ term, index uint64 }
+// notified is what the leader knows of a server.
+type notified struct {
+	told     notification // last; it may have been lost
+	busy     bool         // a notification is on its way
+	forwards int          // its requests that are not answered yet
+}
+
+// notification says that the entry at an index, of that term, is committed. Zero says nothing.
+type notification = logstore.Position
+
+func appendNotification(b []byte, n notification) []byte {
+	return msgp.AppendUint64(msgp.AppendUint64(b, n.Term), n.Index)
+}
 
 func newCommitNotifier(part shared) *commitNotifier {
-	return &commitNotifier{shared: part, wake: make(chan struct{}, 1), busy: map[string]bool{}}
+	return &commitNotifier{shared: part, wake: make(chan struct{}, 1), followers: map[string]*notified{}}
 }
 
 func (s *commitNotifier) commitHandlers() map[string]Handler {
@@ -68,96 +85,138 @@ func (s *commitNotifier) notify(ctx context.Context, r *raft.Raft) {
 		for range 4 { // callers that have just got their answer may have the next entry
 			runtime.Gosched()
 		}
-		now, ok := s.tip(r)
-		if !ok {
-			continue
+		now := s.commit(r)
+		if now.Term == 0 || now.Index != r.LastIndex() {
+			continue // raft sends what is committed with the next entry
 		}
 		for _, other := range membership.Servers(r) {
-			if other.ID != s.cfg.ID && s.begin(other.ID) {
+			if other.ID != s.cfg.ID && s.begin(other.ID, now) {
 				sending.Go(func() { s.send(ctx, r, other.ID, now) })
 			}
 		}
 	}
 }
 
-// tip returns the end of the log when this node leads and it is committed. While there
-// is more, raft sends what is committed with it.
-func (s *commitNotifier) tip(r *raft.Raft) (notification, bool) {
-	now := notification{term: s.node.term.Load(), index: r.CommitIndex()}
-	return now, now.term != 0 && r.LastIndex() == now.index && r.CurrentTerm() == now.term && s.node.term.Load() == now.term
+// commit returns the newest entry that is committed, zero when this node doesn't lead.
+func (s *commitNotifier) commit(r *raft.Raft) notification {
+	now := notification{Term: s.node.term.Load(), Index: r.CommitIndex()}
+	if now.Term == 0 || r.CurrentTerm() != now.Term || s.node.term.Load() != now.Term {
+		return notification{}
+	}
+	return now
 }
 
-func (s *commitNotifier) begin(id string) bool {
+// with changes what is known of a server.
+func (s *commitNotifier) with(id string, change func(*notified)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy[id] {
-		return false
+	if s.followers[id] == nil {
+		s.followers[id] = new(notified)
 	}
-	s.busy[id] = true
-	return true
+	change(s.followers[id])
 }
 
-// send notifies one server, again when there was news meanwhile.
-func (s *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now notification) {
-	for {
-		limited, cancel := context.WithTimeout(ctx, notifyLimit)
-		_, err := s.cfg.Peers.Call(limited, id, methodCommit, msgp.AppendUint64(msgp.AppendUint64(nil, now.term), now.index))
-		cancel()
-		s.mu.Lock()
-		next, ok := s.tip(r)
-		if err != nil || !ok || next == now {
-			delete(s.busy, id)
-			s.mu.Unlock()
-			return
+// begin reports whether a server needs a notification of its own, which the caller sends then.
+func (s *commitNotifier) begin(id string, now notification) (needs bool) {
+	s.with(id, func(f *notified) {
+		if needs = !f.busy && f.forwards == 0 && f.told.Before(now); needs {
+			f.busy, f.told = true, now
 		}
-		s.mu.Unlock()
-		now = next
+	})
+	return needs
+}
+
+// send notifies one server.
+func (s *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now notification) {
+	ctx, cancel := context.WithTimeout(ctx, notifyLimit)
+	defer cancel()
+	_, err := s.cfg.Peers.Call(ctx, id, methodCommit, appendNotification(nil, now))
+	s.with(id, func(f *notified) { f.busy = false })
+	if err == nil && now.Before(s.commit(r)) {
+		s.committed() // it was left out meanwhile
 	}
 }
 
-// answerCommit takes a notification from the leader.
+// notifying puts a notification before the answers of h, for call.
+func (s *commitNotifier) notifying(h Handler) Handler {
+	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
+		s.with(from, func(f *notified) { f.forwards++ })
+		answer, err := h(ctx, from, body)
+		var now notification
+		s.with(from, func(f *notified) {
+			if f.forwards--; err == nil {
+				now = s.commit(s.node.raft.Load())
+				f.told = now
+			}
+		})
+		if err != nil {
+			s.committed() // it may have been left out meanwhile
+			return nil, err
+		}
+		return append(appendNotification(nil, now), answer...), nil
+	}
+}
+
+// call is Peers.Call for a method whose handler is notifying.
+func (s *commitNotifier) call(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
+	answer, err := s.cfg.Peers.Call(ctx, leader, method, body)
+	if err != nil {
+		return nil, err
+	}
+	if answer, err = s.take(leader, answer); err != nil {
+		return nil, job.ErrOutcomeUnknown
+	}
+	return answer, nil
+}
+
+// answerCommit takes a notification that came alone.
 func (s *commitNotifier) answerCommit(_ context.Context, from string, body []byte) ([]byte, error) {
+	_, err := s.take(from, body)
+	return nil, err
+}
+
+// take takes the notification of the leader with which b begins, and returns the rest.
+func (s *commitNotifier) take(from string, b []byte) (rest []byte, err error) {
 	var got notification
-	var err error
-	if got.term, body, err = msgp.ReadUint64Bytes(body); err == nil {
-		got.index, _, err = msgp.ReadUint64Bytes(body)
+	if got.Term, b, err = msgp.ReadUint64Bytes(b); err == nil {
+		got.Index, rest, err = msgp.ReadUint64Bytes(b)
 	}
 	r := s.node.raft.Load()
 	switch {
 	case err != nil:
 		return nil, job.Errorf(job.Invalid, "malformed_notice", "the notice of what is committed can't be read")
-	case r == nil, r.CurrentTerm() != got.term, r.CommitIndex() >= got.index:
-		return nil, nil
+	case r == nil, r.CurrentTerm() != got.Term, r.CommitIndex() >= got.Index:
+		return rest, nil
 	}
-	addr, id := r.LeaderWithID()
-	if string(id) != from || addr == "" {
-		return nil, nil
+	if addr, id := r.LeaderWithID(); string(id) != from || addr == "" {
+		return rest, nil
 	}
 	s.mu.Lock()
-	s.pending = got
+	if s.newest.Before(got) {
+		s.newest, s.pending = got, true
+	}
 	s.mu.Unlock()
-	s.stored(r.LastIndex())
-	return nil, nil
+	s.stored(s.node.store.End().Index) // raft gets it after a write that is under way
+	return rest, nil
 }
 
 // stored hands what is pending to raft when the log reaches so far. Raft's own
 // goroutine calls it too.
 func (s *commitNotifier) stored(last uint64) {
 	s.mu.Lock()
-	got := s.pending
-	if got.index == 0 || got.index > last {
-		s.mu.Unlock()
+	defer s.mu.Unlock()
+	got := s.newest
+	if !s.pending || got.Index > last {
 		return
 	}
-	s.pending = notification{}
-	s.mu.Unlock()
+	s.pending = false
 	addr, id := s.node.raft.Load().LeaderWithID()
 	if addr == "" || string(id) == s.cfg.ID || s.node.guard == nil {
 		return
 	}
 	s.node.guard.inject(&raft.AppendEntriesRequest{
 		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
-		Term:         got.term,
-		PrevLogEntry: got.index, PrevLogTerm: got.term, LeaderCommitIndex: got.index,
+		Term:         got.Term,
+		PrevLogEntry: got.Index, PrevLogTerm: got.Term, LeaderCommitIndex: got.Index,
 	})
 }

@@ -56,13 +56,14 @@ func (g *guard) run(ctx context.Context) {
 	}
 }
 
-// inject gives raft a message that nobody waits for. It is dropped when the one before
-// is still there.
+// inject gives raft a message that nobody waits for, in place of the one before if that is
+// still there. One goroutine calls it at a time.
 func (g *guard) inject(command any) {
 	select {
-	case g.injected <- raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)}:
+	case <-g.injected:
 	default:
 	}
+	g.injected <- raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)}
 }
 
 // Consumer implements raft.Transport.

@@ -139,14 +139,10 @@ func (n *Node) proposerConfig() proposer.Config {
 }
 
 func (n *Node) forwarderConfig() proposer.ForwarderConfig {
-	cfg := proposer.ForwarderConfig{
-		Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
+	return proposer.ForwarderConfig{
+		Call: n.commits.call, Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
 		Log: n.log, Registerer: n.cfg.Registerer,
 	}
-	if n.cfg.Peers != nil {
-		cfg.Call = n.cfg.Peers.Call
-	}
-	return cfg
 }
 
 // Settled is closed when Run has decided about the database. Before that it may yet be

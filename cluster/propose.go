@@ -15,7 +15,7 @@ import (
 )
 
 func (n *Node) proposeHandlers() map[string]Handler {
-	return map[string]Handler{proposer.MethodPropose: n.answerCalls}
+	return map[string]Handler{proposer.MethodPropose: n.commits.notifying(n.answerCalls)}
 }
 
 // Propose records items, in this order, and returns one result per item. Items of one

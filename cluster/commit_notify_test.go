@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestCommitNotify: all nodes have applied what is committed without any time going by, whoever
+// of them has proposed it.
+func TestCommitNotify(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newMemCluster(t, 3, nil)
+		w.record("first")
+		time.Sleep(time.Second)
+		ids, began := w.others(""), time.Now()
+		for round := range 60 {
+			var callers sync.WaitGroup
+			for i := range 1 + round%5 {
+				callers.Go(func() {
+					if _, err := w.node(ids[(round+i)%3]).Propose(t.Context(), submit("x")); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			callers.Wait()
+			w.agree(ids...)
+		}
+		if took := time.Since(began); took > 0 {
+			t.Errorf("somebody has waited for raft's own timer: %s", took)
+		}
+	})
+}
+
+// unnotified loses the notifications that come alone.
+type unnotified struct{ Peers }
+
+func (p unnotified) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
+	if method == methodCommit {
+		return nil, job.ErrOutcomeUnknown
+	}
+	return p.Peers.Call(ctx, node, method, body)
+}
+
+// TestCommitNotify_answer: a node that has forwarded a call needs nothing but the answer.
+func TestCommitNotify_answer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = unnotified{cfg.Peers} })
+		w.record("first")
+		time.Sleep(time.Second)
+		follower, began := w.others(w.leader().cfg.ID)[0], time.Now()
+		if _, err := w.node(follower).Propose(t.Context(), submit("x")); err != nil {
+			t.Fatal(err)
+		}
+		w.agree(follower)
+		if took := time.Since(began); took > 0 {
+			t.Errorf("it has waited for raft's own timer: %s", took)
+		}
+	})
+}
