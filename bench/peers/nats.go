@@ -26,6 +26,8 @@ const (
 func natsSystem(name, title string, nodes int, sync string) system {
 	durability := "in the page cache, synced every 2 minutes"
 	switch {
+	case sync == "always" && nodes > 1:
+		durability = "on the disks of a majority"
 	case sync == "always":
 		durability = "on disk"
 	case nodes > 1:

@@ -32,6 +32,7 @@ func systems() []system {
 		natsSystem("nats", "NATS JetStream", 1, ""),
 		orrerySystem("orrery3", "Orrery, three nodes", 3, startOrrery),
 		orrerySystem("orrery3-http", "Orrery, three nodes, plain HTTP/1.1", 3, startOrreryHTTP),
+		natsSystem("nats3-sync", "NATS JetStream, three nodes, `sync_interval: always`", 3, "always"),
 		natsSystem("nats3", "NATS JetStream, three nodes", 3, ""),
 	}
 }
