@@ -236,3 +236,13 @@ func rootText(err error) string {
 func (e *Error) beforeSending() bool {
 	return e.Code == CodeUnreachable || e.Code == CodeUntrusted
 }
+
+// turnedAway reports whether a try has done nothing, and can't tell what an earlier one did.
+func (e *Error) turnedAway() bool {
+	switch e.Kind() {
+	case job.Unavailable, job.Overloaded, job.Unauthorized, job.Forbidden:
+		return true
+	default:
+		return e.beforeSending()
+	}
+}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -131,7 +132,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		r.header.Set(requestIDHeader, rand.Text())
 	}
 	r.repeat = r.repeat || r.method == http.MethodGet
-
+	var outcome error // of the last try that has come through: it may have been recorded
 	tries := max(2, len(c.addrs))
 	began := time.Now()
 	unreachable := 0
@@ -145,12 +146,15 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if !ok || r.spent != nil && r.spent() {
 			return nil, err
 		}
+		if r.method != http.MethodGet && !e.turnedAway() {
+			outcome = err
+		}
 		if e.Status == http.StatusTooManyRequests {
 			// The cluster asks everybody to be slower: nothing was recorded, and
 			// another node would say the same.
 			d := crowdPause(e.RetryAfter)
 			if time.Since(began)+d > c.timeout {
-				return nil, err
+				return nil, cmp.Or(outcome, err)
 			}
 			if err := pause(ctx, d); err != nil {
 				return nil, err
@@ -165,7 +169,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			if n := len(c.addrs); n > 1 && unreachable == n {
 				e.Detail = fmt.Sprintf("none of %s can be reached: %s", strings.Join(c.addrs, ", "), e.Detail)
 			}
-			return nil, err
+			return nil, cmp.Or(outcome, err)
 		}
 		c.current.CompareAndSwap(at, (at+1)%int64(len(c.addrs)))
 		if len(c.addrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {

@@ -114,7 +114,7 @@ export interface Submission<Payload = unknown> {
 	/** Makes one job of many submissions, whose payload is the list of theirs. */
 	collect?: { key?: string; max?: number; wait: Duration };
 	/** Has the job wait for the end of others. `items` are places in the same atomic batch. */
-	depends_on?: { jobs?: AnyID[]; items?: number[]; on_failure?: "fail" | "go_on" | "wait" };
+	depends_on?: AnyID[] | { jobs?: AnyID[]; items?: number[]; on_failure?: "fail" | "go_on" | "wait" };
 	/** The batch that counts the job; it must be open. */
 	batch?: AnyID;
 }

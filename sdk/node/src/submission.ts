@@ -54,7 +54,7 @@ export function submissionBody(s: Submission): string {
 	// Ids are numbers in JSON that a number of JavaScript may not hold.
 	const more: string[] = [];
 	if (dependsOn) {
-		const { jobs, ...others } = dependsOn;
+		const { jobs, ...others } = Array.isArray(dependsOn) ? { jobs: dependsOn } : dependsOn;
 		more.push(`"depends_on":${withFields(JSON.stringify(others), jobs ? [`"jobs":${rawIDs(jobs)}`] : [])}`);
 	}
 	if (batch !== undefined) {

@@ -134,6 +134,7 @@ export class Transport {
 		}
 		const tries = Math.max(2, this.#targets.length);
 		const began = performance.now();
+		let outcome: OrreryError | undefined; // of the last try that has come through
 		for (let n = 1; ; n++) {
 			const at = this.#current;
 			try {
@@ -142,20 +143,23 @@ export class Transport {
 				if (!(error instanceof OrreryError)) {
 					throw error;
 				}
+				if (r.method !== "GET" && !turnedAway(error)) {
+					outcome = error;
+				}
 				if (error.status === 429) {
 					// The cluster asks everybody to be slower: nothing was recorded, and another node
 					// would say the same. Not all come back after the same time.
 					const asked = Math.min(Math.max(error.retryAfter, 100), 10_000);
 					const wait = asked * (1 + Math.random() / 2);
 					if (performance.now() - began + wait > this.#timeout) {
-						throw error;
+						throw outcome ?? error;
 					}
 					await pause(wait, r.signal);
 					n--;
 					continue;
 				}
 				if (n >= tries || !mayRepeat(error, r)) {
-					throw error;
+					throw outcome ?? error;
 				}
 				if (this.#current === at) {
 					this.#current = (at + 1) % this.#targets.length;
@@ -166,6 +170,11 @@ export class Transport {
 			}
 		}
 	}
+}
+
+/** Whether a try has done nothing, and can't tell what an earlier one did. */
+function turnedAway(error: OrreryError): boolean {
+	return ["unavailable", "overloaded", "unauthorized", "forbidden"].includes(error.kind);
 }
 
 /** Whether a request that failed like this may be sent once more. */

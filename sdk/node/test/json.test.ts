@@ -21,7 +21,7 @@ it("keeps ids exact up to 2^63, and what users write as JSON.parse has it", asyn
 	});
 	await once(server.listen(0, "127.0.0.1"), "listening");
 	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-	const job = await client.submit({ type: "t", batch: BigInt(id), depends_on: { jobs: [id, 5] }, payload: { batch: "5" } });
+	const job = await client.submit({ type: "t", batch: BigInt(id), depends_on: [id, 5], payload: { batch: "5" } });
 	assert.equal(job.id, id);
 	assert.equal(job.attempts?.[0]?.fence, "9007199254740993");
 	assert.deepEqual(job.waiting_for, ["3", id]);

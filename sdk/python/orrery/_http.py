@@ -130,7 +130,8 @@ class Pool:
 
     async def request(self, method: str, path: str, headers: dict[str, str], body: bytes, repeat: bool) -> Answer:
         """Sends a request and returns the answer when its head is there. With repeat a kept connection is
-        used: should the node have closed it meanwhile, the request is sent again over a new one."""
+        used: should the node have closed it meanwhile, a GET is sent again over a new one. Anything else may
+        have been recorded, which the caller has to know; its next try gets a new connection."""
         lines = [f"{method} {self._prefix}{path} HTTP/1.1", f"Host: {self._authority}"]
         lines += [f"{name}: {value}" for name, value in headers.items()]
         if body or method != "GET":
@@ -143,7 +144,9 @@ class Pool:
             try:
                 return await self._exchange(kept, request)
             except _Stale:
-                pass
+                if method != "GET":
+                    self.close()
+                    raise
         return await self._exchange(await self._connect(), request)
 
     def _kept(self) -> _Connection | None:

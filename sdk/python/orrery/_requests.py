@@ -15,10 +15,12 @@ from . import _text
 from ._addresses import Tls
 from ._http import Answer, Broken, NotConnected, Pool
 from ._within import within
-from .errors import Error, Internal, OutcomeUnknown, Overloaded, Unavailable, of_answer
+from .errors import Error, Forbidden, Internal, OutcomeUnknown, Overloaded, Unauthorized, Unavailable, of_answer
 
 # An id by which the cluster recognises a repeated request, so that it happens once.
 _REQUEST_ID = "Orrery-Request-Id"
+# A try that ends so has done nothing, and can't tell what an earlier one did.
+_TURNED_AWAY = (Unavailable, Overloaded, Unauthorized, Forbidden)
 
 
 class Requests:
@@ -112,6 +114,7 @@ class Requests:
         if query:
             path += "?" + urlencode(query, doseq=True)
         tries, began, unreachable = max(2, len(self._pools)), time.monotonic(), 0
+        outcome: Error | None = None  # of the last try that has come through
         while True:
             at = self._current
             try:
@@ -121,13 +124,17 @@ class Requests:
                 # that not everybody who was told so comes at once.
                 pause = min(max(why.retry_after, 0.1), 10) * random.uniform(1, 1.5)
                 if time.monotonic() - began + pause > self._timeout:
-                    raise
+                    raise outcome or why
                 await asyncio.sleep(pause)
                 continue
             except Error as why:
                 tries -= 1
                 unreachable += why.code == "unreachable"
+                if method != "GET" and not isinstance(why, _TURNED_AWAY):
+                    outcome = why
                 if tries <= 0 or not _again(why, repeat):
+                    if outcome:
+                        raise outcome
                     if unreachable == len(self._pools) > 1:
                         every = ", ".join(self._addresses)
                         raise Unavailable(

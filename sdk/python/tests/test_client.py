@@ -204,6 +204,22 @@ class ReachTest(unittest.IsolatedAsyncioTestCase):
             with self.assertRaisesRegex(orrery.Unavailable, "none of .* can be reached"):
                 await client.submit("nobody")
 
+    async def test_what_may_have_happened_is_not_said_to_have_failed(self) -> None:
+        cluster = Cluster()
+        self.addCleanup(cluster.close)
+        proxy = Proxy(cluster.addresses[0])
+        address = await proxy.listen()
+        async with orrery.Client([address, f"http://127.0.0.1:{free_ports(1)[0]}"]) as client:
+            proxy.swallow = 1
+            with self.assertRaises(orrery.OutcomeUnknown):
+                await client.submit("nobody")
+        async with orrery.Client(address) as client:  # over a connection that was kept
+            await client.submit("nobody")
+            await proxy.close()
+            proxy.swallow = 1
+            with self.assertRaises(orrery.OutcomeUnknown):
+                await client.submit("nobody")
+
     async def test_waiting_goes_on_through_a_restart(self) -> None:
         cluster = Cluster()
         self.addCleanup(cluster.close)
