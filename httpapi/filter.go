@@ -49,9 +49,9 @@ func filterParams() []param {
 		{name: metaPrefix + "*", kind: "string", doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + noIndex},
 		{name: "correlation_id", kind: "string", doc: "Only jobs with this correlation id."},
 		{name: "text", kind: "string", doc: "Only jobs in which this text occurs: in type, queue, tags, metadata, correlation id, error or payload." + noIndex},
-		{name: "created_after", kind: "moment", doc: "Only jobs submitted after this time; a duration such as 24h counts back from now."},
+		{name: "created_after", kind: "moment", doc: "Only jobs submitted at or after this time; a duration such as 24h counts back from now."},
 		{name: "created_before", kind: "moment", doc: "Only jobs submitted before this time."},
-		{name: "finished_after", kind: "moment", doc: "Only jobs that ended after this time." + noIndex},
+		{name: "finished_after", kind: "moment", doc: "Only jobs that ended at or after this time." + noIndex},
 		{name: "finished_before", kind: "moment", doc: "Only jobs that ended before this time." + noIndex},
 	}
 }

@@ -171,8 +171,8 @@ func CheckTags(tags []string) []FieldError {
 		return []FieldError{{Pointer: "/tags", Detail: fmt.Sprintf("has %d entries; the limit is %d", len(tags), MaxTags)}}
 	}
 	for i, t := range tags {
-		if t == "" || len(t) > MaxTag || !printable(t) || strings.ContainsAny(t, ",|") {
-			return []FieldError{{Pointer: fmt.Sprintf("/tags/%d", i), Detail: fmt.Sprintf("must be 1 to %d printable bytes without comma or bar", MaxTag)}}
+		if t == "" || len(t) > MaxTag || !printable(t) || strings.ContainsAny(t, ",|") || strings.TrimSpace(t) != t { // no filter could name it
+			return []FieldError{{Pointer: fmt.Sprintf("/tags/%d", i), Detail: fmt.Sprintf("must be 1 to %d printable bytes without comma or bar, and without blanks around them", MaxTag)}}
 		}
 	}
 	return nil

@@ -49,6 +49,7 @@ func TestSpecCheck(t *testing.T) {
 		{"a negative delay", func(s *Spec) { s.Retry = Retry{Backoff: List, Delays: []Duration{1, -1}} }, "/retry/delays/1"},
 		{"expires before it may run", func(s *Spec) { s.RunAt, s.ExpiresAt = 2000, 1000 }, "/expires_in"},
 		{"too many tags", func(s *Spec) { s.Tags = slices.Repeat([]string{"x"}, MaxTags+1) }, "/tags"},
+		{"a tag that ends with a blank", func(s *Spec) { s.Tags = []string{"o k", "a "} }, "/tags/1"},
 		{"a tag with a comma", func(s *Spec) { s.Tags = []string{"ok", "a,b"} }, "/tags/1"},
 		{"ten thousand labels", func(s *Spec) { s.Metadata = many(10_000) }, "/metadata"},
 		{"a label value that is too long", func(s *Spec) { s.Metadata = Labels{{"k", strings.Repeat("x", MaxLabelValue+1)}} }, "/metadata/k"},
