@@ -256,7 +256,7 @@ func (e *env) equal(ctx context.Context, n *node, id, what string) error {
 		e.gaps++
 		return e.replace(ctx, n, id)
 	case !v.Equal:
-		e.found.violated(4, "%s went on with %s, and the rows differ (it is %s): %v", n.name, what, id, v.Hashes)
+		e.found.violated(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, what, id, v.Hashes, v.Faults)
 		e.keepDatabases(ctx)
 	}
 	return nil

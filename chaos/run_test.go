@@ -340,7 +340,7 @@ func (e *env) verify(ctx context.Context) {
 	case err != nil:
 		e.found.violated(4, "verify: %v", err)
 	case !v.Equal || len(v.Missing) > 0 || len(v.Hashes) != len(e.nodes):
-		e.found.violated(4, "verify at %d: equal %t, missing %v, hashes %v", v.Index, v.Equal, v.Missing, v.Hashes)
+		e.found.violated(4, "verify at %d: equal %t, missing %v, hashes %v, faults %v", v.Index, v.Equal, v.Missing, v.Hashes, v.Faults)
 		e.keepDatabases(ctx)
 	default:
 		e.say("verify: %d nodes are equal at %d", len(v.Hashes), v.Index)

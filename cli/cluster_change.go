@@ -169,6 +169,9 @@ func (a *app) showVerification(v *client.Verification) error {
 	for _, id := range slices.Sorted(maps.Keys(v.Hashes)) {
 		t.row(id, v.Hashes[id])
 	}
+	for _, id := range slices.Sorted(maps.Keys(v.Faults)) {
+		t.row(id, v.Faults[id])
+	}
 	for _, id := range v.Missing {
 		t.row(id, "no answer")
 	}
@@ -184,6 +187,12 @@ func (a *app) showVerification(v *client.Verification) error {
 // verdict is the error of a verification that did not show that all are equal.
 func verdict(v *client.Verification) error {
 	switch {
+	case len(v.Faults) > 0 && len(v.Hashes) == 0:
+		return failuref("keep the data folders as they are, check the disks, and restore an earlier backup; please report this",
+			"no node that has answered has a sound database")
+	case len(v.Faults) > 0:
+		return failuref("stop such a node, check its disk, move its db folder away and start it again: it gets a copy from the leader",
+			"the database of %s is not sound", count(len(v.Faults), "node"))
 	case !v.Equal:
 		return failuref("stop the node whose hash differs from the others', move its db folder away and start it again: it gets a copy from the leader; please report this, with the log of that node",
 			"the nodes do not hold the same")

@@ -221,6 +221,8 @@ func TestClusterVerify(t *testing.T) {
 		{`{"index":7,"equal":true,"hashes":{"n1":"aa","n2":"aa"}}`, 0, "ID  HASH AT 7\nn1  aa\nn2  aa\n\nall 2 hold the same\n", ""},
 		{`{"index":7,"equal":false,"hashes":{"n1":"aa","n2":"bb"}}`, 1, "ID  HASH AT 7\nn1  aa\nn2  bb\n", "the nodes do not hold the same"},
 		{`{"index":7,"equal":true,"hashes":{"n1":"aa"},"missing":["n2"]}`, 1, "ID  HASH AT 7\nn1  aa\nn2  no answer\n", "1 node did not answer"},
+		{`{"index":7,"hashes":{"n1":"aa"},"faults":{"n2":"why"}}`, 1, "ID  HASH AT 7\nn1  aa\nn2  why\n", "the database of 1 node is not sound"},
+		{`{"index":7,"faults":{"n1":"why"}}`, 1, "ID  HASH AT 7\nn1  why\n", "restore an earlier backup"},
 	} {
 		b := setup(t)
 		b.answer("POST /v1/cluster/verify", 200, tt.answer)

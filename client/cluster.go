@@ -109,6 +109,9 @@ type Verification struct {
 	// answer.
 	Hashes  map[string]string `json:"hashes"`
 	Missing []string          `json:"missing,omitempty"`
+	// Faults say, by id, how the rows of a server contradict each other. It has no hash then, and
+	// Equal is false.
+	Faults map[string]string `json:"faults,omitempty"`
 }
 
 // What the node may take beyond Config.Timeout.

@@ -173,7 +173,7 @@ func TestRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.awaitLead(t)
-		c.record(t, 0, "x")
+		c.record(t, 0, `"x"`)
 		c.restored(t, before, after)
 		if err := w.stop(); err != nil {
 			t.Fatal(err)
@@ -265,11 +265,11 @@ func TestRestore(t *testing.T) {
 			next := c.leader(t, l)
 			var more job.ID
 			if by == "the log" {
-				more = c.record(t, next, "more")
+				more = c.record(t, next, `"more"`)
 			}
 			c.cut(l, false)
 			if by == "a copy" { // the log of the others ends before what was restored
-				more = c.record(t, next, "more")
+				more = c.record(t, next, `"more"`)
 			}
 			old := c.node(l)
 			old.fails = true
@@ -315,7 +315,7 @@ func TestRestore(t *testing.T) {
 			t.Error("it says nothing")
 		}
 		c.start(t, l)
-		c.record(t, next, "more")
+		c.record(t, next, `"more"`)
 		c.equal(t)
 	})
 

@@ -119,7 +119,7 @@ func TestKilledRestore(t *testing.T) {
 				}
 				c.stop(t, l)
 				c.dirs[l] = *left.Load()
-				more := c.record(t, c.leader(t), "more") // the others go on without the backup
+				more := c.record(t, c.leader(t), `"more"`) // the others go on without the backup
 				c.start(t, l)
 				// It may be told at once that it is wrong. Then it ends, and is right at
 				// the next start.

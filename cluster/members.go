@@ -63,6 +63,9 @@ type Verification struct {
 	// Hashes are those of the nodes, by id. Missing lists nodes that did not answer.
 	Hashes  map[string]string `json:"hashes"`
 	Missing []string          `json:"missing,omitempty"`
+	// Faults say, by id, how the rows of a node contradict each other. It has no hash then, and
+	// Equal is false.
+	Faults map[string]string `json:"faults,omitempty"`
 }
 
 // Join lets a node become a member, first without a vote, or takes note of its new

@@ -82,7 +82,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 			if err := old.stop(); !errors.Is(err, ErrStartAgain) {
 				t.Errorf("it ends with %v", err)
 			}
-			more := c.record(t, c.leader(t, l), "more")
+			more := c.record(t, c.leader(t, l), `"more"`)
 			for i := range c.nodes {
 				check(t, os.MkdirAll(folder(i), 0o700))
 			}

@@ -16,20 +16,20 @@ func TestOlderNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		known := [3]int{2, 2, 2} // the schema that each node's program knows
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newest = known[i] })
-		c.record(t, 0, "before")
+		c.record(t, 0, `"before"`)
 		old := c.leader(t)
 		for i := range known {
 			if i != old {
 				c.stop(t, i)
 				known[i] = 3
 				c.start(t, i)
-				c.record(t, i, "x") // it has caught up
+				c.record(t, i, `"x"`) // it has caught up
 			}
 		}
 		c.stop(t, old)
 		l := c.leader(t) // a newer one
 		c.start(t, old)
-		c.record(t, old, "x")
+		c.record(t, old, `"x"`)
 		c.equal(t)
 
 		settings := command.Item{Command: &command.SetSettings{Reset: []string{"lease"}}}
@@ -77,7 +77,7 @@ func TestScreen(t *testing.T) {
 func TestActor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		c.record(t, 0, "before")
+		c.record(t, 0, `"before"`)
 		follower := (c.leader(t) + 1) % 3
 		_, err := c.node(follower).Propose(t.Context(),
 			command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "q", Paused: true}}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})

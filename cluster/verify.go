@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,14 +11,20 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/job"
 )
 
 // methodHash asks a node for the hash of its rows at an entry.
 const methodHash = "cluster.hash"
 
-// verifyLimit is how long a verification waits for a node that is behind.
-const verifyLimit = time.Minute
+const (
+	// verifyLimit is how long a verification waits for a node that is behind.
+	verifyLimit = time.Minute
+	// hashLimit is how long it waits for one that reads its rows: less than its callers wait.
+	hashLimit = 9 * time.Minute
+)
 
 type hashAsked struct {
 	Index uint64 `json:"index"`
@@ -29,20 +36,30 @@ type hashAnswer struct {
 
 func (n *Node) hashHandlers() map[string]Handler {
 	return map[string]Handler{methodHash: peers.Answer(func(ctx context.Context, _ string, q hashAsked) (hashAnswer, error) {
-		ctx, cancel := context.WithTimeout(ctx, verifyLimit)
-		defer cancel()
 		h, err := n.hash(ctx, q.Index)
 		return hashAnswer{h}, err
 	})}
 }
 
+// reach waits until the entry of a verification is applied here.
+func (n *Node) reach(ctx context.Context, index uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, verifyLimit)
+	defer cancel()
+	return n.cfg.Machine.WaitApplied(ctx, index)
+}
+
 func (n *Node) hash(ctx context.Context, index uint64) (string, error) {
+	if err := n.reach(ctx, index); err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, hashLimit)
+	defer cancel()
 	sum, err := n.cfg.Machine.Hash(ctx, index)
 	return hex.EncodeToString(sum), err
 }
 
 // Verify compares the rows of all servers at the same entry, on any node. Every server
-// reads all of its rows for that, about two seconds for a million jobs, while it goes
+// reads all of its rows for that, several seconds for a million jobs, while it goes
 // on working. A server that can't be reached, or doesn't come to that entry within a
 // minute, is missing in the answer. Unequal rows are also logged and counted.
 func (n *Node) Verify(ctx context.Context) (Verification, error) {
@@ -53,11 +70,11 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 	if err != nil {
 		return Verification{}, err
 	}
-	v := Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}}
-	ctx, cancel := context.WithTimeout(ctx, verifyLimit)
+	v := Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Faults: map[string]string{}}
+	ctx, cancel := context.WithTimeout(ctx, hashLimit)
 	defer cancel()
 	// A node that has just begun doesn't know yet who is part of the cluster.
-	if err := n.cfg.Machine.WaitApplied(ctx, v.Index); err != nil {
+	if err := n.reach(ctx, v.Index); err != nil {
 		return Verification{}, err
 	}
 	servers := n.configured()
@@ -80,6 +97,11 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
+			if e, ok := errors.AsType[*job.Error](err); ok && e.Code == fsm.CodeInconsistent {
+				n.log.ErrorContext(ctx, "the rows of a node contradict each other", obs.Node(id), obs.Index(v.Index), obs.Err(err))
+				v.Faults[id] = e.Message
+				return
+			}
 			if err != nil {
 				n.log.WarnContext(ctx, "a node could not be verified", obs.Node(id), obs.Index(v.Index), obs.Err(err))
 				v.Missing = append(v.Missing, id)
@@ -100,17 +122,17 @@ func (n *Node) judge(ctx context.Context, v *Verification) {
 	for _, h := range v.Hashes {
 		counts[h]++
 	}
-	v.Equal = len(counts) == 1
+	v.Equal = len(counts) == 1 && len(v.Faults) == 0
 	n.metrics.verifications.Inc()
 	if len(counts) < 2 {
-		n.metrics.unequal.Set(0)
+		n.metrics.unequal.Set(float64(len(v.Faults)))
 		return
 	}
 	most := 0
 	for _, c := range counts {
 		most = max(most, c)
 	}
-	n.metrics.unequal.Set(float64(len(v.Hashes) - most))
+	n.metrics.unequal.Set(float64(len(v.Faults) + len(v.Hashes) - most))
 	for id, h := range v.Hashes {
 		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log; back up, find out which is right, and let the others join again with an empty folder",
 			obs.Node(id), obs.Index(v.Index), obs.Reason(h))

@@ -66,7 +66,7 @@ func TestNewerFollower(t *testing.T) {
 				var others sync.WaitGroup
 				for range 8 {
 					others.Go(func() {
-						if _, err := c.node(i).Propose(t.Context(), realSubmit("x")); err != nil {
+						if _, err := c.node(i).Propose(t.Context(), realSubmit(`"x"`)); err != nil {
 							t.Errorf("another call: %v", err)
 						}
 					})

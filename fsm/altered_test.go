@@ -155,7 +155,7 @@ func useAltered(t *testing.T, path string, info BackupInfo) {
 	b.verify()
 	b.reopen()
 	b.verify()
-	if err := b.m.store.checkContents(t.Context(), b.index); err != nil {
+	if err := b.m.store.contents().check(t.Context(), b.index); err != nil {
 		t.Errorf("afterwards %v", err)
 	}
 }

@@ -28,7 +28,7 @@ func onConflict(x job.OnConflict) func(*job.Unique) {
 func (b *bundle) sound() {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.store.checkContents(b.t.Context(), b.index); err != nil {
+	if err := b.m.store.contents().check(b.t.Context(), b.index); err != nil {
 		b.t.Error(err)
 	}
 }

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -59,8 +58,8 @@ UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker
 const backupRoom = 32 << 20
 
 // Backup writes everything that was applied before the call to one file, fsynced,
-// and checks that every row can be read. A row that is damaged is an error of which
-// Config.OnDamage is told. A file of that name is replaced once the backup is
+// and checks its rows as a restore will (CodeInconsistent). One that is damaged is an error
+// of which Config.OnDamage is told. A file of that name is replaced once the backup is
 // whole; after an error nothing is left behind. Apply goes on meanwhile. madeAt and
 // version are kept in it.
 func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, version string) (info BackupInfo, err error) {
@@ -84,7 +83,8 @@ func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, ver
 	if info, err = readBackup(ctx, part); err != nil {
 		return info, err
 	}
-	if err := readRows(ctx, part); err != nil {
+	consistent := func(ctx context.Context, tx *sql.Tx) error { return checkConsistent(ctx, tx, info.Index) }
+	if err := checkFile(ctx, part, checkSeals, consistent); err != nil {
 		return info, m.readError(explain(m.store.path, err)) // what was copied is
 	}
 	if err := addTrailer(ctx, part); err != nil {
@@ -188,7 +188,7 @@ func CheckBackup(ctx context.Context, path string) (BackupInfo, error) {
 	if err != nil {
 		return info, err
 	}
-	if err := readRows(ctx, path); err != nil {
+	if err := checkFile(ctx, path, checkSeals); err != nil {
 		return info, damagedBackup(ctx, err)
 	}
 	return info, nil
@@ -276,26 +276,6 @@ func readBackup(ctx context.Context, path string) (info BackupInfo, err error) {
 	}
 	info.MadeAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
 	return info, nil
-}
-
-// readRows reads all rows of a file that nobody changes, and checks their seals.
-func readRows(ctx context.Context, path string) error {
-	address, err := dsn(path, "ro", "cache_size(-8000)")
-	if err != nil {
-		return err
-	}
-	db, err := sql.Open("sqlite", address+"&immutable=1")
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }()
-	h := &rowHash{w: bufio.NewWriter(io.Discard)}
-	return h.rows(ctx, tx)
 }
 
 // isBackup reports whether a received file is a backup; Install refuses what is

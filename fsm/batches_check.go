@@ -10,7 +10,7 @@ import (
 )
 
 // readBatches reads the batches of a backup.
-func (c *crossCheck) readBatches(ctx context.Context, s *store) error {
+func (c *crossCheck) readBatches(ctx context.Context, s *contents) error {
 	if s.version < schemaPolicies {
 		return nil
 	}

@@ -12,9 +12,10 @@ import (
 	"github.com/orrery-io/orrery/job"
 )
 
-// crossCheck compares the rows of a backup with one another: what one table says of another
-// must be so. Whoever has changed rows can make the digest fit (it is no signature), and
-// a row that apply relies on and that isn't there would stop every node.
+// crossCheck compares the rows of a database with one another: what one table says of another
+// must be so. Keys and columns have no checksums, and whoever has changed the rows of a backup
+// can make its digest fit (it is no signature). A row that apply relies on and that isn't there
+// would stop every node.
 type crossCheck struct {
 	index  uint64 // of the newest log entry that the rows can know
 	lastID job.ID
@@ -75,10 +76,10 @@ type chunkSum struct {
 	last     int64 // line's number
 }
 
-// checkContents returns what is wrong with the rows of a backup of that log index.
-func (s *store) checkContents(ctx context.Context, index uint64) error {
+// check returns what is wrong with the rows, which are those after that log index.
+func (s *contents) check(ctx context.Context, index uint64) error {
 	c := &crossCheck{index: index, queues: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*openCount), batches: make(map[job.ID]*job.Counts)}
-	if err := s.keyed.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
+	if err := s.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
 		return err
 	}
 	if c.lastID.Group() != 0 {
@@ -90,7 +91,7 @@ func (s *store) checkContents(ctx context.Context, index uint64) error {
 	if err := s.checkYoung(ctx); err != nil {
 		return err
 	}
-	for _, read := range []func(context.Context, *store) error{
+	for _, read := range []func(context.Context, *contents) error{
 		c.readNamespaces, c.readTypes, c.readSchedules, c.readTicks, c.readBatches, c.readCounters, c.readJobs, c.readQueues, c.readKeys, c.readHeads, c.readChunks,
 		c.readAgents, c.readTwins, c.readWorkflows, c.readRuns, c.readLimits, c.readSticky, c.readSettings, c.readOperations, c.readRequests,
 	} {
@@ -103,7 +104,7 @@ func (s *store) checkContents(ctx context.Context, index uint64) error {
 
 // checkKeys refuses rows whose key should be a text and is none. SQLite takes it for another
 // one, and Go for the same: such a row could neither be replaced nor deleted.
-func (s *store) checkKeys(ctx context.Context) error {
+func (s *contents) checkKeys(ctx context.Context) error {
 	for i := range kinds {
 		k := &kinds[i]
 		if k.since > s.version {
@@ -113,7 +114,7 @@ func (s *store) checkKeys(ctx context.Context) error {
 			query := fmt.Sprintf(`SELECT count(*) FROM pragma_table_info('%s') AS c WHERE c.name = '%s' AND c.type = 'TEXT'
 				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, k.name, column)
 			var wrong int
-			if err := s.keyed.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
+			if err := s.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
 				return err
 			}
 			if wrong > 0 {
@@ -153,7 +154,7 @@ func (c *crossCheck) balance() error {
 	return c.balanceBatches()
 }
 
-func (c *crossCheck) readJobs(ctx context.Context, s *store) error {
+func (c *crossCheck) readJobs(ctx context.Context, s *contents) error {
 	return s.checkColumns(ctx, func(j *job.Job) error {
 		if fault := jobFault(j, c.index); fault != "" {
 			return fmt.Errorf("job %d %s", j.ID, fault)
@@ -205,7 +206,7 @@ func (c *crossCheck) readTies(j *job.Job) {
 	}
 }
 
-func (c *crossCheck) readQueues(ctx context.Context, s *store) error {
+func (c *crossCheck) readQueues(ctx context.Context, s *contents) error {
 	err := named(ctx, s, "SELECT name, doc FROM queues", func(key job.Key, q *QueueInfo) error {
 		counts := c.queues[key]
 		if counts == nil {
@@ -226,7 +227,7 @@ func (c *crossCheck) readQueues(ctx context.Context, s *store) error {
 	return err
 }
 
-func (c *crossCheck) readKeys(ctx context.Context, s *store) error {
+func (c *crossCheck) readKeys(ctx context.Context, s *contents) error {
 	return s.each(ctx, "SELECT key, job, hash FROM keys", func(r row) error {
 		var key any // text, which a string could be read from a number as well
 		var row keyRow
@@ -242,7 +243,7 @@ func (c *crossCheck) readKeys(ctx context.Context, s *store) error {
 	})
 }
 
-func (c *crossCheck) readHeads(ctx context.Context, s *store) error {
+func (c *crossCheck) readHeads(ctx context.Context, s *contents) error {
 	return s.each(ctx, "SELECT job, fence, doc FROM log_heads", func(r row) error {
 		var k attemptKey
 		doc, err := r.scanDoc(&k.job, &k.fence)
@@ -287,7 +288,7 @@ func (c *crossCheck) head(h *logHead, fence job.Fence) bool {
 	return last == h.LastSeq && sizes[0] == h.HeadBytes && sizes[1] == h.TailBytes
 }
 
-func (c *crossCheck) readChunks(ctx context.Context, s *store) error {
+func (c *crossCheck) readChunks(ctx context.Context, s *contents) error {
 	return s.each(ctx, "SELECT id, doc FROM log_chunks", func(r row) error {
 		var id int64
 		doc, err := r.scanDoc(&id)
@@ -317,7 +318,7 @@ func (c *crossCheck) readChunks(ctx context.Context, s *store) error {
 }
 
 // named calls f for the rows of a table whose key is a text, and its document.
-func named[T any, P document[T]](ctx context.Context, s *store, query string, f func(job.Key, *T) error) error {
+func named[T any, P document[T]](ctx context.Context, s *contents, query string, f func(job.Key, *T) error) error {
 	return s.each(ctx, query, func(r row) error {
 		var key job.Key
 		doc, err := r.scanDoc(&key)

@@ -112,7 +112,7 @@ type counters struct {
 }
 
 // readCounters reads the counters of a backup, before its jobs.
-func (c *crossCheck) readCounters(ctx context.Context, s *store) error {
+func (c *crossCheck) readCounters(ctx context.Context, s *contents) error {
 	c.counters = counters{after: math.MaxInt64, types: make(map[typeKey]*[10]int64), groups: make(map[job.Key]int64)}
 	if s.version < schemaPolicies {
 		return nil

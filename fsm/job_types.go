@@ -143,7 +143,7 @@ func (a *apply) pauseType(c *command.PauseType) error {
 }
 
 // readTypes reads the types of a backup.
-func (c *crossCheck) readTypes(ctx context.Context, s *store) error {
+func (c *crossCheck) readTypes(ctx context.Context, s *contents) error {
 	if s.version < schemaPolicies {
 		return nil
 	}

@@ -215,7 +215,7 @@ func ErrNoLimit(key string) *job.Error {
 }
 
 // readLimits reads the limits of a backup.
-func (c *crossCheck) readLimits(ctx context.Context, s *store) error {
+func (c *crossCheck) readLimits(ctx context.Context, s *contents) error {
 	if s.version < schemaPolicies {
 		return nil
 	}

@@ -182,7 +182,7 @@ func (n *Namespace) notEmpty() *job.Error {
 }
 
 // readNamespaces reads the namespaces of a backup. Everything else must be in one of them.
-func (c *crossCheck) readNamespaces(ctx context.Context, s *store) error {
+func (c *crossCheck) readNamespaces(ctx context.Context, s *contents) error {
 	if s.version < schemaNamespaces {
 		return nil
 	}

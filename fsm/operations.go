@@ -193,7 +193,7 @@ func (a *apply) forgetOperations(c *command.ForgetOperations, r *command.Result)
 }
 
 // readOperations reads the operations of a backup.
-func (c *crossCheck) readOperations(ctx context.Context, s *store) error {
+func (c *crossCheck) readOperations(ctx context.Context, s *contents) error {
 	if s.version < schemaPolicies {
 		return nil
 	}

@@ -83,7 +83,7 @@ func attemptsFault(j *job.Job) string {
 	return ""
 }
 
-func (c *crossCheck) readSchedules(ctx context.Context, s *store) error {
+func (c *crossCheck) readSchedules(ctx context.Context, s *contents) error {
 	if s.version < schemaSchedules {
 		return nil
 	}
@@ -125,13 +125,13 @@ func (c *crossCheck) scheduleFault(key job.Key, x *job.Schedule) string {
 }
 
 // readTicks reads the histories: each has its newest entries, up to what is kept.
-func (c *crossCheck) readTicks(ctx context.Context, s *store) error {
+func (c *crossCheck) readTicks(ctx context.Context, s *contents) error {
 	if s.version < schemaSchedules {
 		return nil
 	}
 	const query = `SELECT count(*) FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)`
 	var stray int64
-	switch err := s.lists.QueryRowContext(ctx, query).Scan(&stray); {
+	switch err := s.QueryRowContext(ctx, query).Scan(&stray); {
 	case err != nil:
 		return err
 	case stray > 0:
@@ -170,7 +170,7 @@ func (c *crossCheck) readTicks(ctx context.Context, s *store) error {
 
 const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq"
 
-func (c *crossCheck) readAgents(ctx context.Context, s *store) error {
+func (c *crossCheck) readAgents(ctx context.Context, s *contents) error {
 	return named(ctx, s, "SELECT id, doc FROM agents", func(id job.Key, a *job.Agent) error {
 		switch {
 		case a.Key() != id || job.CheckName(a.ID) != "":
@@ -186,7 +186,7 @@ func (c *crossCheck) readAgents(ctx context.Context, s *store) error {
 	})
 }
 
-func (c *crossCheck) readSettings(ctx context.Context, s *store) error {
+func (c *crossCheck) readSettings(ctx context.Context, s *contents) error {
 	if s.version < schemaSettings {
 		return nil
 	}
@@ -203,7 +203,7 @@ func (c *crossCheck) readSettings(ctx context.Context, s *store) error {
 
 // readRequests reads what is remembered of requests: their clock only goes forward, never
 // faster than time, and they name ids that were given.
-func (c *crossCheck) readRequests(ctx context.Context, s *store) error {
+func (c *crossCheck) readRequests(ctx context.Context, s *contents) error {
 	var before job.Duration
 	return s.each(ctx, sqlReadRequests, func(r row) error {
 		var index int64

@@ -170,7 +170,7 @@ func TestReplicas(t *testing.T) {
 					continue
 				}
 				compare(t, model, replica, third)
-				if err := model.m.store.checkContents(t.Context(), model.index); err != nil {
+				if err := model.m.store.contents().check(t.Context(), model.index); err != nil {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}

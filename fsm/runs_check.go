@@ -9,7 +9,7 @@ import (
 )
 
 // readWorkflows reads the workflows of a backup, with all their definitions.
-func (c *crossCheck) readWorkflows(ctx context.Context, s *store) error {
+func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
 	if s.version < schemaRuns {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (c *crossCheck) readWorkflows(ctx context.Context, s *store) error {
 }
 
 // readRuns reads the runs of a backup. Their workflows count them.
-func (c *crossCheck) readRuns(ctx context.Context, s *store) error {
+func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 	if s.version < schemaRuns {
 		return nil
 	}

@@ -207,8 +207,8 @@ func (s *store) packedJob(ctx context.Context, id job.ID, times uint64) (j *job.
 
 // checkSegments compares the columns of all segments with the jobs that they have, sees to
 // it that none has a job of another one or of a row, and calls f for each job.
-func (s *store) checkSegments(ctx context.Context, f func(*job.Job) error) error {
-	if !s.segmented.Load() {
+func (s *contents) checkSegments(ctx context.Context, f func(*job.Job) error) error {
+	if s.version < schemaSegments {
 		return nil
 	}
 	var block job.ID

@@ -57,7 +57,7 @@ func (a *apply) forgetSticky(c *command.ForgetSticky) error {
 }
 
 // readSticky reads the sticky keys of a backup.
-func (c *crossCheck) readSticky(ctx context.Context, s *store) error {
+func (c *crossCheck) readSticky(ctx context.Context, s *contents) error {
 	if s.version < schemaPlacement {
 		return nil
 	}

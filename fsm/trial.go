@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
@@ -81,7 +82,7 @@ func tryOut(ctx context.Context, dir *generations, info BackupInfo) (err error) 
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	if err := m.store.checkContents(ctx, info.Index); err != nil {
+	if err := m.store.contents().check(ctx, info.Index); err != nil {
 		return err
 	}
 	run, cancel := context.WithCancel(ctx)
@@ -145,8 +146,9 @@ func (m *Machine) live(ctx context.Context, index, term uint64) error {
 
 // checkColumns compares the columns of all jobs that repeat what a document says with
 // the document, and calls f for each job.
-func (s *store) checkColumns(ctx context.Context, f func(*job.Job) error) error {
-	args := make([]driver.NamedValue, len(s.stmts.jobRow))
+func (s *contents) checkColumns(ctx context.Context, f func(*job.Job) error) error {
+	names := strings.Split(jobColumns(s.version), ", ")
+	args := make([]driver.NamedValue, len(names))
 	if err := s.checkSegments(ctx, f); err != nil {
 		return err
 	}
@@ -171,7 +173,7 @@ func (s *store) checkColumns(ctx context.Context, f func(*job.Job) error) error 
 		bindJob(args, j, nil)
 		for i := range args {
 			if i != docColumn && !reflect.DeepEqual(have[i], args[i].Value) {
-				return fmt.Errorf("column %d of job %d says %v, and the job %v", i, j.ID, have[i], args[i].Value)
+				return fmt.Errorf("column %s of job %d says %v, and the job %v", names[i], j.ID, have[i], args[i].Value)
 			}
 		}
 		return f(j)

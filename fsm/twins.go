@@ -40,7 +40,7 @@ func ErrNoTwin(agent string) *job.Error {
 }
 
 // readTwins reads the twins of a backup.
-func (c *crossCheck) readTwins(ctx context.Context, s *store) error {
+func (c *crossCheck) readTwins(ctx context.Context, s *contents) error {
 	if s.version < schemaTwins {
 		return nil
 	}

@@ -14,7 +14,7 @@ func (b *bundle) compareCounters() {
 	b.t.Helper()
 	b.flush()
 	types, groups := map[typeKey]*[10]int64{}, map[job.Key]int64{}
-	err := b.m.store.checkColumns(b.t.Context(), func(j *job.Job) error {
+	err := b.m.store.contents().checkColumns(b.t.Context(), func(j *job.Job) error {
 		key := typeKey{j.QueueKey(), j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)

@@ -67,9 +67,9 @@ var errNoHash = job.Errorf(job.NotFound, "hash_not_found", "this node has no has
 
 // Hash returns the SHA-256 of all logical rows as they were after the entry of a
 // Verify command, which must be one of the newest eight. It waits until the entry is
-// applied here and the rows are read, which takes about two seconds for a million
+// applied here and the rows are read, which takes several seconds for a million
 // jobs. Nothing waits for it meanwhile, but a received snapshot ends it. A row or an index
-// that is damaged is an error of which Config.OnDamage is told.
+// that is damaged is an error of which Config.OnDamage is told; see also CodeInconsistent.
 func (m *Machine) Hash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
 		more := m.hashes.more.wait()
@@ -148,6 +148,9 @@ func (m *Machine) beginHash(index uint64) error {
 		err := w.rows(ctx, tx)
 		if err == nil {
 			err = wholeCheck(ctx, tx, m.store.path)
+		}
+		if err == nil {
+			err = checkConsistent(ctx, tx, index)
 		}
 		if err != nil {
 			x.err = m.readError(explain(m.store.path, err))

@@ -94,7 +94,7 @@ func (w *youngWriter) finish() error {
 }
 
 // checkYoung refuses a backup with young jobs: none is made with them.
-func (s *store) checkYoung(ctx context.Context) error {
+func (s *contents) checkYoung(ctx context.Context) error {
 	if s.version < schemaYoung {
 		return nil
 	}

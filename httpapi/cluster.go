@@ -160,6 +160,7 @@ func (a *API) clusterResource() resource {
 				"equal":   "Every server that answered has the same rows.",
 				"hashes":  "What each server has, by id.",
 				"missing": "The servers that did not answer.",
+				"faults":  "How the rows of a server contradict each other, by id. It has no hash then, and equal is false.",
 			},
 		},
 	}

@@ -29,7 +29,7 @@ async function verify() {
         : {
             kind: "error",
             text: `The nodes differ at ${number(v.index)}!${missing}`,
-            detail: JSON.stringify(v.hashes),
+            detail: JSON.stringify({ ...v.hashes, ...v.faults }),
           },
     );
   } catch (err) {

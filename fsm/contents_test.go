@@ -1,0 +1,51 @@
+package fsm
+
+import (
+	"database/sql"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestInconsistent: what has no checksum, and would make a restore refuse, is found by a verification and
+// when the backup is made.
+func TestInconsistent(t *testing.T) {
+	for _, change := range []string{
+		"UPDATE keys SET key = 'j'",
+		"UPDATE keys SET job = 1",
+		"UPDATE jobs SET tags = '|red|'",
+		"UPDATE segments SET types = '|x|'",
+		"UPDATE type_counts SET type = 'x'",
+	} {
+		t.Run(change, func(t *testing.T) {
+			b := setupNewest(t)
+			b.m.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
+			b.complete(segmentLeast)
+			b.do(keyed("k", "h"))
+			b.verify()
+			db, err := sql.Open("sqlite", b.m.store.path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer db.Close()
+			exec(t, db, change)
+
+			path := filepath.Join(t.TempDir(), "backup")
+			_, verified := b.m.Hash(t.Context(), b.do(&command.Verify{}).Index)
+			_, saved := b.m.Backup(t.Context(), path, time.Now(), "v")
+			for _, err := range []error{verified, saved} {
+				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != CodeInconsistent {
+					t.Errorf("got %v", err)
+				}
+			}
+			if _, err := os.Stat(path); err == nil {
+				t.Error("there is a backup")
+			}
+		})
+	}
+}
