@@ -140,7 +140,7 @@ func newNamespaceRm(a *app) *cobra.Command {
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Remove an empty namespace",
-		Long: `Remove a namespace that holds no jobs, no schedules and no connected agents. Jobs that
+		Long: `Remove a namespace that holds no jobs, schedules, workflows, types or connected agents. Jobs that
 have ended count until their retention is over.`,
 		Args: takes(1, -1, "the names of namespaces"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -44,8 +44,8 @@ func ErrNoNamespace(name string) *job.Error {
 type Namespace struct {
 	job.Namespace
 	// Jobs counts jobs by state, as QueueInfo does; Agents those that are connected.
-	Jobs                     [10]int64
-	Schedules, Types, Agents int
+	Jobs                                [10]int64
+	Schedules, Workflows, Types, Agents int
 }
 
 // Namespaces returns every namespace with what it holds, the default one first, then by
@@ -77,6 +77,11 @@ func (s *state) hold(list []Namespace) {
 	s.schedules.each(func(_ job.Key, x *job.Schedule) {
 		if n := byName[x.Namespace]; n != nil {
 			n.Schedules++
+		}
+	})
+	s.workflows.each(func(_ job.Key, x *job.Workflow) {
+		if n := byName[x.Namespace]; n != nil {
+			n.Workflows++
 		}
 	})
 	s.types.each(func(_ job.Key, x *job.Type) {
@@ -169,6 +174,7 @@ func (n *Namespace) notEmpty() *job.Error {
 		}
 	}
 	say(int64(n.Schedules), "schedules")
+	say(int64(n.Workflows), "workflows")
 	say(int64(n.Types), "types")
 	say(int64(n.Agents), "connected agents")
 	for _, s := range job.States {
@@ -178,7 +184,7 @@ func (n *Namespace) notEmpty() *job.Error {
 		return nil
 	}
 	return job.Errorf(job.Conflict, "namespace_not_empty", "namespace %q holds %s", n.Name, strings.Join(has, ", ")).
-		WithHint("remove its schedules and types, stop its agents, cancel what waits and purge its dead letters; other jobs go when their retention is over")
+		WithHint("remove its schedules, workflows and types, stop its agents, cancel what waits and purge its dead letters; other jobs go when their retention is over")
 }
 
 // readNamespaces reads the namespaces of a backup. Everything else must be in one of them.

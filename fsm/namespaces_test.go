@@ -115,3 +115,13 @@ func TestDeleteNamespace(t *testing.T) {
 		t.Errorf("the last event is %+v", last)
 	}
 }
+
+// TestDeleteNamespace_workflow: its runs could not go on, and its triggers would.
+func TestDeleteNamespace_workflow(t *testing.T) {
+	b := setupNewest(t)
+	b.do(&command.SetNamespace{Name: "a"})
+	b.items(command.Item{Namespace: "a", Command: &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")}})
+	b.refused(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
+	b.items(command.Item{Namespace: "a", Command: &command.DeleteWorkflow{Name: "w"}})
+	b.do(&command.DeleteNamespace{Name: "a"})
+}

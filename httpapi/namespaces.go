@@ -71,7 +71,7 @@ func (a *API) namespaceResource() resource {
 			{
 				method: http.MethodDelete, path: "/v1/namespaces/{name}", id: "deleteNamespace", tag: "namespaces", permission: access.Admin,
 				summary: "Remove an empty namespace",
-				doc:     "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, or agents that are connected.",
+				doc:     "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, workflows, types, or agents that are connected.",
 				params:  []param{requestParam()},
 				answers: []answer{{status: http.StatusNoContent, doc: "It is gone."}}, refusals: []int{http.StatusNotFound, http.StatusConflict},
 				curl:   `-X DELETE $ORRERY/v1/namespaces/team-a`,

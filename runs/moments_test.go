@@ -1,8 +1,11 @@
 package runs
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -211,6 +214,41 @@ func TestWaits_many(t *testing.T) {
 		synctest.Wait()
 		if n := b.Machine.Workflow("w").Runs.Open(); n > 0 {
 			b.t.Errorf("%d runs still wait", n)
+		}
+	})
+}
+
+// TestStep_invalid: a step makes no job that could not be submitted, for which a restore would refuse all backups.
+func TestStep_invalid(t *testing.T) {
+	play(t, "workflow: w\nsteps: [{id: a, job: one, with: [['${{ input.v }}']]}]\n", func(b *bundle) {
+		id := b.start(`{"v":` + strings.Repeat("[", job.MaxDepth-1) + strings.Repeat("]", job.MaxDepth-1) + "}")
+		if done := b.work(); len(done) > 0 {
+			b.t.Errorf("done %s", done)
+		}
+		if r := b.run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "levels deep") {
+			b.t.Errorf("the run is %s, %+v", r.State, r.Error)
+		}
+	})
+}
+
+// TestTurn_refused: a turn that is refused for what is not the run's is not proposed again at once.
+func TestTurn_refused(t *testing.T) {
+	playOnce(t, "workflow: w\nsteps: [{id: a, job: one}]\n", false, func(b *bundle) {
+		synctest.Wait()
+		b.stop()
+		var tries atomic.Int64
+		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+			if tries.Add(1) < 10 {
+				items[0].Namespace = "gone"
+			}
+			return b.Propose(ctx, items...)
+		}
+		b.stop = b.Lead(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.defs}).Lead)
+		synctest.Wait()
+		b.start("{}")
+		synctest.Wait()
+		if n := tries.Load(); n != 1 {
+			b.t.Errorf("%d tries", n)
 		}
 	})
 }

@@ -60,7 +60,7 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 	}
 	for i, x := range made {
 		if r := &results[i]; r.Err != nil {
-			if r.Err.Code != "run_advanced" && r.Err.Kind != job.NotFound {
+			if r.Err.Code != "run_advanced" && r.Err.Code != "run_not_found" {
 				t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.run.ID), obs.Err(r.Err))
 				t.lookLater(x.run.ID)
 				continue
@@ -261,6 +261,9 @@ func (t *term) spec(r *job.Run, of *job.Template, now job.Time) (*job.Spec, erro
 	spec := of.Job(now, defaults)
 	if n := len(spec.Payload); n > job.MaxPayload {
 		return nil, fmt.Errorf("the payload is %d bytes; the limit is %d", n, job.MaxPayload)
+	}
+	if wrong := spec.Check(); len(wrong) > 0 { // what expressions have given was not there when the step was checked
+		return nil, wrong[0]
 	}
 	return &spec, nil
 }
