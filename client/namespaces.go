@@ -42,7 +42,7 @@ func (c *Client) SetNamespace(ctx context.Context, name, description string) (*N
 	return c.namespaceOf(ctx, request{method: http.MethodPut, path: namespacePath(name), body: body, repeat: true})
 }
 
-// DeleteNamespace removes a namespace that holds no jobs, no schedules and no connected
+// DeleteNamespace removes a namespace that holds no jobs, schedules, workflows, types or connected
 // agents. The code of the error is namespace_not_empty when it does.
 func (c *Client) DeleteNamespace(ctx context.Context, name string) error {
 	return c.call(ctx, request{method: http.MethodDelete, path: namespacePath(name), repeat: true}, nil)
