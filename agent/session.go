@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -211,7 +210,7 @@ func errBye(b *wire.Bye) error {
 
 // writeLoop sends frames until the session ends. It waits for something to send,
 // never for more of it: what comes while a frame is being written goes into the
-// next. Handlers that can run at once go first, so that their results share a frame.
+// next.
 func (s *session) writeLoop() {
 	out := s.agent.exec.out
 	var f frame
@@ -222,7 +221,7 @@ func (s *session) writeLoop() {
 			return
 		case <-out.wake:
 		}
-		for runtime.Gosched(); out.next(&f); runtime.Gosched() {
+		for out.next(&f) {
 			if cap(buf) > 4*wire.SoftFrame {
 				buf = nil
 			}
