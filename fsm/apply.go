@@ -106,7 +106,7 @@ func (a *apply) job(id job.ID) (*job.Job, error) {
 
 // find reads a job, nil when there is none.
 func (a *apply) find(id job.ID) (*job.Job, error) {
-	return a.jobs.get(context.Background(), id)
+	return a.jobs.Get(context.Background(), id)
 }
 
 // attempt reads a job that fence is the current attempt of; the error is a refusal
@@ -146,7 +146,7 @@ func (a *apply) store(old, next *job.Job) {
 	if old.State != next.State && (next.Ties != nil || next.Unique != nil || len(old.WaitingFor) > 0) {
 		a.retie(old, next)
 	}
-	a.jobs.put(next.ID, next)
+	a.jobs.Put(next.ID, next)
 }
 
 // subject is that of an event about something with a key.

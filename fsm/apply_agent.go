@@ -15,7 +15,7 @@ func (a *apply) setAgent(c *command.SetAgent) error {
 	if !a.hasNamespace(c.Agent.Namespace) {
 		return refuse(ErrNoNamespace(c.Agent.Namespace)) // it was removed while the agent connected
 	}
-	old, err := a.agents.get(context.Background(), c.Agent.Key())
+	old, err := a.agents.Get(context.Background(), c.Agent.Key())
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (a *apply) setAgent(c *command.SetAgent) error {
 		next.FirstSeenAt = a.now
 	}
 	a.came(old, &next)
-	a.agents.put(next.Key(), &next)
+	a.agents.Put(next.Key(), &next)
 	a.emit(t, next.Key(), next.Status.String())
 	return nil
 }
@@ -81,7 +81,7 @@ var whyGone = map[job.AgentStatus]string{
 
 // agentGone records that a session ended, unless there is a newer one.
 func (a *apply) agentGone(c *command.AgentGone) error {
-	old, err := a.agents.get(context.Background(), job.Key(c.ID))
+	old, err := a.agents.Get(context.Background(), job.Key(c.ID))
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (a *apply) agentGone(c *command.AgentGone) error {
 		next.DisconnectedAt = a.now
 	}
 	a.remember(&next, next.Status.String(), whyGone[next.Status])
-	a.agents.put(next.Key(), &next)
+	a.agents.Put(next.Key(), &next)
 	a.emit(job.AgentGone, next.Key(), next.Status.String())
 	return nil
 }
@@ -106,14 +106,14 @@ func (a *apply) agentGone(c *command.AgentGone) error {
 func (a *apply) forgetAgents(c *command.ForgetAgents, r *command.Result) error {
 	for _, id := range c.IDs {
 		key := job.Key(id)
-		old, err := a.agents.get(context.Background(), key)
+		old, err := a.agents.Get(context.Background(), key)
 		if err != nil {
 			return err
 		}
 		if old == nil || !old.Status.Gone() {
 			continue
 		}
-		a.agents.remove(key)
+		a.agents.Remove(key)
 		a.forgetTwin(key)
 		r.Count++
 	}

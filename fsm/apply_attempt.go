@@ -137,7 +137,7 @@ func (a *apply) saveCheckpoint(c *command.SaveCheckpoint) error {
 	}
 	j := new(*old)
 	j.Checkpoint = &job.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.now, Bytes: len(c.Data), Data: c.Data}
-	a.jobs.put(j.ID, j)
+	a.jobs.Put(j.ID, j)
 	return nil
 }
 

@@ -217,7 +217,7 @@ func (a *apply) cancelBatch(c *command.CancelBatch) error {
 func (a *apply) deleteBatches(c *command.DeleteBatches, r *command.Result) error {
 	a.saveTally()
 	for _, id := range c.Batches {
-		b, err := a.batches.get(context.Background(), id)
+		b, err := a.batches.Get(context.Background(), id)
 		if err != nil {
 			return err
 		}
@@ -227,7 +227,7 @@ func (a *apply) deleteBatches(c *command.DeleteBatches, r *command.Result) error
 		if orphan := c.Anywhere && !a.hasNamespace(b.Namespace); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
 			continue
 		}
-		a.batches.remove(id)
+		a.batches.Remove(id)
 		a.batches.counts[b.State].Add(-1)
 		a.emitBatch(job.BatchDeleted, b, "")
 		r.Count++

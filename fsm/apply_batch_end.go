@@ -16,7 +16,7 @@ func (a *apply) findBatch(id job.ID) (*job.Batch, error) {
 	if a.tally != nil && a.tally.ID == id {
 		return a.tally, nil
 	}
-	return a.batches.get(context.Background(), id)
+	return a.batches.Get(context.Background(), id)
 }
 
 // changing returns a batch to be changed, nil when there is none. It is good until another
@@ -26,7 +26,7 @@ func (a *apply) changing(id job.ID) (*job.Batch, error) {
 	if a.tally != nil && a.tally.ID == id {
 		return a.tally, nil
 	}
-	old, err := a.batches.get(context.Background(), id)
+	old, err := a.batches.Get(context.Background(), id)
 	if err != nil || old == nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (a *apply) changing(id job.ID) (*job.Batch, error) {
 // saveTally stores the batch that was changed last.
 func (a *apply) saveTally() {
 	if a.tally != nil {
-		a.batches.put(a.tally.ID, a.tally)
+		a.batches.Put(a.tally.ID, a.tally)
 		a.tally = nil
 	}
 }
@@ -152,7 +152,7 @@ func (a *apply) callBack(b *job.Batch, c *job.Template) {
 	if j.Batch != 0 {
 		a.countJob(nil, j)
 	}
-	a.jobs.insert(j.ID, j)
+	a.jobs.Insert(j.ID, j)
 	a.emitJob(job.JobSubmitted, j)
 }
 

@@ -534,7 +534,7 @@ func TestBatches_memory(t *testing.T) {
 	}
 	b.flush()
 	held := 0
-	b.m.state.batches.each(func(job.ID, *job.Batch) { held++ })
+	b.m.state.batches.Each(func(job.ID, *job.Batch) { held++ })
 	if held > cachedBatches+cachedBatches/4 {
 		t.Errorf("%d of %d batches are in memory", held, n)
 	}

@@ -116,7 +116,7 @@ func (a *apply) part(x parting) error {
 func (a *apply) bind(old *job.Job, ties job.Ties) {
 	j := new(*old)
 	j.SetTies(ties)
-	a.jobs.put(j.ID, j)
+	a.jobs.Put(j.ID, j)
 }
 
 // reclaim gives a job the key back that it held before, unless another has it.
@@ -130,7 +130,7 @@ func (a *apply) reclaim(id job.ID) error {
 	}
 	j := new(*old)
 	a.claim(j)
-	a.jobs.put(j.ID, j)
+	a.jobs.Put(j.ID, j)
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (a *apply) tell(id job.ID) error {
 		j.Trail = trail(j.Trail, a.index)
 		a.emitJob(job.JobReleasing, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
 	}
-	a.jobs.put(id, j)
+	a.jobs.Put(id, j)
 	return nil
 }
 

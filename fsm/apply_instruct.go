@@ -14,7 +14,7 @@ import (
 // is told of the others.
 func (a *apply) instruct(ids []string, r *command.Result, e job.EventType, change func(next *job.Agent) (detail string, changed bool)) error {
 	for _, id := range ids {
-		old, err := a.agents.get(context.Background(), job.Key(id))
+		old, err := a.agents.Get(context.Background(), job.Key(id))
 		if err != nil {
 			return err
 		}
@@ -27,7 +27,7 @@ func (a *apply) instruct(ids []string, r *command.Result, e job.EventType, chang
 			continue
 		}
 		a.remember(&next, whatFor[e], detail)
-		a.agents.put(next.Key(), &next)
+		a.agents.Put(next.Key(), &next)
 		r.Count++
 		a.emit(e, next.Key(), detail)
 	}
@@ -55,7 +55,7 @@ func (a *apply) labelAgents(c *command.LabelAgents, r *command.Result) error {
 		return job.LabelsOf(m)
 	}
 	for _, id := range c.IDs {
-		old, err := a.agents.get(context.Background(), job.Key(id))
+		old, err := a.agents.Get(context.Background(), job.Key(id))
 		if err != nil {
 			return err
 		}

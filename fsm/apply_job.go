@@ -225,10 +225,10 @@ func (a *apply) delete(c *command.Delete, r *command.Result) error {
 			return err
 		}
 		if old.IdempotencyKey != "" {
-			a.keys.remove(job.KeyOf(old.Namespace, old.IdempotencyKey))
+			a.keys.Remove(job.KeyOf(old.Namespace, old.IdempotencyKey))
 		}
 		a.move(old, nil)
-		a.jobs.remove(id)
+		a.jobs.Remove(id)
 		e := a.emitJob(job.JobDeleted, old)
 		e.State, e.Row = 0, nil
 		r.Count++

@@ -18,7 +18,7 @@ func (a *apply) checkLocal(old *job.Schedule, c *command.SetSchedule) error {
 		return nil
 	}
 	n := 0
-	a.schedules.each(func(_ job.Key, s *job.Schedule) {
+	a.schedules.Each(func(_ job.Key, s *job.Schedule) {
 		if s.Agent == c.Spec.Agent && s.Namespace == a.namespace {
 			n++
 		}
@@ -49,7 +49,7 @@ func (a *apply) reportTicks(c *command.ReportTicks) error {
 	if c.Rev == s.Rev && (c.Next == 0 || c.Next > s.Cursor) {
 		s.Next = c.Next
 	}
-	a.schedules.put(s.Key(), s)
+	a.schedules.Put(s.Key(), s)
 	return nil
 }
 
@@ -116,6 +116,6 @@ func (a *apply) localJob(s *job.Schedule, c *command.LocalTick) (*job.Job, error
 	last.Logged = w.save(j.ID)
 	a.groupError(j, c.Pattern)
 	a.move(born, j)
-	a.jobs.insert(j.ID, j)
+	a.jobs.Insert(j.ID, j)
 	return j, nil
 }

@@ -48,7 +48,7 @@ func (a *apply) appendLog(c *command.AppendLog, r *command.Result) error {
 			j.Attempts[i].Logged = true
 		}
 	}
-	a.jobs.put(j.ID, j) // nothing that a listener would want to know
+	a.jobs.Put(j.ID, j) // nothing that a listener would want to know
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (a *apply) headOf(id job.ID, at *job.Attempt) (*logHead, error) {
 	if !at.Logged {
 		return new(logHead), nil
 	}
-	h, err := a.heads.get(context.Background(), attemptKey{id, at.Fence})
+	h, err := a.heads.Get(context.Background(), attemptKey{id, at.Fence})
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (w *logWriter) save(id job.ID) bool {
 	if w.lines == 0 {
 		return false
 	}
-	w.heads.put(attemptKey{id, w.fence}, w.head)
+	w.heads.Put(attemptKey{id, w.fence}, w.head)
 	return true
 }
 
@@ -187,7 +187,7 @@ func (w *logWriter) room(size int) error {
 	}
 	h := w.head
 	if n := len(h.Chunks); n > 0 && n > w.sealed() && h.Chunks[n-1].Bytes+size <= chunkBytes {
-		old, err := w.chunks.get(context.Background(), h.Chunks[n-1].ID)
+		old, err := w.chunks.Get(context.Background(), h.Chunks[n-1].ID)
 		if err != nil {
 			return err
 		}
@@ -220,7 +220,7 @@ func (w *logWriter) sealed() int {
 // close stores the chunk being written.
 func (w *logWriter) close() {
 	if w.open != nil {
-		w.chunks.put(w.ref.ID, w.open)
+		w.chunks.Put(w.ref.ID, w.open)
 		w.open, w.ref = nil, nil
 	}
 }
@@ -233,7 +233,7 @@ func (w *logWriter) cut() {
 	h.CutBytes += int64(old.Bytes) - lineBytes*int64(old.Lines) + old.CutBytes
 	h.TailBytes -= int64(old.Bytes)
 	h.Chunks = slices.Delete(h.Chunks, h.Head, h.Head+1)
-	w.chunks.remove(old.ID)
+	w.chunks.Remove(old.ID)
 	if w.ref != nil {
 		w.ref = &h.Chunks[len(h.Chunks)-1]
 	}
@@ -245,13 +245,13 @@ func (a *apply) dropLog(id job.ID, t *job.Attempt) error {
 		return nil
 	}
 	key := attemptKey{id, t.Fence}
-	h, err := a.heads.get(context.Background(), key)
+	h, err := a.heads.Get(context.Background(), key)
 	if err != nil || h == nil {
 		return err
 	}
 	for _, c := range h.Chunks {
-		a.chunks.remove(c.ID)
+		a.chunks.Remove(c.ID)
 	}
-	a.heads.remove(key)
+	a.heads.Remove(key)
 	return nil
 }

@@ -170,7 +170,7 @@ func TestLog(t *testing.T) {
 
 func (b *bundle) head(id job.ID, f job.Fence) *logHead {
 	b.t.Helper()
-	h, err := b.m.state.heads.get(b.t.Context(), attemptKey{id, f})
+	h, err := b.m.state.heads.Get(b.t.Context(), attemptKey{id, f})
 	if err != nil || h == nil {
 		b.t.Fatalf("head %v, %v", h, err)
 	}

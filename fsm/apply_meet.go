@@ -64,13 +64,13 @@ func (a *apply) claim(j *job.Job) {
 	if until := heldUntil(j); until != 0 {
 		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}
-	a.keys.put(job.KeyOf(j.Namespace, ties.Claim), row)
+	a.keys.Put(job.KeyOf(j.Namespace, ties.Claim), row)
 }
 
 // unclaim takes the key from a job that is not stored yet.
 func (a *apply) unclaim(j *job.Job) {
 	ties := j.Tie()
-	a.keys.remove(job.KeyOf(j.Namespace, ties.Claim))
+	a.keys.Remove(job.KeyOf(j.Namespace, ties.Claim))
 	ties.Claim = ""
 	j.SetTies(ties)
 }
@@ -82,9 +82,9 @@ func (a *apply) forgetClaim(j *job.Job) error {
 		return nil
 	}
 	key := job.KeyOf(j.Namespace, j.Ties.Claim)
-	row, err := a.keys.get(context.Background(), key)
+	row, err := a.keys.Get(context.Background(), key)
 	if err == nil && row != nil && row.Job == j.ID {
-		a.keys.remove(key)
+		a.keys.Remove(key)
 	}
 	return err
 }
@@ -95,7 +95,7 @@ func (a *apply) holder(namespace string, s *job.Spec) (job.ID, error) {
 	if claim == "" {
 		return 0, nil
 	}
-	row, err := a.keys.get(context.Background(), job.KeyOf(namespace, claim))
+	row, err := a.keys.Get(context.Background(), job.KeyOf(namespace, claim))
 	if err != nil || row == nil || row.until() != 0 && row.until() <= a.now {
 		return 0, err
 	}
@@ -180,7 +180,7 @@ func (a *apply) join(c *command.Submit, r *command.Result) (behind job.ID, err e
 	default:
 		j := new(*m.old)
 		a.unclaim(j) // its successor gets the key
-		a.jobs.put(j.ID, j)
+		a.jobs.Put(j.ID, j)
 		return j.ID, nil
 	}
 	r.Job, r.Existing, r.Joined = m.id, true, m.how

@@ -27,14 +27,14 @@ func (a *apply) setRetention(c *command.SetRetention) error {
 }
 
 func (a *apply) keepInNamespace(keep *job.Retention) error {
-	old, _ := a.namespaces.peek(job.Key(a.namespace))
+	old, _ := a.namespaces.Peek(job.Key(a.namespace))
 	if old == nil {
 		return refuse(job.Errorf(job.Conflict, "default_namespace", "how long jobs of the namespace %s are kept is a setting of the cluster", job.DefaultNamespace).
 			WithHint("change retention_completed and the like with PATCH /v1/settings"))
 	}
 	next := new(*old)
 	next.Retention = keep
-	a.namespaces.put(job.Key(next.Name), next)
+	a.namespaces.Put(job.Key(next.Name), next)
 	a.emit(job.NamespaceSet, job.Key(next.Name), kept(keep)).Subject.Namespace = ""
 	return nil
 }

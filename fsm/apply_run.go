@@ -26,7 +26,7 @@ func ErrNoRun(id job.ID) *job.Error {
 
 // ownRun reads a run of the command's namespace; the error is a refusal when there is none.
 func (a *apply) ownRun(id job.ID) (*job.Run, error) {
-	r, err := a.runs.get(context.Background(), id)
+	r, err := a.runs.Get(context.Background(), id)
 	if err == nil && (r == nil || r.Namespace != a.namespace) {
 		err = refuse(ErrNoRun(id))
 	}
@@ -40,7 +40,7 @@ func runKey(namespace, key string) job.Key { return job.KeyOf(namespace, "\x02"+
 func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
 	key := runKey(a.namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
-		row, err := a.keys.get(context.Background(), key)
+		row, err := a.keys.Get(context.Background(), key)
 		if err != nil {
 			return err
 		}
@@ -52,13 +52,13 @@ func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
 			return nil
 		}
 	}
-	w, _ := a.workflows.peek(a.named(c.Spec.Workflow))
+	w, _ := a.workflows.Peek(a.named(c.Spec.Workflow))
 	if w == nil || c.Spec.Version > w.Version {
 		return refuse(ErrNoWorkflow(c.Spec.Workflow))
 	}
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
-		a.keys.put(key, &keyRow{Job: run.ID, Hash: c.BodyHash})
+		a.keys.Put(key, &keyRow{Job: run.ID, Hash: c.BodyHash})
 	}
 	a.storeRun(nil, run)
 	a.emitRun(job.RunSubmitted, run, run.Workflow)
@@ -72,7 +72,7 @@ func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) err
 	if c == nil {
 		return nil
 	}
-	run, err := a.runs.get(context.Background(), id)
+	run, err := a.runs.Get(context.Background(), id)
 	if err != nil || run == nil || run.Turn != c.Turn || len(run.Inbox) != c.Change.Seen {
 		return err
 	}
@@ -120,7 +120,7 @@ func (a *apply) newRun(spec *job.RunSpec, key string) *job.Run {
 func (a *apply) storeRun(old, next *job.Run) {
 	run := cmp.Or(next, old)
 	if run.Parent == nil && (old == nil || next == nil || old.State != next.State) {
-		if w, _ := a.workflows.peek(job.KeyOf(run.Namespace, run.Workflow)); w != nil && w.Has(run) {
+		if w, _ := a.workflows.Peek(job.KeyOf(run.Namespace, run.Workflow)); w != nil && w.Has(run) {
 			w = new(*w)
 			if old != nil {
 				w.Runs[old.State]--
@@ -128,7 +128,7 @@ func (a *apply) storeRun(old, next *job.Run) {
 			if next != nil {
 				w.Runs[next.State]++
 			}
-			a.workflows.put(w.Key(), w)
+			a.workflows.Put(w.Key(), w)
 		}
 	}
 	if run.Cause.Kind == causeSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
@@ -136,11 +136,11 @@ func (a *apply) storeRun(old, next *job.Run) {
 	}
 	switch {
 	case next == nil:
-		a.runs.remove(old.ID)
+		a.runs.Remove(old.ID)
 	case old == nil:
-		a.runs.insert(next.ID, next)
+		a.runs.Insert(next.ID, next)
 	default:
-		a.runs.put(next.ID, next)
+		a.runs.Put(next.ID, next)
 	}
 }
 
@@ -155,14 +155,14 @@ func (a *apply) emitRun(t job.EventType, r *job.Run, text string) {
 
 // inform puts something into the inbox of a run. One that was deleted hears nothing.
 func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
-	old, err := a.runs.get(context.Background(), id)
+	old, err := a.runs.Get(context.Background(), id)
 	if err != nil || old == nil {
 		return err
 	}
 	next := new(*old)
 	m.At = a.now
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
-	a.runs.put(id, next)
+	a.runs.Put(id, next)
 	a.emitRun(job.RunTold, next, text)
 	return nil
 }
@@ -200,7 +200,7 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 		}
 	}
 	for i := range c.Change.Items {
-		a.items.put(c.Change.Items[i].StepRef, &c.Change.Items[i])
+		a.items.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
 	}
 	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
 	for i := range c.Jobs {
@@ -250,7 +250,7 @@ func (a *apply) does(r *job.Run, ref *job.StepRef, id, child job.ID) {
 		return
 	}
 	if ref.Item > 0 {
-		a.items.put(*ref, &job.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
+		a.items.Put(*ref, &job.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
 		return
 	}
 	if s := r.Step(ref.Step); s != nil {
@@ -284,7 +284,7 @@ func (a *apply) goesOn(x *command.RunStop) error {
 	if x.Of == nil {
 		return nil
 	}
-	old, err := a.runs.get(context.Background(), x.Run)
+	old, err := a.runs.Get(context.Background(), x.Run)
 	if err != nil || old == nil {
 		return err
 	}
@@ -336,7 +336,7 @@ func turnText(steps []job.RunStep, r *job.Run) string {
 // deleteRuns removes runs that have ended.
 func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 	for _, id := range c.Runs {
-		run, err := a.runs.get(context.Background(), id)
+		run, err := a.runs.Get(context.Background(), id)
 		if err != nil {
 			return err
 		}
@@ -347,7 +347,7 @@ func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 			continue
 		}
 		if run.Parent != nil {
-			if parent, err := a.runs.get(context.Background(), run.Parent.Run); err != nil || parent != nil {
+			if parent, err := a.runs.Get(context.Background(), run.Parent.Run); err != nil || parent != nil {
 				if err != nil {
 					return err
 				}
@@ -355,7 +355,7 @@ func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 			}
 		}
 		if run.IdempotencyKey != "" {
-			a.keys.remove(runKey(run.Namespace, run.IdempotencyKey))
+			a.keys.Remove(runKey(run.Namespace, run.IdempotencyKey))
 		}
 		for i := range run.Steps {
 			if run.Steps[i].Loop != nil {

@@ -10,7 +10,7 @@ import (
 // schedule reads a schedule; the error is a refusal when there is none, or when rev
 // is neither zero nor its revision.
 func (a *apply) schedule(name string, rev uint64) (*job.Schedule, error) {
-	s, err := a.schedules.get(context.Background(), a.named(name))
+	s, err := a.schedules.Get(context.Background(), a.named(name))
 	switch {
 	case err != nil:
 		return nil, err
@@ -29,7 +29,7 @@ func errRevision(s *job.Schedule) *job.Error {
 
 // setSchedule makes a schedule or gives it another definition.
 func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
-	old, err := a.schedules.get(context.Background(), a.named(c.Name))
+	old, err := a.schedules.Get(context.Background(), a.named(c.Name))
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 		}
 		next.Cursor, next.Next = max(next.Cursor, c.Cursor), c.Next
 	}
-	a.schedules.put(next.Key(), next)
+	a.schedules.Put(next.Key(), next)
 	what := "changed"
 	if old == nil {
 		what = "created"
@@ -122,7 +122,7 @@ func (a *apply) pauseSchedule(c *command.PauseSchedule) error {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 		next.PausedThrough = a.clock
 	}
-	a.schedules.put(next.Key(), next)
+	a.schedules.Put(next.Key(), next)
 	a.emit(t, next.Key(), c.Reason)
 	return nil
 }
@@ -134,9 +134,9 @@ func (a *apply) deleteSchedule(c *command.DeleteSchedule) error {
 		return err
 	}
 	for seq := max(1, old.Seq-job.MaxTicksKept+1); seq <= old.Seq; seq++ {
-		a.ticks.remove(tickKey{old.Key(), seq})
+		a.ticks.Remove(tickKey{old.Key(), seq})
 	}
-	a.schedules.remove(old.Key())
+	a.schedules.Remove(old.Key())
 	a.emit(job.ScheduleDeleted, old.Key(), "")
 	return nil
 }
@@ -146,9 +146,9 @@ func (a *apply) deleteSchedule(c *command.DeleteSchedule) error {
 func (a *apply) history(s *job.Schedule, t job.Tick) {
 	s.Seq++
 	t.Seq, t.At = s.Seq, a.now
-	a.ticks.put(tickKey{s.Key(), s.Seq}, &t)
+	a.ticks.Put(tickKey{s.Key(), s.Seq}, &t)
 	if gone := s.Seq - job.MaxTicksKept; gone > 0 {
-		a.ticks.remove(tickKey{s.Key(), gone})
+		a.ticks.Remove(tickKey{s.Key(), gone})
 	}
 }
 
@@ -163,7 +163,7 @@ func (a *apply) openJobs(old, next *job.Job) {
 
 // openOf keeps the count of what a schedule has made and has not ended: one has, or is open again.
 func (a *apply) openOf(key job.Key, id job.ID, ended bool) {
-	row, _ := a.schedules.peek(key)
+	row, _ := a.schedules.Peek(key)
 	if row == nil || id < row.ID {
 		return // the schedule was deleted, and perhaps made anew
 	}
@@ -177,7 +177,7 @@ func (a *apply) openOf(key job.Key, id job.ID, ended bool) {
 	} else { // retried or redriven
 		opened(s, id)
 	}
-	a.schedules.put(s.Key(), s)
+	a.schedules.Put(s.Key(), s)
 }
 
 // opened counts a job that has not ended.

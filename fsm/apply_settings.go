@@ -33,7 +33,7 @@ func (a *apply) setSettings(c *command.SetSettings) error {
 	if next.Settings().Lease != a.inForce.Lease {
 		next.LongestLease = max(a.inForce.LongestLease, next.Settings().Lease)
 	}
-	a.settings.put(settingsKey, next)
+	a.settings.Put(settingsKey, next)
 	a.inForce = next.Settings()
 	a.emit(job.SettingsChanged, "", difference(old, next)).Subject.Namespace = "" // they are the cluster's
 	return nil
@@ -47,14 +47,14 @@ func (a *apply) narrowLease(c *command.NarrowLease) error {
 	}
 	next := new(*old)
 	next.LongestLease = 0
-	a.settings.put(settingsKey, next)
+	a.settings.Put(settingsKey, next)
 	a.inForce = next.Settings()
 	return nil
 }
 
 // settingsRow is the newest version, a zero one when nothing was ever set.
 func (s *state) settingsRow() *job.SettingsRow {
-	if row, _ := s.settings.peek(settingsKey); row != nil {
+	if row, _ := s.settings.Peek(settingsKey); row != nil {
 		return row
 	}
 	return new(job.SettingsRow)

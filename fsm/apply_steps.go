@@ -24,7 +24,7 @@ func (a *apply) saveStep(c *command.SaveStep) error {
 	}
 	j := new(*old)
 	j.Steps = steps
-	a.jobs.put(j.ID, j)
+	a.jobs.Put(j.ID, j)
 	return nil
 }
 

@@ -178,7 +178,7 @@ func (a *apply) existing(c *command.Submit) (job.ID, error) {
 	if key == "" {
 		return 0, nil
 	}
-	row, err := a.keys.get(context.Background(), a.named(key))
+	row, err := a.keys.Get(context.Background(), a.named(key))
 	if err != nil || row == nil {
 		return 0, err
 	}
@@ -212,7 +212,7 @@ func (a *apply) add(c *command.Submit, behind job.ID) (id job.ID, dispatched boo
 	}
 	j.Of = c.Of
 	if j.IdempotencyKey != "" {
-		a.keys.put(a.named(j.IdempotencyKey), &keyRow{Job: j.ID, Hash: c.BodyHash})
+		a.keys.Put(a.named(j.IdempotencyKey), &keyRow{Job: j.ID, Hash: c.BodyHash})
 	}
 	a.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.held(j) == nil {
@@ -225,7 +225,7 @@ func (a *apply) add(c *command.Submit, behind job.ID) (id job.ID, dispatched boo
 	if j.Batch != 0 {
 		a.countJob(nil, j)
 	}
-	a.jobs.insert(j.ID, j)
+	a.jobs.Insert(j.ID, j)
 	switch {
 	case dispatched:
 		a.emitAttempt(job.JobDispatched, j)

@@ -44,7 +44,7 @@ func (a *apply) tick(c *command.Tick, r *command.Result) error {
 	default:
 		return refuse(job.Errorf(job.Invalid, "unknown_action", "a tick cannot be recorded as %s", c.Action))
 	}
-	a.schedules.put(s.Key(), s)
+	a.schedules.Put(s.Key(), s)
 	return nil
 }
 
@@ -118,7 +118,7 @@ func (a *apply) skipped(t job.EventType, s *job.Schedule, x *job.Tick) {
 // command. That was decided when they were queued.
 func (a *apply) fireQueued() error {
 	for _, key := range a.freed {
-		old, _ := a.schedules.peek(key)
+		old, _ := a.schedules.Peek(key)
 		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
 			continue
 		}
@@ -138,7 +138,7 @@ func (a *apply) fireQueued() error {
 			a.skipped(job.ScheduleSkipped, s, &t)
 		}
 		a.history(s, t)
-		a.schedules.put(s.Key(), s)
+		a.schedules.Put(s.Key(), s)
 	}
 	a.freed = a.freed[:0]
 	return nil
@@ -177,7 +177,7 @@ func (a *apply) make(s *job.Schedule, planned job.Time) job.ID {
 		a.claim(j)
 	}
 	a.move(nil, j)
-	a.jobs.insert(j.ID, j)
+	a.jobs.Insert(j.ID, j)
 	a.emitJob(job.JobSubmitted, j)
 	a.emitFired(s, j)
 	opened(s, j.ID)
@@ -259,6 +259,6 @@ func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
 		}
 		record(t, r.Jobs[0])
 	}
-	a.schedules.put(s.Key(), s)
+	a.schedules.Put(s.Key(), s)
 	return nil
 }

@@ -24,7 +24,7 @@ func (a *apply) changeTwin(c *command.ChangeTwin, r *command.Result) error {
 		}
 	}
 	for _, next := range changed {
-		a.twins.put(next.Key(), next)
+		a.twins.Put(next.Key(), next)
 		side, event := next.Side(c.Side), job.TwinDesiredSet
 		if c.Side == job.TwinReported {
 			event = job.TwinReportedSet
@@ -44,7 +44,7 @@ func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) 
 		return nil, refuse(ErrNoNamespace(namespace))
 	}
 	next := &job.Twin{Namespace: namespace, Agent: id}
-	if old, _ := a.twins.peek(key); old != nil {
+	if old, _ := a.twins.Peek(key); old != nil {
 		*next = *old
 	}
 	side := next.Side(c.Side)
@@ -79,12 +79,12 @@ func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) 
 
 // deleteTwin forgets a twin.
 func (a *apply) deleteTwin(c *command.DeleteTwin) error {
-	old, _ := a.twins.peek(c.Agent)
+	old, _ := a.twins.Peek(c.Agent)
 	if old == nil {
 		_, id := c.Agent.Split()
 		return refuse(ErrNoTwin(id))
 	}
-	a.twins.remove(c.Agent)
+	a.twins.Remove(c.Agent)
 	a.emit(job.TwinDeleted, c.Agent, "")
 	return nil
 }
@@ -92,7 +92,7 @@ func (a *apply) deleteTwin(c *command.DeleteTwin) error {
 // forgetTwin removes the twin of an agent that is forgotten, unless somebody has said what the
 // agent should be.
 func (a *apply) forgetTwin(key job.Key) {
-	if old, _ := a.twins.peek(key); old != nil && old.Desired.Version == 0 {
-		a.twins.remove(key)
+	if old, _ := a.twins.Peek(key); old != nil && old.Desired.Version == 0 {
+		a.twins.Remove(key)
 	}
 }

@@ -18,7 +18,7 @@ func ErrNoWorkflow(name string) *job.Error {
 // workflowWhen reads a workflow for a command that changes it, nil when there is none; the error is a
 // refusal when the condition does not hold.
 func (a *apply) workflowWhen(name string, when command.Condition) (*job.Workflow, error) {
-	w, _ := a.workflows.peek(a.named(name))
+	w, _ := a.workflows.Peek(a.named(name))
 	rev := uint64(0)
 	if w != nil {
 		rev = w.Rev
@@ -42,7 +42,7 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 	}
 	next := &job.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, Since: a.lastID}
 	if r.Existing = old != nil; old != nil {
-		newest, err := a.definitions.get(context.Background(), job.VersionKey(old.Key(), old.Version))
+		newest, err := a.definitions.Get(context.Background(), job.VersionKey(old.Key(), old.Version))
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 			return nil
 		}
 		*next = *old
-	} else if n := a.workflows.held.Load(); n > 0 && a.count(a.workflows) >= job.MaxWorkflows {
+	} else if a.countWorkflows() >= job.MaxWorkflows {
 		return refuse(job.Errorf(job.Overloaded, "too_many_workflows", "there are %d workflows, and there can't be more", job.MaxWorkflows).
 			WithHint("remove one that is not needed any more"))
 	}
@@ -60,16 +60,15 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 	}
 	next.Description, next.Triggered = c.Description, c.Triggered
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
-	a.workflows.put(next.Key(), next)
+	a.workflows.Put(next.Key(), next)
 	v := &job.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor}
-	a.definitions.put(v.Key(), v)
+	a.definitions.Put(v.Key(), v)
 	a.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
 	return nil
 }
 
-// count is how many workflows there are.
-func (a *apply) count(r *rows[job.Key, job.Workflow]) (n int) {
-	r.each(func(job.Key, *job.Workflow) { n++ })
+func (a *apply) countWorkflows() (n int) {
+	a.workflows.Each(func(job.Key, *job.Workflow) { n++ })
 	return n
 }
 
@@ -86,9 +85,9 @@ func (a *apply) deleteWorkflow(c *command.DeleteWorkflow) error {
 			WithHint("cancel them, or wait for their end"))
 	}
 	for v := 1; v <= old.Version; v++ {
-		a.definitions.remove(job.VersionKey(old.Key(), v))
+		a.definitions.Remove(job.VersionKey(old.Key(), v))
 	}
-	a.workflows.remove(old.Key())
+	a.workflows.Remove(old.Key())
 	a.emit(job.WorkflowDeleted, old.Key(), "")
 	return nil
 }
@@ -96,7 +95,7 @@ func (a *apply) deleteWorkflow(c *command.DeleteWorkflow) error {
 // seenEvents notes how far triggers have come, and which could not begin a run.
 func (a *apply) seenEvents(c *command.SeenEvents) error {
 	var behind []*job.Workflow
-	a.workflows.each(func(_ job.Key, w *job.Workflow) {
+	a.workflows.Each(func(_ job.Key, w *job.Workflow) {
 		if w.Triggered && w.Seen < c.Through {
 			behind = append(behind, w)
 		}
@@ -104,16 +103,16 @@ func (a *apply) seenEvents(c *command.SeenEvents) error {
 	for _, w := range behind {
 		next := new(*w)
 		next.Seen = c.Through
-		a.workflows.put(next.Key(), next)
+		a.workflows.Put(next.Key(), next)
 	}
 	for _, x := range c.Faults {
-		w, _ := a.workflows.peek(x.Workflow)
+		w, _ := a.workflows.Peek(x.Workflow)
 		if w == nil {
 			continue
 		}
 		next := new(*w)
 		next.Fault, next.FaultAt = detail(x.Text), a.now
-		a.workflows.put(next.Key(), next)
+		a.workflows.Put(next.Key(), next)
 		a.emit(job.WorkflowUntriggered, next.Key(), x.Text)
 	}
 	return nil

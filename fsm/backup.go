@@ -328,7 +328,7 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 // now; 0 when no agent has anything.
 func (m *Machine) silentFor(ctx context.Context) (longest job.Duration, err error) {
 	lease := m.Settings().Settings().LongestLease
-	m.state.jobs.each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
+	m.state.jobs.Each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
 		if j.State.Active() {
 			longest = max(longest, j.Lease, lease)
 		}

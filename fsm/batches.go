@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -15,23 +16,23 @@ const cachedBatches = 4096
 // batchRows are batches. Only those that change or were asked for lately are in memory, and
 // how many there are in each state.
 type batchRows struct {
-	*rows[job.ID, job.Batch]
+	*rowcache.Table[job.ID, job.Batch]
+	rowKind
 	counts [job.BatchCancelled + 1]atomic.Int64
 }
 
 func beginBatches(s *state, k *kind, m *memory) rowKind {
-	t := newTable(func(id job.ID) uint32 { return uint32(id) }, batchWeight, cachedBatches, m.load.batch) //nolint:gosec // only spreads
-	t.most = int64(m.cfg.CachedBytes) / 16
-	s.batches = &batchRows{rows: &rows[job.ID, job.Batch]{
-		overlay: overlay[job.ID, job.Batch]{kind: k, table: t},
-		writer: rowWriter[job.ID, job.Batch]{
-			key: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
-			value: func(f *flush, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
-				doc, err := f.encode(row)
-				return append(columns, row.Namespace, int64(row.State), orNull(int64(row.Parent)), doc), err
-			},
+	t := rowcache.New(rowcache.Config[job.ID, job.Batch]{
+		Hash: hashID[job.ID], Size: batchWeight, Load: m.load.batch,
+		MaxRows: cachedBatches, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+	})
+	s.batches = &batchRows{Table: t, rowKind: cached(k, t, rowWriter[job.ID, job.Batch]{
+		key: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
+		value: func(f *flush, columns []driver.Value, row *job.Batch) ([]driver.Value, error) {
+			doc, err := f.encode(row)
+			return append(columns, row.Namespace, int64(row.State), orNull(int64(row.Parent)), doc), err
 		},
-	}}
+	})}
 	return s.batches
 }
 

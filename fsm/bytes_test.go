@@ -25,12 +25,12 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	within := func(t *testing.T, when string) {
 		t.Helper()
 		b.flush()
-		if held := b.m.state.jobs.held.Load(); held > 9<<20 || held < 0 {
+		if held := b.m.state.jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
 			t.Errorf("%s: %d bytes of jobs are in memory", when, held)
 		}
 		sum := int64(0)
-		b.m.state.jobs.each(func(_ job.ID, j *job.Job) { sum += int64(jobWeight(j)) })
-		if held := b.m.state.jobs.held.Load(); sum != held {
+		b.m.state.jobs.Each(func(_ job.ID, j *job.Job) { sum += int64(jobWeight(j)) })
+		if held := b.m.state.jobs.Stats.Bytes(); sum != held {
 			t.Errorf("%s: %d bytes are counted, there are %d", when, held, sum)
 		}
 	}

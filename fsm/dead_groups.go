@@ -106,7 +106,7 @@ func (m *Machine) groupsFromCounters(f *JobFilter, g *deadGroups) bool {
 	for _, q := range m.state.queues.byKey {
 		ungrouped += q.counts[job.Failed].Load() + q.counts[job.TimedOut].Load()
 	}
-	m.state.errors.each(func(_ job.Key, x *ErrorGroup) {
+	m.state.errors.Each(func(_ job.Key, x *ErrorGroup) {
 		ungrouped -= x.Count
 		if x.Namespace == f.Namespace && amongTexts(f.Queues, x.Queue) && amongTexts(f.Types, x.Type) &&
 			amongTexts(f.ErrorKinds, x.Kind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {

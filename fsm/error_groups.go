@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -20,15 +21,23 @@ const (
 
 func errorGroupWeight(g *ErrorGroup) int { return 400 + len(g.Message) }
 
+// errorGroupRows is the table of dead-letter groups, with its row count.
+type errorGroupRows struct {
+	*rowcache.Table[job.Key, ErrorGroup]
+	rowKind
+	count int
+}
+
 func beginErrorGroups(s *state, k *kind, m *memory) rowKind {
-	begin := resident(func(s *state, r *rows[job.Key, ErrorGroup]) { s.errors = r }, errorGroupWeight)(s, k, m)
-	load := s.errors.resident
-	s.errors.resident = func(ctx context.Context, st *store) error {
-		err := load(ctx, st)
-		s.errors.each(func(job.Key, *ErrorGroup) { s.groups++ })
-		return err
-	}
-	return begin
+	s.errors = new(errorGroupRows)
+	s.errors.rowKind = resident(&s.errors.Table, k, m, errorGroupWeight)
+	return s.errors
+}
+
+func (r *errorGroupRows) load(ctx context.Context, st *store) error {
+	err := r.rowKind.load(ctx, st)
+	r.Each(func(job.Key, *ErrorGroup) { r.count++ })
+	return err
 }
 
 // groupKey is that of a group of dead letters of a queue. Names of queues hold no blanks.
@@ -52,8 +61,8 @@ func (a *apply) groupError(j *job.Job, pattern string) {
 		id   string
 		most int
 	}{{job.ErrorGroupOf(j.Type, kind, pattern), mostPatterns}, {job.ErrorGroupOf(j.Type, kind, ""), mostGroups}} {
-		row, _ := a.errors.peek(groupKey(j.QueueKey(), group.id))
-		if row != nil || a.groups < group.most {
+		row, _ := a.errors.Peek(groupKey(j.QueueKey(), group.id))
+		if row != nil || a.errors.count < group.most {
 			j.ErrorGroup = group.id
 			return
 		}
@@ -65,13 +74,13 @@ func (a *apply) groupError(j *job.Job, pattern string) {
 func (a *apply) countErrors(old, next *job.Job) {
 	if old != nil && old.ErrorGroup != "" {
 		key := groupKey(old.QueueKey(), old.ErrorGroup)
-		if row, _ := a.errors.peek(key); row != nil && row.Count > 1 {
+		if row, _ := a.errors.Peek(key); row != nil && row.Count > 1 {
 			g := new(*row)
 			g.Count--
-			a.errors.put(key, g)
+			a.errors.Put(key, g)
 		} else if row != nil {
-			a.errors.remove(key)
-			a.groups--
+			a.errors.Remove(key)
+			a.errors.count--
 		}
 	}
 	if next == nil || next.ErrorGroup == "" {
@@ -79,17 +88,17 @@ func (a *apply) countErrors(old, next *job.Job) {
 	}
 	key := groupKey(next.QueueKey(), next.ErrorGroup)
 	g := &ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, First: a.now}
-	if row, _ := a.errors.peek(key); row != nil {
+	if row, _ := a.errors.Peek(key); row != nil {
 		g = new(*row)
 	} else {
-		a.groups++
+		a.errors.count++
 	}
 	g.Count++
 	g.Last, g.Newest = a.now, next.ID
 	if e := next.Error; e != nil {
 		g.Kind, g.Message = e.Kind, detail(e.Message)
 	}
-	a.errors.put(key, g)
+	a.errors.Put(key, g)
 }
 
 // move keeps the counters: a job was old and is next; either may be nil.

@@ -12,7 +12,6 @@ import (
 // flush is everything that one transaction writes: the state between two entries,
 // as far as it changed since the flush before.
 type flush struct {
-	gen         uint64
 	index, term uint64
 	before      uint64 // the index of the flush before
 	lastTime    job.Time
@@ -175,8 +174,6 @@ func (m *Machine) take(f *flush, why flushReason) bool {
 	case <-m.urgent: // it was about these rows, and another flush at once would write the young ones
 	default:
 	}
-	f.gen = m.gen
-	m.gen++
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
 	f.before = m.stored.Load()
 	f.lastID, f.lastChunk, f.clusterID, f.trimmed = s.lastID, s.lastChunk, s.clusterID, s.trimmed
@@ -210,7 +207,7 @@ func (m *Machine) wrote(f *flush, feedBytes int64, why flushReason) {
 		m.synced.Store(f.index)
 	}
 	for _, k := range f.kinds {
-		k.wrote(f.gen)
+		k.wrote()
 	}
 	m.applyMu.Lock()
 	m.state.requests.flushed(f.index)

@@ -29,16 +29,16 @@ func (m *Machine) Types() []*job.Type {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	var list []*job.Type
-	m.state.types.each(func(_ job.Key, t *job.Type) { list = append(list, t) })
+	m.state.types.Each(func(_ job.Key, t *job.Type) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Type) int { return a.Key().Compare(b.Key()) })
 	return list
 }
 
 func (s *state) typeOf(key job.Key) *job.Type {
-	if s.types.held.Load() == 0 {
+	if s.types.Stats.Bytes() == 0 {
 		return nil // as in most clusters
 	}
-	t, _ := s.types.peek(key)
+	t, _ := s.types.Peek(key)
 	return t
 }
 
@@ -88,7 +88,7 @@ func (a *apply) setType(c *command.SetType, r *command.Result) error {
 		return nil
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
-	a.types.put(next.Key(), next)
+	a.types.Put(next.Key(), next)
 	a.emit(job.TypeSet, next.Key(), what)
 	return nil
 }
@@ -111,7 +111,7 @@ func (a *apply) deleteType(c *command.DeleteType) error {
 	if err != nil {
 		return err
 	}
-	a.types.remove(old.Key())
+	a.types.Remove(old.Key())
 	a.emit(job.TypeDeleted, old.Key(), "")
 	return nil
 }
@@ -137,7 +137,7 @@ func (a *apply) pauseType(c *command.PauseType) error {
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 	}
-	a.types.put(next.Key(), next)
+	a.types.Put(next.Key(), next)
 	a.emit(event, next.Key(), c.Reason)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -29,24 +30,24 @@ var kinds = [...]kind{
 	{"log_heads", "job, fence", "", 1, beginHeads},
 	{"log_chunks", "id", "", 1, beginChunks},
 	{"queues", "name", "", 1, beginQueues},
-	{"agents", "id", "", 1, resident(func(s *state, r *rows[job.Key, job.Agent]) { s.agents = r.orderedBy(job.Key.Compare) }, agentWeight)},
-	{"schedules", "name", "", schemaSchedules, resident(func(s *state, r *rows[job.Key, job.Schedule]) { s.schedules = r.orderedBy(job.Key.Compare) }, scheduleWeight)},
+	{"agents", "id", "", 1, beginAgents},
+	{"schedules", "name", "", schemaSchedules, beginSchedules},
 	{"ticks", "schedule, seq", "", schemaSchedules, beginTicks},
-	{"namespaces", "name", "", schemaNamespaces, resident(func(s *state, r *rows[job.Key, job.Namespace]) { s.namespaces = r }, namespaceWeight)},
-	{"limits", "key", "", schemaPolicies, resident(func(s *state, r *rows[job.Key, job.Limit]) { s.limits = r }, limitWeight)},
-	{"rates", "key", "", schemaPolicies, resident(func(s *state, r *rows[job.Key, rateRow]) { s.rates = r }, rateWeight)},
-	{"types", "name", "", schemaPolicies, resident(func(s *state, r *rows[job.Key, job.Type]) { s.types = r }, typeWeight)},
-	{"settings", "name", "", schemaSettings, resident(func(s *state, r *rows[job.Key, job.SettingsRow]) { s.settings = r }, settingsWeight)},
+	{"namespaces", "name", "", schemaNamespaces, func(s *state, k *kind, m *memory) rowKind { return resident(&s.namespaces, k, m, namespaceWeight) }},
+	{"limits", "key", "", schemaPolicies, func(s *state, k *kind, m *memory) rowKind { return resident(&s.limits, k, m, limitWeight) }},
+	{"rates", "key", "", schemaPolicies, func(s *state, k *kind, m *memory) rowKind { return resident(&s.rates, k, m, rateWeight) }},
+	{"types", "name", "", schemaPolicies, func(s *state, k *kind, m *memory) rowKind { return resident(&s.types, k, m, typeWeight) }},
+	{"settings", "name", "", schemaSettings, func(s *state, k *kind, m *memory) rowKind { return resident(&s.settings, k, m, settingsWeight) }},
 	{"batches", "id", "namespace, state, parent, doc", schemaPolicies, beginBatches},
-	{"operations", "name", "", schemaPolicies, resident(func(s *state, r *rows[job.Key, job.Operation]) { s.operations = r }, operationWeight)},
+	{"operations", "name", "", schemaPolicies, func(s *state, k *kind, m *memory) rowKind { return resident(&s.operations, k, m, operationWeight) }},
 	{"type_counts", "queue, type", "", schemaPolicies, beginTypes},
 	{"error_groups", "name", "", schemaPolicies, beginErrorGroups},
-	{"workflows", "name", "", schemaRuns, resident(func(s *state, r *rows[job.Key, job.Workflow]) { s.workflows = r }, workflowWeight)},
+	{"workflows", "name", "", schemaRuns, func(s *state, k *kind, m *memory) rowKind { return resident(&s.workflows, k, m, workflowWeight) }},
 	{"workflow_versions", "name", "", schemaRuns, beginVersions},
 	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", schemaRuns, beginRuns},
 	{"run_items", "run, step, item", "state, doc", schemaRuns, beginItems},
-	{"twins", "name", "", schemaTwins, resident(func(s *state, r *rows[job.Key, job.Twin]) { s.twins = r }, twinWeight)},
-	{"sticky", "name", "", schemaPlacement, resident(func(s *state, r *rows[job.Key, stickyRow]) { s.sticky = r }, stickyWeight)},
+	{"twins", "name", "", schemaTwins, func(s *state, k *kind, m *memory) rowKind { return resident(&s.twins, k, m, twinWeight) }},
+	{"sticky", "name", "", schemaPlacement, func(s *state, k *kind, m *memory) rowKind { return resident(&s.sticky, k, m, stickyWeight) }},
 }
 
 // memory is what kinds need of the machine for their rows in memory.
@@ -90,75 +91,77 @@ type rowKind interface {
 	unflushed() int
 	stays() int64
 
-	// A flush takes the dirty rows while apply is kept out, writes what it has taken, says
-	// that SQLite has it as of its generation, and forgets it. taken is how many rows.
+	// A flush calls these in order. take collects the dirty rows while apply is stopped, taken
+	// counts them, write stores them in SQLite, wrote marks them clean after the commit, and
+	// forget drops the references to them.
 	take()
 	taken() int
 	write(st *store, f *flush) error
-	wrote(gen uint64)
+	wrote()
 	forget()
 }
 
-// overlay is a table in memory over one in SQLite, with the changes that a flush has
-// taken out of it.
-type overlay[K comparable, V any] struct {
-	*kind
-	*table[K, V]
-	changes []change[K, V]
+// cachedRows is the rowKind of a table that has a row cache and is written one row at a time.
+//
+// Keep this type behind the rowKind interface. If a field of Machine could reach it, every
+// importer of this package would compile its methods again (see package rowcache).
+type cachedRows[K comparable, V any] struct {
+	kind    *kind
+	table   *rowcache.Table[K, V]
+	writer  rowWriter[K, V]
+	changes []rowcache.Change[K, V] // taken by the current flush
+	// loadAll reads the whole table at startup. It is nil if rows are loaded on demand.
+	loadAll func(context.Context, *store) error
 }
 
-func (o *overlay[K, V]) load(context.Context, *store) error { return nil }
-func (o *overlay[K, V]) unflushed() int                     { return o.bytes }
-func (o *overlay[K, V]) stays() int64                       { return 0 }
-func (o *overlay[K, V]) take()                              { o.changes = o.swap(o.changes[:0], nil) }
-func (o *overlay[K, V]) taken() int                         { return len(o.changes) }
-func (o *overlay[K, V]) wrote(gen uint64)                   { o.flushed(gen, o.changes) }
-func (o *overlay[K, V]) forget()                            { clear(o.changes) }
+func (r *cachedRows[K, V]) about() *kind { return r.kind }
+func (r *cachedRows[K, V]) take()        { r.changes = r.table.TakeDirty(r.changes[:0], nil) }
+func (r *cachedRows[K, V]) taken() int   { return len(r.changes) }
+func (r *cachedRows[K, V]) wrote()       { r.table.Flushed(r.changes) }
+func (r *cachedRows[K, V]) forget()      { clear(r.changes) }
 
-// rows are those of a kind that is written row by row.
-type rows[K comparable, V any] struct {
-	overlay[K, V]
-	writer   rowWriter[K, V]
-	resident func(context.Context, *store) error // nil for a kind that is not
+func (r *cachedRows[K, V]) write(st *store, f *flush) error {
+	return writeChanges(st, f, r.kind, &r.writer, r.changes)
 }
 
-func (r *rows[K, V]) write(st *store, f *flush) error {
-	return r.writer.write(st, f, r.kind, r.changes)
-}
-
-func (r *rows[K, V]) load(ctx context.Context, st *store) error {
-	if r.resident == nil {
+func (r *cachedRows[K, V]) load(ctx context.Context, st *store) error {
+	if r.loadAll == nil {
 		return nil
 	}
-	return r.resident(ctx, st)
+	return r.loadAll(ctx, st)
 }
 
-func (r *rows[K, V]) stays() int64 {
-	if r.resident == nil {
+func (r *cachedRows[K, V]) unflushed() int {
+	_, bytes := r.table.Stats.Dirty()
+	return bytes
+}
+
+func (r *cachedRows[K, V]) stays() int64 {
+	if r.loadAll == nil {
 		return 0
 	}
-	return r.held.Load()
+	return r.table.Stats.Bytes()
 }
 
-// resident is for a kind whose rows are documents with a name, all of them in memory.
-func resident[V any, P document[V]](set func(*state, *rows[job.Key, V]), weight func(*V) int) func(*state, *kind, *memory) rowKind {
-	return func(s *state, k *kind, m *memory) rowKind {
-		r := cached[job.Key, V, P](k, newTable(m.spread, weight, 0, nil), textKey)
-		r.resident = func(ctx context.Context, st *store) error {
-			return loadDocs[V, P](ctx, st, k, func(key job.Key, row *V) { r.fill(key, row) })
-		}
-		set(s, r)
-		return r
+// cached returns the rowKind of a table whose rows are loaded on demand.
+func cached[K comparable, V any](k *kind, t *rowcache.Table[K, V], w rowWriter[K, V]) rowKind {
+	return &cachedRows[K, V]{kind: k, table: t, writer: w}
+}
+
+// resident creates a table of named documents that is entirely in memory, stores it in *table
+// and returns its rowKind.
+func resident[V any, P document[V]](table **rowcache.Table[job.Key, V], k *kind, m *memory, size func(*V) int) rowKind {
+	t := rowcache.New(rowcache.Config[job.Key, V]{Hash: m.spread, Size: size})
+	*table = t
+	return &cachedRows[job.Key, V]{
+		kind: k, table: t, writer: documents[job.Key, V, P](textKey),
+		loadAll: func(ctx context.Context, st *store) error {
+			return loadDocs[V, P](ctx, st, k, func(key job.Key, row *V) { t.Fill(key, row) })
+		},
 	}
 }
 
-// cached makes the rows of a kind that are documents, of which t has some. key gives the
-// columns of a key, with room for the document.
-func cached[K comparable, V any, P document[V]](k *kind, t *table[K, V], key func(K) []driver.Value) *rows[K, V] {
-	return &rows[K, V]{overlay: overlay[K, V]{kind: k, table: t}, writer: documents[K, V, P](key)}
-}
-
-// loadDocs calls f for every row of a kind that is a key and a document.
+// loadDocs calls f for every row of a table that consists of a key and a document.
 func loadDocs[V any, P document[V]](ctx context.Context, st *store, k *kind, f func(job.Key, *V)) error {
 	return st.each(ctx, k.allSQL(), func(r row) error {
 		var key job.Key
@@ -174,16 +177,17 @@ func loadDocs[V any, P document[V]](ctx context.Context, st *store, k *kind, f f
 	})
 }
 
-// rowWriter writes the rows of a kind one by one.
+// rowWriter converts rows to SQL values for writeChanges.
 type rowWriter[K comparable, V any] struct {
+	// key returns the primary key columns.
 	key func(K) []driver.Value
-	// value appends the columns besides the key.
+	// value appends the remaining columns.
 	value func(f *flush, columns []driver.Value, row *V) ([]driver.Value, error)
-	// put and drop are prepared for the first row: an old schema may not have the table.
+	// put and drop are prepared on first use, because an old schema may not have the table.
 	put, drop *statement
 }
 
-// documents writes rows that are a key and a document.
+// documents returns the writer for rows that consist of a key and a document.
 func documents[K comparable, V any, P document[V]](key func(K) []driver.Value) rowWriter[K, V] {
 	return rowWriter[K, V]{key: key, value: func(f *flush, columns []driver.Value, row *V) ([]driver.Value, error) {
 		doc, err := f.encode(P(row))
@@ -191,7 +195,8 @@ func documents[K comparable, V any, P document[V]](key func(K) []driver.Value) r
 	}}
 }
 
-func (w *rowWriter[K, V]) write(st *store, f *flush, k *kind, changes []change[K, V]) error {
+// writeChanges inserts, replaces or deletes one row for each change.
+func writeChanges[K comparable, V any](st *store, f *flush, k *kind, w *rowWriter[K, V], changes []rowcache.Change[K, V]) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -202,14 +207,14 @@ func (w *rowWriter[K, V]) write(st *store, f *flush, k *kind, changes []change[K
 		}
 	}
 	for _, c := range changes {
-		columns := w.key(c.key)
-		if c.row == nil {
+		columns := w.key(c.Key)
+		if c.Row == nil {
 			if err := w.drop.exec(columns...); err != nil {
 				return err
 			}
 			continue
 		}
-		columns, err := w.value(f, columns, c.row)
+		columns, err := w.value(f, columns, c.Row)
 		if err != nil {
 			return fmt.Errorf("encode a row of %s: %w", k.name, err)
 		}

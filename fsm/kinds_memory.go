@@ -1,77 +1,116 @@
 package fsm
 
 import (
+	"context"
 	"database/sql/driver"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
 // The kinds of rows that are not simply resident, and what rows keep in memory, in bytes.
 
-// jobRows are jobs, which are the bulk: they are written many at once, with the columns
-// by which they are found.
+// jobRows is the jobs table. Jobs are most of the data, so a flush writes them in bulk.
 type jobRows struct {
-	overlay[job.ID, job.Job]
+	*kind
+	*rowcache.Table[job.ID, job.Job]
+	changes []jobChange // taken by the current flush
+
 	whole bool   // the next flush leaves no young jobs
 	young bool   // the last one did
 	seen  job.ID // the newest job of the last one
 }
+
+type jobChange = rowcache.Change[job.ID, job.Job]
 
 func (j *jobRows) take() {
 	var young func(*job.Job) bool
 	if j.young = !j.whole && j.worthwhile(); j.young {
 		young = j.isYoung
 	}
-	j.changes = j.swap(j.changes[:0], young)
+	j.changes = j.TakeDirty(j.changes[:0], young)
 }
 
-func (j *jobRows) write(s *store, f *flush) error {
-	return s.writeJobs(f, j.changes)
+func (j *jobRows) load(context.Context, *store) error { return nil }
+func (j *jobRows) stays() int64                       { return 0 }
+func (j *jobRows) taken() int                         { return len(j.changes) }
+func (j *jobRows) write(s *store, f *flush) error     { return s.writeJobs(f, j.changes) }
+func (j *jobRows) wrote()                             { j.Flushed(j.changes) }
+func (j *jobRows) forget()                            { clear(j.changes) }
+
+func (j *jobRows) unflushed() int {
+	_, bytes := j.Stats.Dirty()
+	return bytes
 }
+
+// hashID hashes a sequential ID for a row cache.
+func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }
 
 func beginJobs(s *state, k *kind, m *memory) rowKind {
-	t := newTable(func(id job.ID) uint32 { return uint32(id) }, jobWeight, m.cfg.CachedJobs, m.load.job) //nolint:gosec // only spreads
-	t.most = int64(m.cfg.CachedBytes)
-	t.cold = func(j *job.Job) bool { return j.State.Terminal() }
-	s.jobs = &jobRows{overlay: overlay[job.ID, job.Job]{kind: k, table: t}}
+	s.jobs = &jobRows{kind: k, Table: rowcache.New(rowcache.Config[job.ID, job.Job]{
+		Hash: hashID[job.ID], Size: jobWeight, Load: m.load.job,
+		Cold:    func(j *job.Job) bool { return j.State.Terminal() },
+		MaxRows: m.cfg.CachedJobs, MaxBytes: int64(m.cfg.CachedBytes),
+	})}
 	return s.jobs
 }
 
-// beginKeys is for the idempotency keys, whose rows have columns instead of a document.
+// beginKeys creates the table of idempotency keys, whose rows have columns instead of a document.
 func beginKeys(s *state, k *kind, m *memory) rowKind {
-	t := newTable(m.spread, func(k *keyRow) int { return 100 + len(k.Hash) }, m.cfg.CachedJobs, m.load.key)
-	s.keys = &rows[job.Key, keyRow]{
-		overlay: overlay[job.Key, keyRow]{kind: k, table: t},
-		writer: rowWriter[job.Key, keyRow]{key: textKey, value: func(_ *flush, columns []driver.Value, row *keyRow) ([]driver.Value, error) {
+	s.keys = rowcache.New(rowcache.Config[job.Key, keyRow]{
+		Hash: m.spread, Load: m.load.key, MaxRows: m.cfg.CachedJobs,
+		Size: func(k *keyRow) int { return 100 + len(k.Hash) },
+	})
+	return cached(k, s.keys, rowWriter[job.Key, keyRow]{
+		key: textKey,
+		value: func(_ *flush, columns []driver.Value, row *keyRow) ([]driver.Value, error) {
 			return append(columns, int64(row.Job), row.Hash), nil
-		}},
-	}
-	return s.keys
+		},
+	})
 }
 
 func beginHeads(s *state, k *kind, m *memory) rowKind {
-	weight := func(h *logHead) int { return 100 + 24*len(h.Chunks) }
-	t := newTable(func(k attemptKey) uint32 { return uint32(k.job) }, weight, 4096, m.load.head) //nolint:gosec // only spreads
-	s.heads = cached(k, t, func(k attemptKey) []driver.Value {
-		return []driver.Value{int64(k.job), int64(k.fence), nil}[:2] //nolint:gosec // a log index
+	s.heads = rowcache.New(rowcache.Config[attemptKey, logHead]{
+		Hash: func(k attemptKey) uint32 { return hashID(k.job) },
+		Size: func(h *logHead) int { return 100 + 24*len(h.Chunks) },
+		Load: m.load.head, MaxRows: 4096,
 	})
-	return s.heads
+	return cached(k, s.heads, documents[attemptKey, logHead](func(k attemptKey) []driver.Value {
+		return []driver.Value{int64(k.job), int64(k.fence), nil}[:2] //nolint:gosec // a log index
+	}))
 }
 
 func beginChunks(s *state, k *kind, m *memory) rowKind {
-	t := newTable(func(id int64) uint32 { return uint32(id) }, chunkWeight, 1024, m.load.chunk) //nolint:gosec // only spreads
-	t.most = int64(m.cfg.ChunkBytes)
-	s.chunks = cached(k, t, numberKey)
-	return s.chunks
+	s.chunks = rowcache.New(rowcache.Config[int64, job.LogChunk]{
+		Hash: hashID[int64], Size: chunkWeight, Load: m.load.chunk,
+		MaxRows: 1024, MaxBytes: int64(m.cfg.ChunkBytes),
+	})
+	return cached(k, s.chunks, documents[int64, job.LogChunk](numberKey))
 }
 
-// beginTicks is for the histories of schedules, of which only what is not flushed yet is
-// in memory.
+// beginTicks creates the table of schedule history. Only unflushed ticks are in memory.
 func beginTicks(s *state, k *kind, m *memory) rowKind {
-	t := newTable(func(k tickKey) uint32 { return m.spread(k.schedule) + uint32(k.seq) }, func(*job.Tick) int { return 150 }, 1, nil) //nolint:gosec // only spreads
-	t.cold = func(*job.Tick) bool { return true }
-	s.ticks = cached(k, t, func(k tickKey) []driver.Value { return []driver.Value{string(k.schedule), k.seq, nil}[:2] })
-	return s.ticks
+	s.ticks = rowcache.New(rowcache.Config[tickKey, job.Tick]{
+		Hash:    func(k tickKey) uint32 { return m.spread(k.schedule) + hashID(k.seq) },
+		Size:    func(*job.Tick) int { return 150 },
+		Cold:    func(*job.Tick) bool { return true },
+		MaxRows: 1,
+	})
+	return cached(k, s.ticks, documents[tickKey, job.Tick](func(k tickKey) []driver.Value {
+		return []driver.Value{string(k.schedule), k.seq, nil}[:2]
+	}))
+}
+
+func beginAgents(s *state, k *kind, m *memory) rowKind {
+	rows := resident(&s.agents.Table, k, m, agentWeight)
+	s.agents = rowcache.Sorted(s.agents.Table, job.Key.Compare)
+	return rows
+}
+
+func beginSchedules(s *state, k *kind, m *memory) rowKind {
+	rows := resident(&s.schedules.Table, k, m, scheduleWeight)
+	s.schedules = rowcache.Sorted(s.schedules.Table, job.Key.Compare)
+	return rows
 }
 
 func beginQueues(s *state, k *kind, _ *memory) rowKind {

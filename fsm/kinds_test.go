@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unsafe"
 
 	"github.com/orrery-io/orrery/command"
 )
@@ -70,21 +69,19 @@ func TestKinds(t *testing.T) {
 			t.Errorf("the rows of %s are at another place than their kind", k.name)
 		}
 	}
-	// Each field of the state that holds rows holds those of a kind.
+	// Every table in the state belongs to a kind. Otherwise it would be nil, or never flushed.
 	state := reflect.ValueOf(b.m.state).Elem()
 	found := 0
-	for i := range state.NumField() {
-		f := state.Field(i)
-		if !f.Type().Implements(reflect.TypeFor[rowKind]()) {
+	for field, value := range state.Fields() {
+		if !field.Type.Implements(reflect.TypeFor[rowKind]()) && !strings.Contains(field.Type.String(), "rowcache.") {
 			continue
 		}
 		found++
-		rows := reflect.NewAt(f.Type(), unsafe.Pointer(f.UnsafeAddr())).Elem().Interface().(rowKind) //nolint:gosec // the field is not exported
-		if !slices.Contains(b.m.state.rows, rows) {
-			t.Errorf("nobody writes the rows of %s", state.Type().Field(i).Name)
+		if value.IsZero() {
+			t.Errorf("no kind creates the table state.%s", field.Name)
 		}
 	}
 	if found != len(kinds) {
-		t.Errorf("%d kinds have %d fields of the state", len(kinds), found)
+		t.Errorf("there are %d kinds, but the state has %d tables", len(kinds), found)
 	}
 }

@@ -31,7 +31,7 @@ func (m *Machine) Limits() []*job.Limit {
 }
 
 func (s *state) allLimits() (list []*job.Limit) {
-	s.limits.each(func(_ job.Key, l *job.Limit) { list = append(list, l) })
+	s.limits.Each(func(_ job.Key, l *job.Limit) { list = append(list, l) })
 	slices.SortFunc(list, func(a, b *job.Limit) int { return a.ID().Compare(b.ID()) })
 	return list
 }
@@ -41,7 +41,7 @@ func (s *state) allLimits() (list []*job.Limit) {
 func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	l, _ := m.state.limits.peek(id)
+	l, _ := m.state.limits.Peek(id)
 	return l, l != nil
 }
 
@@ -50,7 +50,7 @@ func (m *Machine) Limit(id job.Key) (*job.Limit, bool) {
 func (m *Machine) RateNext(key job.Key) int64 {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	if r, _ := m.state.rates.peek(key); r != nil {
+	if r, _ := m.state.rates.Peek(key); r != nil {
 		return r.Next
 	}
 	return 0
@@ -60,7 +60,7 @@ func (m *Machine) RateNext(key job.Key) int64 {
 func (m *Machine) HasRatesBefore(next int64) (found bool) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	m.state.rates.each(func(_ job.Key, r *rateRow) { found = found || r.Next < next })
+	m.state.rates.Each(func(_ job.Key, r *rateRow) { found = found || r.Next < next })
 	return found
 }
 
@@ -71,8 +71,8 @@ func (a *apply) charge(m command.RateMark) {
 		return
 	}
 	next := int64(a.now)*1000 + m.After
-	if old, _ := a.rates.peek(m.Key); old == nil || old.Next < next {
-		a.rates.put(m.Key, &rateRow{Next: next})
+	if old, _ := a.rates.Peek(m.Key); old == nil || old.Next < next {
+		a.rates.Put(m.Key, &rateRow{Next: next})
 	}
 }
 
@@ -89,7 +89,7 @@ func (a *apply) setLimit(c *command.SetLimit, r *command.Result) error {
 	if faults := next.Check(); len(faults) > 0 {
 		return refuse(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
-	old, _ := a.limits.peek(next.ID())
+	old, _ := a.limits.Peek(next.ID())
 	if err := unchanged(old, c.Rev, next.Key); err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (a *apply) roomForLimit(old *job.Limit) error {
 		return nil
 	}
 	n := 0
-	a.limits.each(func(job.Key, *job.Limit) { n++ })
+	a.limits.Each(func(job.Key, *job.Limit) { n++ })
 	if n < maxLimits {
 		return nil
 	}
@@ -124,9 +124,9 @@ func (a *apply) roomForLimit(old *job.Limit) error {
 // putLimit stores a limit, or forgets one of which nothing is said any more.
 func (a *apply) putLimit(l *job.Limit) {
 	if l.Declared() || l.Paused != nil {
-		a.limits.put(l.ID(), l)
+		a.limits.Put(l.ID(), l)
 	} else {
-		a.limits.remove(l.ID())
+		a.limits.Remove(l.ID())
 	}
 	a.pausedKeys = nil
 }
@@ -137,7 +137,7 @@ func (a *apply) pauseLimit(c *command.PauseLimit) error {
 	if faults := probe.Check(); len(faults) > 0 {
 		return refuse(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
-	old, _ := a.limits.peek(probe.ID())
+	old, _ := a.limits.Peek(probe.ID())
 	if err := unchanged(old, c.Rev, c.Key); err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (a *apply) keyPaused(j *job.Job) *job.Limit {
 // deleteLimit takes back a declaration: what jobs carry counts again. A pause stays.
 func (a *apply) deleteLimit(c *command.DeleteLimit) error {
 	id := a.named(c.Key)
-	old, _ := a.limits.peek(id)
+	old, _ := a.limits.Peek(id)
 	if old == nil || !old.Declared() {
 		return refuse(ErrNoLimit(c.Key))
 	}

@@ -56,8 +56,7 @@ type Machine struct {
 type flushing struct {
 	// flushMu is held during a flush. Lock order: flushMu, gate, applyMu.
 	flushMu sync.Mutex
-	pending flush // buffers, used again
-	gen     uint64
+	pending flush         // buffers, used again
 	last    time.Time     // a flush began
 	busy    atomic.Bool   // so much changes that flushes are to be fewer
 	stored  atomic.Uint64 // entries up to it are in SQLite
@@ -91,7 +90,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		cfg:      cfg,
 		log:      cfg.Log,
 		ring:     ring{most: cfg.RingBytes},
-		flushing: flushing{gen: 1, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1)},
+		flushing: flushing{wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1)},
 		dead:     make(chan struct{}),
 	}
 	var err error
@@ -169,7 +168,6 @@ func (m *Machine) open(ctx context.Context) error {
 	m.configure(marker)
 	m.moveTo(s.index, s.term)
 	m.applyMu.Unlock()
-	m.gen = 1
 	m.pending = flush{}
 	m.stored.Store(s.index)
 	m.flushed.Store(s.index)
@@ -312,7 +310,7 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 func (m *Machine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	j, err := m.state.jobs.get(ctx, id)
+	j, err := m.state.jobs.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
 	}

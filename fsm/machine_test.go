@@ -83,10 +83,10 @@ func TestBackPressure(t *testing.T) {
 		}
 		b.flush()
 		id = b.do(submission(nil)).Job
-		before := m.state.jobs.bytes
+		before := m.state.jobs.unflushed()
 		b.dispatch(id)
 		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
-		if after := m.state.jobs.bytes; after > 2*before {
+		if after := m.state.jobs.unflushed(); after > 2*before {
 			t.Errorf("one job weighs %d bytes in its third version, %d in its first", after, before)
 		}
 	})

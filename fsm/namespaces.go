@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -23,7 +24,7 @@ func (s *state) hasNamespace(name string) bool {
 	if name == "" {
 		return true
 	}
-	row, _ := s.namespaces.peek(job.Key(name))
+	row, _ := s.namespaces.Peek(job.Key(name))
 	return row != nil
 }
 
@@ -54,7 +55,7 @@ func (m *Machine) Namespaces() []Namespace {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	list := []Namespace{{Namespace: job.Namespace{Name: job.DefaultNamespace}}}
-	m.state.namespaces.each(func(_ job.Key, row *job.Namespace) { list = append(list, Namespace{Namespace: *row}) })
+	m.state.namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, Namespace{Namespace: *row}) })
 	slices.SortFunc(list[1:], func(a, b Namespace) int { return strings.Compare(a.Name, b.Name) })
 	m.state.hold(list)
 	return list
@@ -74,22 +75,22 @@ func (s *state) hold(list []Namespace) {
 			}
 		}
 	}
-	s.schedules.each(func(_ job.Key, x *job.Schedule) {
+	s.schedules.Each(func(_ job.Key, x *job.Schedule) {
 		if n := byName[x.Namespace]; n != nil {
 			n.Schedules++
 		}
 	})
-	s.workflows.each(func(_ job.Key, x *job.Workflow) {
+	s.workflows.Each(func(_ job.Key, x *job.Workflow) {
 		if n := byName[x.Namespace]; n != nil {
 			n.Workflows++
 		}
 	})
-	s.types.each(func(_ job.Key, x *job.Type) {
+	s.types.Each(func(_ job.Key, x *job.Type) {
 		if n := byName[x.Namespace]; n != nil {
 			n.Types++
 		}
 	})
-	s.agents.each(func(_ job.Key, x *job.Agent) {
+	s.agents.Each(func(_ job.Key, x *job.Agent) {
 		if n := byName[x.Namespace]; n != nil && !x.Status.Gone() {
 			n.Agents++
 		}
@@ -99,7 +100,7 @@ func (s *state) hold(list []Namespace) {
 // setNamespace makes a namespace, or describes it anew.
 func (a *apply) setNamespace(c *command.SetNamespace, r *command.Result) error {
 	key := job.Key(c.Name)
-	old, _ := a.namespaces.peek(key)
+	old, _ := a.namespaces.Peek(key)
 	next := &job.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.now, CreatedBy: a.actor}
 	switch r.Existing = old != nil; {
 	case c.Name == job.DefaultNamespace:
@@ -110,13 +111,13 @@ func (a *apply) setNamespace(c *command.SetNamespace, r *command.Result) error {
 		next.CreatedAt, next.CreatedBy, next.Retention = old.CreatedAt, old.CreatedBy, old.Retention
 	default:
 		n := 0
-		a.namespaces.each(func(job.Key, *job.Namespace) { n++ })
+		a.namespaces.Each(func(job.Key, *job.Namespace) { n++ })
 		if n >= maxNamespaces {
 			return refuse(job.Errorf(job.Overloaded, "too_many_namespaces", "there are %d namespaces, and there can't be more", n).
 				WithHint("remove one that is not needed any more"))
 		}
 	}
-	a.namespaces.put(key, next)
+	a.namespaces.Put(key, next)
 	a.emit(job.NamespaceSet, key, c.Description).Subject.Namespace = ""
 	return nil
 }
@@ -125,7 +126,7 @@ func (a *apply) setNamespace(c *command.SetNamespace, r *command.Result) error {
 // without jobs and of agents that have gone, and with its limits, twins and operations.
 func (a *apply) deleteNamespace(c *command.DeleteNamespace) error {
 	key := job.Key(c.Name)
-	row, _ := a.namespaces.peek(key)
+	row, _ := a.namespaces.Peek(key)
 	switch {
 	case c.Name == job.DefaultNamespace:
 		return refuse(job.Errorf(job.Conflict, "default_namespace", "the namespace %s can't be removed", c.Name))
@@ -142,26 +143,26 @@ func (a *apply) deleteNamespace(c *command.DeleteNamespace) error {
 			a.queues.remove(q.Key())
 		}
 	}
-	forget(a.agents, func(x *job.Agent) bool { return x.Namespace == c.Name })
+	forget(a.agents.Table, func(x *job.Agent) bool { return x.Namespace == c.Name })
 	forget(a.operations, func(x *job.Operation) bool { return x.Namespace == c.Name })
 	forget(a.limits, func(x *job.Limit) bool { return x.Namespace == c.Name })
 	forget(a.twins, func(x *job.Twin) bool { return x.Namespace == c.Name })
 	a.pausedKeys = nil
-	a.namespaces.remove(key)
+	a.namespaces.Remove(key)
 	a.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil
 }
 
 // forget removes those resident rows of a kind that are to go.
-func forget[V any](r *rows[job.Key, V], goes func(*V) bool) {
+func forget[V any](r *rowcache.Table[job.Key, V], goes func(*V) bool) {
 	var keys []job.Key
-	r.each(func(k job.Key, x *V) {
+	r.Each(func(k job.Key, x *V) {
 		if goes(x) {
 			keys = append(keys, k)
 		}
 	})
 	for _, k := range keys {
-		r.remove(k)
+		r.Remove(k)
 	}
 }
 

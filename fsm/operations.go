@@ -19,7 +19,7 @@ func (m *Machine) Operations() []*job.Operation {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	var list []*job.Operation
-	m.state.operations.each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
+	m.state.operations.Each(func(_ job.Key, o *job.Operation) { list = append(list, o) })
 	slices.SortFunc(list, func(a, b *job.Operation) int { return int(b.ID - a.ID) })
 	return list
 }
@@ -28,7 +28,7 @@ func (m *Machine) Operations() []*job.Operation {
 func (m *Machine) Operation(key job.Key) (*job.Operation, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	o, _ := m.state.operations.peek(key)
+	o, _ := m.state.operations.Peek(key)
 	if o == nil {
 		return nil, job.ErrOperationNotFound
 	}
@@ -41,7 +41,7 @@ func (a *apply) startOperation(c *command.StartOperation, r *command.Result) err
 		return refuse(job.Errorf(job.Invalid, "unknown_action", "there is no operation of the kind %d", c.Action))
 	}
 	running := 0
-	a.operations.each(func(_ job.Key, o *job.Operation) {
+	a.operations.Each(func(_ job.Key, o *job.Operation) {
 		if o.State == job.OperationRunning {
 			running++
 		}
@@ -55,7 +55,7 @@ func (a *apply) startOperation(c *command.StartOperation, r *command.Result) err
 		ID: a.lastID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.Set, Reason: c.Reason, PerSecond: c.PerSecond,
 		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, Through: a.lastID - 1, Total: c.Total, AtLeast: c.AtLeast,
 	}
-	a.operations.put(o.Key(), o)
+	a.operations.Put(o.Key(), o)
 	a.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
 	r.Job = o.ID
 	return nil
@@ -68,7 +68,7 @@ func (a *apply) emitOperation(t job.EventType, o *job.Operation, text string) {
 
 // underWay reads an operation of the command's namespace that is running.
 func (a *apply) underWay(id job.ID) (*job.Operation, error) {
-	o, _ := a.operations.peek(job.OperationKey(a.namespace, id))
+	o, _ := a.operations.Peek(job.OperationKey(a.namespace, id))
 	switch {
 	case o == nil:
 		return nil, refuse(job.ErrOperationNotFound)
@@ -110,7 +110,7 @@ func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error
 	if c.Last && len(o.Again) == 0 {
 		a.endWith(o, job.OperationCompleted)
 	}
-	a.operations.put(o.Key(), o)
+	a.operations.Put(o.Key(), o)
 	return nil
 }
 
@@ -176,7 +176,7 @@ func (a *apply) endOperation(c *command.EndOperation, r *command.Result) error {
 		state, o.Error = job.OperationFailed, detail(c.Error)
 	}
 	a.endWith(o, state)
-	a.operations.put(o.Key(), o)
+	a.operations.Put(o.Key(), o)
 	r.Job = o.ID
 	return nil
 }
@@ -184,8 +184,8 @@ func (a *apply) endOperation(c *command.EndOperation, r *command.Result) error {
 // forgetOperations removes operations that have ended.
 func (a *apply) forgetOperations(c *command.ForgetOperations, r *command.Result) error {
 	for _, key := range c.Keys {
-		if o, _ := a.operations.peek(job.Key(key)); o != nil && o.State != job.OperationRunning {
-			a.operations.remove(job.Key(key))
+		if o, _ := a.operations.Peek(job.Key(key)); o != nil && o.State != job.OperationRunning {
+			a.operations.Remove(job.Key(key))
 			r.Count++
 		}
 	}

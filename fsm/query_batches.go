@@ -15,7 +15,7 @@ func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
 	}
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	b, err := m.state.batches.get(ctx, id)
+	b, err := m.state.batches.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
 	}
@@ -108,7 +108,7 @@ func (m *Machine) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 			if len(list) >= limit || size >= batchPageBytes {
 				return list, next, nil
 			}
-			b, err := m.state.batches.get(ctx, id)
+			b, err := m.state.batches.Get(ctx, id)
 			if err != nil {
 				return nil, 0, m.readError(err)
 			}

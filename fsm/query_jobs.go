@@ -100,7 +100,7 @@ func (m *Machine) SelectJobs(ctx context.Context, f JobFilter, after, through jo
 				return nil
 			}
 			reached = j.ID
-			if j = m.state.jobs.fill(j.ID, j); j != nil && f.Matches(j) {
+			if j = m.state.jobs.Fill(j.ID, j); j != nil && f.Matches(j) {
 				jobs = append(jobs, Selected{j.ID, j.Rev})
 			}
 			if len(jobs) == limit {

@@ -60,12 +60,12 @@ func (m *Machine) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 
 // attemptLog appends the lines of one attempt.
 func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
-	head, err := m.state.heads.get(ctx, attemptKey{id, a.Fence})
+	head, err := m.state.heads.Get(ctx, attemptKey{id, a.Fence})
 	if err != nil || head == nil {
 		return rows, err
 	}
 	for i, c := range head.Chunks {
-		chunk, err := m.state.chunks.get(ctx, c.ID)
+		chunk, err := m.state.chunks.Get(ctx, c.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +95,7 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	head, err := m.state.heads.get(ctx, attemptKey{id, fence})
+	head, err := m.state.heads.Get(ctx, attemptKey{id, fence})
 	switch {
 	case err != nil:
 		return 0, m.readError(err)
@@ -110,14 +110,14 @@ func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64
 func (m *Machine) Agents() []*job.Agent {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	return slices.Collect(m.state.agents.order.from(""))
+	return slices.Collect(m.state.agents.From(""))
 }
 
 // Agent returns one agent, or job.ErrAgentNotFound.
 func (m *Machine) Agent(key job.Key) (*job.Agent, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	a, ok := m.state.agents.peek(key)
+	a, ok := m.state.agents.Peek(key)
 	if !ok || a == nil {
 		return nil, job.ErrAgentNotFound
 	}

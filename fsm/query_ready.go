@@ -198,8 +198,8 @@ func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	t := m.state.jobs
-	pin := t.pins.add(t.complete.Load())
-	defer t.pins.drop(pin)
+	unpin := t.Pin()
+	defer unpin()
 	var jobs []Ready
 	last, scanned := after, 0
 	collect := func(r row) (bool, error) {
@@ -209,7 +209,7 @@ func (m *Machine) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 		}
 		last = PosOf(j)
 		scanned++
-		j = t.fill(j.ID, j)
+		j = t.Fill(j.ID, j)
 		if j != nil && j.State == job.Pending && ReadyGroupOf(j) == group && PosOf(j) == last {
 			jobs = append(jobs, ReadyOf(j))
 		}

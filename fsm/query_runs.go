@@ -11,7 +11,7 @@ import (
 func (m *Machine) Workflow(key job.Key) *job.Workflow {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	w, _ := m.state.workflows.peek(key)
+	w, _ := m.state.workflows.Peek(key)
 	return w
 }
 
@@ -20,7 +20,7 @@ func (m *Machine) Workflows() []*job.Workflow {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	var list []*job.Workflow
-	m.state.workflows.each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
+	m.state.workflows.Each(func(_ job.Key, w *job.Workflow) { list = append(list, w) })
 	slices.SortFunc(list, func(a, b *job.Workflow) int { return a.Key().Compare(b.Key()) })
 	return list
 }
@@ -32,7 +32,7 @@ func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int)
 	}
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	v, err := m.state.definitions.get(ctx, job.VersionKey(workflow, version))
+	v, err := m.state.definitions.Get(ctx, job.VersionKey(workflow, version))
 	return v, m.readError(err)
 }
 
@@ -43,7 +43,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 	}
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	r, err := m.state.runs.get(ctx, id)
+	r, err := m.state.runs.Get(ctx, id)
 	if err != nil {
 		return nil, m.readError(err)
 	}
@@ -57,7 +57,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) 
 func (m *Machine) RunInMemory(id job.ID) *job.Run {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	r, _ := m.state.runs.peek(id)
+	r, _ := m.state.runs.Peek(id)
 	return r
 }
 
@@ -65,7 +65,7 @@ func (m *Machine) RunInMemory(id job.ID) *job.Run {
 func (m *Machine) JobInMemory(id job.ID) *job.Job {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	j, _ := m.state.jobs.peek(id)
+	j, _ := m.state.jobs.Peek(id)
 	return j
 }
 
@@ -73,7 +73,7 @@ func (m *Machine) JobInMemory(id job.ID) *job.Job {
 func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	x, err := m.state.items.get(ctx, ref)
+	x, err := m.state.items.Get(ctx, ref)
 	return x, m.readError(err)
 }
 
@@ -165,7 +165,7 @@ func (m *Machine) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 			if len(list) >= limit || size >= runPageBytes {
 				return list, next, nil
 			}
-			r, err := m.state.runs.get(ctx, id)
+			r, err := m.state.runs.Get(ctx, id)
 			if err != nil {
 				return nil, 0, m.readError(err)
 			}

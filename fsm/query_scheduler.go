@@ -52,7 +52,7 @@ func (m *Machine) timed(ctx context.Context, query string, until job.Time, limit
 			return false, err
 		}
 		when := job.Time(t)
-		if j, ok := m.state.jobs.peek(job.ID(id)); ok {
+		if j, ok := m.state.jobs.Peek(job.ID(id)); ok {
 			if j == nil {
 				return true, nil
 			}
@@ -100,8 +100,8 @@ func (m *Machine) activePage(ctx context.Context, after job.ID, limit int) ([]*j
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	t := m.state.jobs
-	pin := t.pins.add(t.complete.Load())
-	defer t.pins.drop(pin)
+	unpin := t.Pin()
+	defer unpin()
 	for {
 		parts := [2][]*job.Job{}
 		end := job.ID(math.MaxInt64) // behind it not all is read
@@ -131,7 +131,7 @@ func (m *Machine) activePage(ctx context.Context, after job.ID, limit int) ([]*j
 		after = merged[len(merged)-1].ID
 		jobs := merged[:0]
 		for _, j := range merged {
-			if j = t.fill(j.ID, j); j != nil && j.State.Active() {
+			if j = t.Fill(j.ID, j); j != nil && j.State.Active() {
 				jobs = append(jobs, j)
 			}
 		}

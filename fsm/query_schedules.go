@@ -17,7 +17,7 @@ func (m *Machine) Schedules() []*job.Schedule { return slices.Collect(m.Schedule
 func (m *Machine) SchedulesFrom(key job.Key) iter.Seq[*job.Schedule] {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	return m.state.schedules.order.from(key)
+	return m.state.schedules.From(key)
 }
 
 // LocalSchedules returns those that name an agent, in no order.
@@ -25,7 +25,7 @@ func (m *Machine) LocalSchedules() []*job.Schedule {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	var list []*job.Schedule
-	m.state.schedules.each(func(_ job.Key, s *job.Schedule) {
+	m.state.schedules.Each(func(_ job.Key, s *job.Schedule) {
 		if s.Agent != "" {
 			list = append(list, s)
 		}
@@ -37,7 +37,7 @@ func (m *Machine) LocalSchedules() []*job.Schedule {
 func (m *Machine) Schedule(key job.Key) (*job.Schedule, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	s, ok := m.state.schedules.peek(key)
+	s, ok := m.state.schedules.Peek(key)
 	if !ok || s == nil {
 		return nil, job.ErrScheduleNotFound
 	}

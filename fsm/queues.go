@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -14,7 +15,7 @@ import (
 type queueTable struct {
 	*kind
 	writer  rowWriter[job.Key, QueueInfo]
-	changes []change[job.Key, QueueInfo] // taken by a flush
+	changes []rowcache.Change[job.Key, QueueInfo] // taken by a flush
 
 	mu    sync.RWMutex // guards the map, not what it points to
 	byKey map[job.Key]*queueRow
@@ -125,9 +126,9 @@ func (t *queueTable) take() {
 		switch t.byKey[q.key] {
 		case q:
 			x := q.row()
-			t.changes = append(t.changes, change[job.Key, QueueInfo]{key: q.key, row: &x, stored: true})
+			t.changes = append(t.changes, rowcache.Change[job.Key, QueueInfo]{Key: q.key, Row: &x, Stored: true})
 		case nil:
-			t.changes = append(t.changes, change[job.Key, QueueInfo]{key: q.key, stored: true})
+			t.changes = append(t.changes, rowcache.Change[job.Key, QueueInfo]{Key: q.key, Stored: true})
 		default: // made anew since, and dirty as well
 		}
 	}
@@ -137,13 +138,13 @@ func (t *queueTable) take() {
 }
 
 func (t *queueTable) write(s *store, f *flush) error {
-	return t.writer.write(s, f, t.kind, t.changes)
+	return writeChanges(s, f, t.kind, &t.writer, t.changes)
 }
 
 func (t *queueTable) unflushed() int { return 300 * len(t.dirty) }
 func (t *queueTable) stays() int64   { return queueBytes * int64(t.count()) }
 func (t *queueTable) taken() int     { return len(t.changes) }
-func (t *queueTable) wrote(uint64)   {}
+func (t *queueTable) wrote()         {}
 func (t *queueTable) forget()        { clear(t.changes) }
 
 func (t *queueTable) get(key job.Key) (QueueInfo, bool) {

@@ -319,7 +319,7 @@ func (m *Machine) Answer(r *command.Request, part uint32) (command.Result, bool,
 func (m *Machine) HasKey(ctx context.Context, key job.Key) (bool, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	row, err := m.state.keys.get(ctx, key)
+	row, err := m.state.keys.Get(ctx, key)
 	if err != nil {
 		return false, m.readError(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 	"github.com/tinylib/msgp/msgp"
 )
@@ -14,6 +15,10 @@ import (
 func (b *bundle) reread() {
 	b.m.applyMu.Lock()
 	defer b.m.applyMu.Unlock()
+	rereadDirty(b.t, "jobs", b.m.state.jobs.Table)
+	rereadDirty(b.t, "batches", b.m.state.batches.Table)
+	rereadDirty(b.t, "run_items", b.m.state.items.Table)
+	rereadDirty(b.t, "error_groups", b.m.state.errors.Table)
 	for _, k := range b.m.state.rows {
 		if k, ok := k.(interface{ reread(testing.TB) }); ok {
 			k.reread(b.t)
@@ -21,19 +26,26 @@ func (b *bundle) reread() {
 	}
 }
 
-func (o *overlay[K, V]) reread(t testing.TB) {
-	for _, e := range o.dirty[max(0, len(o.dirty)-4):] {
-		row, ok := any(e.row).(msgp.Marshaler)
-		if !ok || e.row == nil || e.weight > packedBytes {
-			continue
+func (r *cachedRows[K, V]) reread(t testing.TB) { rereadDirty(t, r.kind.name, r.table) }
+
+func rereadDirty[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {
+	skip, _ := table.Stats.Dirty()
+	skip -= 4
+	table.EachDirty(func(c rowcache.Change[K, V]) {
+		if skip--; skip >= 0 || c.Row == nil {
+			return
+		}
+		row, ok := any(c.Row).(msgp.Marshaler)
+		if size, _ := table.SizeOf(c.Key); !ok || size > packedBytes {
+			return
 		}
 		doc, _ := row.MarshalMsg(nil)
 		again := any(new(V))
 		_, err := again.(msgp.Unmarshaler).UnmarshalMsg(doc)
 		if read, _ := again.(msgp.Marshaler).MarshalMsg(nil); err != nil || !bytes.Equal(doc, read) {
-			t.Errorf("row %v of %s is\n%q, and read back\n%q; %v", e.key, o.name, doc, read, err)
+			t.Errorf("row %v of %s is\n%q, and read back\n%q; %v", c.Key, name, doc, read, err)
 		}
-	}
+	})
 }
 
 // TestRun_isTheSameAfterARestart has a turn take all that a run was told, and the next one nothing, as at the end of

@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -34,22 +35,20 @@ func runWeight(r *job.Run) int {
 }
 
 func beginRuns(s *state, k *kind, m *memory) rowKind {
-	t := newTable(func(id job.ID) uint32 { return uint32(id) }, runWeight, cachedRuns, m.load.run) //nolint:gosec // only spreads
-	t.most = int64(m.cfg.CachedBytes) / 8
-	t.cold = func(r *job.Run) bool { return r.State.Ended() }
-	s.runs = &rows[job.ID, job.Run]{
-		overlay: overlay[job.ID, job.Run]{kind: k, table: t},
-		writer: rowWriter[job.ID, job.Run]{
-			key: func(id job.ID) []driver.Value {
-				return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
-			},
-			value: func(f *flush, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
-				doc, err := f.encode(r)
-				return append(columns, r.Namespace, r.Workflow, int64(r.State), orNull(int64(parentOf(r))), orNull(int64(wakeOf(r))), sharedKey(r), orNull(actsOf(r)), doc), err
-			},
+	s.runs = rowcache.New(rowcache.Config[job.ID, job.Run]{
+		Hash: hashID[job.ID], Size: runWeight, Load: m.load.run,
+		Cold:    func(r *job.Run) bool { return r.State.Ended() },
+		MaxRows: cachedRuns, MaxBytes: int64(m.cfg.CachedBytes) / 8,
+	})
+	return cached(k, s.runs, rowWriter[job.ID, job.Run]{
+		key: func(id job.ID) []driver.Value {
+			return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
 		},
-	}
-	return s.runs
+		value: func(f *flush, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
+			doc, err := f.encode(r)
+			return append(columns, r.Namespace, r.Workflow, int64(r.State), orNull(int64(parentOf(r))), orNull(int64(wakeOf(r))), sharedKey(r), orNull(actsOf(r)), doc), err
+		},
+	})
 }
 
 // parentOf is the run that has begun another one, 0 for none.
@@ -92,61 +91,64 @@ func actsOf(r *job.Run) int64 {
 }
 
 func beginVersions(s *state, k *kind, m *memory) rowKind {
-	t := newTable(m.spread, func(v *job.WorkflowVersion) int { return 300 + len(v.Source) }, cachedVersions, m.load.version)
-	t.most = int64(m.cfg.CachedBytes) / 16
-	s.definitions = cached[job.Key, job.WorkflowVersion](k, t, textKey)
-	return s.definitions
+	s.definitions = rowcache.New(rowcache.Config[job.Key, job.WorkflowVersion]{
+		Hash: m.spread, Load: m.load.version,
+		Size:    func(v *job.WorkflowVersion) int { return 300 + len(v.Source) },
+		MaxRows: cachedVersions, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+	})
+	return cached(k, s.definitions, documents[job.Key, job.WorkflowVersion](textKey))
 }
 
-// itemRows are the items of runs. Those of a run that is deleted go at once, however many there are.
+// itemRows is the table of loop items. Deleting a run deletes all its items with one statement.
 type itemRows struct {
-	*rows[job.StepRef, job.RunItem]
-	gone, going []job.ID // runs, since the last flush and of the one that is written
+	*rowcache.Table[job.StepRef, job.RunItem]
+	rowKind
+	gone, going []job.ID // runs deleted since the last flush, and those of the current flush
 	drop        *statement
 }
 
 func beginItems(s *state, k *kind, m *memory) rowKind {
-	spread := func(ref job.StepRef) uint32 {
-		return m.spread(job.Key(ref.Step)) + uint32(ref.Run)*0x9e3779b1 + uint32(ref.Item)
-	} //nolint:gosec // only spreads
-	t := newTable(spread, func(x *job.RunItem) int { return 300 + len(x.Output) }, cachedItems, m.load.item)
-	t.most = int64(m.cfg.CachedBytes) / 16
-	t.cold = func(x *job.RunItem) bool { return x.State.Ended() }
-	s.items = &itemRows{rows: &rows[job.StepRef, job.RunItem]{
-		overlay: overlay[job.StepRef, job.RunItem]{kind: k, table: t},
-		writer: rowWriter[job.StepRef, job.RunItem]{
-			key: func(ref job.StepRef) []driver.Value {
-				return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
-			},
-			value: func(f *flush, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
-				doc, err := f.encode(x)
-				return append(columns, int64(x.State), doc), err
-			},
+	t := rowcache.New(rowcache.Config[job.StepRef, job.RunItem]{
+		Hash: func(ref job.StepRef) uint32 {
+			return m.spread(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
 		},
-	}}
+		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) },
+		Cold:    func(x *job.RunItem) bool { return x.State.Ended() },
+		Load:    m.load.item,
+		MaxRows: cachedItems, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+	})
+	s.items = &itemRows{Table: t, rowKind: cached(k, t, rowWriter[job.StepRef, job.RunItem]{
+		key: func(ref job.StepRef) []driver.Value {
+			return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
+		},
+		value: func(f *flush, columns []driver.Value, x *job.RunItem) ([]driver.Value, error) {
+			doc, err := f.encode(x)
+			return append(columns, int64(x.State), doc), err
+		},
+	})}
 	return s.items
 }
 
 // removeRun removes the items of a run.
 func (r *itemRows) removeRun(id job.ID) {
 	var mine []job.StepRef
-	for _, e := range r.dirty {
-		if e.key.Run == id && e.row != nil {
-			mine = append(mine, e.key)
+	r.EachDirty(func(c rowcache.Change[job.StepRef, job.RunItem]) {
+		if c.Key.Run == id && c.Row != nil {
+			mine = append(mine, c.Key)
 		}
-	}
+	})
 	for _, key := range mine {
-		r.remove(key)
+		r.Remove(key)
 	}
 	r.gone = append(r.gone, id)
 }
 
 func (r *itemRows) take() {
-	r.rows.take()
+	r.rowKind.take()
 	r.gone, r.going = r.going[:0], r.gone
 }
 
-func (r *itemRows) taken() int { return r.rows.taken() + len(r.going) }
+func (r *itemRows) taken() int { return r.rowKind.taken() + len(r.going) }
 
 func (r *itemRows) write(st *store, f *flush) error {
 	if len(r.going) > 0 && r.drop == nil {
@@ -159,7 +161,7 @@ func (r *itemRows) write(st *store, f *flush) error {
 			return err
 		}
 	}
-	return r.rows.write(st, f)
+	return r.rowKind.write(st, f)
 }
 
 const (

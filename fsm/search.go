@@ -68,10 +68,10 @@ func (m *Machine) searching(ctx context.Context, x *search, f func() error) erro
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	x.schema, x.alone = m.SchemaVersion(), true
-	m.state.namespaces.each(func(job.Key, *job.Namespace) { x.alone = false })
+	m.state.namespaces.Each(func(job.Key, *job.Namespace) { x.alone = false })
 	if t := m.state.jobs; x.newest {
-		pin := t.pins.add(t.complete.Load())
-		defer t.pins.drop(pin)
+		unpin := t.Pin()
+		defer unpin()
 	}
 	err := m.store.view(ctx, func(q queryer) error {
 		x.q = q

@@ -62,9 +62,9 @@ func (w *segmentWriter) prepare(s *store, version int) error {
 
 // writeJobs writes the jobs of a flush: those that have completed in segments, if there are
 // enough of them, and all others as rows.
-func (s *store) writeJobs(f *flush, changes []change[job.ID, job.Job]) error {
+func (s *store) writeJobs(f *flush, changes []jobChange) error {
 	// In the order of the ids the B-tree is walked once.
-	slices.SortFunc(changes, func(a, b change[job.ID, job.Job]) int { return int(a.key - b.key) })
+	slices.SortFunc(changes, func(a, b jobChange) int { return int(a.Key - b.Key) })
 	s.jobs.begin(&s.stmts)
 	w := &s.segments
 	w.before = f.before
@@ -78,10 +78,10 @@ func (s *store) writeJobs(f *flush, changes []change[job.ID, job.Job]) error {
 		return err
 	}
 	for len(changes) > 0 {
-		block := blockOf(changes[0].key)
+		block := blockOf(changes[0].Key)
 		n, packable := 0, 0
-		for n < len(changes) && blockOf(changes[n].key) == block {
-			if j := changes[n].row; w.put != nil && j != nil && packs(j) && !w.hadEnded(j) {
+		for n < len(changes) && blockOf(changes[n].Key) == block {
+			if j := changes[n].Row; w.put != nil && j != nil && packs(j) && !w.hadEnded(j) {
 				packable++
 			}
 			n++
@@ -110,37 +110,37 @@ func (w *segmentWriter) note(block job.ID, jobs int) {
 }
 
 // writeBlock writes the jobs of one block.
-func (s *store) writeBlock(changes []change[job.ID, job.Job], pack bool) error {
+func (s *store) writeBlock(changes []jobChange, pack bool) error {
 	w := &s.segments
 	for i := range changes {
 		c := &changes[i]
-		if c.row == nil {
-			if c.stored {
-				w.deleted = append(w.deleted, c.key)
+		if c.Row == nil {
+			if c.Stored {
+				w.deleted = append(w.deleted, c.Key)
 			}
 			continue
 		}
-		if c.young {
-			if err := s.young.add(c.row); err != nil {
+		if c.Postponed {
+			if err := s.young.add(c.Row); err != nil {
 				return err
 			}
 			continue
 		}
-		if w.put != nil && w.hadEnded(c.row) {
-			w.gone = append(w.gone, c.key)
-		} else if pack && packs(c.row) {
-			done, err := w.add(c.row)
+		if w.put != nil && w.hadEnded(c.Row) {
+			w.gone = append(w.gone, c.Key)
+		} else if pack && packs(c.Row) {
+			done, err := w.add(c.Row)
 			if err != nil {
 				return err
 			}
 			if done {
-				if c.stored {
-					w.rows = append(w.rows, c.key)
+				if c.Stored {
+					w.rows = append(w.rows, c.Key)
 				}
 				continue
 			}
 		}
-		if err := s.jobs.put(c.row); err != nil {
+		if err := s.jobs.put(c.Row); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -36,29 +37,28 @@ type state struct {
 	rows []rowKind
 
 	jobs        *jobRows
-	keys        *rows[job.Key, keyRow]
-	heads       *rows[attemptKey, logHead]
-	chunks      *rows[int64, job.LogChunk]
+	keys        *rowcache.Table[job.Key, keyRow]
+	heads       *rowcache.Table[attemptKey, logHead]
+	chunks      *rowcache.Table[int64, job.LogChunk]
 	queues      *queueTable
-	agents      *rows[job.Key, job.Agent]
-	schedules   *rows[job.Key, job.Schedule]
-	ticks       *rows[tickKey, job.Tick] // only what is not flushed yet
-	namespaces  *rows[job.Key, job.Namespace]
-	limits      *rows[job.Key, job.Limit]
-	twins       *rows[job.Key, job.Twin]
-	workflows   *rows[job.Key, job.Workflow]
-	definitions *rows[job.Key, job.WorkflowVersion]
-	runs        *rows[job.ID, job.Run]
+	agents      rowcache.SortedTable[job.Key, job.Agent]
+	schedules   rowcache.SortedTable[job.Key, job.Schedule]
+	ticks       *rowcache.Table[tickKey, job.Tick] // only what is not flushed yet
+	namespaces  *rowcache.Table[job.Key, job.Namespace]
+	limits      *rowcache.Table[job.Key, job.Limit]
+	twins       *rowcache.Table[job.Key, job.Twin]
+	workflows   *rowcache.Table[job.Key, job.Workflow]
+	definitions *rowcache.Table[job.Key, job.WorkflowVersion]
+	runs        *rowcache.Table[job.ID, job.Run]
 	items       *itemRows
 	pausedKeys  *job.PausedKeys // of limits; nil until apply asks, after each change of them
-	rates       *rows[job.Key, rateRow]
-	sticky      *rows[job.Key, stickyRow]
-	types       *rows[job.Key, job.Type]
-	settings    *rows[job.Key, job.SettingsRow]
-	operations  *rows[job.Key, job.Operation]
+	rates       *rowcache.Table[job.Key, rateRow]
+	sticky      *rowcache.Table[job.Key, stickyRow]
+	types       *rowcache.Table[job.Key, job.Type]
+	settings    *rowcache.Table[job.Key, job.SettingsRow]
+	operations  *rowcache.Table[job.Key, job.Operation]
 	typeCounts  *typeTable
-	errors      *rows[job.Key, ErrorGroup]
-	groups      int           // how many rows errors has
+	errors      *errorGroupRows
 	inForce     *job.Settings // of the newest version of settings
 	batches     *batchRows
 
@@ -101,7 +101,8 @@ func (s *state) weight() (jobs, bytes int) {
 	for _, k := range s.rows {
 		bytes += k.unflushed()
 	}
-	return len(s.jobs.dirty), bytes
+	jobs, _ = s.jobs.Stats.Dirty()
+	return jobs, bytes
 }
 
 // move keeps the counters: a job was old and is next; either may be nil.

@@ -46,7 +46,7 @@ func (m *Machine) Stats() Stats {
 			s.Jobs[i] += n
 		}
 	}
-	m.state.agents.each(func(job.Key, *job.Agent) { s.Agents++ })
+	m.state.agents.Each(func(job.Key, *job.Agent) { s.Agents++ })
 	m.applyMu.Lock()
 	s.DirtyJobs, s.DirtyBytes = m.state.weight()
 	m.applyMu.Unlock()
@@ -89,5 +89,5 @@ func (m *Machine) databaseBytes() int64 {
 func (m *Machine) cacheCounts() (hits, misses int64) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	return m.state.jobs.hits.Load(), m.state.jobs.misses.Load()
+	return m.state.jobs.Stats.Lookups()
 }

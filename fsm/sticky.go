@@ -21,7 +21,7 @@ func stickyWeight(r *stickyRow) int { return 300 + len(r.Agent) }
 func (m *Machine) Sticky(key job.Key) string {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	if r, _ := m.state.sticky.peek(key); r != nil {
+	if r, _ := m.state.sticky.Peek(key); r != nil {
 		return r.Agent
 	}
 	return ""
@@ -31,7 +31,7 @@ func (m *Machine) Sticky(key job.Key) string {
 func (m *Machine) HasStickyBefore(at job.Time) (found bool) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	m.state.sticky.each(func(_ job.Key, r *stickyRow) { found = found || r.UsedAt < at })
+	m.state.sticky.Each(func(_ job.Key, r *stickyRow) { found = found || r.UsedAt < at })
 	return found
 }
 
@@ -45,8 +45,8 @@ func (a *apply) stick(j *job.Job) {
 		return
 	}
 	key := job.KeyOf(j.Namespace, p.By)
-	if old, _ := a.sticky.peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyEvery {
-		a.sticky.put(key, &stickyRow{Agent: j.Agent, UsedAt: a.now})
+	if old, _ := a.sticky.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyEvery {
+		a.sticky.Put(key, &stickyRow{Agent: j.Agent, UsedAt: a.now})
 	}
 }
 

@@ -19,7 +19,7 @@ func twinWeight(t *job.Twin) int {
 func (m *Machine) Twin(agent job.Key) *job.Twin {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	t, _ := m.state.twins.peek(agent)
+	t, _ := m.state.twins.Peek(agent)
 	return t
 }
 
@@ -28,7 +28,7 @@ func (m *Machine) Twins() []*job.Twin {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	var list []*job.Twin
-	m.state.twins.each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
+	m.state.twins.Each(func(_ job.Key, t *job.Twin) { list = append(list, t) })
 	slices.SortFunc(list, func(a, b *job.Twin) int { return a.Key().Compare(b.Key()) })
 	return list
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -16,7 +17,7 @@ import (
 type typeTable struct {
 	*kind
 	writer  rowWriter[typeKey, TypeCounts]
-	changes []change[typeKey, TypeCounts] // taken by a flush
+	changes []rowcache.Change[typeKey, TypeCounts] // taken by a flush
 
 	mu    sync.RWMutex // guards the map, not what it points to
 	byKey map[typeKey]*typeRow
@@ -221,9 +222,9 @@ func (t *typeTable) take() {
 			if r.key == (typeKey{}) {
 				x.After = t.after
 			}
-			t.changes = append(t.changes, change[typeKey, TypeCounts]{key: r.key, row: &x, stored: true})
+			t.changes = append(t.changes, rowcache.Change[typeKey, TypeCounts]{Key: r.key, Row: &x, Stored: true})
 		case nil:
-			t.changes = append(t.changes, change[typeKey, TypeCounts]{key: r.key, stored: true})
+			t.changes = append(t.changes, rowcache.Change[typeKey, TypeCounts]{Key: r.key, Stored: true})
 		default: // made anew since, and dirty as well
 		}
 	}
@@ -232,11 +233,13 @@ func (t *typeTable) take() {
 	t.gen++
 }
 
-func (t *typeTable) write(s *store, f *flush) error { return t.writer.write(s, f, t.kind, t.changes) }
-func (t *typeTable) unflushed() int                 { return 300 * len(t.dirty) }
-func (t *typeTable) taken() int                     { return len(t.changes) }
-func (t *typeTable) wrote(uint64)                   {}
-func (t *typeTable) forget()                        { clear(t.changes) }
+func (t *typeTable) write(s *store, f *flush) error {
+	return writeChanges(s, f, t.kind, &t.writer, t.changes)
+}
+func (t *typeTable) unflushed() int { return 300 * len(t.dirty) }
+func (t *typeTable) taken() int     { return len(t.changes) }
+func (t *typeTable) wrote()         {}
+func (t *typeTable) forget()        { clear(t.changes) }
 
 func (t *typeTable) stays() int64 {
 	t.mu.RLock()

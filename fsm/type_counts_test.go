@@ -48,14 +48,14 @@ func (b *bundle) compareCounters() {
 		b.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	b.m.state.errors.each(func(key job.Key, g *ErrorGroup) {
+	b.m.state.errors.Each(func(key job.Key, g *ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
 			b.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != b.m.state.groups {
-		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.state.groups, len(groups))
+	if n != len(groups) || n != b.m.state.errors.count {
+		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.state.errors.count, len(groups))
 	}
 }
 
@@ -210,12 +210,12 @@ func TestErrorGroups(t *testing.T) {
 	b.compareCounters()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.m.state.groups = mostPatterns
+		b.m.state.errors.count = mostPatterns
 		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.m.state.groups = mostGroups
+		b.m.state.errors.count = mostGroups
 		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}

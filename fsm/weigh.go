@@ -18,10 +18,10 @@ func (m *Machine) Weigh(id job.ID) int {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	t := m.state.jobs
-	if !t.large.Load() {
+	if t.Stats.LargestRow() <= largeRow {
 		return 0
 	}
-	if n, ok := t.weigh(id); ok {
+	if n, ok := t.SizeOf(id); ok {
 		return n
 	}
 	var n int

@@ -26,15 +26,15 @@ const youngBytes = 64 << 10
 // at least as many have ended since the last flush.
 func (j *jobRows) worthwhile() bool {
 	open, ended := 0, 0
-	for _, e := range j.dirty {
+	j.EachDirty(func(c jobChange) {
 		switch {
-		case e.row == nil:
-		case e.row.State.Terminal():
+		case c.Row == nil:
+		case c.Row.State.Terminal():
 			ended++
-		case !e.stored:
+		case !c.Stored:
 			open++
 		}
-	}
+	})
 	return open > 0 && ended >= open
 }
 
@@ -117,7 +117,7 @@ func (s *store) loadYoung(ctx context.Context, to *jobRows) error {
 				err = errNoSpec
 			}
 			if err == nil {
-				to.insert(j.ID, j)
+				to.Insert(j.ID, j)
 			}
 		}
 		s.young.there, to.young = true, true

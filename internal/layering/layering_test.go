@@ -47,6 +47,7 @@ var layers = [][]string{
 	{"cluster/keyring"},
 	{"cluster/peers"},
 	{"fsm"},
+	{"fsm/internal/rowcache"},
 	{"workflow/workflowtest"},
 	{"command", "workflow", "selector"},
 	{"internal/local"},
@@ -98,6 +99,7 @@ type Package struct {
 	TestGoFiles  []string
 	XTestGoFiles []string
 	Imports      []string
+	Deps         []string
 	TestImports  []string
 	XTestImports []string
 }
@@ -365,7 +367,7 @@ func TestEveryPackageHasADoc(t *testing.T) {
 func listPackages(t *testing.T) []Package {
 	t.Helper()
 	touchSources(t)
-	out := goCommand(t, "list", "-e", "-json=ImportPath,Name,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports", "./...")
+	out := goCommand(t, "list", "-e", "-json=ImportPath,Name,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,Deps,TestImports,XTestImports", "./...")
 	var pkgs []Package
 	dec := json.NewDecoder(bytes.NewReader(out))
 	for {

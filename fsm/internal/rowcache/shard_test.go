@@ -1,4 +1,4 @@
-package fsm
+package rowcache
 
 import (
 	"math/rand/v2"
@@ -6,18 +6,18 @@ import (
 )
 
 func TestShardBehavesLikeAMap(t *testing.T) {
-	var s shard[uint32, int]
-	want := map[uint32]*slot[uint32, int]{}
+	var s shard[uint32]
+	want := map[uint32]*entry[uint32]{}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		key := random.Uint32N(2000)
-		hash := key / 3 * shards // three keys have each
+		hash := key / 3 * shardCount // three keys share each hash
 		e := s.find(hash, key)
 		if e != want[key] || len(s.ring) != len(want) {
 			t.Fatalf("key %d has %+v among %d, want %+v among %d", key, e, len(s.ring), want[key], len(want))
 		}
 		if e == nil {
-			want[key] = &slot[uint32, int]{key: key, hash: hash}
+			want[key] = &entry[uint32]{key: key, hash: hash}
 			s.add(want[key])
 		} else {
 			s.remove(e)

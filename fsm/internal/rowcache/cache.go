@@ -1,0 +1,285 @@
+package rowcache
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+)
+
+// cache implements Table for all row types. It stores each row as an interface value that holds
+// a pointer, which is a nil pointer for a deleted row.
+//
+// Flushes are numbered by generation, starting at 1. Each entry records the generation that
+// writes its latest version. An entry may be evicted when that generation has been committed and
+// no reader holds a pin from before the commit.
+type cache[K comparable] struct {
+	Stats
+
+	hash     func(K) uint32
+	maxRows  int   // per shard; 0 disables eviction
+	maxBytes int64 // for the whole table; 0 means no limit
+	shards   [shardCount]shard[K]
+
+	// Owned by the writer.
+	dirty []*entry[K]
+	gen   uint64 // of the next flush
+
+	committed atomic.Uint64 // latest generation that is in SQLite
+	pins      pinSet
+}
+
+// Stats reports a table's memory use and hit rate.
+type Stats struct {
+	bytes      atomic.Int64
+	largestRow atomic.Int64
+	misses     atomic.Int64
+	hits       func() int64
+
+	dirtyRows, dirtyBytes int
+}
+
+// Bytes returns the total size of the rows in memory. It is safe for concurrent use.
+func (s *Stats) Bytes() int64 { return s.bytes.Load() }
+
+// LargestRow returns the size in bytes of the largest row that has ever been in memory. It is
+// safe for concurrent use.
+func (s *Stats) LargestRow() int64 { return s.largestRow.Load() }
+
+// Lookups returns how many calls of Get and Peek found the row in memory and how many did not.
+// It is safe for concurrent use.
+func (s *Stats) Lookups() (hits, misses int64) { return s.hits(), s.misses.Load() }
+
+// Dirty returns the number and total size in bytes of the rows that the next flush will write.
+// Call it from the writer or while the writer is stopped.
+func (s *Stats) Dirty() (rows, bytes int) { return s.dirtyRows, s.dirtyBytes }
+
+// resize records that a row's size changed from old to size bytes.
+func (s *Stats) resize(old, size int) {
+	s.bytes.Add(int64(size - old))
+	for {
+		largest := s.largestRow.Load()
+		if int64(size) <= largest || s.largestRow.CompareAndSwap(largest, int64(size)) {
+			return
+		}
+	}
+}
+
+func newCache[K comparable](hash func(K) uint32, maxRows int, maxBytes int64) *cache[K] {
+	c := &cache[K]{hash: hash, maxBytes: maxBytes, gen: 1}
+	c.hits = c.countHits
+	if maxRows > 0 {
+		c.maxRows = max(1, maxRows/shardCount)
+	}
+	return c
+}
+
+// lock locks the shard that holds key, and returns it with the key's hash.
+func (c *cache[K]) lock(key K) (*shard[K], uint32) {
+	hash := c.hash(key)
+	s := &c.shards[hash%shardCount]
+	s.mu.Lock()
+	return s, hash
+}
+
+// peek returns the row in memory, or a nil interface on a cache miss.
+func (c *cache[K]) peek(key K) any {
+	s, hash := c.lock(key)
+	e := s.find(hash, key)
+	if e == nil {
+		s.mu.Unlock()
+		c.misses.Add(1)
+		return nil
+	}
+	s.hits++
+	if !e.used { // avoid dirtying the CPU cache line
+		e.used = true
+	}
+	row := e.row
+	s.mu.Unlock()
+	return row
+}
+
+func (c *cache[K]) countHits() (n int64) {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		n += s.hits
+		s.mu.Unlock()
+	}
+	return n
+}
+
+func (c *cache[K]) sizeOf(key K) (int, bool) {
+	s, hash := c.lock(key)
+	defer s.mu.Unlock()
+	if e := s.find(hash, key); e != nil {
+		return e.size, true
+	}
+	return 0, false
+}
+
+// each calls f for every entry, with the entry's shard locked.
+func (c *cache[K]) each(f func(*entry[K])) {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		for _, e := range s.ring {
+			f(e)
+		}
+		s.mu.Unlock()
+	}
+}
+
+// fill adds a clean row unless the key is present, and returns the latest version.
+func (c *cache[K]) fill(key K, row any, size int) any {
+	s, hash := c.lock(key)
+	defer s.mu.Unlock()
+	if e := s.find(hash, key); e != nil {
+		return e.row
+	}
+	s.add(&entry[K]{key: key, hash: hash, row: row, size: size, stored: true})
+	c.resize(0, size)
+	if c.maxRows > 0 && (len(s.ring) > c.maxRows+c.maxRows/8 || c.overBudget()) {
+		c.evict(s)
+	}
+	return row
+}
+
+// set makes row the latest version and marks it dirty.
+func (c *cache[K]) set(key K, row any, size int, stored bool) {
+	s, hash := c.lock(key)
+	e := s.find(hash, key)
+	if e == nil {
+		e = &entry[K]{key: key, hash: hash, stored: stored}
+		s.add(e)
+	}
+	old, wasClean := e.size, e.gen != c.gen
+	e.row, e.gen, e.size = row, c.gen, size
+	s.mu.Unlock()
+	c.resize(old, size)
+	if wasClean {
+		c.dirty = append(c.dirty, e)
+		c.dirtyRows++
+		old = 0
+	}
+	c.dirtyBytes += size - old
+}
+
+// takeDirty calls visit for every dirty entry and starts the next generation. An entry stays
+// dirty if visit returns true.
+func (c *cache[K]) takeDirty(visit func(*entry[K]) (postpone bool)) {
+	postponed := c.dirty[:0]
+	c.dirtyBytes = 0
+	c.gen++
+	for _, e := range c.dirty {
+		if !visit(e) {
+			e.stored = true
+			continue
+		}
+		s := &c.shards[e.hash%shardCount]
+		s.mu.Lock()
+		e.gen = c.gen
+		s.mu.Unlock()
+		postponed = append(postponed, e)
+		c.dirtyBytes += e.size
+	}
+	clear(c.dirty[len(postponed):])
+	c.dirty, c.dirtyRows = postponed, len(postponed)
+}
+
+// commit records that SQLite has one more generation, and returns the latest generation that
+// may be evicted.
+func (c *cache[K]) commit() uint64 {
+	c.committed.Add(1)
+	return c.evictable()
+}
+
+func (c *cache[K]) evictable() uint64 { return min(c.committed.Load(), c.pins.oldest()) }
+
+func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.maxBytes }
+
+// evictKey evicts one row, unless it has changed after generation evictable.
+func (c *cache[K]) evictKey(key K, evictable uint64) {
+	s, hash := c.lock(key)
+	if e := s.find(hash, key); e != nil && e.gen <= evictable {
+		c.drop(s, e)
+	}
+	s.mu.Unlock()
+}
+
+// shrink evicts clean rows from every shard until the table is within its limits.
+func (c *cache[K]) shrink() {
+	if c.maxRows == 0 {
+		return
+	}
+	first := c.committed.Load() // rotate, so that the byte limit does not always hit the same shard
+	for i := range uint64(shardCount) {
+		s := &c.shards[(first+i)%shardCount]
+		s.mu.Lock()
+		if len(s.ring) > c.maxRows || c.overBudget() {
+			c.evict(s)
+		}
+		s.mu.Unlock()
+	}
+}
+
+// evict runs the CLOCK algorithm on a locked shard until the limits are met or no row can be
+// evicted.
+func (c *cache[K]) evict(s *shard[K]) {
+	evictable := c.evictable()
+	for tries := 2 * len(s.ring); tries > 0 && len(s.ring) > 0 && (len(s.ring) > c.maxRows || c.overBudget()); tries-- {
+		if s.hand >= len(s.ring) {
+			s.hand = 0
+		}
+		e := s.ring[s.hand]
+		switch {
+		case e.gen > evictable:
+			s.hand++
+		case e.used:
+			e.used = false
+			s.hand++
+		default:
+			c.drop(s, e)
+		}
+	}
+}
+
+func (c *cache[K]) drop(s *shard[K], e *entry[K]) {
+	c.bytes.Add(-int64(e.size))
+	s.remove(e)
+}
+
+func (c *cache[K]) pin() (unpin func()) { return c.pins.add(c.committed.Load()) }
+
+// pinSet tracks the active SQLite readers by the generation that was committed when each started.
+type pinSet struct {
+	mu      sync.Mutex
+	readers map[uint64]int
+}
+
+func (p *pinSet) add(gen uint64) (remove func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.readers == nil {
+		p.readers = make(map[uint64]int)
+	}
+	p.readers[gen]++
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.readers[gen]--; p.readers[gen] == 0 {
+			delete(p.readers, gen)
+		}
+	}
+}
+
+// oldest returns the oldest pinned generation, or math.MaxUint64 if there are no readers.
+func (p *pinSet) oldest() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	oldest := uint64(math.MaxUint64)
+	for gen := range p.readers {
+		oldest = min(oldest, gen)
+	}
+	return oldest
+}

@@ -1,0 +1,75 @@
+package rowcache
+
+import (
+	"iter"
+	"sync"
+
+	"github.com/google/btree"
+)
+
+// SortedTable is a Table that can also list its rows in key order. Use it for tables that are
+// entirely in memory and too large to sort for each request.
+type SortedTable[K comparable, V any] struct {
+	*Table[K, V]
+	// From returns the rows whose keys are at least key, as they are at the time of the call. It
+	// is safe for concurrent use, and a slow consumer does not block the writer.
+	From func(key K) iter.Seq[*V]
+}
+
+// Sorted adds an index to t, which must be empty and must never evict rows. It replaces t's
+// functions, so changes made through t update the index too.
+func Sorted[K comparable, V any](t *Table[K, V], compare func(a, b K) int) SortedTable[K, V] {
+	const degree = 16
+	x := &index[K]{tree: btree.NewG(degree, func(a, b indexItem[K]) bool { return compare(a.key, b.key) < 0 })}
+	update := func(key K, row *V) {
+		if row == nil {
+			x.delete(key)
+		} else {
+			x.set(key, row)
+		}
+	}
+	base := *t
+	t.Put = func(key K, row *V) { base.Put(key, row); update(key, row) }
+	t.Insert = func(key K, row *V) { base.Insert(key, row); update(key, row) }
+	t.Remove = func(key K) { t.Put(key, nil) }
+	t.Fill = func(key K, row *V) *V {
+		row = base.Fill(key, row)
+		update(key, row)
+		return row
+	}
+	return SortedTable[K, V]{Table: t, From: func(key K) iter.Seq[*V] {
+		tree := x.snapshot()
+		return func(yield func(*V) bool) {
+			tree.AscendGreaterOrEqual(indexItem[K]{key: key}, func(item indexItem[K]) bool { return yield(item.row.(*V)) })
+		}
+	}}
+}
+
+// index is a copy-on-write B-tree of rows.
+type index[K comparable] struct {
+	mu   sync.Mutex
+	tree *btree.BTreeG[indexItem[K]]
+}
+
+type indexItem[K comparable] struct {
+	key K
+	row any
+}
+
+func (x *index[K]) set(key K, row any) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.tree.ReplaceOrInsert(indexItem[K]{key, row})
+}
+
+func (x *index[K]) delete(key K) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.tree.Delete(indexItem[K]{key: key})
+}
+
+func (x *index[K]) snapshot() *btree.BTreeG[indexItem[K]] {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.tree.Clone()
+}

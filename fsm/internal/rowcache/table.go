@@ -1,0 +1,145 @@
+package rowcache
+
+import "context"
+
+// Config describes a table. Hash and Size are required.
+type Config[K comparable, V any] struct {
+	// Hash spreads keys over shards and buckets. A sequential ID can be its own hash.
+	Hash func(K) uint32
+	// Size estimates the memory that a row uses, in bytes.
+	Size func(*V) int
+	// Load reads a row from SQLite after a cache miss. It returns nil, nil if the row does not
+	// exist. If Load is nil, a row that is not in memory does not exist.
+	Load func(context.Context, K) (*V, error)
+	// Cold reports whether a row is unlikely to be read again. Cold rows are evicted as soon as
+	// they are flushed. If Cold is nil, no row is cold.
+	Cold func(*V) bool
+	// MaxRows limits the number of rows in memory. Zero disables eviction.
+	MaxRows int
+	// MaxBytes limits the total size of the rows in memory. Zero means no limit. Only clean rows
+	// are evicted, so the writer must limit dirty rows itself.
+	MaxBytes int64
+}
+
+// Change is a row that a flush must write or delete.
+type Change[K comparable, V any] struct {
+	Key K
+	// Row is the new version, or nil if the row was deleted.
+	Row *V
+	// Stored is false if SQLite is known to have no version of the row.
+	Stored bool
+	// Postponed is true if the row stays dirty. See Table.TakeDirty.
+	Postponed bool
+}
+
+// Table is the cache of one SQLite table. Create it with [New].
+type Table[K comparable, V any] struct {
+	// These functions are safe for concurrent use.
+
+	// Get returns the latest version of a row, loading it if necessary, or nil if the row does
+	// not exist. Errors come from Config.Load and are not cached.
+	Get func(context.Context, K) (*V, error)
+	// Peek returns the version in memory. The row is nil and ok is true for a row whose
+	// deletion has not been flushed.
+	Peek func(K) (row *V, ok bool)
+	// Each calls a function for every row in memory, in unspecified order. The function must
+	// not use the table.
+	Each func(func(K, *V))
+	// Pin keeps rows that are flushed from now on in memory until unpin is called. Call it
+	// before a query whose results are passed to Fill. Otherwise the query could read a row, a
+	// newer version could be flushed and evicted, and Fill would bring the old version back.
+	Pin func() (unpin func())
+	// Fill caches a row that was read from SQLite, unless a version is already in memory. It
+	// returns the latest version, which is nil if the row has been deleted.
+	Fill func(K, *V) *V
+	// SizeOf returns the size of a row in bytes, if the row is in memory.
+	SizeOf func(K) (size int, ok bool)
+	// Stats reports the table's memory use and hit rate.
+	Stats *Stats
+
+	// These functions are for the writer, and for the flusher while the writer is stopped.
+
+	// Put stores a new version of a row.
+	Put func(K, *V)
+	// Insert is Put for a key that has never existed. It saves the flush a lookup.
+	Insert func(K, *V)
+	// Remove deletes a row.
+	Remove func(K)
+	// EachDirty calls a function for every change since the last TakeDirty.
+	EachDirty func(func(Change[K, V]))
+	// TakeDirty appends all changes to a slice and starts the next flush generation. A new row
+	// for which postpone returns true is included but stays dirty. Postpone may be nil.
+	TakeDirty func(into []Change[K, V], postpone func(*V) bool) []Change[K, V]
+
+	// Flushed reports that SQLite has committed the result of the latest TakeDirty, and evicts
+	// rows that are deleted, cold or over the limits. It may run concurrently with the writer.
+	Flushed func([]Change[K, V])
+}
+
+// New returns an empty table.
+func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
+	c := newCache(cfg.Hash, cfg.MaxRows, cfg.MaxBytes)
+	set := func(key K, row *V, stored bool) {
+		size := 0
+		if row != nil {
+			size = cfg.Size(row)
+		}
+		c.set(key, row, size, stored)
+	}
+	t := &Table[K, V]{
+		Stats:  &c.Stats,
+		Pin:    c.pin,
+		SizeOf: c.sizeOf,
+		Put:    func(key K, row *V) { set(key, row, true) },
+		Insert: func(key K, row *V) { set(key, row, false) },
+		Remove: func(key K) { set(key, nil, true) },
+		Fill:   func(key K, row *V) *V { return c.fill(key, row, cfg.Size(row)).(*V) },
+	}
+	t.Peek = func(key K) (*V, bool) {
+		row, ok := c.peek(key).(*V)
+		return row, ok
+	}
+	t.Get = func(ctx context.Context, key K) (*V, error) {
+		if row, ok := c.peek(key).(*V); ok || cfg.Load == nil {
+			return row, nil
+		}
+		unpin := c.pin()
+		defer unpin()
+		row, err := cfg.Load(ctx, key)
+		if err != nil || row == nil {
+			return nil, err
+		}
+		return t.Fill(key, row), nil
+	}
+	t.Each = func(f func(K, *V)) {
+		c.each(func(e *entry[K]) {
+			if row := e.row.(*V); row != nil {
+				f(e.key, row)
+			}
+		})
+	}
+	t.EachDirty = func(f func(Change[K, V])) {
+		for _, e := range c.dirty {
+			f(Change[K, V]{Key: e.key, Row: e.row.(*V), Stored: e.stored})
+		}
+	}
+	t.TakeDirty = func(into []Change[K, V], postpone func(*V) bool) []Change[K, V] {
+		c.takeDirty(func(e *entry[K]) bool {
+			row := e.row.(*V)
+			postponed := postpone != nil && !e.stored && row != nil && postpone(row)
+			into = append(into, Change[K, V]{Key: e.key, Row: row, Stored: e.stored, Postponed: postponed})
+			return postponed
+		})
+		return into
+	}
+	t.Flushed = func(changes []Change[K, V]) {
+		evictable := c.commit()
+		for _, x := range changes {
+			if x.Row == nil || cfg.Cold != nil && cfg.Cold(x.Row) {
+				c.evictKey(x.Key, evictable)
+			}
+		}
+		c.shrink()
+	}
+	return t
+}

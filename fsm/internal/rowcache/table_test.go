@@ -1,0 +1,269 @@
+package rowcache
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+)
+
+type record struct{ value int }
+
+// fixture is a table on top of a map that stands in for SQLite. All keys fall into one shard, and
+// every row has a size of one byte.
+type fixture struct {
+	*Table[int, record]
+	t *testing.T
+
+	mu         sync.Mutex
+	disk       map[int]*record
+	loads      int
+	loadErr    error
+	duringLoad func() // runs after a load has read its version
+}
+
+// newFixture returns a table that keeps maxRows clean rows. Negative values are cold.
+func newFixture(t *testing.T, maxRows int) *fixture {
+	f := &fixture{t: t, disk: make(map[int]*record)}
+	f.Table = New(Config[int, record]{
+		Hash:    func(int) uint32 { return 0 },
+		Size:    func(*record) int { return 1 },
+		Cold:    func(r *record) bool { return r.value < 0 },
+		Load:    f.load,
+		MaxRows: maxRows * shardCount,
+	})
+	return f
+}
+
+func (f *fixture) load(_ context.Context, key int) (*record, error) {
+	f.mu.Lock()
+	row, err, hook := f.disk[key], f.loadErr, f.duringLoad
+	f.loads++
+	f.mu.Unlock()
+	if hook != nil {
+		hook()
+	}
+	return row, err
+}
+
+func (f *fixture) flush() { f.write(f.TakeDirty(nil, nil)) }
+
+func (f *fixture) write(changes []Change[int, record]) {
+	f.mu.Lock()
+	for _, c := range changes {
+		if c.Row == nil {
+			delete(f.disk, c.Key)
+		} else if !c.Postponed {
+			f.disk[c.Key] = c.Row
+		}
+	}
+	f.mu.Unlock()
+	f.Flushed(changes)
+}
+
+func (f *fixture) get(key int) *record {
+	f.t.Helper()
+	row, err := f.Get(f.t.Context(), key)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return row
+}
+
+func (f *fixture) expect(key, value int) {
+	f.t.Helper()
+	if got := f.get(key); got == nil || got.value != value {
+		f.t.Errorf("row %d is %v, want %d", key, got, value)
+	}
+}
+
+func TestLatestVersionSurvivesFlush(t *testing.T) {
+	f := newFixture(t, 1)
+	f.Put(1, &record{1})
+	f.Put(1, &record{2})
+	f.expect(1, 2)
+	changes := f.TakeDirty(nil, nil)
+	if len(changes) != 1 || changes[0].Row.value != 2 {
+		t.Errorf("changes are %+v, want only version 2", changes)
+	}
+	f.Put(1, &record{3})
+	f.expect(1, 3)
+	f.write(changes)
+	for i := 2; i < 100; i++ { // would evict row 1 if it were clean
+		f.Fill(i, &record{i})
+	}
+	f.expect(1, 3)
+	f.flush()
+	if got := f.disk[1]; got.value != 3 {
+		t.Errorf("the disk has version %d, want 3", got.value)
+	}
+}
+
+func TestEvictedRowsAreLoadedAgain(t *testing.T) {
+	f := newFixture(t, 10)
+	for i := range 100 {
+		f.Put(i, &record{i})
+	}
+	f.flush()
+	if n := f.Stats.Bytes(); n != 10 {
+		t.Errorf("%d rows are in memory, want 10", n)
+	}
+	for i := range 100 {
+		f.expect(i, i)
+	}
+	if f.loads < 90 {
+		t.Errorf("%d rows were loaded, want at least 90", f.loads)
+	}
+}
+
+func TestDeletedRowStaysDeleted(t *testing.T) {
+	f := newFixture(t, 1)
+	f.Put(1, &record{1})
+	f.flush()
+	f.Remove(1)
+	if got := f.get(1); got != nil {
+		t.Errorf("got %v before the flush", got)
+	}
+	f.flush()
+	if got := f.get(1); got != nil || len(f.disk) != 0 {
+		t.Errorf("got %v after the flush, and the disk has %v", got, f.disk)
+	}
+}
+
+func TestColdRowIsEvictedByItsFlush(t *testing.T) {
+	f := newFixture(t, 10)
+	for i := range 5 {
+		f.Put(i, &record{i - 2})
+	}
+	changes := f.TakeDirty(nil, nil)
+	f.Put(1, &record{-5}) // cold, but dirty again
+	f.write(changes)
+	for i := range 5 {
+		if _, inMemory := f.Peek(i); inMemory != (i != 0) {
+			t.Errorf("row %d in memory: %v", i, inMemory)
+		}
+	}
+	f.expect(0, -2)
+}
+
+func TestPostponedRowStaysDirty(t *testing.T) {
+	f := newFixture(t, 1)
+	f.Insert(1, &record{-1})
+	f.Put(2, &record{-2}) // SQLite may have it, so it cannot be postponed
+	f.write(f.TakeDirty(nil, func(*record) bool { return true }))
+	if rows, bytes := f.Stats.Dirty(); rows != 1 || bytes != 1 || f.disk[1] != nil || f.disk[2] == nil {
+		t.Errorf("%d rows with %d bytes are dirty, and the disk has %v; want only row 1 postponed", rows, bytes, f.disk)
+	}
+	f.expect(1, -1)
+	f.flush()
+	if rows, _ := f.Stats.Dirty(); rows != 0 || f.disk[1] == nil {
+		t.Errorf("%d rows are dirty after the second flush, and the disk has %v", rows, f.disk)
+	}
+}
+
+func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
+	for _, latest := range []*record{{2}, nil} {
+		f := newFixture(t, 1)
+		f.disk[1] = &record{1}
+		f.duringLoad = func() { // the reader holds version 1
+			f.duringLoad = nil
+			f.Put(1, latest)
+			f.flush()
+			for i := 2; i < 50; i++ {
+				f.Put(i, &record{i})
+			}
+			f.flush() // would evict row 1 without the reader's pin
+		}
+		for range 2 {
+			if got := f.get(1); got != latest {
+				t.Errorf("got %v, want %v", got, latest)
+			}
+		}
+		f.flush()
+		f.Put(90, &record{})
+		f.flush()
+		if n := f.Stats.Bytes(); n > 2 {
+			t.Errorf("%d rows are still in memory after the reader finished", n)
+		}
+	}
+}
+
+func TestLoadErrorIsNotCached(t *testing.T) {
+	f := newFixture(t, 1)
+	f.disk[1], f.loadErr = &record{1}, errors.New("disk on fire")
+	if _, err := f.Get(t.Context(), 1); !errors.Is(err, f.loadErr) {
+		t.Errorf("got error %v", err)
+	}
+	f.loadErr = nil
+	f.expect(1, 1)
+	f.Put(2, &record{-1})
+	f.flush()
+	if _, inMemory := f.Peek(2); inMemory {
+		t.Error("a cold row was not evicted, so the failed load left a pin")
+	}
+}
+
+func TestLookupsAreCounted(t *testing.T) {
+	f := newFixture(t, 10)
+	f.disk[1] = &record{1}
+	for range 3 {
+		f.expect(1, 1)
+	}
+	if hits, misses := f.Stats.Lookups(); hits != 2 || misses != 1 {
+		t.Errorf("got %d hits and %d misses, want 2 and 1", hits, misses)
+	}
+}
+
+func TestConcurrentReadersNeverGoBack(t *testing.T) {
+	f := newFixture(t, 1)
+	const keys, rounds = 20, 2000
+	ctx, stop := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	for range 3 {
+		wg.Go(func() {
+			var last [keys]int
+			for ctx.Err() == nil {
+				for k := range keys {
+					row, _ := f.Get(ctx, k)
+					if row == nil {
+						continue
+					}
+					if row.value < last[k] {
+						t.Errorf("row %d went back from version %d to %d", k, last[k], row.value)
+						return
+					}
+					last[k] = row.value
+				}
+			}
+		})
+	}
+	for i := 1; i <= rounds; i++ {
+		f.Put(i%keys, &record{i})
+		if i%7 == 0 {
+			f.flush()
+		}
+	}
+	stop()
+	wg.Wait()
+}
+
+func TestSortedListsASnapshotInKeyOrder(t *testing.T) {
+	f := newFixture(t, 0)
+	sorted := Sorted(f.Table, cmp.Compare[int])
+	f.Fill(4, &record{4})
+	f.Insert(1, &record{1})
+	f.Put(3, &record{3})
+	f.Put(2, &record{2})
+	f.Remove(3)
+	rows := sorted.From(2)
+	f.Put(5, &record{5})
+	var got []int
+	for r := range rows {
+		got = append(got, r.value)
+	}
+	if want := []int{2, 4}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
