@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // object is an entry of a database's schema.
@@ -36,9 +37,25 @@ func readObjects(ctx context.Context, q queryer) (list []object, err error) {
 	return list, rows.Err()
 }
 
-// objectsOf are the entries that a schema of that version has, and those that more
-// statements add.
-func objectsOf(ctx context.Context, list []migration, version int, more ...string) (objects []object, err error) {
+// knownSchemas caches objectsOf by its arguments. A process only ever sees a few schemas.
+var knownSchemas sync.Map // of string to []object
+
+// objectsOf returns the tables and indexes of a schema version, plus those that the statements in
+// more create. The caller must not modify the result.
+func objectsOf(ctx context.Context, list []migration, version int, more ...string) ([]object, error) {
+	key := fmt.Sprint(list, version, more)
+	if objects, ok := knownSchemas.Load(key); ok {
+		return objects.([]object), nil
+	}
+	objects, err := buildSchema(ctx, list, version, more)
+	if err == nil {
+		knownSchemas.Store(key, objects)
+	}
+	return objects, err
+}
+
+// buildSchema creates a schema in a temporary database and returns its objects.
+func buildSchema(ctx context.Context, list []migration, version int, more []string) (objects []object, err error) {
 	db, err := sql.Open("sqlite", ":memory:")
 	if err != nil {
 		return nil, err
