@@ -1,4 +1,4 @@
-# golangci-lint v2. Run by scripts/check.sh:
+# golangci-lint v2. Run it with `make lint`, or:
 #   go tool -modfile=tools.mod golangci-lint run
 version: "2"
 
@@ -18,6 +18,7 @@ linters:
     - forbidigo
     - gochecknoinits
     - godot
+    - govet
     - ineffassign
     - modernize
     - nilerr
@@ -26,7 +27,9 @@ linters:
     - rowserrcheck
     - sloglint
     - sqlclosecheck
+    - staticcheck
     - unparam
+    - unused
     - usetesting
 
   settings:
@@ -109,6 +112,10 @@ linters:
       static-msg: true
       key-naming-case: snake
       msg-style: lowercased
+
+    staticcheck:
+      # The defaults of the standalone staticcheck command.
+      checks: [all, -QF*, -SA9003, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
 
     usetesting:
       context-background: true

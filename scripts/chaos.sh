@@ -4,7 +4,7 @@
 # and agents while clients work, and checks at the end what was promised.
 # docs/reliability.md says what is tested.
 #
-#   scripts/chaos.sh --quick           at most 3 minutes (the default; check.sh runs it)
+#   scripts/chaos.sh --quick           at most 3 minutes (the default)
 #   scripts/chaos.sh --soak 20m        for long
 #   scripts/chaos.sh --failover 30     kills 30 leaders and says how long each took
 #   scripts/chaos.sh --single          one node alone

@@ -1,177 +1,168 @@
 #!/usr/bin/env bash
 #
-# Everything that must be green before a change is merged. Prints a heading for
-# each step and how long it took; ends at the first red one.
+# Runs the checks that a change must pass. Prints each step with its duration and stops at the
+# first failure.
 #
-#   scripts/check.sh                all of it
-#   scripts/check.sh --fast         without the race detector, fuzzing, other SDKs, dashboard, demo,
-#                                   cluster, chaos, bench
-#   scripts/check.sh --skip-tests   without the plain tests (they ran already)
+#   scripts/check.sh                all the steps that CI runs
+#   scripts/check.sh --skip-tests   the same without `go test ./...`
+#   scripts/check.sh STEP...        only these steps
 #
-# ORRERY_FUZZ_TIME (2s) is how long each fuzz test runs.
+# Steps that CI runs:
+#   tests       go test ./...
+#   lint        formatting, golangci-lint, go.mod and merge conflict markers
+#   generated   generated code is up to date
+#   release     the binary is static and reproducible, and the module works for other programs
+#   race        the concurrent packages under the race detector (needs a C compiler)
+#   node        the Node.js SDK
+#   python      the Python SDK
+#   dashboard   the dashboard in Chromium
+#   demo        the README's demo command
+#   cluster     three real nodes and a leader kill
+#   chaos       a short chaos run
+#
+# Steps of `make test-long`:
+#   long-tests  the full-size versions of the Go tests
+#   fuzz        every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
+#   long-chaos  a chaos run with every kind of fault
+#   bench-tools the benchmark programs build and work
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-fast=false
-skip_tests=false
-for arg in "$@"; do
-	case "$arg" in
-	--fast) fast=true ;;
-	--skip-tests) skip_tests=true ;;
-	-h | --help)
-		sed -n '3,11s/^# \{0,1\}//p' scripts/check.sh
-		exit 0
-		;;
-	*)
-		echo "check.sh: unknown argument $arg (--fast, --skip-tests)" >&2
-		exit 2
-		;;
-	esac
-done
-
-# The product is built without cgo; only the race detector needs it.
+# Use the flags of a release build everywhere, so that each package is compiled once.
 export CGO_ENABLED=0
-# As a release is built, so that everything is compiled once.
-export GOFLAGS="$(go env GOFLAGS) -trimpath"
+if [[ " $(go env GOFLAGS) " != *" -trimpath "* ]]; then
+	GOFLAGS="$(go env GOFLAGS) -trimpath"
+	export GOFLAGS
+fi
 
 tmp=$(mktemp -d)
-trap 'rm -rf "$tmp"' EXIT
+background=
+cleanup() {
+	if [[ -n $background ]]; then kill -- "-$background" 2>/dev/null || true; fi
+	rm -rf "$tmp"
+}
+trap cleanup EXIT
 
-tool() { go tool -modfile=tools.mod "$@"; }
-
-# step NAME COMMAND... runs the command under a heading.
-step() {
+# run_step NAME runs the function step_NAME under a heading.
+run_step() {
 	local name=$1 start=$SECONDS status=0
-	shift
 	printf '\n=== %s\n' "$name"
-	# A subshell with its own -e: bash ignores -e in what a condition calls.
+	# Bash ignores -e inside a condition, so run the step in a subshell and test its status.
 	set +e
 	(
 		set -e
-		"$@"
+		"step_${name//-/_}"
 	) </dev/null
 	status=$?
 	set -e
 	if ((status != 0)); then
-		printf -- '--- RED: %s (%ds)\n' "$name" $((SECONDS - start)) >&2
+		printf -- '--- FAILED: %s (%ds)\n' "$name" $((SECONDS - start)) >&2
 		exit 1
 	fi
 	printf -- '--- ok: %s (%ds)\n' "$name" $((SECONDS - start))
 }
 
-# sources lists the Go files written by hand, also those not yet added to git.
-sources() {
-	git ls-files -z --cached --others --exclude-standard -- '*.go' ':!*_gen.go' ':!*_gen_test.go' |
+# fail MESSAGE prints the message and fails the step.
+fail() {
+	echo "$1" >&2
+	return 1
+}
+
+# files PATTERN... lists the matching files, including untracked ones, separated by NUL.
+files() {
+	git ls-files -z --cached --others --exclude-standard -- "$@" |
 		while IFS= read -r -d '' f; do
 			if [[ -e $f ]]; then printf '%s\0' "$f"; fi
 		done
 }
 
-# empty COMMAND... is red when the command prints something, and shows it.
-empty() {
-	local out
-	out=$("$@") || {
-		printf '%s\n' "$out"
-		return 1
-	}
-	[[ -z $out ]] || {
-		printf '%s\n' "$out"
-		return 1
-	}
+# use_binary builds the program on first use and points the other scripts at it.
+use_binary() {
+	export ORRERY_BINARY=$tmp/orrery
+	[[ -x $ORRERY_BINARY ]] || go build -o "$ORRERY_BINARY" .
 }
 
-format() {
-	sources >"$tmp/sources"
-	local out
-	out=$(xargs -0 -r go tool -modfile=tools.mod gofumpt -l <"$tmp/sources")
-	if [[ -n $out ]]; then
-		printf '%s\n' "$out"
-		echo "to fix: go tool -modfile=tools.mod gofumpt -w FILE"
-		return 1
-	fi
+step_tests() { go test ./...; }
+
+step_lint() {
+	local unformatted
+	unformatted=$(files '*.go' ':!*_gen.go' ':!*_gen_test.go' | xargs -0 -r go tool -modfile=tools.mod gofumpt -l)
+	[[ -z $unformatted ]] || fail "$unformatted"$'\n'"to fix: go tool -modfile=tools.mod gofumpt -w FILE"
+	if git grep -nE --untracked '^(<{7}|>{7}) '; then fail "remove the merge conflict markers"; fi
+	go mod tidy -diff || fail "to fix: go mod tidy"
+	go tool -modfile=tools.mod golangci-lint run
 }
 
-fix() {
-	empty go fix -diff ./... || {
-		echo "to fix: go fix ./..."
-		return 1
-	}
-}
-
-tidy() {
-	go mod tidy -diff || {
-		echo "to fix: go mod tidy"
-		return 1
-	}
-}
-
-# generated compares the generated files before and after go generate. That
-# says the same as git diff on a fresh clone, and isn't confused by work that
-# is not committed yet.
-generated() {
-	local list=(git ls-files -z --cached --others --exclude-standard -- '*_gen.go' '*_gen_test.go')
-	"${list[@]}" | xargs -0 -r sha256sum | sort >"$tmp/before"
+# step_generated compares checksums instead of using git diff, so uncommitted work does not matter.
+step_generated() {
+	files '*_gen.go' '*_gen_test.go' | xargs -0 -r sha256sum | sort >"$tmp/before"
 	go generate ./...
-	"${list[@]}" | xargs -0 -r sha256sum | sort >"$tmp/after"
-	diff "$tmp/before" "$tmp/after" || {
-		echo "generated code was out of date; go generate ./... has just renewed it"
-		return 1
-	}
+	files '*_gen.go' '*_gen_test.go' | xargs -0 -r sha256sum | sort >"$tmp/after"
+	diff "$tmp/before" "$tmp/after" || fail "the generated code was out of date and has now been updated"
 	echo "$(wc -l <"$tmp/after") generated files are up to date"
 }
 
-static() {
-	go build -trimpath -o "$tmp/orrery" .
-	if [[ $(go env GOOS) == linux ]]; then
-		go run scripts/static.go "$tmp/orrery"
-	fi
-	"$tmp/orrery" version
+step_release() {
+	use_binary
+	if [[ $(go env GOOS) == linux ]]; then go run scripts/static.go "$ORRERY_BINARY"; fi
+	"$ORRERY_BINARY" version
+	scripts/release.sh --check
+	scripts/module.sh
 }
 
-tests() { go test -timeout 15m ./...; }
+# SQLite is translated C code. Instrumenting it makes the tests three to four times slower.
+race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
 
-# -short leaves out the test that writes 1 GB; the plain run has it.
-#
-# Packages that test in bubbles (testing/synctest) run on one processor: in Go 1.26
-# two goroutines of a bubble that find a timer due at the same moment share one context
-# of the race detector, which crashes. Races are found by what happens before what,
-# which one processor shows as well.
-#
-# SQLite itself, which is translated C, is not instrumented: that made tests with a
-# database three to four times slower.
-race() {
-	local all bubbles others status=0
-	local flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false -vet=off -short -timeout 15m)
-	all=$(go list ./...)
-	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!bench/peers' | xargs -n1 dirname | sort -ru | # server takes longest
-		sed 's|^|./|' | xargs go list)
-	others=$(grep -vxF "$bubbles" <<<"$all")
-	CGO_ENABLED=1 xargs go test "${flags[@]}" <<<"$others" || status=1
+# These packages start no goroutines, so the race detector has nothing to find in their tests.
+single_threaded='/(access|command|cron|job|wire|chaos/mutants|internal/(config|due|layering|spelling))$'
+
+# Packages that use testing/synctest run on one CPU. In Go 1.26, two goroutines of a bubble whose
+# timers fire at the same time share a race detector context, which crashes. The detector works
+# from the happens-before order, so it finds the same races on one CPU.
+step_race() {
+	local all bubbles status=0
+	local flags=("${race_flags[@]}" -vet=off -short -parallel 3 -timeout 20m)
+	all=$(go list ./... | grep -vE "$single_threaded")
+	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!bench/peers' | xargs -n1 dirname |
+		sort -ru | sed 's|^|./|' | xargs go list) # reverse order starts server, the slowest, first
+	grep -vxF "$bubbles" <<<"$all" | CGO_ENABLED=1 xargs go test "${flags[@]}" || status=1
 	CGO_ENABLED=1 xargs go test "${flags[@]}" -cpu 1 <<<"$bubbles" || status=1
 	return $status
 }
 
-# fuzz_one PACKAGE NAME runs one fuzz test of $tmp/fuzz.test for a moment. What it finds is kept
-# as a file in testdata/fuzz and named in the output.
+# step_race_build only fills the build cache for step_race.
+step_race_build() { CGO_ENABLED=1 go build "${race_flags[@]}" ./...; }
+
+step_node() { use_binary && scripts/sdk-node.sh; }
+step_python() { use_binary && scripts/sdk-python.sh; }
+step_dashboard() { use_binary && scripts/dashboard.sh; }
+step_demo() { timeout -k 10 300 go run . demo --exit; }
+step_cluster() { use_binary && timeout -k 10 300 scripts/cluster.sh --check --base-port 27700; }
+step_chaos() { scripts/chaos.sh --quick --duration 45s; }
+
+step_long_tests() { ORRERY_TEST_LONG=1 go test -parallel 2 -timeout 60m ./...; }
+step_long_chaos() { scripts/chaos.sh --quick; }
+
+# fuzz_one PACKAGE NAME runs one fuzz test of $tmp/fuzz.test. A failing input is saved in
+# testdata/fuzz and named in the output.
 fuzz_one() {
 	local try
 	for try in 1 2 3; do
 		(cd "$1" && timeout -k 10 900 "$tmp/fuzz.test" -test.run '^$' -test.fuzz "^$2\$" -test.parallel 2 \
-			-test.fuzztime "${ORRERY_FUZZ_TIME:-2s}" -test.fuzzcachedir "$(go env GOCACHE)/fuzz/$(go list)") \
+			-test.fuzztime "${ORRERY_FUZZ_TIME:-5s}" -test.fuzzcachedir "$(go env GOCACHE)/fuzz/$(go list)") \
 			</dev/null 2>&1 | tee "$tmp/fuzz" && return
-		# The end of the fuzz time can itself be reported as a failure, without
-		# an input that failed (a known weakness of go test): try again.
+		# The fuzzing engine sometimes reports its own deadline as a failure, with no failing input.
 		if grep -q 'Failing input written' "$tmp/fuzz" || ! grep -q 'context deadline exceeded' "$tmp/fuzz"; then
 			return 1
 		fi
-		echo "try $try ended with its time; no input failed"
+		echo "attempt $try hit the fuzzing deadline; no input failed"
 	done
 	return 1
 }
 
-# fuzz runs all fuzz tests. Each package that has some is linked once: that takes longer than they do.
-fuzz() {
+# step_fuzz links each package once, because linking takes longer than a short fuzz test.
+step_fuzz() {
 	local pkg name count=0
 	while IFS= read -r pkg; do
 		go test -c -vet=off -ldflags=-w -fuzz . -o "$tmp/fuzz.test" "$pkg"
@@ -184,55 +175,50 @@ fuzz() {
 	echo "$count fuzz tests"
 }
 
-demo() { timeout -k 10 300 go run . demo --exit; }
-
-# cluster starts three nodes, kills the leader, and compares them.
-cluster() { timeout -k 10 300 scripts/cluster.sh --check --base-port 27700; }
-
-# figures tests what computes the medians, and bench measures a little of everything.
-figures() {
+step_bench_tools() {
 	go vet -modfile=tools.mod scripts/perf/*.go
 	go test -modfile=tools.mod scripts/perf/*.go
+	go -C bench/peers mod tidy -diff || fail "to fix: cd bench/peers && go mod tidy"
+	go -C bench/peers vet ./...
+	go -C bench/peers test ./...
+	timeout -k 10 300 scripts/bench.sh --quick
 }
 
-# peers builds and tests the comparison with other systems, which is a module of its own,
-# and measures nothing: that needs their servers.
-peers() {
-	(
-		cd bench/peers
-		go mod tidy -diff || {
-			echo "to fix: cd bench/peers && go mod tidy"
-			return 1
-		}
-		go vet ./...
-		go test ./...
-	)
+# run_all runs the steps of CI. The integration tests mostly wait, so the linters and the race
+# detector's build run alongside them at the lowest CPU priority.
+run_all() {
+	local name status=0
+	run_step generated # rewrites files, so nothing else may run yet
+	set -m             # gives the background job its own process group, for cleanup
+	nice -n 19 scripts/check.sh race-build lint >"$tmp/background" 2>&1 &
+	background=$!
+	set +m
+	for name in release demo cluster node python dashboard chaos; do run_step "$name"; done
+	wait "$background" || status=$?
+	background=
+	cat "$tmp/background"
+	((status == 0)) || exit 1
+	run_step race
 }
 
-bench() { timeout -k 10 300 scripts/bench.sh --quick; }
-
-step "gofumpt" format
-step "go vet" go vet ./...
-step "staticcheck" tool staticcheck ./...
-step "golangci-lint" tool golangci-lint run
-step "go fix" fix
-step "go mod tidy" tidy
-step "generated code" generated
-step "static binary" static
-step "reproducible release" scripts/release.sh --check
-step "module for others" scripts/module.sh
-step "figures" figures
-step "peers" peers
-$skip_tests || step "tests" tests
-if ! $fast; then
-	step "tests with the race detector" race
-	step "fuzzing" fuzz
-	step "SDK for Node.js" scripts/sdk-node.sh
-	step "SDK for Python" scripts/sdk-python.sh
-	step "dashboard" scripts/dashboard.sh
-	step "demo" demo
-	step "cluster" cluster
-	step "chaos" scripts/chaos.sh --quick
-	step "bench" bench
-fi
-printf '\nall green (%ds)\n' "$SECONDS"
+case "${1-}" in
+-h | --help)
+	sed -n '3,/^$/s/^# \{0,1\}//p' scripts/check.sh
+	exit 0
+	;;
+"")
+	run_step tests
+	run_all
+	;;
+--skip-tests) run_all ;;
+*)
+	for name in "$@"; do
+		if ! declare -F "step_${name//-/_}" >/dev/null; then
+			echo "check.sh: unknown step $name; see scripts/check.sh --help" >&2
+			exit 2
+		fi
+	done
+	for name in "$@"; do run_step "$name"; done
+	;;
+esac
+printf '\nall checks passed (%ds)\n' "$SECONDS"

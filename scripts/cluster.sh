@@ -122,7 +122,11 @@ ready() {
 
 orrery() { "$data/orrery" --addr "$addrs" "$@"; }
 
-CGO_ENABLED=0 go build -trimpath -o "$data/orrery" . || fail "the program does not build"
+if [[ -n ${ORRERY_BINARY-} ]]; then
+	cp "$ORRERY_BINARY" "$data/orrery"
+else
+	CGO_ENABLED=0 go build -trimpath -o "$data/orrery" . || fail "the program does not build"
+fi
 if [[ ! -e $data/cluster.key ]]; then
 	"$data/orrery" cluster key --out "$data/cluster.key" >/dev/null
 fi

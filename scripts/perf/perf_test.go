@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// These tests are run by scripts/check.sh:
+// These tests are run by `make test-long`:
 //
 //	go test -modfile=tools.mod scripts/perf/*.go
 

@@ -1,0 +1,34 @@
+# Common development tasks. Only Go and git are needed for `build` and `test`.
+
+.PHONY: build test lint generate check test-long test-mutants bench
+
+# Build ./orrery as a static binary.
+build:
+	CGO_ENABLED=0 go build -trimpath -o orrery .
+
+# Run the default tests (about three minutes on two cores).
+test:
+	go test ./...
+
+# Check formatting, linters, go.mod and generated code.
+lint:
+	scripts/check.sh lint generated
+
+generate:
+	go generate ./...
+
+# Run everything that CI runs. Needs a C compiler, Node.js, Python and Chromium.
+check:
+	scripts/check.sh
+
+# Run the full-size tests, the fuzzers, a full chaos run and the benchmark tools' own tests.
+test-long:
+	scripts/check.sh long-tests fuzz long-chaos bench-tools
+
+# Remove one safety mechanism at a time and check that a test notices. Run it as root.
+test-mutants:
+	scripts/mutants.sh
+
+# Measure performance and update docs/performance.md (about an hour).
+bench:
+	scripts/bench.sh
