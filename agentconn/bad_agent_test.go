@@ -114,6 +114,7 @@ func TestBadAgent_ignores_its_credit(t *testing.T) {
 
 // TestOutput_is_bounded while nobody reads, and none of it is lost on one who does.
 func TestOutput_is_bounded(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	p := b.welcomed(t, "a")
 	part, credit, sent := make([]byte, 50_000), int64(wire.OutputCredit), int64(0)

@@ -11,54 +11,58 @@ import (
 )
 
 func TestHelloIsRefused(t *testing.T) {
+	t.Parallel()
 	labels := map[string]string{}
 	for i := range job.MaxLabels + 1 {
 		labels[fmt.Sprint("k", i)] = "v"
 	}
 	b := setup(t)
-	for _, tt := range []struct {
-		name   string
-		change func(*wire.Hello)
-		code   string
-		says   string
-	}{
-		{"of_another_version", func(h *wire.Hello) { h.Protocol = 2 }, "protocol_version", "speaks version 1 of the agents' protocol, not 2"},
-		{"without_a_version", func(h *wire.Hello) { h.Protocol = 0 }, "protocol_version", "not 0"},
-		{"without_an_id", func(h *wire.Hello) { h.ID = "" }, "invalid_hello", "hello.id is required"},
-		{"with_a_bad_id", func(h *wire.Hello) { h.ID = "a b" }, "invalid_hello", `hello.id has the character ' '`},
-		{"with_a_long_id", func(h *wire.Hello) { h.ID = strings.Repeat("a", 201) }, "invalid_hello", "the limit is 200"},
-		{"with_a_bad_name", func(h *wire.Hello) { h.Name = "\x00" }, "invalid_hello", "hello.name has the character"},
-		{"with_a_bad_group", func(h *wire.Hello) { h.Group = "ä" }, "invalid_hello", "hello.group has the character"},
-		{"without_slots", func(h *wire.Hello) { h.Slots = 0 }, "invalid_hello", "hello.slots is 0; it must be 1 to 10000"},
-		{"with_negative_slots", func(h *wire.Hello) { h.Slots = -1 }, "invalid_hello", "hello.slots is -1"},
-		{"with_absurd_slots", func(h *wire.Hello) { h.Slots = 10_001 }, "invalid_hello", "hello.slots is 10001"},
-		{"with_too_many_labels", func(h *wire.Hello) { h.Labels = labels }, "invalid_hello", "hello.labels has 65 entries; the limit is 64"},
-		{"with_a_bad_label", func(h *wire.Hello) { h.Labels = map[string]string{"": "x"} }, "invalid_hello", "hello.labels key"},
-		{"with_too_many_capabilities", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1001) }, "invalid_hello", "hello.capabilities has 1001 entries"},
-		{"with_a_nameless_capability", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1) }, "invalid_hello", "hello.capabilities[0].type is required"},
-		{"with_a_bad_version", func(h *wire.Hello) { h.Capabilities[0].Version = "\n" }, "invalid_hello", "hello.capabilities[0].version"},
-		{"with_too_many_queues", func(h *wire.Hello) { h.Queues = make([]string, 101) }, "invalid_hello", "hello.queues has 101 entries"},
-		{"with_a_bad_queue", func(h *wire.Hello) { h.Queues = []string{"a", ""} }, "invalid_hello", "hello.queues[1] is required"},
-		{"with_a_long_version", func(h *wire.Hello) { h.SDK = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
-		{"that_holds_nothing_by_name", func(h *wire.Hello) { h.Held = make([]wire.Held, 1) }, "invalid_hello", "hello.held"},
-		{"that_has_results_of_nothing", func(h *wire.Hello) { h.Outbox = []wire.Held{{Job: 1}} }, "invalid_hello", "outbox"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			formats(t, func(t *testing.T, f wire.Format) {
-				p := b.dial(t, f)
-				h := hello("a1")
-				tt.change(h)
-				p.send(t, wire.Message{Hello: h})
-				e, status := p.refused(t)
-				if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
-					t.Errorf("got %s, want %s that says %q", show(e), tt.code, tt.says)
-				}
-				if status != websocket.StatusPolicyViolation {
-					t.Errorf("closed with %v", status)
-				}
+	t.Run("all", func(t *testing.T) { // returns when its parallel subtests have finished
+		for _, tt := range []struct {
+			name   string
+			change func(*wire.Hello)
+			code   string
+			says   string
+		}{
+			{"of_another_version", func(h *wire.Hello) { h.Protocol = 2 }, "protocol_version", "speaks version 1 of the agents' protocol, not 2"},
+			{"without_a_version", func(h *wire.Hello) { h.Protocol = 0 }, "protocol_version", "not 0"},
+			{"without_an_id", func(h *wire.Hello) { h.ID = "" }, "invalid_hello", "hello.id is required"},
+			{"with_a_bad_id", func(h *wire.Hello) { h.ID = "a b" }, "invalid_hello", `hello.id has the character ' '`},
+			{"with_a_long_id", func(h *wire.Hello) { h.ID = strings.Repeat("a", 201) }, "invalid_hello", "the limit is 200"},
+			{"with_a_bad_name", func(h *wire.Hello) { h.Name = "\x00" }, "invalid_hello", "hello.name has the character"},
+			{"with_a_bad_group", func(h *wire.Hello) { h.Group = "ä" }, "invalid_hello", "hello.group has the character"},
+			{"without_slots", func(h *wire.Hello) { h.Slots = 0 }, "invalid_hello", "hello.slots is 0; it must be 1 to 10000"},
+			{"with_negative_slots", func(h *wire.Hello) { h.Slots = -1 }, "invalid_hello", "hello.slots is -1"},
+			{"with_absurd_slots", func(h *wire.Hello) { h.Slots = 10_001 }, "invalid_hello", "hello.slots is 10001"},
+			{"with_too_many_labels", func(h *wire.Hello) { h.Labels = labels }, "invalid_hello", "hello.labels has 65 entries; the limit is 64"},
+			{"with_a_bad_label", func(h *wire.Hello) { h.Labels = map[string]string{"": "x"} }, "invalid_hello", "hello.labels key"},
+			{"with_too_many_capabilities", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1001) }, "invalid_hello", "hello.capabilities has 1001 entries"},
+			{"with_a_nameless_capability", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1) }, "invalid_hello", "hello.capabilities[0].type is required"},
+			{"with_a_bad_version", func(h *wire.Hello) { h.Capabilities[0].Version = "\n" }, "invalid_hello", "hello.capabilities[0].version"},
+			{"with_too_many_queues", func(h *wire.Hello) { h.Queues = make([]string, 101) }, "invalid_hello", "hello.queues has 101 entries"},
+			{"with_a_bad_queue", func(h *wire.Hello) { h.Queues = []string{"a", ""} }, "invalid_hello", "hello.queues[1] is required"},
+			{"with_a_long_version", func(h *wire.Hello) { h.SDK = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
+			{"that_holds_nothing_by_name", func(h *wire.Hello) { h.Held = make([]wire.Held, 1) }, "invalid_hello", "hello.held"},
+			{"that_has_results_of_nothing", func(h *wire.Hello) { h.Outbox = []wire.Held{{Job: 1}} }, "invalid_hello", "outbox"},
+		} {
+			t.Run(tt.name, func(t *testing.T) {
+				t.Parallel()
+				formats(t, func(t *testing.T, f wire.Format) {
+					p := b.dial(t, f)
+					h := hello("a1")
+					tt.change(h)
+					p.send(t, wire.Message{Hello: h})
+					e, status := p.refused(t)
+					if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.says) || !e.Fatal {
+						t.Errorf("got %s, want %s that says %q", show(e), tt.code, tt.says)
+					}
+					if status != websocket.StatusPolicyViolation {
+						t.Errorf("closed with %v", status)
+					}
+				})
 			})
-		})
-	}
+		}
+	})
 	// None of them was a session to the leader.
 	_, up := b.connect(t, wire.JSON, "good")
 	if up.Agent != "good" {
@@ -67,6 +71,7 @@ func TestHelloIsRefused(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	ack := wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}}
 	frame := func(f wire.Format, msgs ...wire.Message) []byte {
 		b, err := wire.AppendFrame(nil, f, msgs)

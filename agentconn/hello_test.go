@@ -11,6 +11,7 @@ import (
 
 // TestLargeHello has an agent say more of itself than is kept.
 func TestLargeHello(t *testing.T) {
+	t.Parallel()
 	h := &wire.Hello{Protocol: wire.Protocol, ID: "a", Slots: 1}
 	for i := range maxCapabilities {
 		h.Capabilities = append(h.Capabilities, job.Capability{Type: fmt.Sprintf("t%d", i), Version: strings.Repeat("v", 60)})

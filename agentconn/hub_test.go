@@ -17,6 +17,7 @@ import (
 )
 
 func TestHandshake(t *testing.T) {
+	t.Parallel()
 	upgrade := map[string]string{
 		"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
 		"Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
@@ -106,6 +107,7 @@ func TestHandshake(t *testing.T) {
 }
 
 func TestSession(t *testing.T) {
+	t.Parallel()
 	formats(t, func(t *testing.T, f wire.Format) {
 		b := setup(t)
 		p, up := b.connect(t, f, "a1")
@@ -208,6 +210,7 @@ func TestSession(t *testing.T) {
 }
 
 func TestReplacedSession(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	old, first := b.connect(t, wire.Msgpack, "a1")
 	now, second := b.connect(t, wire.Msgpack, "a1")
@@ -233,6 +236,7 @@ func TestReplacedSession(t *testing.T) {
 }
 
 func TestShutdown(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = time.Minute, time.Minute })
 	var peers []*peer
 	for i := range 20 {
@@ -278,6 +282,7 @@ func TestShutdown(t *testing.T) {
 }
 
 func TestShutdownDoesNotWaitForADeafAgent(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 300*time.Millisecond, time.Minute })
 	b.connect(t, wire.JSON, "a1") // and never reads
 	p, _ := b.connect(t, wire.JSON, "a2")
@@ -295,6 +300,7 @@ func TestShutdownDoesNotWaitForADeafAgent(t *testing.T) {
 }
 
 func TestShutdownIsBounded(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) {
 		c.CloseTimeout, c.WriteTimeout, c.HelloTimeout, c.StopTimeout = time.Hour, time.Hour, time.Hour, 10*time.Millisecond
 	})
@@ -308,6 +314,7 @@ func TestShutdownIsBounded(t *testing.T) {
 }
 
 func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
 	_, up := b.connect(t, wire.Msgpack, "a1") // and never reads
 	b.to(up, wire.Message{Welcome: &wire.Welcome{}})
@@ -322,6 +329,7 @@ func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 }
 
 func TestLargeFrameIsASignOfLife(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	p, up := b.connect(t, wire.Msgpack, "a1")
 	b.to(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 400}})
@@ -356,6 +364,7 @@ func TestLargeFrameIsASignOfLife(t *testing.T) {
 }
 
 func TestSlowAgent(t *testing.T) {
+	t.Parallel()
 	big := wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayload)}}
 	t.Run("that_takes_no_frame_in_time_is_disconnected", func(t *testing.T) {
 		b := setup(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
@@ -417,6 +426,7 @@ func TestSlowAgent(t *testing.T) {
 
 // The node closes in order although it must not take long.
 func TestShutdownSaysThatItCloses(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	p, _ := b.connect(t, wire.JSON, "a1")
 	b.stop()

@@ -13,6 +13,7 @@ import (
 )
 
 func TestNoise(t *testing.T) {
+	t.Parallel()
 	var l noise
 	now := time.Unix(1000, 0)
 	for _, tt := range []struct {

@@ -30,6 +30,7 @@ func rejectedBy(l *leader) (out []string) {
 
 // What the agent's queue has no room for is handed back to the leader at once.
 func TestRefusedDispatches(t *testing.T) {
+	t.Parallel()
 	s, l := unwired(wire.Msgpack)
 	s.hub.cfg.QueueBytes, s.welcomed = 1000, true
 	s.track([]wire.Message{{Hello: s.hello}})
@@ -63,6 +64,7 @@ func TestRefusedDispatches(t *testing.T) {
 
 // A dispatch that cannot be written in the agent's format goes back, too.
 func TestRefusedDispatches_that_cannot_be_written(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	p, up := b.connect(t, wire.JSON, "a1")
 	b.to(up, wire.Message{Welcome: &wire.Welcome{}},
@@ -78,6 +80,7 @@ func TestRefusedDispatches_that_cannot_be_written(t *testing.T) {
 
 // A leader that has not heard of a session's end is told again.
 func TestEndedSessions(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	p, up := b.connect(t, wire.Msgpack, "a1")
 	b.give(t, p, up, wire.Held{Job: 1, Fence: 5})
@@ -107,6 +110,7 @@ func TestEndedSessions(t *testing.T) {
 }
 
 func TestEndedSessions_are_bounded(t *testing.T) {
+	t.Parallel()
 	var e endedSessions
 	now := time.Now()
 	for i := range 2 * maxEnded {

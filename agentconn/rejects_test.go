@@ -10,6 +10,7 @@ import (
 )
 
 func TestRejects(t *testing.T) {
+	t.Parallel()
 	var r rejects
 	reject := func(id job.ID) wire.Message { return wire.Message{Reject: &wire.Reject{Job: id, Fence: 1}} }
 	beat := func(seq uint64) wire.Message { return wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}} }

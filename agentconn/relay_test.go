@@ -63,6 +63,7 @@ func resultOf(id job.ID, fence job.Fence) wire.Message {
 }
 
 func TestGather(t *testing.T) {
+	t.Parallel()
 	relay := func(t *testing.T, s *session, msgs ...wire.Message) {
 		t.Helper()
 		if e := s.relay(msgs); e != nil {
@@ -255,6 +256,7 @@ func TestGather(t *testing.T) {
 }
 
 func TestLeaderChanged(t *testing.T) {
+	t.Parallel()
 	formats(t, func(t *testing.T, f wire.Format) {
 		b := setup(t)
 		p := b.dial(t, f)
@@ -315,6 +317,7 @@ func TestLeaderChanged(t *testing.T) {
 }
 
 func TestTooManyAttempts(t *testing.T) {
+	t.Parallel()
 	s, _ := unwired(wire.Msgpack)
 	for i := range maxAttempts {
 		s.track([]wire.Message{{Ack: &wire.Ack{Job: job.ID(i + 1), Fence: 1}}})
@@ -325,6 +328,7 @@ func TestTooManyAttempts(t *testing.T) {
 }
 
 func TestBounds(t *testing.T) {
+	t.Parallel()
 	big := `"` + strings.Repeat("x", job.MaxPayload) + `"`
 	code := 3
 	for _, tt := range []struct {
@@ -451,6 +455,7 @@ func TestBounds(t *testing.T) {
 }
 
 func TestFollower(t *testing.T) {
+	t.Parallel()
 	t.Run("sees_lines_and_progress_at_once", func(t *testing.T) {
 		b := setup(t)
 		p, env := b.connect(t, wire.JSON, "a1")

@@ -38,6 +38,7 @@ func everyKind() []wire.Message {
 
 // TestRoute has an agent send every kind of message, and looks where it arrives.
 func TestRoute(t *testing.T) {
+	t.Parallel()
 	for _, m := range everyKind() {
 		kind := m.Kind()
 		t.Run(kind.String(), func(t *testing.T) {
@@ -94,6 +95,7 @@ func TestRoute(t *testing.T) {
 
 // TestRoute_what_else_is_in_the_frame is not lost with a message that is ignored.
 func TestRoute_what_else_is_in_the_frame(t *testing.T) {
+	t.Parallel()
 	formats(t, func(t *testing.T, f wire.Format) {
 		b := setup(t)
 		p, _ := b.connect(t, f, "a1")

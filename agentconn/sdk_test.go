@@ -16,6 +16,7 @@ import (
 // TestGoSDK lets the Go SDK speak with a hub: a job with a log, a new leader while
 // its result is not acknowledged, and the node going away.
 func TestGoSDK(t *testing.T) {
+	t.Parallel()
 	formats(t, func(t *testing.T, f wire.Format) {
 		b := setup(t)
 		mux := http.NewServeMux()

@@ -10,6 +10,7 @@ import (
 
 // TestCheckTicks has an agent report what the state machine must never store.
 func TestCheckTicks(t *testing.T) {
+	t.Parallel()
 	const refused = ""
 	for _, tt := range []struct {
 		name   string

@@ -71,6 +71,7 @@ type replay struct {
 }
 
 func TestTranscript(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob(transcripts + "/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no transcripts: %v", err)
@@ -248,6 +249,7 @@ func indexOf(all []wire.Message, m wire.Message) int {
 
 // TestProtocolDoc keeps what the documentation quotes equal to what was tested.
 func TestProtocolDoc(t *testing.T) {
+	t.Parallel()
 	doc, err := os.ReadFile(protocolDoc)
 	if err != nil {
 		t.Fatal(err)

@@ -17,13 +17,19 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agent/builtin"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
 func TestMain(m *testing.M) {
 	builtin.Main()
-	testscript.Main(m, map[string]func(){"orrery": func() { os.Exit(Main()) }})
+	testscript.Main(parallelM{m}, map[string]func(){"orrery": func() { os.Exit(Main()) }})
 }
+
+// parallelM runs several scripts per CPU, because they mostly wait for other processes.
+type parallelM struct{ m *testing.M }
+
+func (p parallelM) Run() int { return testenv.RunParallel(p.m, 6) }
 
 // TestScripts runs the command lines in testdata/cli as a person would type them,
 // with real processes. Besides the commands of testscript there are

@@ -44,6 +44,7 @@ func (w *watching) look(applies uint64) {
 }
 
 func TestAdmission(t *testing.T) {
+	t.Parallel()
 	t.Run("who follows is not noticed", func(t *testing.T) {
 		w := watch()
 		for range 1000 {
@@ -192,6 +193,7 @@ func TestAdmission(t *testing.T) {
 }
 
 func TestOverloaded(t *testing.T) {
+	t.Parallel()
 	r := start(t, Config{})
 	r.awaitLead(t)
 	r.admission.closed.Store(true)

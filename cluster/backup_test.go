@@ -59,6 +59,7 @@ func (c *dbCluster) restored(t *testing.T, before, after []job.ID) {
 }
 
 func TestRestore(t *testing.T) {
+	t.Parallel()
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}

@@ -9,6 +9,7 @@ import (
 // TestBubble runs a node from start to end in virtual time, and fails when a goroutine
 // of it stays behind.
 func TestBubble(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, Config{})
 		r.awaitLead(t)

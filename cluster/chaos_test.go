@@ -14,18 +14,20 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
 // TestChaos submits jobs to three nodes with real databases while it stops them, cuts
 // them off, shortens their logs, takes a database away and passes the leadership on.
 // In the end every node has every job that was acknowledged, once, and all have the
-// same rows. ORRERY_CHAOS_SEEDS says how many times; 2 unless told.
+// same rows. ORRERY_CHAOS_SEEDS overrides the number of seeds.
 func TestChaos(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes long")
 	}
-	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), "2"), 10, 64)
+	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), testenv.Size("1", "4")), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +87,7 @@ func chaos(t *testing.T, seed uint64) {
 		return true
 	}
 	refills := 0
-	for range 60 {
+	for range testenv.Size(30, 60) {
 		i := r.IntN(3)
 		n := c.node(i)
 		switch what := r.IntN(7); {

@@ -13,6 +13,7 @@ import (
 // TestCommitNotify: all nodes have applied what is committed without any time going by, whoever
 // of them has proposed it.
 func TestCommitNotify(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("first")
@@ -48,6 +49,7 @@ func (p unnotified) Call(ctx context.Context, node, method string, body []byte) 
 
 // TestCommitNotify_answer: a node that has forwarded a call needs nothing but the answer.
 func TestCommitNotify_answer(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = unnotified{cfg.Peers} })
 		w.record("first")

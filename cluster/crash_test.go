@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -33,6 +34,7 @@ func image(t *testing.T, dir string) string {
 var installSteps = []string{"received", "announced", "swapped", "noted"}
 
 func TestKilledInstall(t *testing.T) {
+	t.Parallel()
 	for _, step := range installSteps {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -96,6 +98,7 @@ func TestKilledInstall(t *testing.T) {
 // TestKilledRestore kills the leader while it takes over a backup, before the others
 // have heard of it.
 func TestKilledRestore(t *testing.T) {
+	t.Parallel()
 	for _, step := range append([]string{"restore"}, installSteps...) {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -149,7 +152,8 @@ func TestKilledRestore(t *testing.T) {
 
 // TestLostDatabase spoils the database of one node of three in every way.
 func TestLostDatabase(t *testing.T) {
-	for _, tt := range []struct {
+	t.Parallel()
+	for i, tt := range []struct {
 		name  string
 		spoil func(t *testing.T, db string)
 	}{
@@ -166,6 +170,9 @@ func TestLostDatabase(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if i%3 != 0 {
+				testenv.RequireLong(t, "the default run tries every third kind of damage")
+			}
 			synctest.Test(t, func(t *testing.T) {
 				c := newDBCluster(t, 3, 0, short)
 				var ids []job.ID

@@ -62,6 +62,7 @@ func onBadDisk(t *testing.T, cfg Config) (n *Node, disk *badDisk, ended <-chan e
 }
 
 func TestHungDisk(t *testing.T) {
+	t.Parallel()
 	told := make(chan error, 1)
 	n, disk, ended := onBadDisk(t, Config{WriteTimeout: 50 * time.Millisecond, OnHang: func(err error) { told <- err }})
 	hold := make(chan struct{})
@@ -79,6 +80,7 @@ func TestHungDisk(t *testing.T) {
 }
 
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	n, disk, ended := onBadDisk(t, Config{})
 	full := error(syscall.ENOSPC)
 	disk.refuse.Store(&full)
@@ -92,6 +94,7 @@ func TestFullDisk(t *testing.T) {
 
 // TestDamagedEntry turns a bit of an entry behind the node's back.
 func TestDamagedEntry(t *testing.T) {
+	t.Parallel()
 	n, disk, ended := onBadDisk(t, Config{})
 	if _, err := n.Propose(t.Context(), realSubmit("1")); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestFound(t *testing.T) {
+	t.Parallel()
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}

@@ -21,6 +21,7 @@ import (
 func fullDisk(string) (int64, error) { return 1 << 20, nil }
 
 func TestJoin(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "a node gets its vote only when it has caught up", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		for _, p := range payloads(1, 50) {
@@ -222,6 +223,7 @@ func TestJoin(t *testing.T) {
 }
 
 func TestJoinRefused(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "with a sentence", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
@@ -292,6 +294,7 @@ func TestJoinRefused(t *testing.T) {
 }
 
 func TestMove(t *testing.T) {
+	t.Parallel()
 	if raceDetector {
 		t.Skip("raft has a harmless race when an address changes")
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -83,13 +84,14 @@ func (c *dbCluster) fill(t *testing.T, size int64) (jobs int) {
 }
 
 // TestLargeInstall has a node join, and another one come back after it was away for
-// longer than the log, while jobs are submitted, over TCP. ORRERY_LARGE_INSTALL is the
-// size of the database in MiB, 16 unless told.
+// longer than the log, while jobs are submitted, over TCP. ORRERY_LARGE_INSTALL overrides
+// the size of the database, in MiB.
 func TestLargeInstall(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("moves large files")
 	}
-	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), "16"), 10, 64)
+	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), testenv.Size("4", "16")), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,10 @@ import (
 	"github.com/orrery-io/orrery/job"
 )
 
-func TestWholeLife(t *testing.T) { synctest.Test(t, testWholeLife) }
+func TestWholeLife(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, testWholeLife)
+}
 
 func testWholeLife(t *testing.T) {
 	w := newMemCluster(t, 3, func(cfg *Config) { cfg.cleanup = time.Minute })
@@ -122,6 +125,7 @@ func refusedAs(t *testing.T, err error, code string) {
 }
 
 func TestMembers(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "are the same on every node", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Draining = func() bool { return cfg.ID == "n2" } })
 		w.record("1")
@@ -165,6 +169,7 @@ func TestMembers(t *testing.T) {
 }
 
 func TestMembersMeanwhile(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "an election is waited for, but not for long", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
@@ -206,6 +211,7 @@ func TestMembersMeanwhile(t *testing.T) {
 }
 
 func TestMigrateTogether(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "the schema becomes newer when every server knows it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")

@@ -117,6 +117,7 @@ func payloads(from, to int) []string {
 }
 
 func TestNode(t *testing.T) {
+	t.Parallel()
 	t.Run("an empty folder becomes a cluster of one", func(t *testing.T) {
 		r := start(t, Config{Version: "v1"})
 		term := r.awaitLead(t)

@@ -68,6 +68,7 @@ func blocked(t *testing.T, cfg Config) (r *running, first <-chan outcome, releas
 const secondItems = 256
 
 func TestPropose(t *testing.T) {
+	t.Parallel()
 	t.Run("what waits together goes into one entry, in order", func(t *testing.T) {
 		r, first, release := blocked(t, Config{})
 		var outcomes []<-chan outcome
@@ -319,6 +320,7 @@ func TestPropose(t *testing.T) {
 }
 
 func TestMachineFailure(t *testing.T) {
+	t.Parallel()
 	m := machinetest.New(nil)
 	n, err := New(Config{ID: "n1", Dir: t.TempDir(), Machine: m, Log: testLog(t)})
 	if err != nil {
@@ -344,6 +346,7 @@ func TestMachineFailure(t *testing.T) {
 }
 
 func TestLeadFailure(t *testing.T) {
+	t.Parallel()
 	n, err := New(Config{
 		ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Log: testLog(t),
 		Lead: func(context.Context, uint64) error { return errors.New("no schedule can be read") },

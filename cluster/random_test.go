@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // seedsEnv makes TestMembersAtRandom run more often, or from another seed on: N or
@@ -20,7 +22,8 @@ const seedsEnv = "ORRERY_TEST_SEEDS"
 // and looks whether the cluster finds together again, with everything that it has
 // acknowledged.
 func TestMembersAtRandom(t *testing.T) {
-	seeds, first := 4, 1
+	t.Parallel()
+	seeds, first := testenv.Size(1, 4), 1
 	if s := os.Getenv(seedsEnv); s != "" {
 		if _, err := fmt.Sscanf(s+":1", "%d:%d", &seeds, &first); err != nil {
 			t.Fatal(err)

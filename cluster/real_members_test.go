@@ -177,6 +177,7 @@ func (h *portCluster) record(by *portNode, payload string) (id job.ID) {
 // TestRealMembers lets a cluster live: a node joins that needs the whole database, one
 // moves, the leader is removed.
 func TestRealMembers(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

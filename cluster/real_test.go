@@ -109,6 +109,7 @@ func realSubmit(payload string) command.Item {
 }
 
 func TestRealRestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	w := launch(t, dir, nil)
 	w.awaitLead(t)
@@ -166,6 +167,7 @@ func TestChild(t *testing.T) {
 }
 
 func TestKill(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("kills processes")
 	}
@@ -226,6 +228,7 @@ func killChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 // TestRealInstall lets a follower stay away for longer than the log, with real
 // databases.
 func TestRealInstall(t *testing.T) {
+	t.Parallel()
 	var founders []raft.Server
 	var transports []*raft.InmemTransport
 	for i := range 3 {

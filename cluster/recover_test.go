@@ -28,6 +28,7 @@ func recoverNode(t *testing.T, dir, id string, fault func(string) error) (Recove
 }
 
 func TestRecover(t *testing.T) {
+	t.Parallel()
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}

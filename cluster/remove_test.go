@@ -7,10 +7,12 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/peers"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
 func TestRemove(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "refuses what would stop the cluster", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
@@ -95,6 +97,7 @@ func TestRemove(t *testing.T) {
 }
 
 func TestCleanUp(t *testing.T) {
+	t.Parallel()
 	minute := func(cfg *Config) { cfg.cleanup = time.Minute }
 	inBubble(t, "three voters stay", func(t *testing.T) {
 		w := newMemCluster(t, 3, minute)
@@ -103,7 +106,7 @@ func TestCleanUp(t *testing.T) {
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Minute)
+		time.Sleep(testenv.Size(3*time.Minute, 10*time.Minute))
 		w.awaitVoters("n1", "n2", "n3")
 		w.start(dead)
 		w.record("2")
@@ -116,7 +119,7 @@ func TestCleanUp(t *testing.T) {
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Minute)
+		time.Sleep(testenv.Size(3*time.Minute, 10*time.Minute))
 		w.awaitVoters("n1", "n2", "n3", "n4", "n5")
 	})
 	inBubble(t, "two of five go one by one, and nobody when it is switched off", func(t *testing.T) {
@@ -162,6 +165,7 @@ func TestCleanUp(t *testing.T) {
 }
 
 func TestSeeWhatWasAskedFor(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "on the node that was asked", func(t *testing.T) {
 		w := newMemCluster(t, 5, nil)
 		w.record("1")
@@ -198,6 +202,7 @@ func (w *memCluster) pickOther(id string) string {
 }
 
 func TestTransfer(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "to a node that was named, or to the best", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")

@@ -18,6 +18,7 @@ import (
 )
 
 func TestRestoreWithoutRoom(t *testing.T) {
+	t.Parallel()
 	t.Run("is refused by the leader", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var full atomic.Int32 // the node without room, counted from 1

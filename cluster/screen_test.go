@@ -13,6 +13,7 @@ import (
 // TestOlderNode lets a leader be asked for what a node of an older version can't apply:
 // in the log it would stop that node.
 func TestOlderNode(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		known := [3]int{2, 2, 2} // the schema that each node's program knows
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newest = known[i] })
@@ -56,6 +57,7 @@ func TestOlderNode(t *testing.T) {
 
 // TestScreen asks about every kind while the leader has no room.
 func TestScreen(t *testing.T) {
+	t.Parallel()
 	s := screen{full: errNoMemory}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
@@ -75,6 +77,7 @@ func TestScreen(t *testing.T) {
 
 // TestActor forwards who did something.
 func TestActor(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.record(t, 0, `"before"`)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestShorten(t *testing.T) {
+	t.Parallel()
 	entry := func(n int) *raft.Log { return &raft.Log{Data: make([]byte, n)} }
 	for _, c := range []struct {
 		sizes []int

@@ -8,6 +8,7 @@ import (
 )
 
 func TestCopyOnlyWhenWanted(t *testing.T) {
+	t.Parallel()
 	inBubble(t, "no copy is made for a node that is away, one when it is back", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
 		w.record("0")

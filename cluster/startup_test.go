@@ -61,6 +61,7 @@ func edit(t *testing.T, dir string, f func(s *editedLog)) {
 }
 
 func TestStart(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name string
 		// change spoils the folder or the database.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -17,10 +18,14 @@ import (
 // killed, with its write-ahead log still beside it and without. A node of several is
 // right afterwards; one that is alone refuses to start.
 func TestSwappedDatabase(t *testing.T) {
+	t.Parallel()
 	for _, nodes := range []int{1, 3} {
 		for _, swap := range []string{"an older copy of itself", "a copy of another node", "a backup"} {
 			for _, log := range []string{"beside the old log", "without a log"} {
 				if nodes == 1 && swap == "a copy of another node" {
+					continue
+				}
+				if nodes == 3 && log == "without a log" && !testenv.Long() {
 					continue
 				}
 				t.Run(fmt.Sprintf("%d nodes/%s/%s", nodes, swap, log), func(t *testing.T) {

@@ -122,6 +122,7 @@ func (c *threeNodes) agree(t *testing.T, i, j int) {
 }
 
 func TestThreeNodes(t *testing.T) {
+	t.Parallel()
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
@@ -270,7 +271,10 @@ func TestThreeNodes(t *testing.T) {
 	})
 }
 
-func TestTerms(t *testing.T) { synctest.Test(t, testTerms) }
+func TestTerms(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, testTerms)
+}
 
 func testTerms(t *testing.T) {
 	var leading [3]atomic.Int32

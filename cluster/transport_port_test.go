@@ -160,6 +160,7 @@ func (c *threePorts) agree(t *testing.T, i, j int) {
 
 // TestPorts lets three nodes elect, agree, fall behind and move over real ports.
 func TestPorts(t *testing.T) {
+	t.Parallel()
 	c := newThreePorts(t, keyring.Generate(), func(cfg *Config) {
 		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
 	})
@@ -214,6 +215,7 @@ func TestPorts(t *testing.T) {
 // TestRotation changes the cluster key twice while jobs are recorded. None fails, and
 // the leader stays.
 func TestRotation(t *testing.T) {
+	t.Parallel()
 	keys := []string{keyring.Generate(), keyring.Generate(), keyring.Generate()}
 	c := newThreePorts(t, keys[0], nil)
 	c.elect(t, 0)
@@ -307,6 +309,7 @@ func TestRotation(t *testing.T) {
 // TestPorts_stall lets a leader freeze in the middle of its database, over a real port:
 // the receiver gives up, and votes for another node.
 func TestPorts_stall(t *testing.T) {
+	t.Parallel()
 	ring, err := keyring.New(keyring.Generate())
 	if err != nil {
 		t.Fatal(err)

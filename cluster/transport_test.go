@@ -29,6 +29,7 @@ func bubble(t *testing.T, name string, test func(t *testing.T)) {
 
 // TestTransport lets whole nodes speak over the transport.
 func TestTransport(t *testing.T) {
+	t.Parallel()
 	bubble(t, "a node whose leader freezes while it sends its database votes again", func(t *testing.T) {
 		var net transporttest.Network
 		receiver := transportAt(t, &net, "n1")

@@ -11,6 +11,7 @@ import (
 
 // TestVerify_fault: a column that is in no hash is wrong on one node, which is named and goes on.
 func TestVerify_fault(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.record(t, 0, "1")

@@ -41,6 +41,7 @@ func (c newer) MarshalMsg(b []byte) ([]byte, error) {
 // TestNewerFollower lets a follower of a newer version forward what the leader may not
 // know.
 func TestNewerFollower(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name    string
 		version string

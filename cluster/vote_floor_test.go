@@ -60,6 +60,7 @@ func (c *threeNodes) nobody(t *testing.T, d time.Duration) {
 }
 
 func TestVoteFloor(t *testing.T) {
+	t.Parallel()
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
@@ -225,6 +226,7 @@ func TestVoteFloor(t *testing.T) {
 }
 
 func TestContradicts(t *testing.T) {
+	t.Parallel()
 	entries := func(term uint64, indexes ...uint64) (logs []*raft.Log) {
 		for _, i := range indexes {
 			logs = append(logs, &raft.Log{Index: i, Term: term})

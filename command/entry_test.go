@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -163,7 +164,7 @@ func TestEncodedIsDecoded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("nothing happens at the same time here, and with the race detector it takes minutes")
 	}
-	for _, n := range []int{100_000, 100_001, job.MaxPayload, 5 << 20} {
+	for _, n := range testenv.Size([]int{100_001}, []int{100_000, 100_001, job.MaxPayload, 5 << 20}) {
 		seen := make(map[string]bool)
 		for i, c := range samples() {
 			for _, f := range slicesOf(reflect.ValueOf(c), seen) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // The oracle is what Next is compared with. It shares nothing with it but Go's
@@ -151,12 +153,12 @@ var (
 	year2040 = time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC).Unix()
 )
 
-// places returns all zones, those that show the same for all those years only
-// once. With -short it returns a few that have something special.
+// places returns the time zones to test: every distinct zone in the long run, and otherwise a few
+// with unusual transitions.
 func places(t *testing.T) []place {
 	t.Helper()
 	names := strings.Fields(zoneNames)
-	if testing.Short() {
+	if !testenv.Long() {
 		names = []string{
 			"Africa/Cairo", "Africa/Casablanca", "Africa/Monrovia", "America/Caracas", "America/New_York", "America/Sao_Paulo",
 			"America/St_Johns", "Antarctica/Troll", "Asia/Beirut", "Asia/Gaza", "Asia/Kathmandu", "Australia/Lord_Howe",

@@ -10,6 +10,7 @@ import (
 )
 
 func TestAgentHistory(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	here := func(session, node, version string, status job.AgentStatus) {
 		b.do(&command.SetAgent{Agent: job.Agent{ID: "a", Session: session, Node: node, Version: version, Status: status}})

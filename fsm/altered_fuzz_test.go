@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -154,8 +155,9 @@ func tries(t *testing.T, n int) int {
 // Whatever rows somebody changes, also with a digest that fits: the backup is refused, or
 // what is restored starts, can be verified, and does its work.
 func TestAlteredRows(t *testing.T) {
+	t.Parallel()
 	single(t)
-	n := tries(t, 60)
+	n := tries(t, testenv.Size(15, 60))
 	s := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", s)
 	b := full(t, s)

@@ -161,6 +161,7 @@ func useAltered(t *testing.T, path string, info BackupInfo) {
 }
 
 func TestAlteredBackups(t *testing.T) {
+	t.Parallel()
 	single(t)
 	b := full(t, 1)
 	content, err := os.ReadFile(b.backup())
@@ -298,6 +299,7 @@ func TestAlteredBackups(t *testing.T) {
 // TestAlteredBackups_keys proves it of each table that is kept by names, also of one that is
 // new: a name that is no text is refused.
 func TestAlteredBackups_keys(t *testing.T) {
+	t.Parallel()
 	single(t)
 	b := full(t, 1)
 	content, err := os.ReadFile(b.backup())
@@ -406,6 +408,7 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *job.Job) {
 
 // A queue of a user must not stand in the way of the trial's job.
 func TestTrial_withPausedQueue(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(&command.SetQueue{Queue: "trial", Paused: true})
 	if _, err := tryBackup(t, b.backup()); err != nil {

@@ -35,6 +35,7 @@ func (b *bundle) lastEvent(id job.ID) job.Event {
 }
 
 func TestFence(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	id := b.do(submission(nil)).Job
 	old := b.dispatch(id)
@@ -67,6 +68,7 @@ func TestFence(t *testing.T) {
 }
 
 func TestSaveCheckpoint(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	id := b.do(submission(nil)).Job
 	save := func(seq int64, data string) {
@@ -100,6 +102,7 @@ func TestSaveCheckpoint(t *testing.T) {
 }
 
 func TestFinish(t *testing.T) {
+	t.Parallel()
 	failure := &job.Failure{Kind: "error", Message: "no route to host"}
 	t.Run("a failure is counted and retried later", func(t *testing.T) {
 		b := setup(t, Config{})
@@ -207,6 +210,7 @@ func TestFinish(t *testing.T) {
 }
 
 func TestAttemptsAreBounded(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	id := b.do(submission(nil)).Job
 	const more = 5

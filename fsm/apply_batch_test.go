@@ -64,6 +64,7 @@ func (b *bundle) want(id job.ID, state job.BatchState, callbacks ...string) {
 }
 
 func TestBatch(t *testing.T) {
+	t.Parallel()
 	t.Run("ends with the last of its jobs, and makes its callbacks once", func(t *testing.T) {
 		b := setupNewest(t)
 		r := b.do(creation(3))
@@ -153,6 +154,7 @@ func TestBatch(t *testing.T) {
 
 // TestBatch_again is about jobs that run again, or are deleted, after the batch has ended.
 func TestBatch_again(t *testing.T) {
+	t.Parallel()
 	t.Run("what had failed is retried, and the batch succeeds", func(t *testing.T) {
 		b := setupNewest(t)
 		r := b.do(creation(3))
@@ -216,6 +218,7 @@ func TestBatch_again(t *testing.T) {
 
 // TestBatch_adding is about who may add to a batch, and when.
 func TestBatch_adding(t *testing.T) {
+	t.Parallel()
 	in := func(id job.ID, from *command.Attempt) *command.Submit {
 		c := submission(func(s *job.Spec) { s.Batch = id })
 		c.From = from
@@ -307,6 +310,7 @@ func TestBatch_adding(t *testing.T) {
 }
 
 func TestBatch_nested(t *testing.T) {
+	t.Parallel()
 	inside := func(c *command.CreateBatch, parent job.ID) *command.CreateBatch {
 		c.Spec.Parent = parent
 		return c
@@ -365,6 +369,7 @@ func TestBatch_nested(t *testing.T) {
 }
 
 func TestCancelBatch(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	c := creation(2)
 	c.Open = true
@@ -397,6 +402,7 @@ func TestCancelBatch(t *testing.T) {
 
 // TestBatch_events: what happened is told in its order.
 func TestBatch_events(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	from := b.m.LastEvent()
 	c := creation(1)
@@ -426,6 +432,7 @@ func TestBatch_events(t *testing.T) {
 // TestBatch_restart kills the machine between any two entries of a batch's life, and gives it
 // what it has missed.
 func TestBatch_restart(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	r := b.do(creation(4))
 	for _, id := range r.Jobs[:3] {
@@ -455,6 +462,7 @@ func TestBatch_restart(t *testing.T) {
 }
 
 func TestBatches_lists(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	b.do(&command.SetNamespace{Name: "a"})
 	b.within("a", creation(1))
@@ -522,6 +530,7 @@ func TestBatches_lists(t *testing.T) {
 
 // TestBatches_memory: many batches leave memory.
 func TestBatches_memory(t *testing.T) {
+	t.Parallel()
 	single(t)
 	b := setupNewest(t)
 	const n = 2 * cachedBatches / 500 * 500

@@ -10,6 +10,7 @@ import (
 
 // setupNewest is a machine with the newest schema.
 func TestSetJob(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	submit := func(change func(*job.Spec)) job.ID { return b.do(submission(change)).Job }
 	set := func(id job.ID, c job.Change) *job.Job {

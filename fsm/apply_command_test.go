@@ -11,6 +11,7 @@ import (
 // TestAppliers proves that every kind of command is applied, by the function for its
 // type: with another one it would stop the machine.
 func TestAppliers(t *testing.T) {
+	t.Parallel()
 	single(t)
 	if n := len(command.Kinds()) + 1; len(appliers) != n {
 		t.Errorf("%d appliers, want %d", len(appliers), n)
@@ -24,6 +25,7 @@ func TestAppliers(t *testing.T) {
 
 // TestNewKinds lets a database of each schema meet what came with later ones.
 func TestNewKinds(t *testing.T) {
+	t.Parallel()
 	for schema := 1; schema <= NewestSchema; schema++ {
 		b := setup(t, Config{})
 		if schema > 1 {
@@ -44,6 +46,7 @@ func TestNewKinds(t *testing.T) {
 }
 
 func TestScope(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.configure("lease", 20_000)
 	one := func(it command.Item) command.Result { return b.items(it)[0] }

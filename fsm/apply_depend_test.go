@@ -26,6 +26,7 @@ func (b *bundle) is(id job.ID, want job.State, on ...job.ID) {
 }
 
 func TestDependsOn(t *testing.T) {
+	t.Parallel()
 	t.Run("the last end makes it ready in the same entry", func(t *testing.T) {
 		b := setupNewest(t)
 		x, y := b.do(submission(nil)).Job, b.do(submission(nil)).Job
@@ -120,6 +121,7 @@ func TestDependsOn(t *testing.T) {
 }
 
 func TestDependsOn_failures(t *testing.T) {
+	t.Parallel()
 	t.Run("fail", func(t *testing.T) {
 		b := setupNewest(t)
 		x, y := b.do(submission(nil)).Job, b.do(submission(nil)).Job
@@ -187,6 +189,7 @@ func TestDependsOn_failures(t *testing.T) {
 }
 
 func TestDependsOn_inABatch(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	on := func(places ...int) command.Submit {
 		return *submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Items: places} })
@@ -204,6 +207,7 @@ func TestDependsOn_inABatch(t *testing.T) {
 // TestDependsOn_many has more jobs wait for one than an entry may tell, and a chain that is
 // longer: the leader is asked for the rest again and again.
 func TestDependsOn_many(t *testing.T) {
+	t.Parallel()
 	const n = 2*toldMost + 7
 	rest := func(b *bundle) (steps int) {
 		b.t.Helper()
@@ -282,6 +286,7 @@ func (b *bundle) lastReleasing() (id job.ID) {
 }
 
 func TestDependsOn_tooMany(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	x := b.do(submission(nil)).Job
 	all := &command.SubmitAll{Jobs: make([]command.Submit, job.MaxDependents)}

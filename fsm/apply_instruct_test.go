@@ -10,6 +10,7 @@ import (
 
 // What operators say of an agent stays whatever the agent and the leader say of it.
 func TestInstructions_stay(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(&command.Migrate{To: NewestSchema})
 	here := func(session string, status job.AgentStatus) *command.SetAgent {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestReady(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	at := b.now.Add(job.Second)
 	due := b.do(submission(func(x *job.Spec) { x.RunAt = at })).Job
@@ -27,6 +28,7 @@ func TestReady(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
+	t.Parallel()
 	t.Run("a running job is asked once", func(t *testing.T) {
 		b := setup(t, Config{})
 		id := b.do(submission(nil)).Job
@@ -53,6 +55,7 @@ func TestCancel(t *testing.T) {
 
 // TestJobRevision: what is done to a job may be for one revision only.
 func TestJobRevision(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	id := b.do(submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })).Job
 	rev := b.job(id).Rev
@@ -69,6 +72,7 @@ func TestJobRevision(t *testing.T) {
 }
 
 func TestExpire(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	none := b.do(submission(nil)).Job
 	b.refused(&command.Expire{Job: none}, "not_expired")
@@ -88,6 +92,7 @@ func TestExpire(t *testing.T) {
 }
 
 func TestRetry(t *testing.T) {
+	t.Parallel()
 	t.Run("an ended job gets a full set of attempts and keeps its history", func(t *testing.T) {
 		b := setup(t, Config{})
 		id := b.do(submission(nil)).Job
@@ -118,6 +123,7 @@ func TestRetry(t *testing.T) {
 }
 
 func TestRedrive(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	dead := b.in(job.Failed).ID
 	timed := b.in(job.TimedOut).ID
@@ -138,6 +144,7 @@ func TestRedrive(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	done := b.in(job.Completed).ID
 	dead := b.in(job.Failed).ID
@@ -178,6 +185,7 @@ func TestDelete(t *testing.T) {
 }
 
 func TestSetQueue(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	feed := b.m.Subscribe(job.EventID{})
 	b.do(&command.SetQueue{Queue: "q", Paused: true, Reason: "maintenance"})
@@ -215,6 +223,7 @@ func TestSetQueue(t *testing.T) {
 }
 
 func TestAgents(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	row := job.Agent{ID: "a", Name: "A", Slots: 2, Status: job.AgentReady, Session: "s1", ConnectedAt: b.now}
 	b.do(&command.SetAgent{Agent: row})
@@ -256,6 +265,7 @@ func TestAgents(t *testing.T) {
 }
 
 func TestInit(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(&command.Init{ClusterID: "c1"})
 	b.refused(&command.Init{ClusterID: "c2"}, "already_initialized")

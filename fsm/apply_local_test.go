@@ -22,6 +22,7 @@ func executedTick(after, planned job.Time, end job.State) command.LocalTick {
 }
 
 func TestLocalSchedule(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
 		c := &command.SetSchedule{Name: name, Rev: rev, Cursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}

@@ -23,6 +23,7 @@ func gapsOf(rows []LogRow) string {
 }
 
 func TestLogGaps(t *testing.T) {
+	t.Parallel()
 	begin := func(t *testing.T) (b *bundle, id job.ID, f job.Fence) {
 		b = setup(t, Config{})
 		id = b.do(submission(nil)).Job

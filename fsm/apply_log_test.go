@@ -37,6 +37,7 @@ func seqs(rows []LogRow) []int64 {
 }
 
 func TestLog(t *testing.T) {
+	t.Parallel()
 	t.Run("lines are kept in order, and read before and after a flush", func(t *testing.T) {
 		b := setup(t, Config{})
 		id := b.do(submission(nil)).Job

@@ -34,6 +34,7 @@ func (b *bundle) sound() {
 }
 
 func TestUnique(t *testing.T) {
+	t.Parallel()
 	t.Run("there is one until it has ended", func(t *testing.T) {
 		b := setupNewest(t)
 		first := b.do(unique("a", nil)).Job
@@ -187,6 +188,7 @@ func TestUnique(t *testing.T) {
 }
 
 func TestUnique_replace(t *testing.T) {
+	t.Parallel()
 	replace := func(payload string, change func(*job.Spec)) *command.Submit {
 		c := unique("a", onConflict(job.ConflictReplace))
 		c.Spec.Payload = job.JSON(payload)
@@ -249,6 +251,7 @@ func TestUnique_replace(t *testing.T) {
 }
 
 func TestUnique_successorGivesUp(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(b *bundle, id job.ID){
 		"cancelled": func(b *bundle, id job.ID) { b.do(&command.Cancel{Job: id}) },
 		"expired":   func(b *bundle, id job.ID) { b.do(&command.Expire{Job: id}) },
@@ -287,6 +290,7 @@ func keyedUnique(key string) *command.Submit {
 }
 
 func TestUnique_inABatch(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	all := func(jobs ...*command.Submit) *command.SubmitAll {
 		c := &command.SubmitAll{}
@@ -315,6 +319,7 @@ func debounced(payload string) *command.Submit {
 }
 
 func TestDebounce(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	first := b.do(debounced(`1`)).Job
 	began := b.now
@@ -351,6 +356,7 @@ func collected(payload string, most int) *command.Submit {
 }
 
 func TestCollect(t *testing.T) {
+	t.Parallel()
 	t.Run("ready with the last payload that it takes", func(t *testing.T) {
 		b := setupNewest(t)
 		first := b.do(collected(`{"n":1}`, 3)).Job
@@ -408,6 +414,7 @@ func TestCollect(t *testing.T) {
 // TestTies_beforeTheirSchema proves that nothing of it is recorded while a node may not know
 // it.
 func TestTies_beforeTheirSchema(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	for _, c := range []command.Command{
 		unique("a", nil), debounced(`1`), collected(`1`, 3), after(1), &command.Release{Job: 1}, &command.SubmitAll{Jobs: []command.Submit{*unique("a", nil)}},

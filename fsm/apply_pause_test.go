@@ -31,6 +31,7 @@ func (b *bundle) due() (due []job.ID, next job.Time) {
 }
 
 func TestPauseJob(t *testing.T) {
+	t.Parallel()
 	pause := func(id job.ID) *command.PauseJob { return &command.PauseJob{Job: id, Paused: true, Reason: "wait"} }
 	begin := func(t *testing.T) (b *bundle, first, second job.ID) {
 		t.Helper()
@@ -119,6 +120,7 @@ func TestPauseJob(t *testing.T) {
 }
 
 func TestSnoozed(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	id := b.do(submission(nil)).Job
 	f := b.dispatch(id)

@@ -49,6 +49,7 @@ func (b *bundle) noQueue() {
 }
 
 func TestDeleteQueue(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name string
 		fill func(b *bundle)
@@ -118,6 +119,7 @@ func TestDeleteQueue(t *testing.T) {
 }
 
 func TestRemovedQueue(t *testing.T) {
+	t.Parallel()
 	t.Run("counts the jobs that ended until they are gone", func(t *testing.T) {
 		b := setupNewest(t)
 		kept, other := b.mail(nil), b.mail(nil)
@@ -226,6 +228,7 @@ func TestRemovedQueue(t *testing.T) {
 }
 
 func TestResumeOfNoQueue(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	e := b.refused(&command.SetQueue{Queue: "mail"}, "queue_not_found")
 	if e.Message != `there is no queue "mail"` {

@@ -71,6 +71,7 @@ func (b *bundle) ticks(name string) (all []job.TickAction) {
 }
 
 func TestTick(t *testing.T) {
+	t.Parallel()
 	t.Run("makes its job once", func(t *testing.T) {
 		b := scheduled(t, job.OverlapAllow)
 		c := b.tick("s", 10, job.TickFired)
@@ -197,6 +198,7 @@ func TestTick(t *testing.T) {
 
 // Whatever becomes of a planned time is told, in the feed as in the history.
 func TestTicksAreTold(t *testing.T) {
+	t.Parallel()
 	planned := func(t job.Time) string { return t.String() }
 	tests := []struct {
 		name    string
@@ -274,6 +276,7 @@ func TestTicksAreTold(t *testing.T) {
 }
 
 func TestOpenJobs(t *testing.T) {
+	t.Parallel()
 	t.Run("a job that runs again is open again", func(t *testing.T) {
 		b := scheduled(t, job.OverlapSkip)
 		id := b.do(b.tick("s", 10, job.TickFired)).Job
@@ -321,6 +324,7 @@ func TestOpenJobs(t *testing.T) {
 }
 
 func TestSetSchedule(t *testing.T) {
+	t.Parallel()
 	t.Run("before the schema has them they are refused", func(t *testing.T) {
 		b := setup(t, Config{})
 		b.refused(&command.SetSchedule{Name: "s"}, "schema_too_old")
@@ -389,6 +393,7 @@ func TestSetSchedule(t *testing.T) {
 }
 
 func TestTickHistory(t *testing.T) {
+	t.Parallel()
 	b := scheduled(t, job.OverlapAllow)
 	const extra = 30
 	for range job.MaxTicksKept + extra {

@@ -8,6 +8,7 @@ import (
 )
 
 func TestSettings(t *testing.T) {
+	t.Parallel()
 	set := func(name string, v int64) *command.SetSettings {
 		return &command.SetSettings{Set: []job.SettingValue{{Name: name, Value: v}}}
 	}
@@ -82,6 +83,7 @@ func TestSettings(t *testing.T) {
 }
 
 func TestLongestLease(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	longest := func() job.Duration { return b.m.Settings().Settings().LongestLease }
 	b.configure("lease", int64(6*job.Second))

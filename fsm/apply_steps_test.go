@@ -8,6 +8,7 @@ import (
 )
 
 func TestSteps(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	id := b.do(submission(nil)).Job
 	suspend := func(w job.Wait) {
@@ -67,6 +68,7 @@ func TestSteps(t *testing.T) {
 }
 
 func TestTwins(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	patch := func(side job.TwinSide, text string, when command.Condition) *command.ChangeTwin {
 		return &command.ChangeTwin{Agents: []job.Key{"a"}, Side: side, Patch: job.JSON(text), When: when}

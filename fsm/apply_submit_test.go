@@ -24,6 +24,7 @@ func types(events []job.Event) []job.EventType {
 }
 
 func TestSubmit(t *testing.T) {
+	t.Parallel()
 	t.Run("ids come from one sequence", func(t *testing.T) {
 		b := setup(t, Config{})
 		for want := job.ID(1); want < 4; want++ {
@@ -88,6 +89,7 @@ func TestSubmit(t *testing.T) {
 }
 
 func TestIdempotencyKey(t *testing.T) {
+	t.Parallel()
 	for _, flushed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("flushed %v", flushed), func(t *testing.T) {
 			b := setup(t, Config{})
@@ -117,6 +119,7 @@ func TestIdempotencyKey(t *testing.T) {
 }
 
 func TestSubmitAll(t *testing.T) {
+	t.Parallel()
 	all := func(jobs ...*command.Submit) *command.SubmitAll {
 		c := &command.SubmitAll{}
 		for _, s := range jobs {
@@ -175,6 +178,7 @@ func TestSubmitAll(t *testing.T) {
 // TestDelay_with_a_log_ahead_of_the_clock has a clock that was set forward and back: what
 // is to come due is compared with the clock, not with the time of the log.
 func TestDelay_with_a_log_ahead_of_the_clock(t *testing.T) {
+	t.Parallel()
 	const day, hour = 24 * 3600 * 1000, 3600 * 1000
 	b := scheduled(t, job.OverlapSkip)
 	right := b.now

@@ -109,6 +109,7 @@ var tied = []job.Action{job.ActReplace, job.ActAbandon}
 // TestStateTable walks every pair of state and action, with every next state that
 // a command can name, and compares what the state machine does with the table.
 func TestStateTable(t *testing.T) {
+	t.Parallel()
 	single(t)
 	b := setupNewest(t)
 	walked := 0

@@ -49,6 +49,7 @@ func (b *bundle) rows() (all []string) {
 }
 
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(&command.Init{ClusterID: "old"})
 	for range 20 {
@@ -149,6 +150,7 @@ func slicesClone(t *testing.T, path string) string {
 }
 
 func TestBackupRefuses(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	for range 300 {
 		b.do(submission(nil))
@@ -277,6 +279,7 @@ func reseal(t *testing.T, path string, change func()) {
 // Whatever is turned in a backup or cut off it, it is refused, or gives the rows that it
 // was made of. Where somebody has made the digest fit, the cluster at least goes on.
 func TestDamagedBackups(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(&command.Init{ClusterID: "c"})
 	for i := range 60 {
@@ -342,6 +345,7 @@ func TestDamagedBackups(t *testing.T) {
 }
 
 func TestPauseSchedules(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	for _, name := range []string{"active", "paused"} {
 		spec := job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
@@ -374,6 +378,7 @@ func TestPauseSchedules(t *testing.T) {
 
 // TestRestoreResetsTime brings the time of the log back to the clock.
 func TestRestoreResetsTime(t *testing.T) {
+	t.Parallel()
 	from := setup(t, Config{})
 	from.now = job.At(time.Now().Add(24 * time.Hour))
 	from.do(submission(nil))
@@ -392,6 +397,7 @@ func TestRestoreResetsTime(t *testing.T) {
 // TestRestoreKeepsLongestLease restores backups that know nothing of the lease that agents
 // were granted since.
 func TestRestoreKeepsLongestLease(t *testing.T) {
+	t.Parallel()
 	for name, schema := range map[string]int{"a backup with settings": NewestSchema, "one from before there were any": schemaSettings - 1} {
 		t.Run(name, func(t *testing.T) {
 			from := setup(t, Config{})
@@ -432,6 +438,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 
 // TestRestoreRemembersLeases restores while an agent executes what the backup knows nothing of.
 func TestRestoreRemembersLeases(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	path := b.backup()
 	silent := func() job.Duration {

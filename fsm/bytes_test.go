@@ -13,6 +13,7 @@ import (
 var large = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
 
 func TestLargeJobsAreBoundedInBytes(t *testing.T) {
+	t.Parallel()
 	single(t)
 	const count = 40
 	b := setup(t, Config{CachedBytes: 8 << 20, DirtyBytes: 4 << 20, RingBytes: 4 << 20})

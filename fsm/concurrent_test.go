@@ -15,6 +15,7 @@ import (
 // machine applies, flushes, marks, copies, and installs a snapshot. The race
 // detector and the answers are the judges.
 func TestReaders(t *testing.T) {
+	t.Parallel()
 	model := setup(t, Config{})
 	work := func(b *bundle, n int) {
 		for range n {
@@ -115,6 +116,7 @@ func TestReaders(t *testing.T) {
 // TestClusterIDWhileItIsGiven asks for the id while Init is applied: the race detector
 // is the judge. Whoever sees that entry applied sees the id.
 func TestClusterIDWhileItIsGiven(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -15,6 +15,7 @@ import (
 // TestInconsistent: what has no checksum, and would make a restore refuse, is found by a verification and
 // when the backup is made.
 func TestInconsistent(t *testing.T) {
+	t.Parallel()
 	for _, change := range []string{
 		"UPDATE keys SET key = 'j'",
 		"UPDATE keys SET job = 1",

@@ -45,6 +45,7 @@ func plain(events []job.Event) []job.Event {
 }
 
 func TestFeed(t *testing.T) {
+	t.Parallel()
 	// fill makes entries of several events each.
 	fill := func(b *bundle, entries int) {
 		for range entries {
@@ -204,6 +205,7 @@ func TestFeed(t *testing.T) {
 }
 
 func TestFeed_ofSomeTypes(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	changed := func() { b.do(&command.SetQueue{Queue: "q", Paused: true}); b.do(&command.SetQueue{Queue: "q"}) }
 	types := []job.EventType{job.QueuePaused, job.QueueResumed}
@@ -231,6 +233,7 @@ func TestFeed_ofSomeTypes(t *testing.T) {
 }
 
 func TestSignal(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s signal
 		s.broadcast() // nobody listens
@@ -252,6 +255,7 @@ func TestSignal(t *testing.T) {
 }
 
 func TestBatchCode(t *testing.T) {
+	t.Parallel()
 	x := &batch{index: 77, time: 123456, events: []job.Event{
 		{Type: job.JobSubmitted, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
 		{Type: job.JobDispatched, Job: 5, JobType: "a", Queue: "default", State: job.Dispatched, Fence: 77, Attempt: 1, Agent: "g"},

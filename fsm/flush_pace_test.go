@@ -10,6 +10,7 @@ import (
 
 // TestFlushPace: while very much changes there is more time between two flushes.
 func TestFlushPace(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, Config{})
 		submit := func(n int) {

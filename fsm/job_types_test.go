@@ -8,6 +8,7 @@ import (
 )
 
 func TestTypes(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	set := &command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "mail", Schema: job.JSON(`{"type":"object"}`)}}
 	if r := b.do(set); r.Existing {
@@ -52,6 +53,7 @@ func TestTypes(t *testing.T) {
 }
 
 func TestAPausedTypeIsNotDispatched(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	id := b.do(submission(nil)).Job
 	b.do(&command.PauseType{Name: "email.send", Paused: true})
@@ -68,6 +70,7 @@ func TestAPausedTypeIsNotDispatched(t *testing.T) {
 
 // TestDefaultsOfAType gives a schedule's jobs what their type says, if the schedule doesn't.
 func TestDefaultsOfAType(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	s := nightly()
 	s.Spec.Template.Priority, s.Spec.Template.Unsaid = 2, job.FieldQueue|job.FieldTimeout
@@ -83,6 +86,7 @@ func TestDefaultsOfAType(t *testing.T) {
 }
 
 func TestQueuePausedUntil(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.refused(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
 	b.do(&command.Migrate{To: NewestSchema})
@@ -101,6 +105,7 @@ func TestQueuePausedUntil(t *testing.T) {
 }
 
 func TestSetRetention(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	keep := &job.Retention{Failed: job.Day}
 	b.refused(&command.SetRetention{Queue: "mail"}, "queue_not_found")

@@ -23,6 +23,7 @@ func kindNamed(t *testing.T, name string) *kind {
 // TestKinds proves that the table of kinds leaves nothing out: no table of the schema, no
 // column of its key, and no rows of the state.
 func TestKinds(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	special := []string{"meta", "feed", "requests"} // the hash is over each of them
 	partOfJobs := []string{"segments", "young"}

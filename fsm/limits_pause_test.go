@@ -10,6 +10,7 @@ import (
 // TestPauseLimit: whatever the leader has decided by what it knew, nothing starts that names a
 // paused key.
 func TestPauseLimit(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	named := func(change func(*job.Spec)) *command.Submit {
 		c := submission(nil)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestMachine(t *testing.T) {
+	t.Parallel()
 	t.Run("a job goes from submission to its result, and survives a restart", func(t *testing.T) {
 		b := setup(t, Config{})
 		id := b.do(submission(nil)).Job
@@ -45,6 +46,7 @@ func TestMachine(t *testing.T) {
 }
 
 func TestBackPressure(t *testing.T) {
+	t.Parallel()
 	t.Run("apply flushes by itself when too many jobs are dirty", func(t *testing.T) {
 		m, err := Open(t.Context(), Config{Dir: t.TempDir(), DirtyRows: 10})
 		if err != nil {
@@ -93,6 +95,7 @@ func TestBackPressure(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	r := prometheus.NewPedanticRegistry()
 	b := setup(t, Config{Registerer: r})
 	b.do(submission(nil))

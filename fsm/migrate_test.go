@@ -20,6 +20,7 @@ func later() []migration {
 }
 
 func TestMigrationsAreInOrder(t *testing.T) {
+	t.Parallel()
 	for i, m := range migrations() {
 		if m.version != i+1 {
 			t.Errorf("migration %d has version %d", i, m.version)
@@ -28,6 +29,7 @@ func TestMigrationsAreInOrder(t *testing.T) {
 }
 
 func TestMigrate(t *testing.T) {
+	t.Parallel()
 	version := func(b *bundle) (v int) {
 		if err := b.m.store.lists.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
 			b.t.Fatal(err)
@@ -121,6 +123,7 @@ func TestMigrate(t *testing.T) {
 // TestMigrate_while_reading reads all the time: a query must never be for another schema than
 // the one that it finds.
 func TestMigrate_while_reading(t *testing.T) {
+	t.Parallel()
 	for range 10 {
 		b := setup(t, Config{})
 		group := ReadyGroupOf(b.job(b.do(submission(nil)).Job))

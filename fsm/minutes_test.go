@@ -7,6 +7,7 @@ import (
 )
 
 func TestMinutes(t *testing.T) {
+	t.Parallel()
 	var m minutes
 	begin := job.Time(1_000_000) * job.Time(60*job.Second)
 	submitted := &job.Job{State: job.Pending, ReadyAt: begin}

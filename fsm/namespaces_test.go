@@ -25,6 +25,7 @@ func (b *bundle) within(namespace string, c command.Command) command.Result {
 }
 
 func TestNamespaces(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	b.do(&command.SetNamespace{Name: "team-a", Description: "of team A"})
 	keyed := func() *command.Submit { return submission(func(s *job.Spec) { s.IdempotencyKey = "once" }) }
@@ -84,6 +85,7 @@ func TestNamespaces(t *testing.T) {
 }
 
 func TestDeleteNamespace(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	b.do(&command.SetNamespace{Name: "a"})
 	id := b.within("a", submission(nil)).Job
@@ -118,6 +120,7 @@ func TestDeleteNamespace(t *testing.T) {
 
 // TestDeleteNamespace_workflow: its runs could not go on, and its triggers would.
 func TestDeleteNamespace_workflow(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	b.do(&command.SetNamespace{Name: "a"})
 	b.items(command.Item{Namespace: "a", Command: &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")}})

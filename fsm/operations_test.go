@@ -29,6 +29,7 @@ func (b *bundle) stepAll(id job.ID, jobs ...job.ID) *command.StepOperation {
 }
 
 func TestOperation(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	var ids []job.ID
 	for range 6 {
@@ -86,6 +87,7 @@ func TestOperation(t *testing.T) {
 }
 
 func TestOperation_actions(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name   string
 		action job.BulkAction
@@ -132,6 +134,7 @@ func TestOperation_actions(t *testing.T) {
 }
 
 func TestOperation_refused(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	b.refused(&command.StartOperation{Action: 99}, "unknown_action")
 	b.refused(&command.EndOperation{Operation: 99}, "operation_not_found")

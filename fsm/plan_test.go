@@ -16,6 +16,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 // TestPlans pins how SQLite executes every hot query. A plan that changes is a
 // decision: look at it, then run the test with -update.
 func TestPlans(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(submission(nil))
 	b.do(&command.Migrate{To: NewestSchema})

@@ -12,6 +12,7 @@ import (
 // Where policies meet. TestReplicas has all of them in any combination.
 
 func TestOperation_same(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	var ids []job.ID
 	for range 2 {
@@ -33,6 +34,7 @@ func TestOperation_same(t *testing.T) {
 }
 
 func TestReplace_keeps(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	on := b.do(submission(nil)).Job
 	first := b.do(submission(func(s *job.Spec) {
@@ -60,6 +62,7 @@ func TestReplace_keeps(t *testing.T) {
 
 // TestCollected_changed gives a job that has collected its payload another one.
 func TestCollected_changed(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	c := submission(func(s *job.Spec) { s.Collect = &job.Collect{Max: 2, Wait: job.Hour} })
 	id := b.do(c).Job
@@ -77,6 +80,7 @@ func TestCollected_changed(t *testing.T) {
 
 // TestCallback_type gives a callback what is said of its type when it is made.
 func TestCallback_type(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	c := &command.CreateBatch{Open: true, Spec: job.BatchSpec{OnComplete: callback("report")}}
 	c.Spec.OnComplete.Unsaid = job.FieldQueue
@@ -91,6 +95,7 @@ func TestCallback_type(t *testing.T) {
 
 // TestTell_large bounds what the end of one job brings into memory.
 func TestTell_large(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	on := b.do(submission(nil)).Job
 	const size, n = 512 << 10, 40
@@ -118,6 +123,7 @@ func TestTell_large(t *testing.T) {
 
 // TestRates_before is an entry that a leader of this version writes before the upgrade.
 func TestRates_before(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	id := b.do(submission(nil)).Job
 	to := assign()

@@ -10,6 +10,7 @@ import (
 )
 
 func TestQuarantine(t *testing.T) {
+	t.Parallel()
 	t.Run("a damaged database is kept, and an empty one takes its place", func(t *testing.T) {
 		dir := someDatabase(t)
 		file := filepath.Join(dir, "gen-1", databaseFile)
@@ -73,6 +74,7 @@ func TestQuarantine(t *testing.T) {
 }
 
 func TestReset(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(submission(nil))
 	b.mark(1)
@@ -104,6 +106,7 @@ func TestReset(t *testing.T) {
 }
 
 func TestTimeNeverGoesBack(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	first := b.now + 1
 	id := b.do(submission(nil)).Job

@@ -47,6 +47,7 @@ func zoo(t *testing.T) *bundle {
 }
 
 func TestJobs(t *testing.T) {
+	t.Parallel()
 	b := zoo(t)
 	const last = 28
 	all := make(map[job.ID]*job.Job)
@@ -129,6 +130,7 @@ func TestJobs(t *testing.T) {
 }
 
 func TestDeadLetterGroups(t *testing.T) {
+	t.Parallel()
 	b := zoo(t)
 	for range 2 { // more of the same kind; the newest one's message is shown
 		j := b.in(job.Pending)
@@ -171,6 +173,7 @@ func TestDeadLetterGroups(t *testing.T) {
 }
 
 func TestReadyJobs(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	for i := range 60 {
 		b.do(submission(func(x *job.Spec) {
@@ -255,6 +258,7 @@ func TestReadyJobs(t *testing.T) {
 }
 
 func TestDueJobs(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	base := b.now.Add(job.Hour)
 	for i := range 10 {
@@ -284,6 +288,7 @@ func TestDueJobs(t *testing.T) {
 }
 
 func TestExpiringJobs(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	at := b.now.Add(job.Hour)
 	submit := func(when job.Time) job.ID {
@@ -304,6 +309,7 @@ func TestExpiringJobs(t *testing.T) {
 }
 
 func TestActiveAndEndedJobs(t *testing.T) {
+	t.Parallel()
 	b := zoo(t)
 	var active, ended []job.ID
 	for id := job.ID(1); id <= 28; id++ {
@@ -357,6 +363,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 
 // TestCounters compares the maintained counters with a count of the rows.
 func TestCounters(t *testing.T) {
+	t.Parallel()
 	b := zoo(t)
 	for range 2 {
 		for _, q := range b.m.Queues() {
@@ -378,6 +385,7 @@ func TestCounters(t *testing.T) {
 
 // TestProjection compares the columns of every job with what its document says.
 func TestProjection(t *testing.T) {
+	t.Parallel()
 	for _, version := range []int{1, schemaSchedules, NewestSchema} {
 		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
 			b := zoo(t)
@@ -426,6 +434,7 @@ func compareProjection(t *testing.T, b *bundle, rows int) {
 }
 
 func TestJobs_of_schedules(t *testing.T) {
+	t.Parallel()
 	b := zoo(t)
 	list := func(f JobFilter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -94,18 +95,15 @@ func (s *Subscription) drain(ctx context.Context) ([]job.Event, error) {
 // With -seeds 100 TestReplicas replays as many logs, which takes minutes.
 var (
 	firstSeed = flag.Uint64("seed", 0, "the first seed of random logs")
-	seeds     = flag.Uint64("seeds", 4, "how many random logs are replayed")
+	seeds     = flag.Uint64("seeds", testenv.Size[uint64](1, 4), "how many random logs are replayed")
 )
 
 // TestReplicas replays a random log on machines that flush, restart, die and
 // install snapshots at different moments, and compares everything that must be the
 // same: results, hashes, rows, feeds.
 func TestReplicas(t *testing.T) {
-	count := *seeds
-	if testing.Short() { // with the race detector
-		count = 1
-	}
-	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
+	t.Parallel()
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			cfg := func(flush int) Config {

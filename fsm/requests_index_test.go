@@ -11,6 +11,7 @@ import (
 )
 
 func TestRequestIndex(t *testing.T) {
+	t.Parallel()
 	var x requestIndex
 	const n = 100_000
 	key := func(i int) requestKey { return keyOfRequest(fmt.Sprint(i)) }

@@ -47,6 +47,7 @@ func (b *bundle) pass(d job.Duration) {
 }
 
 func TestRequest(t *testing.T) {
+	t.Parallel()
 	t.Run("a repeated request gets the first answer", func(t *testing.T) {
 		b := setup(t, Config{})
 		first := b.items(asked("a"))[0]
@@ -112,6 +113,7 @@ func TestRequest(t *testing.T) {
 }
 
 func TestRequestParts(t *testing.T) {
+	t.Parallel()
 	t.Run("a batch is remembered as one, and each of its jobs is found", func(t *testing.T) {
 		b := setup(t, Config{})
 		first := b.items(batchOf("a", 500)...)
@@ -185,6 +187,7 @@ func TestRequestParts(t *testing.T) {
 }
 
 func TestRequestsExpire(t *testing.T) {
+	t.Parallel()
 	t.Run("after a time, however many there are, the same after a restart", func(t *testing.T) {
 		b := setup(t, Config{})
 		for i := range 2000 {
@@ -266,6 +269,7 @@ func TestRequestsExpire(t *testing.T) {
 }
 
 func TestAnswer(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.items(batchOf("a", 3)...)
 	r := batchOf("a", 1)[0].Request
@@ -285,6 +289,7 @@ func TestAnswer(t *testing.T) {
 // TestAnswers_all_fields proves that no field of a result is forgotten, also not one
 // that somebody adds: each of them comes back from a row when it alone is set.
 func TestAnswers_all_fields(t *testing.T) {
+	t.Parallel()
 	set := map[string]any{
 		"Job": job.ID(7), "Jobs": []job.ID{5, 9}, "Existing": true, "Joined": job.JoinedCollected,
 		"Repeated": true, "Count": 3, "LogSeq": int64(4), "Err": job.ErrJobNotFound,

@@ -51,6 +51,7 @@ func rereadDirty[K comparable, V any](t testing.TB, name string, table *rowcache
 // TestRun_isTheSameAfterARestart has a turn take all that a run was told, and the next one nothing, as at the end of
 // a foreach.
 func TestRun_isTheSameAfterARestart(t *testing.T) {
+	t.Parallel()
 	ended := func(restart bool) []byte {
 		b := setupNewest(t)
 		b.do(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})

@@ -10,6 +10,7 @@ import (
 // TestReserve looks at what the disk has given to a file that is reserved, and to a backup
 // that was written into one.
 func TestReserve(t *testing.T) {
+	t.Parallel()
 	room := func(path string) (size, given int64) {
 		t.Helper()
 		var s syscall.Stat_t

@@ -10,6 +10,7 @@ import (
 )
 
 func TestCrowded(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{ResidentBytes: 20_000})
 	agent := func(id string, bytes int) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{ID: id, Session: "s", Status: job.AgentLost, Labels: job.Labels{{Key: "k", Value: strings.Repeat("x", bytes)}}}}

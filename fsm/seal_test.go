@@ -30,6 +30,7 @@ func turnBit(t *testing.T, path, table string) {
 }
 
 func TestSeal(t *testing.T) {
+	t.Parallel()
 	t.Run("a bit that was turned in a job is noticed when it is read", func(t *testing.T) {
 		dir := someDatabase(t)
 		turnBit(t, statePath(dir), "jobs")
@@ -132,6 +133,7 @@ func FuzzUnseal(f *testing.F) {
 // Raft takes the configuration of the cluster for granted, and ends the process when it
 // can't be read.
 func TestSealOfConfigurations(t *testing.T) {
+	t.Parallel()
 	for _, column := range []string{"conf", "marker_conf"} {
 		t.Run(column, func(t *testing.T) {
 			b := setup(t, Config{Dir: t.TempDir()})
@@ -151,6 +153,7 @@ func TestSealOfConfigurations(t *testing.T) {
 
 // What was there before an install goes when what came has been opened, not before.
 func TestGenerationsAreKeptUntilOneOpens(t *testing.T) {
+	t.Parallel()
 	dir := someDatabase(t)
 	other := filepath.Join(dir, "gen-7")
 	if err := os.Mkdir(other, 0o700); err != nil {

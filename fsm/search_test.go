@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -75,8 +76,9 @@ func crowd(t *testing.T, n int) (b *bundle, all []*job.Job) {
 }
 
 func TestSearch(t *testing.T) {
+	t.Parallel()
 	single(t)
-	b, all := crowd(t, 6000)
+	b, all := crowd(t, testenv.Size(1000, 6000))
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *job.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
@@ -179,6 +181,7 @@ func (b *bundle) selected(f JobFilter) (ids []job.ID) {
 
 // TestSearch_newest selects jobs that were changed since the last flush.
 func TestSearch_newest(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	for range 10 {
 		b.do(submission(nil))
@@ -196,6 +199,7 @@ func TestSearch_newest(t *testing.T) {
 
 // TestSearch_scanned says how many jobs were looked at one by one.
 func TestSearch_scanned(t *testing.T) {
+	t.Parallel()
 	single(t)
 	b, all := crowd(t, 4000)
 	for _, tt := range []struct {
@@ -218,6 +222,7 @@ func TestSearch_scanned(t *testing.T) {
 
 // TestSearch_manyPlaces has more queues than a list walks one by one.
 func TestSearch_manyPlaces(t *testing.T) {
+	t.Parallel()
 	single(t)
 	b := setupNewest(t)
 	var want []job.ID
@@ -234,6 +239,7 @@ func TestSearch_manyPlaces(t *testing.T) {
 }
 
 func TestHasFold(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		doc, text string
 		want      bool

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -214,9 +215,10 @@ func due(b *bundle, keep job.Duration) (ids []job.ID) {
 }
 
 func TestSegments(t *testing.T) {
+	t.Parallel()
 	single(t)
 	x := newTwins(t)
-	for range 12 {
+	for range testenv.Size(2, 12) {
 		x.live(1000)
 	}
 	x.compare()
@@ -227,7 +229,7 @@ func TestSegments(t *testing.T) {
 	// Jobs are forgotten: some here and there, then all of one block.
 	var all []job.ID
 	for id := job.ID(1); id <= x.lastID; id++ {
-		if id < 5000 || x.r.IntN(50) == 0 {
+		if id < testenv.Size[job.ID](1100, 5000) || x.r.IntN(50) == 0 {
 			all = append(all, id)
 		}
 	}
@@ -238,13 +240,15 @@ func TestSegments(t *testing.T) {
 			x.packed.flush()
 		}
 	}
-	x.compare()
+	if testenv.Long() {
+		x.compare()
+	}
 	x.packed.reopen()
 	x.compare()
 
 	// Completed one by one they are rows at first, and packed when there are many.
 	before, _ := x.segments()
-	for i := range 6000 {
+	for i := range testenv.Size(2000, 6000) {
 		id := x.apply(submission(nil))[0].Job
 		fence := x.apply(&command.Dispatch{Job: id, Assign: assign()})[0].Index
 		x.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, Next: job.Completed})
@@ -253,7 +257,7 @@ func TestSegments(t *testing.T) {
 			x.packed.flush()
 		}
 	}
-	if n, loose := x.segments(); n <= before || loose > 5000 {
+	if n, loose := x.segments(); n <= before || loose > testenv.Size(1700, 5000) {
 		t.Errorf("%d segments after %d, and %d completed jobs outside", n, before, loose)
 	}
 	x.compare()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -62,6 +63,7 @@ func (b *bundle) replay(log []Entry) {
 }
 
 func TestMark(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	if _, ok := b.m.Marker(); ok {
 		t.Error("an empty database has a marker")
@@ -106,6 +108,7 @@ func TestMark(t *testing.T) {
 }
 
 func TestCopyAndInstall(t *testing.T) {
+	t.Parallel()
 	leader := setup(t, Config{})
 	work := func(n int) {
 		for range n {
@@ -195,6 +198,7 @@ func TestCopyAndInstall(t *testing.T) {
 }
 
 func TestInstallRefuses(t *testing.T) {
+	t.Parallel()
 	leader := setup(t, Config{})
 	leader.do(submission(nil))
 	unmarked := leader.copy()
@@ -272,6 +276,7 @@ func TestInstallRefuses(t *testing.T) {
 
 // TestInstall_index sends a database in which an index lacks the rows that it is for.
 func TestInstall_index(t *testing.T) {
+	t.Parallel()
 	leader := setup(t, Config{})
 	leader.do(submission(nil))
 	leader.mark(1)
@@ -293,6 +298,7 @@ func TestInstall_index(t *testing.T) {
 }
 
 func TestInstallInterrupted(t *testing.T) {
+	t.Parallel()
 	t.Run("before CURRENT was renamed", func(t *testing.T) {
 		dir := someDatabase(t)
 		if err := os.Mkdir(filepath.Join(dir, "gen-2"), 0o700); err != nil {
@@ -323,6 +329,7 @@ func TestInstallInterrupted(t *testing.T) {
 // TestCopyWhileWriting copies while apply and flusher go on: the copy is that of
 // one moment.
 func TestCopyWhileWriting(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{FlushEvery: 1})
 	b.mark(1)
 	b.index = 1
@@ -339,11 +346,7 @@ func TestCopyWhileWriting(t *testing.T) {
 			}
 		}
 	}()
-	copies := 5
-	if testing.Short() { // there is more to copy each time, and all of it is slow with the race detector
-		copies = 2
-	}
-	for range copies {
+	for range testenv.Size(2, 5) { // each copy is larger than the last
 		path := b.copy()
 		f := setup(t, Config{})
 		if _, err := f.m.Install(t.Context(), path, Marker{}); err != nil {
@@ -372,6 +375,7 @@ func TestCopyWhileWriting(t *testing.T) {
 }
 
 func TestClose(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	b.do(submission(nil))
 	m := b.m
@@ -407,6 +411,7 @@ func TestClose(t *testing.T) {
 
 // What a machine has stays in use until the new database was opened.
 func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
+	t.Parallel()
 	leader := setup(t, Config{})
 	leader.do(&command.SetAgent{Agent: job.Agent{ID: "a", Session: "s"}})
 	leader.do(submission(nil))

@@ -40,6 +40,7 @@ func content(t *testing.T, path string) string {
 // TestSwappedDatabase puts another database beside the write-ahead log of a process
 // that was killed.
 func TestSwappedDatabase(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{Dir: t.TempDir()})
 	for range 60 {
 		b.do(submission(nil))
@@ -140,6 +141,7 @@ func logOfAnother(t *testing.T) string {
 // TestGenerationsAreApart looks for the write-ahead log of one generation in the next
 // one, also after a kill between the steps of changing over.
 func TestGenerationsAreApart(t *testing.T) {
+	t.Parallel()
 	source := setup(t, Config{})
 	for range 20 {
 		source.do(submission(nil))

@@ -39,6 +39,7 @@ func execFile(t *testing.T, path, query string) {
 func statePath(dir string) string { return filepath.Join(dir, "gen-1", databaseFile) }
 
 func TestOpenRefuses(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name   string
 		damage func(t *testing.T, dir string)
@@ -135,6 +136,7 @@ func write(t *testing.T, path, content string) {
 }
 
 func TestOpenUnreadable(t *testing.T) {
+	t.Parallel()
 	dir := someDatabase(t)
 	path := statePath(dir)
 	if err := os.Chmod(path, 0o400); err != nil {
@@ -153,6 +155,7 @@ func TestOpenUnreadable(t *testing.T) {
 }
 
 func TestOpenContinuesAnInterruptedFirstStart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := setup(t, Config{Dir: dir})
 	b.close()
@@ -168,6 +171,7 @@ func TestOpenContinuesAnInterruptedFirstStart(t *testing.T) {
 // TestFullDisk stops the machine in the middle of its work, as a full disk would,
 // and looks at what is left.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m, err := Open(t.Context(), Config{Dir: dir})
 	if err != nil {
@@ -218,6 +222,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 func TestPathsWithOddCharacters(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a b?c#d%20'e")
 	b := setup(t, Config{Dir: dir})
 	id := b.do(submission(nil)).Job
@@ -229,6 +234,7 @@ func TestPathsWithOddCharacters(t *testing.T) {
 }
 
 func TestApplyRefusesToDiverge(t *testing.T) {
+	t.Parallel()
 	entry := func(t *testing.T, index, term uint64, c command.Command) Entry {
 		e := command.Entry{Time: 1, Version: "v9", Items: []command.Item{{Command: c}}}
 		data, err := e.Append(nil)

@@ -9,6 +9,7 @@ import (
 // TestSynchronous checks that the PRAGMA acts when it is asked for. A prepared one
 // acted when it was prepared, and a flush that was to be on disk was not.
 func TestSynchronous(t *testing.T) {
+	t.Parallel()
 	s := setup(t, Config{}).m.store
 	level := func() (n int64) {
 		t.Helper()

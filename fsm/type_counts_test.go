@@ -60,6 +60,7 @@ func (b *bundle) compareCounters() {
 }
 
 func TestTypeCounts(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	b.do(&command.SetNamespace{Name: "team-a"})
 	b.within("team-a", submission(nil))
@@ -92,6 +93,7 @@ func TestTypeCounts(t *testing.T) {
 
 // TestTypeCounts_later begins to count when there are jobs.
 func TestTypeCounts_later(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	old := b.in(job.Pending)
 	dead := b.in(job.Failed)
@@ -128,6 +130,7 @@ func TestTypeCounts_later(t *testing.T) {
 }
 
 func TestRecent(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	b.now = 1_700_000_000_000
 	end := func(n int, outcome job.Outcome, next job.State) {
@@ -163,6 +166,7 @@ func TestRecent(t *testing.T) {
 }
 
 func TestErrorGroups(t *testing.T) {
+	t.Parallel()
 	b := setupNewest(t)
 	die := func(queue, kind, message string) job.ID {
 		id := b.do(submission(func(s *job.Spec) { s.Queue = queue })).Job

@@ -8,6 +8,7 @@ import (
 )
 
 func TestHash(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	for range 50 {
 		b.do(submission(nil))

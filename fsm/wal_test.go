@@ -11,6 +11,7 @@ import (
 
 // TestPaceCheckpoints: little waits to be synced at a quiet node, and more at a busy one.
 func TestPaceCheckpoints(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, Config{})
 		longest := func(flushes, jobs int) (pages int64) {

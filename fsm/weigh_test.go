@@ -12,6 +12,7 @@ import (
 // TestTouches finds a command that names jobs and whose entry would not be bounded by
 // how large they are.
 func TestTouches(t *testing.T) {
+	t.Parallel()
 	b := setup(t, Config{})
 	id := b.do(submission(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*largeRow) + `"`) })).Job
 	for _, k := range command.Kinds() {

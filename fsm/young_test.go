@@ -13,6 +13,7 @@ import (
 // TestYoung follows jobs that are open at a flush between which and the one before more have
 // ended: they are in no list yet, in no copy, and not lost with the process.
 func TestYoung(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupNewest(t)
 		count := func(db *sql.DB, table string) (n int) {

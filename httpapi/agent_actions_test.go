@@ -11,6 +11,7 @@ import (
 )
 
 func TestAgentActions(t *testing.T) {
+	t.Parallel()
 	b := callBundle(t) // a1 and a2 with env=prod, a3 with env=test
 	agent := func(r *reply) (a AgentInfo) {
 		t.Helper()

@@ -11,6 +11,7 @@ import (
 )
 
 func TestLargeFleet(t *testing.T) {
+	t.Parallel()
 	const size = 1100
 	b := setup(t)
 	var fleet []command.Command

@@ -26,6 +26,7 @@ func sumText(b []byte) string {
 }
 
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	c.content = bytes.Repeat([]byte("0123456789"), 300_000)
 	r := b.post("/v1/cluster/backup", "").want(200)
@@ -45,6 +46,7 @@ func TestBackup(t *testing.T) {
 // TestBackup_one_at_a_time: each is a whole copy on the disk for as long as a client
 // reads.
 func TestBackup_one_at_a_time(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), "b"))
 	if err != nil {
@@ -60,6 +62,7 @@ func TestBackup_one_at_a_time(t *testing.T) {
 }
 
 func TestPieceDeadline(t *testing.T) {
+	t.Parallel()
 	begun := time.Now()
 	for _, tt := range []struct {
 		since time.Duration
@@ -80,6 +83,7 @@ func TestPieceDeadline(t *testing.T) {
 
 // TestBackup_that_breaks_off is seen by the client as an answer that broke off.
 func TestBackup_that_breaks_off(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	path := filepath.Join(t.TempDir(), "b")
 	c.backup = func() (*os.File, error) {
@@ -123,6 +127,7 @@ func TestBackup_that_breaks_off(t *testing.T) {
 }
 
 func TestRestore(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	file := bytes.Repeat([]byte("abcdefghij"), 200_000)
 	const target = "/v1/cluster/restore?confirm=true"
@@ -162,6 +167,7 @@ func TestRestore(t *testing.T) {
 
 // TestRestore_is_one_at_a_time and goes on when the client leaves.
 func TestRestore_is_one_at_a_time(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	entered, leave := make(chan struct{}), make(chan struct{})
 	c.restoring = func(ctx context.Context) {
@@ -191,6 +197,7 @@ func TestRestore_is_one_at_a_time(t *testing.T) {
 }
 
 func TestRestore_of_a_body_that_breaks_off(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	done := make(chan struct{})
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -220,6 +227,7 @@ func TestRestore_of_a_body_that_breaks_off(t *testing.T) {
 }
 
 func TestRestore_leaves_room_on_the_disk(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
 	r.Host, r.ContentLength = "localhost", 1<<40 // more than the disk has
@@ -237,6 +245,7 @@ func TestRestore_leaves_room_on_the_disk(t *testing.T) {
 }
 
 func TestByteText(t *testing.T) {
+	t.Parallel()
 	for n, want := range map[int64]string{0: "0 B", 999: "999 B", 1000: "1.0 kB", 12_345: "12 kB", 1_500_000: "1.5 MB", 2_000_000_000: "2.0 GB", 1 << 60: "1.2 EB"} {
 		if got := byteText(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)

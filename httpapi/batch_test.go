@@ -9,6 +9,7 @@ import (
 )
 
 func TestBatch(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const three = `[{"type":"echo"},{"type":"echo","priority":99},{"type":"echo","idempotency_key":"k"}]`
 	var a BatchAnswer
@@ -38,6 +39,7 @@ func TestBatch(t *testing.T) {
 }
 
 func TestBatch_with_the_jobs(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	large := `{"type":"large","payload":"` + strings.Repeat("x", maxPageBytes-2) + `"}`
 	for _, target := range []string{"/v1/jobs/batch", "/v1/jobs/batch?atomic=true"} {
@@ -62,6 +64,7 @@ func TestBatch_with_the_jobs(t *testing.T) {
 }
 
 func TestBatch_as_rows(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	headers := []string{"Prefer", "return=representation", "Accept", job.RowsMediaType + ", application/json"}
 	r := b.post("/v1/jobs/batch", `[{"type":"a","idempotency_key":"k"},{"type":"b","payload":2}]`, headers...).want(200)
@@ -79,6 +82,7 @@ func TestBatch_as_rows(t *testing.T) {
 }
 
 func TestBatch_atomic(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	var a BatchAnswer
 	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b"}]`).want(200).into(&a)
@@ -102,6 +106,7 @@ func TestBatch_atomic(t *testing.T) {
 }
 
 func TestBatch_NDJSON(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	body := `{"type":"echo"}` + "\n\n" + `{"type":` + "\r\n" + "{\"type\":\"\xff\"}\n" + ` {"type":"echo"}`
 	var a BatchAnswer
@@ -125,6 +130,7 @@ func TestBatch_NDJSON(t *testing.T) {
 }
 
 func TestBatch_bad_input(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	many := "[" + strings.Repeat(`{"type":"a"},`, job.MaxBatch) + `{"type":"a"}]`
 	tests := []struct {

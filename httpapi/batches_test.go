@@ -19,6 +19,7 @@ func (r *reply) batch() *CreatedBatch {
 }
 
 func TestBatches(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	if got := fieldNames(typeOf[BatchBody]()); !slices.Equal(got, batchNames) {
 		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchNames)
@@ -56,6 +57,7 @@ func TestBatches(t *testing.T) {
 }
 
 func TestBatches_refused(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, tc := range []struct{ name, body, pointer, code string }{
 		{"an unknown field", `{"job":[]}`, "/job", "unknown_field"},
@@ -83,6 +85,7 @@ func TestBatches_refused(t *testing.T) {
 }
 
 func TestBatches_adding(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	x := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").want(201).batch()
 	if again := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").want(201).batch(); again.ID != x.ID {
@@ -118,6 +121,7 @@ func TestBatches_adding(t *testing.T) {
 }
 
 func TestBatches_wait(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	x := b.post("/v1/batches", `{"jobs":[{"type":"echo"}]}`).want(201).batch()
 	done := make(chan *reply)
@@ -129,6 +133,7 @@ func TestBatches_wait(t *testing.T) {
 }
 
 func TestBatches_list(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for i := range 5 {
 		b.post("/v1/batches", fmt.Sprintf(`{"open":%v,"description":"Number %d"}`, i%2 == 0, i)).want(201)
@@ -153,6 +158,7 @@ func TestBatches_list(t *testing.T) {
 
 // TestBatches_explain: every reason names what to change, and after the change it is gone.
 func TestBatches_explain(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	x := b.post("/v1/batches", `{"open":true}`).want(201).batch()
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)

@@ -13,6 +13,7 @@ import (
 
 // TestCallLines makes many calls in one request.
 func TestCallLines(t *testing.T) {
+	t.Parallel()
 	b := callBundle(t)
 	var lines strings.Builder
 	for i := range 2 * callsAtOnce {
@@ -67,6 +68,7 @@ func TestCallLines(t *testing.T) {
 
 // TestCallLines_over_one_connection asks again after each answer, and hangs up.
 func TestCallLines_over_one_connection(t *testing.T) {
+	t.Parallel()
 	b := callBundle(t)
 	url := b.serve()
 	in, out := io.Pipe()

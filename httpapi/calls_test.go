@@ -76,6 +76,7 @@ func callBundle(t *testing.T) *testBundle {
 }
 
 func TestCallAgent(t *testing.T) {
+	t.Parallel()
 	b := callBundle(t)
 	const at = "/v1/agents/a1/call/"
 	if r := b.send("POST", at+"echo", `{"a": 1}`).want(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
@@ -102,6 +103,7 @@ func TestCallAgent(t *testing.T) {
 }
 
 func TestCallAgents(t *testing.T) {
+	t.Parallel()
 	b := callBundle(t)
 	ask := func(query string) (res CallResult, who []string) {
 		t.Helper()

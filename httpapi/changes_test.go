@@ -59,6 +59,7 @@ func gathered(next func() Changes, done func(sum *Changes) bool) *Changes {
 }
 
 func TestChanges(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.propose(&command.SetNamespace{Name: "team-a"})
 	next := followed(b, "/v1/changes?every=100ms&namespace=default")
@@ -76,6 +77,7 @@ func TestChanges(t *testing.T) {
 
 // TestChanges_names_a_bounded_number: a message stays small however much happens.
 func TestChanges_names_a_bounded_number(t *testing.T) {
+	t.Parallel()
 	c := &changes{}
 	for id := range job.ID(3 * mostChanged) {
 		c.add(&job.Event{Type: job.JobSubmitted, Subject: job.Subject{Kind: job.KindJob, ID: id + 1}})
@@ -95,6 +97,7 @@ func TestChanges_names_a_bounded_number(t *testing.T) {
 }
 
 func TestChanges_refuses(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.get("/v1/changes", "Accept", "text/csv").problem(406, "not_acceptable")
 	b.get("/v1/changes").want(200)

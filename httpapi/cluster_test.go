@@ -104,6 +104,7 @@ func withCluster(t *testing.T) (*testBundle, *testCluster) {
 }
 
 func TestCluster_asks_what_is_asked_for(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	for _, tt := range []struct{ path, body, want, answer string }{
 		{"join", `{"address":"10.0.0.2:7701"}`, "join 10.0.0.2:7701", `"members":[`},
@@ -131,6 +132,7 @@ func TestCluster_asks_what_is_asked_for(t *testing.T) {
 }
 
 func TestCluster_refuses_what_is_wrong(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	for _, tt := range []struct{ path, body, code, pointer string }{
 		{"join", `{"address":"here"}`, "invalid_value", "/address"},
@@ -158,6 +160,7 @@ func TestCluster_refuses_what_is_wrong(t *testing.T) {
 }
 
 func TestCluster_says_what_went_wrong(t *testing.T) {
+	t.Parallel()
 	b, c := withCluster(t)
 	c.err = job.Errorf(job.Conflict, "last_voter", "this is the only voter")
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot"} {
@@ -186,6 +189,7 @@ func TestCluster_says_what_went_wrong(t *testing.T) {
 }
 
 func TestCluster_of_a_node_without_one(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot", "restore"} {
 		b.post("/v1/cluster/"+path, "").problem(409, "node_alone")
@@ -197,6 +201,7 @@ func TestCluster_of_a_node_without_one(t *testing.T) {
 // TestNoCluster asks a node for everything that belongs to no cluster yet: it has
 // nothing, and must not say that there is nothing.
 func TestNoCluster(t *testing.T) {
+	t.Parallel()
 	empty, err := fsm.Open(t.Context(), fsm.Config{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -231,6 +236,7 @@ func TestNoCluster(t *testing.T) {
 }
 
 func TestReady(t *testing.T) {
+	t.Parallel()
 	draining := false
 	b := setup(t, func(c *Config) {
 		c.Draining = func() bool { return draining }
@@ -281,6 +287,7 @@ func TestReady(t *testing.T) {
 }
 
 func TestOverloaded_asks_to_come_back(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.node.fail(job.Errorf(job.Overloaded, "overloaded", "a follower is far behind"))
 	r := b.post("/v1/jobs", `{"type":"echo"}`)
@@ -293,6 +300,7 @@ func TestOverloaded_asks_to_come_back(t *testing.T) {
 // TestReads_on_a_follower: what was recorded through another node a moment ago is
 // found, and a read can ask for everything that was.
 func TestReads_on_a_follower(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	late := job.ID(0)
 	b.node.onRead = func(context.Context) error {

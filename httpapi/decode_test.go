@@ -14,6 +14,7 @@ import (
 )
 
 func TestSubmit_bad_input(t *testing.T) {
+	t.Parallel()
 	labels := func(n int) string {
 		var b strings.Builder
 		for i := range n {
@@ -125,6 +126,7 @@ func TestSubmit_bad_input(t *testing.T) {
 }
 
 func TestSubmit_says_everything_that_is_wrong(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	p := b.post("/v1/jobs", `{"typ":"echo","priority":-1,"tags":7}`).problem(400, "invalid_request")
 	var got []string
@@ -137,6 +139,7 @@ func TestSubmit_says_everything_that_is_wrong(t *testing.T) {
 }
 
 func TestSubmit_bad_headers(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const good = `{"type":"echo"}`
 	tests := []struct {
@@ -176,6 +179,7 @@ func TestSubmit_bad_headers(t *testing.T) {
 // TestSubmission_fields gives every field of the table a value that it takes, and finds it
 // in what is read, in the OpenAPI document, and among the flags of the CLI.
 func TestSubmission_fields(t *testing.T) {
+	t.Parallel()
 	doc, _ := document(t, setup(t))
 	values := map[reflect.Type]string{
 		typeOf[string](): `"x"`, typeOf[int](): `1`, typeOf[job.Duration](): `"1h"`, typeOf[job.Time](): `"2100-01-01T00:00:00Z"`, typeOf[job.JSON](): `{}`,
@@ -285,6 +289,7 @@ func FuzzScan(f *testing.F) {
 }
 
 func TestUnknownRoutes(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	tests := []struct {
 		method, path string
@@ -318,6 +323,7 @@ func TestUnknownRoutes(t *testing.T) {
 }
 
 func TestUnknownParameters(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	tests := []struct{ target, code, pointer, detail string }{
 		{"/v1/jobs?stat=failed", "unknown_parameter", "?stat", `did you mean "state"?`},

@@ -41,6 +41,7 @@ func writesFirst(t *testing.T, addr, path string, body int) (*http.Response, Pro
 }
 
 func TestRefusal_of_a_body_that_is_not_read(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Room.Bodies = memory.NewPool("bodies", 1<<20) })
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
@@ -70,6 +71,7 @@ func TestRefusal_of_a_body_that_is_not_read(t *testing.T) {
 // A client that announces a body and does not send it is answered, and does not hold its
 // connection for long.
 func TestRefusal_of_a_body_that_does_not_come(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.drainTime = 50 * time.Millisecond
 	srv := httptest.NewServer(b.API)
@@ -102,6 +104,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func (*endless) Close() error { return nil }
 
 func TestRefusal_reads_a_bounded_part(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	body := new(endless)
 	r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", body)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestExplain(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	explain := func(id job.ID) Explanation {
 		t.Helper()

@@ -13,6 +13,7 @@ import (
 )
 
 func TestParseFilter(t *testing.T) {
+	t.Parallel()
 	now := job.Time(1_800_000_000_000)
 	at := func(s string) job.Time {
 		var v job.Time
@@ -95,6 +96,7 @@ func FuzzParseFilter(f *testing.F) {
 }
 
 func TestCursor(t *testing.T) {
+	t.Parallel()
 	for _, id := range []job.ID{1, 42, 1<<63 - 1} {
 		text := encodeCursor(id, "jobs?state=failed")
 		if got, ok := decodeCursor(text, "jobs?state=failed"); !ok || got != id {
@@ -135,6 +137,7 @@ func FuzzDecodeCursor(f *testing.F) {
 }
 
 func TestListJobs(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	var list JobList
 	b.get("/v1/jobs").want(200).into(&list)
@@ -194,6 +197,7 @@ func TestListJobs(t *testing.T) {
 }
 
 func TestListJobs_large_payloads(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	large := job.JSON(`"` + strings.Repeat("x", 1_000_000) + `"`)
 	for range 8 {

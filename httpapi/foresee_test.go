@@ -12,6 +12,7 @@ import (
 
 // TestForesee compares what is said of submissions with what becomes of them.
 func TestForesee(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.waits[0] = nil // an agent is free
 	dead, open := b.die(), b.submit()
@@ -78,6 +79,7 @@ func TestForesee(t *testing.T) {
 }
 
 func TestForesee_says_what_the_leader_knows(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	ask := func(body string) (x Foreseen) {
 		t.Helper()

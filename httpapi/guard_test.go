@@ -14,6 +14,7 @@ import (
 )
 
 func TestGuard_host(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Hosts = []string{"orrery.test"} })
 	for _, host := range []string{
 		"127.0.0.1", "127.0.0.1:7700", "127.9.9.9:80", "localhost", "LOCALHOST:7700", "dev.localhost:1", "localhost.", "[::1]:7700", "[::1]",
@@ -43,6 +44,7 @@ func TestGuard_host(t *testing.T) {
 
 // TestActor finds in every command which token its request came with.
 func TestActor(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	with := []string{"Authorization", "Bearer secret"}
 	clear(b.node.actors) // of what prepared the machine
@@ -72,6 +74,7 @@ func TestActor(t *testing.T) {
 
 // TestRoutes_name_a_permission that fits what they do.
 func TestRoutes_name_a_permission(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for i := range b.routes {
 		rt := &b.routes[i]
@@ -95,6 +98,7 @@ func TestRoutes_name_a_permission(t *testing.T) {
 }
 
 func TestGuard_cross_origin(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const good = `{"type":"echo"}`
 	refused := [][]string{
@@ -126,6 +130,7 @@ func TestGuard_cross_origin(t *testing.T) {
 }
 
 func TestGuard_token(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	tests := []struct{ name, header, code string }{
 		{"none", "", "no_token"},
@@ -157,6 +162,7 @@ func TestGuard_token(t *testing.T) {
 }
 
 func TestInternalErrorsAreConcealed(t *testing.T) {
+	t.Parallel()
 	var log strings.Builder
 	b := setup(t, func(c *Config) { c.Log = textLog(&log) })
 	for _, err := range []error{
@@ -178,6 +184,7 @@ func TestInternalErrorsAreConcealed(t *testing.T) {
 }
 
 func TestPanicsAreAnswered(t *testing.T) {
+	t.Parallel()
 	var log strings.Builder
 	b := setup(t, func(c *Config) { c.Log = textLog(&log) })
 	b.register(b.mux, []route{{method: "GET", path: "/boom", permission: access.Public, handle: func(*response, *http.Request, *query) error { panic("secret") }}})
@@ -200,6 +207,7 @@ func TestPanicsAreAnswered(t *testing.T) {
 }
 
 func TestStatusOfEveryKind(t *testing.T) {
+	t.Parallel()
 	want := map[job.ErrorKind]int{
 		job.Internal: 500, job.Invalid: 400, job.NotFound: 404, job.Conflict: 409, job.Mismatch: 422, job.TooLarge: 413,
 		job.Unauthorized: 401, job.Forbidden: 403, job.Unavailable: 503, job.Overloaded: 429, job.Unknown: 504,
@@ -212,6 +220,7 @@ func TestStatusOfEveryKind(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.post("/v1/jobs", `{"type":"echo"}`).want(201)
 	b.post("/v1/jobs", `{`).want(400)
@@ -232,6 +241,7 @@ func TestMetrics(t *testing.T) {
 }
 
 func TestHealth(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	var h Health
 	b.get("/healthz").want(200).into(&h)

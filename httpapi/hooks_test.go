@@ -13,6 +13,7 @@ import (
 )
 
 func TestWebhook(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) {
 		c.Secret = func(name string) ([]byte, error) {
 			if name != "s" {

@@ -10,6 +10,7 @@ import (
 
 // TestJobActions_if_match: an action is done only on the revision that the client has seen.
 func TestJobActions_if_match(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	path := "/v1/jobs/" + id.String()

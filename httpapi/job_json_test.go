@@ -40,6 +40,7 @@ func fillIn(v reflect.Value) {
 
 // TestAppendJSON compares with encoding/json byte for byte: with no field set, each alone, and all.
 func TestAppendJSON(t *testing.T) {
+	t.Parallel()
 	j := &job.Job{Spec: new(job.Spec)}
 	answer := &BatchAnswer{Items: make([]BatchItem, 1)}
 	check := func() {

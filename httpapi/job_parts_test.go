@@ -8,6 +8,7 @@ import (
 )
 
 func TestJobParts(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 	at := "/v1/jobs/" + id.String()

@@ -13,6 +13,7 @@ import (
 
 // TestJobStream_missingEnd reads the stream of a job whose output nobody has any more.
 func TestJobStream_missingEnd(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), Next: job.Completed, Outcome: job.OutcomeCompleted, Sent: 500})
@@ -43,6 +44,7 @@ func (h *busyHub) Output(_ context.Context, _ string, _ agentconn.OutputOptions,
 
 // TestJobStream_busy reads the end of an output from a node that is asked for many at once.
 func TestJobStream_busy(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.API.hub = &busyHub{localHub: localHub{b.hub}}
 	id := b.submit()

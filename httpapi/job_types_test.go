@@ -13,6 +13,7 @@ import (
 )
 
 func TestTypeResource(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const body = `{"description":"mail","schema":{"type":"object","required":["to"]},"defaults":{"queue":"mail","priority":0,"timeout":"30s","tags":["m"]},` +
 		`"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}],"retention":{"failed":"90d"}}`
@@ -61,6 +62,7 @@ func TestTypeResource(t *testing.T) {
 }
 
 func TestTypeResource_refuses(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for body, want := range map[string]string{
 		`{"schema":{"type":"strin"}}`:                             "/schema/type",
@@ -85,6 +87,7 @@ func TestTypeResource_refuses(t *testing.T) {
 
 // TestTypes_decideOnSubmissions submits jobs of a type with a schema and defaults.
 func TestTypes_decideOnSubmissions(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.send("PUT", "/v1/types/email.send", `{"schema":{"type":"object","required":["to"],"properties":{"to":{"type":"string"}}},
 		"defaults":{"queue":"mail","max_attempts":3,"retry":{"backoff":"fixed","initial":"5s"}}}`).want(http.StatusCreated)
@@ -122,6 +125,7 @@ func TestTypes_decideOnSubmissions(t *testing.T) {
 
 // TestTypes_decideOnSchedules compares the job of a schedule with its type.
 func TestTypes_decideOnSchedules(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.send("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).want(http.StatusCreated)
 	const bad = `{"expressions":"@daily","template":{"type":"report","payload":{}}}`
@@ -149,6 +153,7 @@ func TestTypes_decideOnSchedules(t *testing.T) {
 
 // TestJobTypeBody compares what is read with what the document says.
 func TestJobTypeBody(t *testing.T) {
+	t.Parallel()
 	fields := func(x any) (names []string) {
 		for f := range reflect.TypeOf(x).Fields() {
 			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -165,6 +170,7 @@ func TestJobTypeBody(t *testing.T) {
 }
 
 func TestPauseJobs(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	path := "/v1/jobs/" + id.String()
@@ -190,6 +196,7 @@ func TestPauseJobs(t *testing.T) {
 }
 
 func TestRetentionRoutes(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	var q Queue
 	b.send("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).want(http.StatusOK).into(&q)
@@ -216,6 +223,7 @@ func TestRetentionRoutes(t *testing.T) {
 }
 
 func TestSystemLimits(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	var all SystemLimits
 	b.get("/v1/limits/system").want(http.StatusOK).into(&all)

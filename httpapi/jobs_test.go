@@ -12,6 +12,7 @@ import (
 )
 
 func TestGetJob(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	r := b.get("/v1/jobs/" + id.String()).want(200)
@@ -31,6 +32,7 @@ func TestGetJob(t *testing.T) {
 }
 
 func TestGetJob_waits(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	got := make(chan *reply, 1)
@@ -52,6 +54,7 @@ func TestGetJob_waits(t *testing.T) {
 // TestIndexCoversTheBody reads on at the index of an answer that showed a newer row
 // than its own command had made: the next read may not show an older one.
 func TestIndexCoversTheBody(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	again := func() (rev, index uint64) {
@@ -71,6 +74,7 @@ func TestIndexCoversTheBody(t *testing.T) {
 }
 
 func TestGetJob_waits_for_a_change(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	r := b.get("/v1/jobs/" + id.String()).want(200)
@@ -109,6 +113,7 @@ func TestGetJob_waits_for_a_change(t *testing.T) {
 }
 
 func TestClose_lets_waiting_requests_answer(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	got := make(chan *reply, 1)
@@ -121,6 +126,7 @@ func TestClose_lets_waiting_requests_answer(t *testing.T) {
 }
 
 func TestJobActions(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	later := func(s *job.Spec) { s.RunAt = job.At(time.Now().Add(time.Hour)) }
 	id := b.submit(later)
@@ -161,6 +167,7 @@ func TestJobActions(t *testing.T) {
 }
 
 func TestQueues(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.submit()
 	b.submit(func(s *job.Spec) { s.Queue = "mail/out:eu" })
@@ -189,6 +196,7 @@ func TestQueues(t *testing.T) {
 }
 
 func TestAgents(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	var list AgentList
 	if b.get("/v1/agents").want(200).into(&list); list.Agents == nil || len(list.Agents) != 0 {
@@ -217,6 +225,7 @@ func TestAgents(t *testing.T) {
 }
 
 func TestDeadLetters(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	mail := func(s *job.Spec) { s.Type, s.Queue = "mail", "out" }
 	var ids []job.ID
@@ -262,6 +271,7 @@ func TestDeadLetters(t *testing.T) {
 }
 
 func TestDeadLetters_many(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const n = deadChunk + 20
 	agent := job.Agent{ID: "a1", Name: "a1", Slots: 9999, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}}, Status: job.AgentReady, Session: "s1", Node: "n1"}
@@ -279,6 +289,7 @@ func TestDeadLetters_many(t *testing.T) {
 }
 
 func TestDeadLetters_bad_input(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	tests := []struct{ name, path, body, code, pointer string }{
 		{"nothing selected", "purge", `{}`, "invalid_value", ""},
@@ -322,6 +333,7 @@ func TestDeadLetters_bad_input(t *testing.T) {
 }
 
 func TestListJobs_in_brief(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 	b.finish(id, b.dispatch(id), job.Completed)

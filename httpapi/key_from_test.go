@@ -20,6 +20,7 @@ func keysOf(s *job.Spec) (keys []string) {
 }
 
 func TestKeyFrom(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const tenant = `"\"tenant:\" + payload.tenant"`
 	keys := func(r *reply) []string { return keysOf(r.job().Spec) }
@@ -58,6 +59,7 @@ func TestKeyFrom(t *testing.T) {
 }
 
 func TestKeyFrom_in_schedules(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	run := func() []string {
 		t.Helper()
@@ -83,6 +85,7 @@ func TestKeyFrom_in_schedules(t *testing.T) {
 }
 
 func TestKeyFrom_refuses(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, tt := range []struct {
 		name, target, body, pointer, detail string

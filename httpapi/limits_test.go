@@ -10,6 +10,7 @@ import (
 )
 
 func TestLimits(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	limit := func(r *reply) (l Limit) {
 		t.Helper()
@@ -37,6 +38,7 @@ func TestLimits(t *testing.T) {
 }
 
 func TestPauseLimit(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	limit := func(target, body string) (l Limit) {
 		t.Helper()

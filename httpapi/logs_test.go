@@ -25,6 +25,7 @@ func lines(first int64, texts ...string) []job.LogLine {
 }
 
 func TestLogs(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
@@ -83,6 +84,7 @@ func TestLogs(t *testing.T) {
 }
 
 func TestLogs_cut(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
@@ -169,6 +171,7 @@ func (b *testBundle) give(c *websocket.Conn, session string, id job.ID, fence jo
 }
 
 func TestLogs_follow(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Hub = nil })
 	sessions := make(chan string, 10)
 	b.hub = agentconn.New(agentconn.Config{Node: "n1", ToLeader: func(envs []wire.Envelope) {

@@ -13,6 +13,7 @@ import (
 // Whatever may be made under a name can be reached by it afterwards, and what can't be
 // reached can't be made.
 func TestNames_that_are_accepted_can_be_reached(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for name, good := range map[string]bool{
 		"plain": true, "a.b": true, "...": true, ".hidden": true, "team/app": true, "a/b/c": true, "x@y:z": true, "-": true,

@@ -9,6 +9,7 @@ import (
 )
 
 func TestNamespaces_ofEveryRoute(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, rt := range b.routes {
 		target := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.path)
@@ -26,6 +27,7 @@ func TestNamespaces_ofEveryRoute(t *testing.T) {
 }
 
 func TestNamespaces_default(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.post("/v1/jobs?namespace=default", `{"type":"echo"}`).want(201)
 	b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").want(201)

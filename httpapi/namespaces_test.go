@@ -9,6 +9,7 @@ import (
 )
 
 func TestNamespaceResource(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	var n Namespace
 	b.send("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).want(201).into(&n)
@@ -38,6 +39,7 @@ func TestNamespaceResource(t *testing.T) {
 
 // TestNamespaces_apart looks from one namespace for what is in another.
 func TestNamespaces_apart(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.send("PUT", "/v1/namespaces/team-a", "").want(201)
 	const here, there = "", "?namespace=team-a"

@@ -12,6 +12,7 @@ import (
 
 // TestProblem_says_the_first_fault: whoever reads only the detail knows what to change.
 func TestProblem_says_the_first_fault(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, tc := range []struct{ name, method, target, body, want string }{
 		{"a parameter", "GET", "/v1/jobs?stat=failed", "", `stat is not a parameter here; did you mean "state"?`},
@@ -43,6 +44,7 @@ func problemIn(t *testing.T, r *reply) *Problem {
 
 // TestGet_unchanged: whoever has an answer already is told so in a few bytes.
 func TestGet_unchanged(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.die()
 	b.put("/v1/schedules/s", nightly).want(201)
@@ -71,6 +73,7 @@ func TestGet_unchanged(t *testing.T) {
 }
 
 func TestHome_leads_to_the_documentation(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	if r := b.get("/").want(302); r.header.Get("Location") != "/docs" {
 		t.Errorf("Location %q", r.header.Get("Location"))
@@ -81,6 +84,7 @@ func TestHome_leads_to_the_documentation(t *testing.T) {
 }
 
 func TestUnrouted_names_the_nearest(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for path, want := range map[string]string{
 		"/v1/jobs/42/log":          "/v1/jobs/42/logs",
@@ -101,6 +105,7 @@ func TestUnrouted_names_the_nearest(t *testing.T) {
 
 // TestHead_works on everything that can be read at once.
 func TestHead_works(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.die()
 	b.put("/v1/schedules/s", nightly).want(201)
@@ -126,6 +131,7 @@ func TestHead_works(t *testing.T) {
 }
 
 func TestLabels_as_made_clients_send_them(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"prod"}}`).want(201)
 	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"test"}}`).want(201)
@@ -150,6 +156,7 @@ var schemaWords = []string{
 // TestOpenAPI_for_generators holds the document against what linters and generators of
 // clients want.
 func TestOpenAPI_for_generators(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	doc, raw := document(t, b)
 	var all map[string]any
@@ -218,6 +225,7 @@ func checkRefusals(t *testing.T, at, path string, op *openAPIOperation) {
 
 // TestDocs_have_the_payloads_of_built_in_handlers, every field of them.
 func TestDocs_have_the_payloads_of_built_in_handlers(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	_, raw := document(t, b)
 	text, err := os.ReadFile("../docs/handlers.md")

@@ -61,6 +61,7 @@ func document(t *testing.T, b *testBundle) (*openAPIDocument, []byte) {
 // TestOpenAPI_lists_every_route compares the mux with the document, in both
 // directions.
 func TestOpenAPI_lists_every_route(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	doc, _ := document(t, b)
 	var listed []string
@@ -108,6 +109,7 @@ func TestOpenAPI_lists_every_route(t *testing.T) {
 }
 
 func TestOpenAPI_is_valid(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	doc, raw := document(t, b)
 	if doc.OpenAPI != "3.1.0" || doc.Info.Title == "" || doc.Info.Version != "1.2.3" {
@@ -183,6 +185,7 @@ func checkDocumented(t *testing.T, at, path string, op *openAPIOperation) {
 
 // TestOpenAPI_describes_what_is_sent holds answers against their schemas.
 func TestOpenAPI_describes_what_is_sent(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Cluster = newTestCluster() })
 	doc, _ := document(t, b)
 	id := b.die(func(s *job.Spec) {
@@ -357,6 +360,7 @@ func typeOfJSON(v any) string {
 }
 
 func TestDocs_need_no_network(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	r := b.get("/docs").want(200)
 	page := string(r.body)

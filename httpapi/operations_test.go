@@ -31,6 +31,7 @@ func (b *testBundle) lead() (stop func()) {
 }
 
 func TestOperations(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for range 3 {
 		b.submit(func(s *job.Spec) { s.Type = "mail" })
@@ -86,6 +87,7 @@ func TestOperations(t *testing.T) {
 }
 
 func TestOperations_bad_input(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, tt := range []struct{ name, body, code, pointer, detail string }{
 		{"no action", `{"filter":{}}`, "invalid_value", "/action", "is required"},
@@ -115,6 +117,7 @@ func TestOperations_bad_input(t *testing.T) {
 
 // TestDeadLetters_background has more dead letters redriven than a request waits for.
 func TestDeadLetters_background(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for range deadMost + 1 {
 		b.die()
@@ -142,6 +145,7 @@ func TestDeadLetters_background(t *testing.T) {
 }
 
 func TestPatchJob(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	path := "/v1/jobs/" + id.String()
@@ -189,6 +193,7 @@ func TestPatchJob(t *testing.T) {
 }
 
 func TestStats(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for range 2 {
 		b.die(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })

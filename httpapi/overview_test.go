@@ -9,6 +9,7 @@ import (
 )
 
 func TestOverview(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	b.finish(id, b.dispatch(id), job.Completed)
@@ -45,6 +46,7 @@ func TestOverview(t *testing.T) {
 }
 
 func TestOverview_warns_of_an_expiring_certificate(t *testing.T) {
+	t.Parallel()
 	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * certificateWarning: false} {
 		end := time.Now().Add(left)
 		b := setup(t, func(c *Config) { c.Expiry = func() time.Time { return end } })

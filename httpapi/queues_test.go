@@ -10,6 +10,7 @@ import (
 )
 
 func TestDeleteQueue(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	mail := func(s *job.Spec) { s.Queue = "mail/eu" }
 	id := b.submit(mail)
@@ -41,6 +42,7 @@ func TestDeleteQueue(t *testing.T) {
 }
 
 func TestResumeQueue_unknown(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	p := b.post("/v1/queues/nowhere/resume", "").problem(404, "queue_not_found")
 	if p.Detail != `there is no queue "nowhere"` {
@@ -61,6 +63,7 @@ func (n removingNode) Propose(ctx context.Context, items ...command.Item) ([]com
 }
 
 func TestPauseQueue_removedMeanwhile(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Node = removingNode{c.Node.(*testNode)} })
 	p := b.post("/v1/queues/mail/pause", "").problem(404, "queue_not_found")
 	if !strings.Contains(p.Detail, "was paused, and has been removed since") {

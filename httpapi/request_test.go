@@ -16,6 +16,7 @@ import (
 // TestRequest_reused sends another request with an id that was used, after each kind
 // of request.
 func TestRequest_reused(t *testing.T) {
+	t.Parallel()
 	const id = "the-id"
 	const dead = `{"filter":{}}`
 	requests := []struct{ name, method, target, body string }{
@@ -75,6 +76,7 @@ func TestRequest_reused(t *testing.T) {
 }
 
 func TestRequest_repeated(t *testing.T) {
+	t.Parallel()
 	t.Run("whatever the white space, the order of fields, and how long the answer may wait", func(t *testing.T) {
 		b := setup(t)
 		r := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":"x"}}`, "Orrery-Request-Id", "a").want(201)
@@ -144,6 +146,7 @@ func TestRequest_repeated(t *testing.T) {
 
 // TestRequest_late repeats requests that would be refused by now.
 func TestRequest_late(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		soon := time.Now().Add(time.Minute).UTC().Format(time.RFC3339)
@@ -184,6 +187,7 @@ func TestRequest_late(t *testing.T) {
 }
 
 func TestRequest_gone(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	j := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").want(201).job()
 	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", j.ID), "").want(200)
@@ -195,6 +199,7 @@ func TestRequest_gone(t *testing.T) {
 
 // TestRequest_deadLetters breaks a redrive off, and repeats it.
 func TestRequest_deadLetters(t *testing.T) {
+	t.Parallel()
 	for _, by := range []string{"filter", "ids"} {
 		t.Run(by, func(t *testing.T) {
 			b := setup(t)
@@ -233,6 +238,7 @@ func TestRequest_deadLetters(t *testing.T) {
 // TestRequest_everywhere looks for routes that change something and don't say that they
 // can be repeated.
 func TestRequest_everywhere(t *testing.T) {
+	t.Parallel()
 	// What isn't recorded by commands: nothing is changed, or it is asked for what shall
 	// be true, and may be asked twice.
 	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "callMany", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "makeBackup", "restoreBackup"}

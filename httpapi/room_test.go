@@ -41,6 +41,7 @@ func largeBody() string {
 }
 
 func TestRoom_for_bodies(t *testing.T) {
+	t.Parallel()
 	b, r := roomy(t)
 	b.post("/v1/jobs", largeBody()).want(201)
 	r.Bodies.Take(3 << 20)
@@ -56,6 +57,7 @@ func TestRoom_for_bodies(t *testing.T) {
 }
 
 func TestRoom_of_a_node_without_memory(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Room.Full = func() bool { return true } })
 	id := b.submit()
 	b.post("/v1/jobs", `{"type":"echo"}`).problem(429, "memory_full")
@@ -67,6 +69,7 @@ func TestRoom_of_a_node_without_memory(t *testing.T) {
 
 // TestRoom_is_taken_as_a_body_arrives: many may announce much and send little.
 func TestRoom_is_taken_as_a_body_arrives(t *testing.T) {
+	t.Parallel()
 	pool := memory.NewPool("bodies", 4<<20)
 	h := holds{room: &Room{Bodies: pool}}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
@@ -87,6 +90,7 @@ func TestRoom_is_taken_as_a_body_arrives(t *testing.T) {
 }
 
 func TestRoom_for_answers(t *testing.T) {
+	t.Parallel()
 	b, r := roomy(t)
 	for range 5 {
 		b.post("/v1/jobs", largeBody()).want(201)
@@ -119,6 +123,7 @@ func TestRoom_for_answers(t *testing.T) {
 }
 
 func TestRoom_for_streams(t *testing.T) {
+	t.Parallel()
 	b, r := roomy(t)
 	id := b.submit()
 	r.Streams.Take(4 * waitRoom)

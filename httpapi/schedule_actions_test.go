@@ -17,6 +17,7 @@ func (r *reply) ticks() *TickList {
 }
 
 func TestRunSchedule(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", `{"expressions":"@yearly","overlap":"skip","template":{"type":"echo","payload":{"a":1},"delay":"1h"}}`).want(201)
 	r := b.post("/v1/schedules/s/run", `{"reason":"data came late"}`, "Orrery-Request-Id", "r1").want(201)
@@ -44,6 +45,7 @@ func TestRunSchedule(t *testing.T) {
 }
 
 func TestRunSchedule_waits(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", nightly).want(201)
 	got := make(chan *reply, 1)
@@ -58,6 +60,7 @@ func TestRunSchedule_waits(t *testing.T) {
 }
 
 func TestPauseSchedule(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", nightly).want(201)
 	s := b.post("/v1/schedules/s/pause", `{"reason":"migration"}`).want(200).schedule()

@@ -21,6 +21,7 @@ func (r *reply) backfill() *BackfillAnswer {
 const everyHour = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z","overlap":"skip","template":{"type":"echo","payload":"x"}}`
 
 func TestBackfill(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", everyHour).want(201)
 	at := func(hour int) job.Time { return job.At(time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC)) }
@@ -93,6 +94,7 @@ func TestBackfill(t *testing.T) {
 }
 
 func TestBackfill_limits(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", strings.Replace(everyHour, "1h", "1s", 1)).want(201)
 	from := job.At(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
@@ -124,6 +126,7 @@ func TestBackfill_limits(t *testing.T) {
 // TestBackfill_fits_one_request holds the largest command and its answer against what
 // a follower can hand to the leader at once.
 func TestBackfill_fits_one_request(t *testing.T) {
+	t.Parallel()
 	times, ids := make([]job.Time, job.MaxBackfill), make([]job.ID, job.MaxBackfill)
 	for i := range times {
 		times[i], ids[i] = 253402300799999, 1<<62

@@ -28,6 +28,7 @@ func fieldNames(t reflect.Type) (names []string) {
 // TestSchedule_fields compares what the decoder reads with what the OpenAPI document
 // says, and with what answers have.
 func TestSchedule_fields(t *testing.T) {
+	t.Parallel()
 	if got := fieldNames(typeOf[ScheduleBody]()); !slices.Equal(got, scheduleNames()) {
 		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, scheduleNames())
 	}
@@ -101,6 +102,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 }
 
 func TestNameCursor(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"a", "a/b:c", strings.Repeat("x", job.MaxName)} {
 		text := encodeNameCursor(name, "schedules?")
 		if got, ok := decodeNameCursor(text, "schedules?"); !ok || got != name {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestPatchSchedule(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const full = `{"description":"d","expressions":["0 3 * * *","@every 1h"],"timezone":"Europe/Berlin","start":"2027-01-01T00:00:00Z",` +
 		`"exclude":["12-24"],"jitter":"5m","catch_up":{"policy":"all","window":"2h","max":7},"overlap":"skip",` +
@@ -59,6 +60,7 @@ func TestPatchSchedule(t *testing.T) {
 }
 
 func TestPatchSchedule_refuses(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", nightly).want(201)
 	rev := b.row("s").Rev
@@ -94,6 +96,7 @@ func TestPatchSchedule_refuses(t *testing.T) {
 
 // TestScheduleDocument: what an answer says of the definition is what PUT takes.
 func TestScheduleDocument(t *testing.T) {
+	t.Parallel()
 	spec := job.ScheduleSpec{
 		Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1_800_000_000_000, End: 1_900_000_000_000, Exclude: []string{"12-24"},
 		Jitter: 5, CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: job.Hour, Max: 3}, Overlap: job.OverlapCancelRunning,

@@ -12,6 +12,7 @@ import (
 )
 
 func TestPreviewSchedule(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	preview := func(body string) *PreviewAnswer {
 		t.Helper()
@@ -66,6 +67,7 @@ func TestPreviewSchedule(t *testing.T) {
 }
 
 func TestNextTicks(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", strings.Replace(everyHour, `"overlap"`, `"jitter":"10m","overlap"`, 1)).want(201)
 	next := func(query string) *NextTicks {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestTicks(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", everyHour).want(201)
 	row := b.row("s")
@@ -65,6 +66,7 @@ func TestTicks(t *testing.T) {
 }
 
 func TestTicks_are_late_by_the_clock(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", everyHour).want(201)
 	row := *b.row("s")
@@ -79,6 +81,7 @@ func TestTicks_are_late_by_the_clock(t *testing.T) {
 }
 
 func TestListSchedules(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, s := range []struct{ name, body string }{
 		{"report/daily", `{"expressions":"@daily","description":"For the Board","template":{"type":"report","queue":"slow","tags":["a","b"]}}`},
@@ -143,6 +146,7 @@ func TestListSchedules(t *testing.T) {
 
 // TestListSchedules_ends_a_page_early: large payloads don't add up.
 func TestListSchedules_ends_a_page_early(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	payload := `"` + strings.Repeat("x", 1<<20-2) + `"`
 	for i := range 6 {
@@ -156,6 +160,7 @@ func TestListSchedules_ends_a_page_early(t *testing.T) {
 }
 
 func TestSchedules_in_other_lists(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", nightly).want(201)
 	b.put("/v1/schedules/t", nightly).want(201)
@@ -176,6 +181,7 @@ func TestSchedules_in_other_lists(t *testing.T) {
 }
 
 func TestSchedules_refuse_other_methods(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	if r := b.send(http.MethodPost, "/v1/schedules", nightly); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("%d %v", r.status, r.header)

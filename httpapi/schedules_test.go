@@ -43,6 +43,7 @@ func (b *testBundle) row(name string) *job.Schedule {
 }
 
 func TestPutSchedule(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	r := b.put("/v1/schedules/nightly", nightly).want(201)
 	s := r.schedule()
@@ -84,6 +85,7 @@ func TestPutSchedule(t *testing.T) {
 }
 
 func TestPutSchedule_conditions(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	changed := func(n int) string { return strings.Replace(nightly, `"a":1`, fmt.Sprintf(`"a":%d`, n), 1) }
 	b.put("/v1/schedules/s", nightly, "If-Match", "*").problem(412, "precondition_failed")
@@ -119,6 +121,7 @@ func TestPutSchedule_conditions(t *testing.T) {
 
 // TestPutSchedule_counts_from_now: only other times begin anew.
 func TestPutSchedule_counts_from_now(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	before := now()
 	b.put("/v1/schedules/s", nightly).want(201)
@@ -167,6 +170,7 @@ func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]comm
 }
 
 func TestSetSchedule_when_others_change_it_too(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	race := func(f func(try int) command.Command) { b.API.node = &racingNode{testNode: b.node, race: f} }
 	set := func(change func(*job.ScheduleSpec)) command.Command {
@@ -231,6 +235,7 @@ func TestSetSchedule_when_others_change_it_too(t *testing.T) {
 
 // TestSetSchedule_on_a_node_that_is_behind: what the leader knows counts.
 func TestSetSchedule_on_a_node_that_is_behind(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	spec := job.ScheduleSpec{Expressions: []string{"0 3 * * *"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
 	spec.Normalize()
@@ -259,6 +264,7 @@ func TestSetSchedule_on_a_node_that_is_behind(t *testing.T) {
 }
 
 func TestPutSchedule_says_everything_that_is_wrong(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	field := func(pointer, detail string) job.FieldError { return job.FieldError{Pointer: pointer, Detail: detail} }
 	tests := []struct {
@@ -330,6 +336,7 @@ func TestPutSchedule_says_everything_that_is_wrong(t *testing.T) {
 }
 
 func TestDeleteSchedule(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	tag := b.put("/v1/schedules/s", nightly).want(201).header.Get("ETag")
 	b.post("/v1/schedules/s/run", "").want(201)
@@ -349,6 +356,7 @@ func TestDeleteSchedule(t *testing.T) {
 }
 
 func TestSchedule_warns_when_nobody_takes_its_jobs(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	agent := job.Agent{ID: "a1", Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "report"}}, Status: job.AgentReady, Session: "s"}
 	warning := func(template string) string {

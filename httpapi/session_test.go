@@ -13,6 +13,7 @@ import (
 const browserAccept = "text/html,application/xhtml+xml,*/*;q=0.8"
 
 func TestHome_is_the_dashboard_for_browsers(t *testing.T) {
+	t.Parallel()
 	b := setup(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	r := b.get("/", "Accept", browserAccept).want(200)
 	if !strings.HasPrefix(r.header.Get("Content-Type"), "text/html") || !strings.Contains(string(r.body), "app.js") {
@@ -43,6 +44,7 @@ func cookieOf(b *testBundle, secret, origin string) string {
 }
 
 func TestSession(t *testing.T) {
+	t.Parallel()
 	const secret = `a "token"; with=all, kinds`
 	b := setup(t, func(c *Config) {
 		c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: secret})
@@ -90,6 +92,7 @@ func TestSession(t *testing.T) {
 
 // TestSession_without_tokens: whoever reaches such a node may do everything, and needs no cookie.
 func TestSession_without_tokens(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	if r := b.put(sessionPath, `{"token":"any"}`).want(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
 		t.Errorf("%v %s", r.header, r.body)

@@ -23,6 +23,7 @@ func (r *reply) setting(name string) (Settings, Setting) {
 }
 
 func TestSettings(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	r := b.get("/v1/settings").want(200)
 	all, x := r.setting("retention_failed")
@@ -54,6 +55,7 @@ func TestSettings(t *testing.T) {
 }
 
 func TestSettings_refused(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	tests := []struct {
 		name, body, pointer, detail string
@@ -87,6 +89,7 @@ func TestSettings_refused(t *testing.T) {
 
 // TestSettings_unknown names the nearest setting, or all of them.
 func TestSettings_unknown(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for body, want := range map[string]string{
 		`{"retention_complted":"1d"}`: `retention_complted is not a setting; did you mean "retention_completed"?`,

@@ -99,6 +99,7 @@ func (l *listener) want(name string) sse {
 }
 
 func TestEvents_page(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	other := b.submit(func(s *job.Spec) { s.Queue, s.Type = "other", "mail" })
@@ -153,6 +154,7 @@ func TestEvents_page(t *testing.T) {
 }
 
 func TestEvents_trimmed(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.submit()
 	index := uint64(b.dispatch(b.submit()))
@@ -173,6 +175,7 @@ func TestEvents_trimmed(t *testing.T) {
 }
 
 func TestEvents_follow_and_resume(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.submit() // before the stream: not shown
 	url := b.serve()
@@ -204,6 +207,7 @@ func TestEvents_follow_and_resume(t *testing.T) {
 }
 
 func TestEvents_follow_NDJSON(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	l := listen(t, b.serve()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
 	b.submit()
@@ -216,6 +220,7 @@ func TestEvents_follow_NDJSON(t *testing.T) {
 // TestSubscribed_keeps_alive: without news a comment goes out, and it carries how
 // far the feed was looked at.
 func TestSubscribed_keeps_alive(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []job.Event)
 		w := httptest.NewRecorder()
@@ -252,6 +257,7 @@ func (w *stuckWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 }
 
 func TestStream_stuck_client(t *testing.T) {
+	t.Parallel()
 	w := &stuckWriter{ResponseRecorder: httptest.NewRecorder()}
 	s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), typeSSE)
 	var err error
@@ -266,6 +272,7 @@ func TestStream_stuck_client(t *testing.T) {
 }
 
 func TestJobEvents(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	id := b.submit()
 	b.submit()
@@ -297,6 +304,7 @@ func TestJobEvents(t *testing.T) {
 
 // TestStreams_end_with_the_client leaves nothing behind.
 func TestStreams_end_with_the_client(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	url := b.serve()
 	id := b.submit()
@@ -315,6 +323,7 @@ func TestStreams_end_with_the_client(t *testing.T) {
 
 // TestStreams_of_a_token end with it, and with their client.
 func TestStreams_of_a_token(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
 	write := func(text string) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

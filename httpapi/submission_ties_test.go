@@ -12,6 +12,7 @@ import (
 )
 
 func TestUnique(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	first := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":true}`).want(http.StatusCreated).job()
 	r := b.post("/v1/jobs", `{"payload":{ "b":[2], "a":1 },"unique":{},"type":"echo","priority":9}`).want(http.StatusOK)
@@ -40,6 +41,7 @@ func TestUnique(t *testing.T) {
 }
 
 func TestUniqueDigest(t *testing.T) {
+	t.Parallel()
 	digest := func(body string) string {
 		t.Helper()
 		s, err := decodeSubmission(path{}, []byte(body))
@@ -81,6 +83,7 @@ func TestUniqueDigest(t *testing.T) {
 }
 
 func TestTies_bad_input(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, tt := range []struct{ body, pointer, detail string }{
 		{`"unique":1`, "/unique", "must be an object"},
@@ -120,6 +123,7 @@ func TestTies_bad_input(t *testing.T) {
 
 // TestCollect has everybody who waits hear of the end of the job that they share.
 func TestCollect(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	answers := make(chan *reply, 3)
 	for i := range cap(answers) {
@@ -145,6 +149,7 @@ func TestCollect(t *testing.T) {
 }
 
 func TestDependsOn(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	first := b.submit()
 	second := b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)).want(http.StatusCreated).job()
@@ -172,6 +177,7 @@ func TestDependsOn(t *testing.T) {
 }
 
 func TestExplain_ties(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	explain := func(body string) (x Explanation) {
 		t.Helper()

@@ -12,6 +12,7 @@ import (
 )
 
 func TestSubmit(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	before := job.At(time.Now())
 	r := b.post("/v1/jobs", `{
@@ -61,6 +62,7 @@ func TestSubmit(t *testing.T) {
 }
 
 func TestSubmit_idempotency(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const body = `{"type":"echo","payload":{"a":1,"b":[true,"x"]},"delay":"1h"}`
 	first := b.post("/v1/jobs", body, "Idempotency-Key", "k1").want(201).job()
@@ -111,6 +113,7 @@ func TestSubmit_idempotency(t *testing.T) {
 }
 
 func TestSubmit_repeated_request(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	first := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").want(201).job()
 	again := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").job()
@@ -120,6 +123,7 @@ func TestSubmit_repeated_request(t *testing.T) {
 }
 
 func TestSubmit_refused_by_the_cluster(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		err    error
 		status int
@@ -147,6 +151,7 @@ func TestSubmit_refused_by_the_cluster(t *testing.T) {
 }
 
 func TestSubmit_waits(t *testing.T) {
+	t.Parallel()
 	for _, how := range []struct{ name, target, header string }{
 		{"prefer", "/v1/jobs", "wait=30"},
 		{"prefer among others", "/v1/jobs", "respond-async, Wait=30; foo=bar"},
@@ -195,6 +200,7 @@ func TestSubmit_waits(t *testing.T) {
 }
 
 func TestSubmit_wait_that_is_too_short(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	j := b.post("/v1/jobs?wait=1ms", `{"type":"echo"}`).want(201).job()
 	if j.State != job.Pending {
@@ -203,6 +209,7 @@ func TestSubmit_wait_that_is_too_short(t *testing.T) {
 }
 
 func TestPrefersWait(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		header string
 		want   time.Duration
@@ -230,6 +237,7 @@ func TestPrefersWait(t *testing.T) {
 }
 
 func TestCanonical(t *testing.T) {
+	t.Parallel()
 	same := [][2]string{
 		{`{"a":1,"b":2}`, ` { "b" : 2 , "a" : 1 } `},
 		{`["\u0041"]`, `["A"]`},

@@ -9,6 +9,7 @@ import (
 
 // TestWatchers_share_a_subscription: many waiters, one look at each event.
 func TestWatchers_share_a_subscription(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []job.Event)
 		opened := 0

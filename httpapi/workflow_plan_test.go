@@ -10,6 +10,7 @@ import (
 )
 
 func TestPlanRun(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	b.put("/v1/workflows/deploy", `{"workflow":"deploy","input":{"n":{"type":"integer","default":2}},"steps":[
 		{"id":"a","job":"x"},{"id":"b","if":"${{ input.n > 5 }}","job":"x"},{"id":"c","if":"${{ steps.a.output.ok }}","job":"x"}]}`).want(201)
@@ -30,6 +31,7 @@ func TestPlanRun(t *testing.T) {
 }
 
 func TestValidateWorkflow_dry_run(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	const source = `{"workflow":"w","input":{"n":{"type":"integer","default":2}},"steps":[{"id":"a","if":"${{ input.n > 5 }}","job":"x"}]}`
 	for input, want := range map[string]string{`{}`: "skip", `{"n":6}`: "run"} {
@@ -45,6 +47,7 @@ func TestValidateWorkflow_dry_run(t *testing.T) {
 }
 
 func TestDiffWorkflow(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	for _, step := range []string{"one", "two", "three"} {
 		b.send(http.MethodPut, "/v1/workflows/w", "workflow: w\nsteps:\n  - job: "+step+"\n", "Content-Type", "application/yaml")
@@ -66,6 +69,7 @@ func TestDiffWorkflow(t *testing.T) {
 
 // TestWorkflowSchema has the schema know every field that a job step may have of a submission.
 func TestWorkflowSchema(t *testing.T) {
+	t.Parallel()
 	b := setup(t)
 	s, faults := schema.New(b.get("/v1/schemas/workflow.json").want(200).body)
 	if len(faults) > 0 {

@@ -30,6 +30,7 @@ func (b *bundle) found(t *testing.T, want string) {
 }
 
 func TestAudit(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name  string
 		wrong func(a *agent)

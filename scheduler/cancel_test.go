@@ -10,6 +10,7 @@ import (
 )
 
 func TestCancel(t *testing.T) {
+	t.Parallel()
 	cancelOf := func(p *player) *wire.Cancel {
 		for _, m := range p.got() {
 			if m.Cancel != nil {

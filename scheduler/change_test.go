@@ -9,6 +9,7 @@ import (
 )
 
 func TestChangedJob(t *testing.T) {
+	t.Parallel()
 	set := func(b *bundle, id job.ID, c job.Change) { b.record(&command.SetJob{Job: id, Set: c}) }
 
 	t.Run("in another queue it goes to the agents of that one", func(t *testing.T) {

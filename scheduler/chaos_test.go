@@ -171,6 +171,7 @@ func (c *chaos) step() {
 }
 
 func TestChaos_keepsThePromises(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			play(t, Config{}, func(b *bundle) {

@@ -26,6 +26,7 @@ func (v *voters) confirm(context.Context, uint64) error {
 
 // TestConfirm is about a leader that may have been deposed without knowing it.
 func TestConfirm(t *testing.T) {
+	t.Parallel()
 	on := func(t *testing.T, f func(b *bundle, v *voters)) {
 		t.Helper()
 		v := new(voters)

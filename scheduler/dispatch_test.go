@@ -10,6 +10,7 @@ import (
 )
 
 func TestDispatch(t *testing.T) {
+	t.Parallel()
 	t.Run("a job goes to a free agent and ends", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			a := b.agent("a", 1)
@@ -174,6 +175,7 @@ func TestDispatch(t *testing.T) {
 }
 
 func TestReject(t *testing.T) {
+	t.Parallel()
 	t.Run("another agent gets the job at once", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 5)
@@ -223,6 +225,7 @@ func TestReject(t *testing.T) {
 }
 
 func TestAckTimeout(t *testing.T) {
+	t.Parallel()
 	t.Run("a dispatch that a live agent neither acknowledges nor lists is taken back", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			a := b.agent("a", 1)

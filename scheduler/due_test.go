@@ -9,6 +9,7 @@ import (
 )
 
 func TestDue(t *testing.T) {
+	t.Parallel()
 	t.Run("a delayed job starts when its time has come", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			b.agent("x", 10)

@@ -12,6 +12,7 @@ import (
 // TestEnvelopesAreSentInTheOrderOfDecisions has the first sender stand still: what is
 // decided later must not overtake it, and nobody else waits.
 func TestEnvelopesAreSentInTheOrderOfDecisions(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		first := make(chan struct{})
 		var mu sync.Mutex

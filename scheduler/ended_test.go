@@ -9,6 +9,7 @@ import (
 
 // The end of a session may be lost on its way to the leader, which goes on sending there.
 func TestEndedSession(t *testing.T) {
+	t.Parallel()
 	end := func(again bool, messages ...wire.Message) wire.Envelope {
 		return wire.Envelope{Again: again, Down: &wire.Error{Code: "gone"}, Messages: messages}
 	}
@@ -59,6 +60,7 @@ func TestEndedSession(t *testing.T) {
 // An agent that has said that a handler runs can't hand the attempt back: it may have
 // done its work.
 func TestRejectOfWhatHasBegun(t *testing.T) {
+	t.Parallel()
 	for name, say := range map[string]func(x *player, d *wire.Dispatch){
 		"start": func(x *player, d *wire.Dispatch) { x.say(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}}) },
 		"progress": func(x *player, d *wire.Dispatch) {

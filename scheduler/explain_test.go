@@ -13,6 +13,7 @@ import (
 )
 
 func TestExplain(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		says := func(id job.ID, want ...string) {
 			t.Helper()

@@ -76,6 +76,7 @@ func (s *faultySubscription) Next(ctx context.Context) ([]job.Event, error) {
 }
 
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	on := func(t *testing.T, f func(b *bundle, m *faulty)) {
 		t.Helper()
 		m := &faulty{trimmed: make(chan struct{})}
@@ -152,6 +153,7 @@ func TestFaults(t *testing.T) {
 }
 
 func TestMetrics_tellWhatHappened(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	play(t, Config{Registerer: reg}, func(b *bundle) {
 		a := b.agent("a", 1)

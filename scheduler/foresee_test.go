@@ -11,6 +11,7 @@ import (
 
 // TestForesee compares what is said of a job with what becomes of it.
 func TestForesee(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		foresee := func(s job.Spec) (agent string, kinds []ReasonKind) {
 			t.Helper()

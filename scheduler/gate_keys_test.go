@@ -9,6 +9,7 @@ import (
 )
 
 func TestAPausedKey(t *testing.T) {
+	t.Parallel()
 	for name, spec := range map[string]job.Spec{
 		"concurrency": limited("tenant:a", 5),
 		"rate":        {Rate: []job.Rate{{Key: "tenant:a", N: 1000, Per: job.Second}}},
@@ -45,6 +46,7 @@ func TestAPausedKey(t *testing.T) {
 // TestAPauseOvertakesADispatch has a pause recorded between a decision and its entry: the job
 // goes on waiting, and is dispatched when the pause is over.
 func TestAPauseOvertakesADispatch(t *testing.T) {
+	t.Parallel()
 	for name, pause := range map[string]func(on bool) command.Command{
 		"queue": func(on bool) command.Command { return &command.SetQueue{Queue: "default", Paused: on} },
 		"type":  func(on bool) command.Command { return &command.PauseType{Name: "work", Paused: on} },

@@ -9,6 +9,7 @@ import (
 )
 
 func TestAPausedType(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		x := b.agent("x", 4)
 		x.hello.Capabilities = append(x.hello.Capabilities, job.Capability{Type: "walk"})
@@ -40,6 +41,7 @@ func TestAPausedType(t *testing.T) {
 }
 
 func TestAPausedJob(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
 		b.record(&command.PauseJob{Job: first, Paused: true, Until: job.At(time.Now().Add(time.Hour))})

@@ -8,6 +8,7 @@ import (
 )
 
 func TestLeaseSetting(t *testing.T) {
+	t.Parallel()
 	const short = int64(3 * job.Second)
 	t.Run("a shorter one does not end what was granted", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {

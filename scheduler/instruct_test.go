@@ -21,6 +21,7 @@ func (p *player) told() (d *wire.Drain) {
 }
 
 func TestCordon(t *testing.T) {
+	t.Parallel()
 	cordon := &command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "new disk"}
 	t.Run("what runs goes on, and nothing new comes until it is uncordoned", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
@@ -72,6 +73,7 @@ func TestCordon(t *testing.T) {
 }
 
 func TestOrder(t *testing.T) {
+	t.Parallel()
 	restart := &command.OrderAgents{IDs: []string{"a"}, To: job.ToRestart, Reason: "upgrade"}
 	t.Run("an agent restarts when its jobs have ended", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {

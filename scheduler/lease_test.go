@@ -10,6 +10,7 @@ import (
 )
 
 func TestLease(t *testing.T) {
+	t.Parallel()
 	t.Run("expiry requeues exactly once, and another agent finishes", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
@@ -164,6 +165,7 @@ func TestLease(t *testing.T) {
 }
 
 func TestHeartbeat(t *testing.T) {
+	t.Parallel()
 	t.Run("an attempt that the agent no longer has is lost", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)

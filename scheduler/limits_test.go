@@ -55,6 +55,7 @@ func (p *player) finish(id job.ID) {
 }
 
 func TestConcurrency(t *testing.T) {
+	t.Parallel()
 	t.Run("no more run at once than the limit says, in order", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			a := b.agent("a", 10)
@@ -209,6 +210,7 @@ func TestConcurrency(t *testing.T) {
 }
 
 func TestWhenFull(t *testing.T) {
+	t.Parallel()
 	spec := func(w job.WhenFull) job.Spec {
 		s := limited("k", 1)
 		s.Concurrency[0].WhenFull = w
@@ -256,6 +258,7 @@ func TestWhenFull(t *testing.T) {
 }
 
 func TestRate(t *testing.T) {
+	t.Parallel()
 	rate := func(n int, per job.Duration, burst int) job.Spec {
 		return job.Spec{Rate: []job.Rate{{Key: "r", N: n, Per: per, Burst: burst}}}
 	}
@@ -389,6 +392,7 @@ func TestRate(t *testing.T) {
 }
 
 func TestTurns(t *testing.T) {
+	t.Parallel()
 	tenant := func(name string) job.Spec { return job.Spec{FairnessKey: name} }
 	t.Run("a tenant with many jobs delays another one by a turn", func(t *testing.T) {
 		play(t, Config{MaxPrefetch: -1}, func(b *bundle) {
@@ -517,6 +521,7 @@ func TestTurns(t *testing.T) {
 }
 
 func TestExplainLimits(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		b.agent("a", 100)
 		say := func(id job.ID) string {

@@ -56,6 +56,7 @@ func (p *player) wantAcks(what string, want ...wire.LogAck) {
 }
 
 func TestLogs(t *testing.T) {
+	t.Parallel()
 	t.Run("lines are acknowledged when they are recorded", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)

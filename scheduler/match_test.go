@@ -42,6 +42,7 @@ func decided(t *term) (pairs []string) {
 }
 
 func TestMatch(t *testing.T) {
+	t.Parallel()
 	q := []string{"default"}
 	tests := []struct {
 		name string
@@ -131,6 +132,7 @@ func TestMatch(t *testing.T) {
 }
 
 func TestMatch_forgetsWhatNobodyNeeds(t *testing.T) {
+	t.Parallel()
 	m := matcher(t)
 	for id := range job.ID(1000) {
 		typ := fmt.Sprint("type-", id)
@@ -151,6 +153,7 @@ func TestMatch_forgetsWhatNobodyNeeds(t *testing.T) {
 }
 
 func TestMatch_keepsNothingOfManyGroupsThatNobodyServes(t *testing.T) {
+	t.Parallel()
 	m := matcher(t)
 	for id := range job.ID(windowsAll + 1000) {
 		wait(m, "default", fmt.Sprint("type-", id%1000), id+1)
@@ -161,6 +164,7 @@ func TestMatch_keepsNothingOfManyGroupsThatNobodyServes(t *testing.T) {
 }
 
 func TestMatch_keepsLittleOfWhatNobodyServes(t *testing.T) {
+	t.Parallel()
 	m := matcher(t)
 	for id := range job.ID(10 * windowIdle) {
 		wait(m, "default", "a", id+1)
@@ -176,6 +180,7 @@ func TestMatch_keepsLittleOfWhatNobodyServes(t *testing.T) {
 }
 
 func TestPrefetch(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name  string
 		slots int
@@ -203,6 +208,7 @@ func TestPrefetch(t *testing.T) {
 }
 
 func TestPrefetch_canBeBoundedOrSwitchedOff(t *testing.T) {
+	t.Parallel()
 	a := &agent{row: job.Agent{Slots: 10}, workload: workload{took: time.Microsecond}}
 	if got := a.limit(5); got != 15 {
 		t.Errorf("bounded: got %d", got)

@@ -59,6 +59,7 @@ func (s scraped) is(t *testing.T, want scraped) {
 }
 
 func TestMetrics_queues(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	play(t, Config{Registerer: reg, MetricNames: 2}, func(b *bundle) {
 		submit := func(queue string, n, priority int) {
@@ -93,6 +94,7 @@ func TestMetrics_queues(t *testing.T) {
 }
 
 func TestMetrics_queue_ages_are_bounded(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	counting := &seekCounter{}
 	playOn(t, Config{Registerer: reg}, func(m machine) machine {
@@ -113,6 +115,7 @@ func TestMetrics_queue_ages_are_bounded(t *testing.T) {
 }
 
 func TestMetrics_many_queues(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	crowd := &crowd{}
 	for i := range 5000 {
@@ -149,6 +152,7 @@ type crowd struct {
 func (m *crowd) Queues() []fsm.QueueInfo { return slices.Clone(m.queues) }
 
 func TestMetrics_types(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	play(t, Config{Registerer: reg, MetricNames: 2}, func(b *bundle) {
 		m := b.s.metrics
@@ -185,6 +189,7 @@ func TestMetrics_types(t *testing.T) {
 }
 
 func TestMetrics_types_of_real_attempts(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	play(t, Config{Registerer: reg}, func(b *bundle) {
 		p := b.agent("a1", 1)

@@ -10,6 +10,7 @@ import (
 
 // TestNamespaces has two agents with one id, in two namespaces with the same queue.
 func TestNamespaces(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		b.record(&command.SetNamespace{Name: "team-a"})
 		within := func(namespace string, c command.Command) job.ID {

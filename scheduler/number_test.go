@@ -10,6 +10,7 @@ import (
 
 // TestNumber is about lists that are older than what they are compared with.
 func TestNumber(t *testing.T) {
+	t.Parallel()
 	// stale is a heartbeat that the agent makes now, and that is on its way for long.
 	stale := func(p *player) wire.Message {
 		p.seq++
@@ -173,6 +174,7 @@ func TestNumber(t *testing.T) {
 
 // TestHello_renewsOnlyWhatItLists has a process connect again and again that never comes as far as a heartbeat.
 func TestHello_renewsOnlyWhatItLists(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		x := b.agent("x", 2)
 		x.silent = true

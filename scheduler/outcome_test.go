@@ -10,6 +10,7 @@ import (
 )
 
 func TestRetry(t *testing.T) {
+	t.Parallel()
 	boom := &wire.Failure{Kind: "error", Message: "boom"}
 
 	t.Run("a failed attempt is followed by another after the policy's delay, give or take a quarter", func(t *testing.T) {
@@ -149,6 +150,7 @@ func TestRetry(t *testing.T) {
 }
 
 func TestResult(t *testing.T) {
+	t.Parallel()
 	t.Run("a repeated result is accepted again and changes nothing", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
@@ -244,6 +246,7 @@ func TestResult(t *testing.T) {
 // TestOutbox is about results whose acknowledgement is late or lost: the agent hears of
 // them what is recorded, and never that they are dropped.
 func TestOutbox(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		x := b.agent("x", 1)
 		id := b.submit(job.Spec{})

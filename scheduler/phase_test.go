@@ -6,6 +6,7 @@ import (
 )
 
 func TestPhases(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		phase phase
 		// want are the steps that lead to another phase.

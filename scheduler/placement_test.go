@@ -69,6 +69,7 @@ func TestPlacement(t *testing.T) {
 }
 
 func TestSpread_counts_what_runs(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		east := b.labelled("east", 10, map[string]string{"zone": "east"})
 		var had []*wire.Dispatch
@@ -101,6 +102,7 @@ func TestSpread_counts_what_runs(t *testing.T) {
 }
 
 func TestSticky(t *testing.T) {
+	t.Parallel()
 	one := job.Spec{Placement: "sticky user-1"}
 	t.Run("jobs with one key go to one agent, and wait for it", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {

@@ -27,6 +27,7 @@ func (b *bundle) labelled(id string, slots int, labels map[string]string) *playe
 }
 
 func TestRequires(t *testing.T) {
+	t.Parallel()
 	t.Run("a job goes to an agent that fits, whoever comes first", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			early := b.submit(job.Spec{Requires: "env=prod"})
@@ -102,6 +103,7 @@ func TestRequires(t *testing.T) {
 // TestRequires_as_a_reference_has_it lets agents and jobs come and go at random, and compares who
 // may have what with a look at all of them.
 func TestRequires_as_a_reference_has_it(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a test repeats itself
 		label := func() string { return fmt.Sprint("v", r.IntN(4)) }

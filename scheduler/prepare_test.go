@@ -28,6 +28,7 @@ func prepared(tb testing.TB) (*Scheduler, *term) {
 }
 
 func TestPrepare(t *testing.T) {
+	t.Parallel()
 	queues, types := []string{"default"}, []string{"work"}
 
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestReconnect(t *testing.T) {
+	t.Parallel()
 	t.Run("an agent resumes what it runs, over a new session", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
@@ -135,6 +136,7 @@ func TestReconnect(t *testing.T) {
 
 // TestTakenBack: what is being taken back because it could not be sent is not sent any more.
 func TestTakenBack(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		x := b.agent("x", 1)
 		b.leadAgain()
@@ -160,6 +162,7 @@ func TestTakenBack(t *testing.T) {
 
 // TestRivals is about two processes with one id.
 func TestRivals(t *testing.T) {
+	t.Parallel()
 	var said lines
 	play(t, Config{Log: slog.New(slog.NewTextHandler(&said, nil))}, func(b *bundle) {
 		one := b.agent("x", 1)

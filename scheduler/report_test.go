@@ -10,6 +10,7 @@ import (
 )
 
 func TestReports(t *testing.T) {
+	t.Parallel()
 	t.Run("a start is recorded once", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
@@ -105,6 +106,7 @@ func TestReports(t *testing.T) {
 }
 
 func TestTimeout(t *testing.T) {
+	t.Parallel()
 	t.Run("an attempt that its agent does not end is ended by the leader after a grace", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)

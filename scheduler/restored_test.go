@@ -16,6 +16,7 @@ type afterRestore struct {
 func (m *afterRestore) Settings() *job.SettingsRow { return m.row }
 
 func TestRestored(t *testing.T) {
+	t.Parallel()
 	m := new(afterRestore)
 	playOn(t, Config{}, func(real machine) machine {
 		m.machine = real

@@ -25,6 +25,7 @@ func (p *player) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
 }
 
 func TestSnooze(t *testing.T) {
+	t.Parallel()
 	t.Run("it counts no failure, and the job waits as long as the handler says", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
@@ -82,6 +83,7 @@ func TestSnooze(t *testing.T) {
 }
 
 func TestErrorPolicies(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
 			{Match: "smtp: 4*", Do: job.ErrorSnooze, Delay: job.Hour},

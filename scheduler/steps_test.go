@@ -12,6 +12,7 @@ import (
 // TestWait_of_a_job_with_too_many_steps ends it: a handler that sleeps in a loop would make its
 // row grow for ever.
 func TestWait_of_a_job_with_too_many_steps(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		x := b.agent("x", 1)
 		id := b.submit(job.Spec{MaxAttempts: 5})

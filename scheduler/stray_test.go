@@ -18,6 +18,7 @@ func (p *player) stray() {
 
 // TestStray is about what is lost between the leader and the agent's node.
 func TestStray(t *testing.T) {
+	t.Parallel()
 	t.Run("a dispatch that did not reach the node is sent again", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)

@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
 
 func TestTerm(t *testing.T) {
+	t.Parallel()
 	t.Run("a new leader lets agents go on with what they run", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 2)
@@ -98,10 +100,7 @@ func TestTerm(t *testing.T) {
 
 	t.Run("more than a window waits and all of it is done in order", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
-			n := 2*windowSize + 3000
-			if testing.Short() { // with the race detector
-				n = windowSize + 1000
-			}
+			n := testenv.Size(windowSize+1000, 2*windowSize+3000)
 			batch := make([]command.Command, 500)
 			for id := 0; id < n; id += len(batch) {
 				for i := range batch {

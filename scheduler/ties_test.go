@@ -9,6 +9,7 @@ import (
 )
 
 func TestDebounce(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		x := b.agent("x", 10)
 		submit := func(payload string) command.Result {
@@ -34,6 +35,7 @@ func TestDebounce(t *testing.T) {
 // there: the leader must get the reservation back, or the bundle says that it has counted
 // wrong.
 func TestUnique_assigned(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		x := b.agent("x", 3)
 		submit := func(x job.OnConflict) command.Result {
@@ -61,6 +63,7 @@ func TestUnique_assigned(t *testing.T) {
 
 // TestUnique_replaced has a job that waits in the leader's window get another priority.
 func TestUnique_replaced(t *testing.T) {
+	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		submit := func(priority int, payload string) job.ID {
 			return b.submit(job.Spec{Priority: priority, Payload: job.JSON(payload), Unique: &job.Unique{Digest: "d", OnConflict: job.ConflictReplace}})
@@ -84,6 +87,7 @@ func TestUnique_replaced(t *testing.T) {
 }
 
 func TestDependsOn(t *testing.T) {
+	t.Parallel()
 	t.Run("a job begins when the one before has ended", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 10)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestTimers_comeInOrderWhateverIsMovedOrStopped(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6)) //nolint:gosec // not a secret
 	var h timers
 	all := make([]timer, 200)

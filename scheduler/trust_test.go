@@ -20,6 +20,7 @@ func (p *player) workOff() {
 
 // TestTrust is about agents that say that they live and do not take what they get.
 func TestTrust(t *testing.T) {
+	t.Parallel()
 	const jobs, slots = 200, 1000
 	for _, tt := range []struct {
 		name string

@@ -17,6 +17,7 @@ func drain(w *window) []job.ID {
 }
 
 func TestWindow(t *testing.T) {
+	t.Parallel()
 	t.Run("higher priority comes first, then longer waiting, then the smaller id", func(t *testing.T) {
 		w := window{complete: true}
 		for _, e := range []entry{
@@ -177,6 +178,7 @@ func TestWindow(t *testing.T) {
 }
 
 func TestWindow_agreesWithASortedList(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // not a secret
 	w := window{complete: true}
 	model := map[job.ID]entry{}

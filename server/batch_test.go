@@ -14,6 +14,7 @@ import (
 // TestBatchEndsOnce kills the leader three times while the jobs of a batch end, some of which
 // add others to it after it was closed. Its callbacks are made once.
 func TestBatchEndsOnce(t *testing.T) {
+	t.Parallel()
 	const first, more = 2000, 200
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()

@@ -148,6 +148,7 @@ func TestCallInput(t *testing.T) {
 
 // TestRelay_call_input gives agents on two nodes the same input, at the pace of the slowest.
 func TestRelay_call_input(t *testing.T) {
+	t.Parallel()
 	simulate(t, 2, func(w *simulation) {
 		const parts, size = 200, 32 << 10
 		var mu sync.Mutex

@@ -15,6 +15,7 @@ import (
 // TestCalls_withoutAMajority kills two nodes of three. The agent of the third answers calls long after its heartbeats
 // were answered last, and takes jobs again when there is a leader.
 func TestCalls_withoutAMajority(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
 	c := nodes[0].client

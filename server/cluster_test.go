@@ -15,6 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -201,10 +202,12 @@ func (v *testNode) says(text string) {
 }
 
 func TestNodesBeginACluster(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			if n > 3 && testing.Short() {
-				t.Skip("five processes")
+			t.Parallel()
+			if n > 3 {
+				testenv.RequireLong(t, "starts five nodes twice")
 			}
 			f := newTestCluster(t)
 			list := f.add(n)
@@ -235,11 +238,8 @@ func TestNodesBeginACluster(t *testing.T) {
 // TestNodesAreKilledWhileTheyBegin kills nodes at any moment of the founding: in the end
 // all are one cluster, and nobody has founded another.
 func TestNodesAreKilledWhileTheyBegin(t *testing.T) {
-	rounds := 4
-	if testing.Short() {
-		rounds = 1
-	}
-	for round := range rounds {
+	t.Parallel()
+	for round := range testenv.Size(1, 4) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)
@@ -264,6 +264,7 @@ func TestNodesAreKilledWhileTheyBegin(t *testing.T) {
 }
 
 func TestANodeThatIsKilledComesBackAtAnotherAddress(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
 	submitToEach(t, list...)
@@ -278,6 +279,7 @@ func TestANodeThatIsKilledComesBackAtAnotherAddress(t *testing.T) {
 }
 
 func TestAFourthNodeJoins(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
 	submitToEach(t, list...)
@@ -290,6 +292,7 @@ func TestAFourthNodeJoins(t *testing.T) {
 }
 
 func TestANodeIsRemovedAndReplaced(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
 	submitToEach(t, list...)
@@ -334,6 +337,7 @@ func TestANodeIsRemovedAndReplaced(t *testing.T) {
 // TestAReplacedDatabaseIsNotShown has a node start with a database that is older than its
 // log says: it gets another one, and nobody sees what was in the old.
 func TestAReplacedDatabaseIsNotShown(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
 	submitToEach(t, list...)
@@ -388,6 +392,7 @@ func look(t *testing.T, v *testNode) (*client.Cluster, error) {
 }
 
 func TestANodeAloneOpensUp(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	first := f.add(1)[0]
 	// It has worked alone, without a cluster port.
@@ -415,6 +420,7 @@ func TestANodeAloneOpensUp(t *testing.T) {
 }
 
 func TestStrangersAreRefused(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	list := f.bootstrap(1)
 	t.Run("with another key", func(t *testing.T) {
@@ -438,6 +444,7 @@ func TestStrangersAreRefused(t *testing.T) {
 }
 
 func TestHalvesDontBegin(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	four := f.add(4)
 	for i := range four {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestConnections_too_many_are_refused(t *testing.T) {
+	t.Parallel()
 	inner, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -68,6 +69,7 @@ func TestConnections_too_many_are_refused(t *testing.T) {
 
 // A client that writes all before it reads sees why it was refused.
 func TestConnections_refused_while_the_client_writes(t *testing.T) {
+	t.Parallel()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

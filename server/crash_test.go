@@ -16,16 +16,13 @@ import (
 
 	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 	_ "modernc.org/sqlite" // integrity_check, from outside
 )
 
-// kills is how often TestNodeKilled kills the node.
-const kills = 30
-
-// TestNodeKilled kills a node with SIGKILL thirty times while jobs are submitted,
-// executed, retried and cancelled, and looks at the end whether everything that
-// was acknowledged is there and ended exactly once.
+// TestNodeKilled repeatedly kills a node with SIGKILL while jobs are submitted, executed, retried
+// and cancelled. Every acknowledged job must exist afterwards and must have finished exactly once.
 func TestNodeKilled(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
@@ -95,7 +92,7 @@ func TestNodeKilled(t *testing.T) {
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 1))
 	var restarts []time.Duration
-	for i := range kills {
+	for i := range testenv.Size(5, 30) {
 		if i%5 == 4 {
 			// Not only while the agent looks for the node: in the middle of work too.
 			select {
@@ -277,6 +274,7 @@ func waitForAgent(ctx context.Context, c *client.Client, id string) error {
 // TestFullDisk fills the disk under a node. It stops with a sentence, and goes on
 // where it was when there is room again.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to mount a small file system")
 	}
@@ -308,7 +306,28 @@ func TestFullDisk(t *testing.T) {
 	if node.err == nil || !containsAll(node.stderr.String(), "full", "space") {
 		t.Fatalf("ended with %v; it does not say that the disk is full:\n%s", node.err, node.stderr)
 	}
-	// A start with no room at all says the same.
+	if testenv.Long() {
+		acked = append(acked, startOnFullDisk(ctx, t, disk, addr, env, payload)...)
+	}
+	if err := growMount(ctx, disk, "512m"); err != nil {
+		t.Fatal(err)
+	}
+	node = startChild(t, "node", env...)
+	for _, id := range acked {
+		if _, err := c.Get(ctx, id); err != nil {
+			t.Fatalf("job %d was acknowledged: %v", id, err)
+		}
+	}
+	node.stop()
+	checkDatabase(t, filepath.Join(disk, "data"))
+	t.Logf("%d jobs of 256 KiB were acknowledged before the disk was full; all are there", len(acked))
+}
+
+// startOnFullDisk checks that new and existing nodes report a full disk at startup. It returns
+// the jobs that the existing node acknowledged before it ran out of space again.
+func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env []string, payload []byte) (acked []job.ID) {
+	t.Helper()
+	c := newClient(t, addr)
 	filler := filepath.Join(disk, "filler")
 	if err := os.WriteFile(filler, make([]byte, 64<<20), 0o600); err == nil {
 		t.Fatal("the disk is not full")
@@ -338,16 +357,5 @@ func TestFullDisk(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	if err := growMount(ctx, disk, "512m"); err != nil {
-		t.Fatal(err)
-	}
-	node = startChild(t, "node", env...)
-	for _, id := range acked {
-		if _, err := c.Get(ctx, id); err != nil {
-			t.Fatalf("job %d was acknowledged: %v", id, err)
-		}
-	}
-	node.stop()
-	checkDatabase(t, filepath.Join(disk, "data"))
-	t.Logf("%d jobs of 256 KiB were acknowledged before the disk was full; all are there", len(acked))
+	return acked
 }

@@ -10,21 +10,23 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
-// largeDatabase is how large the database of TestLargeRestart becomes, in bytes.
-const largeDatabase = 1 << 30
-
-// TestLargeRestart fills a database of 1 GB, kills the node while more is being
-// written, and starts it again, five times. The budget is two seconds from the
-// start of the process until it answers; the measured times are in the test's
-// output. Because a machine may be busy, it is only the order of magnitude that
-// the test insists on: a start that reads or replays everything takes far longer.
+// TestLargeRestart fills a database, kills the node during further writes and restarts it,
+// several times. The database has 1 GB in the long run and 32 MB otherwise, which is still above
+// the size up to which a node checks every page at startup.
+//
+// The target is two seconds from process start to the first response, and the test logs the
+// measured times. Because the machine may be busy, it only asserts the order of magnitude: a start
+// that reads or replays everything takes far longer.
 func TestLargeRestart(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
-		t.Skip("writes 1 GB, which takes minutes with the race detector; runs without -short")
+		t.Skip("too slow with the race detector")
 	}
+	largeDatabase := testenv.Size[int64](32<<20, 1<<30)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
 	defer cancel()
 	data, addr := dataFolder(t), freeAddr(t)
@@ -54,7 +56,7 @@ func TestLargeRestart(t *testing.T) {
 		}
 	}
 	var took []time.Duration
-	for range 5 {
+	for range testenv.Size(2, 5) {
 		failed := make(chan struct{})
 		go func() {
 			defer close(failed)
@@ -75,9 +77,10 @@ func TestLargeRestart(t *testing.T) {
 		}
 	}
 	slices.Sort(took)
-	t.Logf("database of %d MB, %d jobs; start after kill -9 until ready: median %s, worst %s", databaseSize(t, data)>>20, last, took[2], took[4])
-	if took[2] > 20*time.Second {
-		t.Errorf("the median start took %s", took[2])
+	median := took[len(took)/2]
+	t.Logf("database of %d MB, %d jobs; start after kill -9 until ready: median %s, worst %s", databaseSize(t, data)>>20, last, median, took[len(took)-1])
+	if median > 20*time.Second {
+		t.Errorf("the median start took %s", median)
 	}
 	node.stop()
 	checkDatabase(t, data)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestAServiceThatFailsDoesNotEndTheNode(t *testing.T) {
+	t.Parallel()
 	s, err := New(Config{Data: t.TempDir(), HTTP: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ while [ ! -e "$1/end" ]; do sleep 0.05; done`
 // one that it was granted, also from nodes that were all killed meanwhile and never granted
 // it anything.
 func TestAShorterLeaseAndARestart(t *testing.T) {
+	t.Parallel()
 	ctx := bounded(t)
 	f := newTestCluster(t)
 	list := f.add(3)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -168,9 +169,7 @@ func (n *smallNode) sees() *client.Cluster {
 // TestLittleMemory_cluster has three nodes with little memory do everything at once, while
 // one of them is stopped for so long that it needs a copy of the database.
 func TestLittleMemory_cluster(t *testing.T) {
-	if largeJobs < 800 {
-		t.Skip("takes a minute and more; runs with -tags chaos")
-	}
+	testenv.RequireLong(t, "writes gigabytes to three nodes")
 	c := newSmallCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

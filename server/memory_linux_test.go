@@ -15,15 +15,19 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
 // small is the memory of the nodes under test.
 const small = 256 << 20
+
+// largeJobs is how many jobs of the maximum size a node with little memory receives. Even the
+// smaller number would kill a node that kept them all in memory.
+var largeJobs = testenv.Size(96, 800)
 
 // smallNode is a node with little memory, and what it has acknowledged.
 type smallNode struct {
@@ -186,6 +190,7 @@ func submissionOf(typ string, n int) string {
 }
 
 func TestLittleMemory_large_submissions(t *testing.T) {
+	t.Parallel()
 	n := newSmallNode(t)
 	one := submissionOf("none", job.MaxPayload)
 	many(largeJobs, 16, func(int) { n.post(t.Context(), "/v1/jobs", one) })
@@ -198,6 +203,7 @@ func TestLittleMemory_large_submissions(t *testing.T) {
 }
 
 func TestLittleMemory_readers(t *testing.T) {
+	t.Parallel()
 	n := newSmallNode(t)
 	one := submissionOf("none", job.MaxPayload)
 	many(largeJobs/8, 4, func(int) { n.post(t.Context(), "/v1/jobs", one) })
@@ -231,6 +237,7 @@ func TestLittleMemory_readers(t *testing.T) {
 }
 
 func TestLittleMemory_agents(t *testing.T) {
+	t.Parallel()
 	n := newSmallNode(t)
 	one := submissionOf("echo", job.MaxPayload)
 	many(largeJobs/4, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
@@ -305,13 +312,15 @@ func TestLittleMemory_what_stays(t *testing.T) {
 	for i := range 55 {
 		labels[fmt.Sprint("label-", i)] = strings.Repeat("x", job.MaxLabelValue)
 	}
-	var told seen
+	var rejected atomic.Int64
 	many(150, 8, func(i int) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // it would try for ever
+		// A rejected agent keeps trying, so stop it when it logs the rejection.
+		ctx, cancel := context.WithCancel(bounded(t))
 		defer cancel()
+		log := rejectionLog(func() { rejected.Add(1); cancel() })
 		a, err := agent.New(agent.Config{
 			Addrs: []string{"http://" + n.http}, ID: fmt.Sprint("once-", i), Labels: labels,
-			Hooks: agent.Hooks{Connected: func(string) { cancel() }}, Log: slog.New(slog.NewTextHandler(&told, nil)),
+			Hooks: agent.Hooks{Connected: func(string) { cancel() }}, Log: slog.New(slog.NewTextHandler(log, nil)),
 		})
 		if err != nil {
 			t.Error(err)
@@ -320,7 +329,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		agent.Handle(a, "none", func(context.Context, *agent.Job[job.JSON]) (job.JSON, error) { return nil, nil })
 		_ = a.Run(ctx)
 	})
-	if told.Load() == 0 {
+	if rejected.Load() == 0 {
 		t.Error("150 agents with 55 KiB of labels each were taken at once, into 4 MiB")
 	}
 	if _, err := n.client.Submit(bounded(t), client.Submission{Type: "none"}); err != nil {
@@ -331,12 +340,13 @@ func TestLittleMemory_what_stays(t *testing.T) {
 	n.fits("after a start")
 }
 
-// seen counts the lines of a log that say that there is no memory for one more agent.
-type seen struct{ atomic.Int64 }
+// rejectionLog is an agent's log. It is called when the agent reports that the cluster has no
+// memory for another agent.
+type rejectionLog func()
 
-func (s *seen) Write(line []byte) (int, error) {
+func (rejected rejectionLog) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("taken all the memory")) {
-		s.Add(1)
+		rejected()
 	}
 	return len(line), nil
 }

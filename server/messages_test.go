@@ -73,6 +73,7 @@ func TestMessages(t *testing.T) {
 
 // TestRelay_post sends messages from node to node, both ways.
 func TestRelay_post(t *testing.T) {
+	t.Parallel()
 	simulate(t, 2, func(w *simulation) {
 		w.agent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
 		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })

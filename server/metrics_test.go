@@ -38,6 +38,7 @@ type metric struct {
 // TestMetricsDocument compares what a node that works exposes with docs/metrics.md, which
 // it rewrites with -update.
 func TestMetricsDocument(t *testing.T) {
+	t.Parallel()
 	s, err := New(Config{Data: t.TempDir(), HTTP: "127.0.0.1:0", Cluster: "127.0.0.1:0", KeyFile: newKeyFile(t), BootstrapExpect: 1})
 	if err != nil {
 		t.Fatal(err)

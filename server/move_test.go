@@ -18,6 +18,7 @@ import (
 
 // TestMove is about agents that go to another node, with what they execute.
 func TestMove(t *testing.T) {
+	t.Parallel()
 	// long has an agent at node two execute a job that only the test ends.
 	long := func(w *simulation) (id job.ID, d *handlerLog, end chan struct{}) {
 		d, end = newHandlerLog(w.t), make(chan struct{})

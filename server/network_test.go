@@ -7,6 +7,7 @@ import (
 
 // TestRefusedSettings has settings of a cluster that can't be meant.
 func TestRefusedSettings(t *testing.T) {
+	t.Parallel()
 	key := newKeyFile(t)
 	for _, tt := range []struct {
 		name string

@@ -24,6 +24,7 @@ import (
 	"github.com/orrery-io/orrery/agent/builtin"
 	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // The tests of this package kill real processes: the test binary starts itself
@@ -59,7 +60,7 @@ func TestMain(m *testing.M) {
 	builtin.Main()
 	role := os.Getenv(roleEnv)
 	if role == "" {
-		os.Exit(m.Run())
+		os.Exit(testenv.RunParallel(m, 6))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()

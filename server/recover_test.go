@@ -46,6 +46,7 @@ func runAlone(t *testing.T, dir string) (c *client.Client, stop func()) {
 }
 
 func TestRecovery(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c, stop := runAlone(t, dir)
 	j, err := c.Submit(t.Context(), client.Submission{Type: "echo"})
@@ -93,6 +94,7 @@ func TestRecovery(t *testing.T) {
 }
 
 func TestRecovery_of_what_is_no_node(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for _, path := range []string{dir, filepath.Join(dir, "no"), ""} {
 		if _, err := OpenRecovery(t.Context(), RecoveryConfig{Data: path}); err == nil || !strings.Contains(err.Error(), "--data DIR") {

@@ -28,6 +28,7 @@ func (i *inbox) came() (sizes []int) {
 
 // TestRelay_beats: heartbeats of idle agents come to the leader together when there are many, and one alone at once.
 func TestRelay_beats(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		leader := &inbox{sizes: make(chan int, 200)}
 		r := newRelay("n1", nil, nil, slog.New(slog.DiscardHandler))

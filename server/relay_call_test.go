@@ -19,6 +19,7 @@ import (
 
 // TestRelay_call has agents on all nodes answer whoever asks, on any node, with a leader or not.
 func TestRelay_call(t *testing.T) {
+	t.Parallel()
 	simulate(t, 3, func(w *simulation) {
 		var agents []*job.Agent
 		for i, x := range w.nodes {
@@ -69,6 +70,7 @@ func TestRelay_call(t *testing.T) {
 
 // TestRelay_call_bounded reads slowly what a handler sends fast, over two nodes, and leaves.
 func TestRelay_call_bounded(t *testing.T) {
+	t.Parallel()
 	simulate(t, 2, func(w *simulation) {
 		var sent atomic.Int64
 		ended := make(chan error, 1)

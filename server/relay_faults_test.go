@@ -30,6 +30,7 @@ func (w *simulation) breakThings(ctx context.Context, random *rand.Rand) {
 // TestRelay_calls_through_faults has callers at all nodes ask agents at all nodes while connections
 // break. Each answer is the one to its own question, and who has none is told so.
 func TestRelay_calls_through_faults(t *testing.T) {
+	t.Parallel()
 	simulate(t, 3, func(w *simulation) {
 		var agents []*job.Agent
 		for i, x := range w.nodes {
@@ -87,6 +88,7 @@ func TestRelay_calls_through_faults(t *testing.T) {
 // TestRelay_output_through_faults follows a job from another node while connections break. What comes
 // is in order, and what does not come is missing by its length.
 func TestRelay_output_through_faults(t *testing.T) {
+	t.Parallel()
 	const parts, size = 1000, 1000
 	simulate(t, 3, func(w *simulation) {
 		w.agent("a", 1, []string{"http://n2", "http://n3"}, func(_ context.Context, j *agent.Job[job.JSON]) error {

@@ -60,6 +60,7 @@ func writes(count int, pace time.Duration) func(context.Context, *agent.Job[job.
 // TestLogs_complete takes away nodes and messages while a job logs: no line is lost,
 // none comes twice.
 func TestLogs_complete(t *testing.T) {
+	t.Parallel()
 	const count, pace = 1000, 10 * time.Millisecond
 	for _, tt := range []struct {
 		name  string
@@ -110,6 +111,7 @@ func TestLogs_complete(t *testing.T) {
 // TestLogs_flood logs more than anybody keeps while there is no leader: the beginning
 // and the end are there, and it is said how many lines are not.
 func TestLogs_flood(t *testing.T) {
+	t.Parallel()
 	simulate(t, 3, func(w *simulation) {
 		const count = 50_000
 		w.agent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
@@ -139,6 +141,7 @@ func TestLogs_flood(t *testing.T) {
 // TestLogs_late has a job time out on an agent that is cut off: what it logged until
 // then comes when it is back, to the attempt that has ended.
 func TestLogs_late(t *testing.T) {
+	t.Parallel()
 	simulate(t, 3, func(w *simulation) {
 		w.agent("a", 1, []string{"http://n2"}, writes(1000, 10*time.Millisecond))
 		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -66,6 +67,7 @@ func (w *simulation) ended(ids []job.ID) bool {
 
 // TestRelay_everyNode has agents on all nodes do the work of a leader.
 func TestRelay_everyNode(t *testing.T) {
+	t.Parallel()
 	simulate(t, 3, func(w *simulation) {
 		d := newHandlerLog(t)
 		for i, x := range w.nodes {
@@ -119,6 +121,7 @@ func TestRelay_everyNode(t *testing.T) {
 
 // TestRelay_follow follows a job from every node; its agent is on one of them.
 func TestRelay_follow(t *testing.T) {
+	t.Parallel()
 	simulate(t, 3, func(w *simulation) {
 		begin, end := make(chan struct{}), make(chan struct{})
 		w.agent("a", 1, []string{"http://n2"}, func(_ context.Context, j *agent.Job[job.JSON]) error {
@@ -168,6 +171,7 @@ func TestRelay_follow(t *testing.T) {
 
 // TestRelay_follow_bounded follows from elsewhere more often than a node has memory for.
 func TestRelay_follow_bounded(t *testing.T) {
+	t.Parallel()
 	simulate(t, 2, func(w *simulation) {
 		at, from := w.nodes[1], w.nodes[0]
 		at.relay.streams = memory.NewPool("streams", 2*followRoom)
@@ -198,7 +202,8 @@ func TestRelay_follow_bounded(t *testing.T) {
 // come of it but a delay: no attempt is lost, not even of a job that may be executed
 // once only, and none is executed twice at a time.
 func TestRelay_lossy(t *testing.T) {
-	for seed := range uint64(8) {
+	t.Parallel()
+	for seed := range testenv.Size[uint64](2, 8) {
 		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
 			simulate(t, 3, func(w *simulation) { lossy(w, rand.New(rand.NewPCG(seed, 1))) })
 		})

@@ -9,6 +9,7 @@ import (
 )
 
 func TestInWaves(t *testing.T) {
+	t.Parallel()
 	const agents = 2*waveSize + 1
 	for _, tt := range []struct {
 		name            string

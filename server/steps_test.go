@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -64,6 +65,7 @@ func childStepper(ctx context.Context) error {
 // TestSteps kills the agents of a job again and again while it does its steps, and the leader
 // once. No step that had returned is done again, and the result is that of all.
 func TestSteps(t *testing.T) {
+	t.Parallel()
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
 	var urls []string
@@ -88,7 +90,7 @@ func TestSteps(t *testing.T) {
 		b, _ := os.ReadFile(file)
 		return strings.Split(strings.TrimSpace(string(b)), "\n")
 	}
-	for kills := range 3 {
+	for kills := range testenv.Size(2, 3) {
 		worker := startChild(t, "stepper", httpEnv+"="+strings.Join(urls, ","), idEnv+"="+fmt.Sprint("w", kills))
 		// Dead after some more steps, wherever it is then.
 		until := len(lines()) + 2 + rand.IntN(16)

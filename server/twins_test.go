@@ -26,6 +26,7 @@ type gear struct {
 // is killed: by merge patches of fields of their own, and by If-Match on a counter that all have
 // in common. Nothing that was acknowledged is lost, and the agent becomes what is desired.
 func TestTwin(t *testing.T) {
+	t.Parallel()
 	const writers, rounds = 64, 2
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 
 // TestUnreadableDataDir opens a folder without the permission to.
 func TestUnreadableDataDir(t *testing.T) {
+	t.Parallel()
 	path := t.TempDir()
 	if err := os.Chmod(path, 0); err != nil {
 		t.Fatal(err)

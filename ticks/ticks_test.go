@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -433,7 +434,7 @@ func TestOverlap(t *testing.T) {
 // TestTicksExactlyOnce changes leaders at random moments, has proposals refused or
 // their outcome unknown, and looks whether every planned time was decided once.
 func TestTicksExactlyOnce(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range testenv.Size[uint64](2, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			play(t, func(b *bundle) { exactlyOnce(b, seed) })
 		})

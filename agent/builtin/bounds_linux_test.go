@@ -99,6 +99,7 @@ func TestExecLimits(t *testing.T) {
 }
 
 func TestExecAsAnotherUser(t *testing.T) {
+	t.Parallel()
 	own, err := user.Current()
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ func rawBytes(b string) func(*wire.Dispatch) {
 }
 
 func TestHandlers(t *testing.T) {
+	t.Parallel()
 	n := setup(t)
 	for _, tt := range []struct {
 		name, typ, payload string
@@ -70,6 +71,7 @@ func TestHandlers(t *testing.T) {
 }
 
 func TestSleepTellsItsProgressAndStops(t *testing.T) {
+	t.Parallel()
 	n := setup(t)
 	id := n.submit("sleep", `{"for":"1h"}`)
 	asked := false

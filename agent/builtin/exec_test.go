@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 		play(os.Args[2], os.Args[3:])
 		os.Exit(0)
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.RunParallel(m, 6))
 }
 
 func play(part string, args []string) {
@@ -313,6 +314,7 @@ func alive(id int) bool {
 }
 
 func TestExecEndsTheWholeGroup(t *testing.T) {
+	t.Parallel()
 	t.Run("on cancel, with children that ignore SIGTERM", func(t *testing.T) {
 		n := setup(t)
 		id := n.submit("exec", exe("parent", "2"))
@@ -369,6 +371,7 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 }
 
 func TestExecNamesWhatCannotBeKilled(t *testing.T) {
+	t.Parallel()
 	var log strings.Builder
 	r := &runner{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
 	p := &program{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newStream(100, new(written)), stderr: newStream(100, new(written)), exit: supervise.Exit{Alive: []string{"12 (su)", "15 (sleep)"}}}

@@ -40,6 +40,7 @@ func files(t *testing.T) (n *node, jail, outside string) {
 }
 
 func TestNothingLeadsOutOfTheFolder(t *testing.T) {
+	t.Parallel()
 	n, jail, outside := files(t)
 	for _, name := range []string{"../outside/secret", "/etc/passwd", "abs/secret", "up/outside/secret", "file", "a/../../outside/secret", "..", "a\x00b", `..\outside`} {
 		for _, typ := range []string{"file.get", "file.put", "file.list", "file.delete", "file.info"} {
@@ -62,6 +63,7 @@ func TestNothingLeadsOutOfTheFolder(t *testing.T) {
 }
 
 func TestFileInParts(t *testing.T) {
+	t.Parallel()
 	n, jail, _ := files(t)
 	data := strings.Repeat("0123456789", 10)
 	sum := sha256.Sum256([]byte(data))
@@ -98,6 +100,7 @@ func TestFileInParts(t *testing.T) {
 }
 
 func TestFileListGoesOn(t *testing.T) {
+	t.Parallel()
 	n, jail, _ := files(t)
 	want := 0
 	for _, dir := range []string{"a", "a-b", "a/c"} {

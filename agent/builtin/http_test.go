@@ -15,6 +15,7 @@ import (
 )
 
 func TestPublic(t *testing.T) {
+	t.Parallel()
 	for addr, want := range map[string]bool{
 		"1.1.1.1": true, "172.15.0.1": true, "172.32.0.1": true, "2606:4700::1111": true, "64:ff9b::101:101": true, "2002:101:101::1": true,
 		"127.0.0.1": false, "127.9.9.9": false, "0.0.0.0": false, "10.1.2.3": false, "172.16.0.1": false, "192.168.1.1": false,
@@ -29,6 +30,7 @@ func TestPublic(t *testing.T) {
 }
 
 func TestGuard(t *testing.T) {
+	t.Parallel()
 	d, err := PublicDialer([]string{"10.1.0.0/16", "127.0.0.1:9000", "fd00::1"})
 	if err != nil {
 		t.Fatal(err)
@@ -61,6 +63,7 @@ func httpWorld(t *testing.T, h http.HandlerFunc) (n *node, allowed, forbidden st
 }
 
 func TestHTTP(t *testing.T) {
+	t.Parallel()
 	var forbidden string
 	n, base, forbidden := httpWorld(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -134,6 +137,7 @@ func TestHTTP(t *testing.T) {
 }
 
 func TestHTTPKeepsKeysFromOtherHosts(t *testing.T) {
+	t.Parallel()
 	p := request{Headers: map[string]word{"X-Api-Key": "secret", "Accept": "text/plain"}}
 	ask := func(u string) *http.Request {
 		r := httptest.NewRequest(http.MethodGet, u, nil)

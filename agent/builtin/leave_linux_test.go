@@ -103,6 +103,7 @@ n=$((${1:-6}-1))
 sleep MARK; :`
 
 func TestExecEndsWithItsAgentAndBeforeTheLease(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name, script string
 		processes    int
@@ -139,6 +140,7 @@ func TestExecEndsWithItsAgentAndBeforeTheLease(t *testing.T) {
 }
 
 func TestExecSeesNothingOfTheAgent(t *testing.T) {
+	t.Parallel()
 	const secret = "orr_not_for_programs"
 	inherited, err := os.Create(filepath.Join(t.TempDir(), secret))
 	if err != nil {
@@ -181,6 +183,7 @@ done; :`)
 }
 
 func TestExecAfterAStopReportsNothing(t *testing.T) {
+	t.Parallel()
 	p := startAgent(t, nil)
 	p.submit("exec", p.script("sleep MARK"))
 	p.waitFor(1)
@@ -209,6 +212,7 @@ var killsItsSupervisor = map[string]string{
 }
 
 func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
+	t.Parallel()
 	for name, script := range killsItsSupervisor {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -227,6 +231,7 @@ func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
 }
 
 func TestExecWaitsForTheProgramsOfTheAgentBefore(t *testing.T) {
+	t.Parallel()
 	p := startAgent(t, nil)
 	p.submit("exec", p.script(bomb))
 	p.waitFor(20)

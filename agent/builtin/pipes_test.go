@@ -8,6 +8,7 @@ import (
 )
 
 func TestOutputInThePipeOutlastsItsDeadline(t *testing.T) {
+	t.Parallel()
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ func (w *written) Close() error {
 }
 
 func TestStream(t *testing.T) {
+	t.Parallel()
 	write := func(most int, parts ...string) (s *stream, log *written) {
 		log = new(written)
 		s = newStream(most, log)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestSystem(t *testing.T) {
+	t.Parallel()
 	n := setupWith(t, RegisterSystem)
 	host, err := os.Hostname()
 	if err != nil {
@@ -25,6 +26,7 @@ func TestSystem(t *testing.T) {
 }
 
 func TestGauges(t *testing.T) {
+	t.Parallel()
 	g := Gauges()
 	spin := 0
 	for range 100_000_000 { // the clock of the processors has a step of 10 ms

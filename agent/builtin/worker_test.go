@@ -63,6 +63,7 @@ func says(lines ...string) string {
 }
 
 func TestWorker(t *testing.T) {
+	t.Parallel()
 	n := worker(t, os.Args[0], "play", "worker")
 	pid := decoded[int](t, n.run("play", says("pid")))
 	t.Run("says what it does, and the result", func(t *testing.T) {
@@ -118,6 +119,7 @@ func TestWorker(t *testing.T) {
 }
 
 func TestWorkerThatIsNone(t *testing.T) {
+	t.Parallel()
 	a, err := agent.New(agent.Config{Addrs: []string{"http://127.0.0.1:1"}, ID: "none", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -134,6 +136,7 @@ func TestWorkerThatIsNone(t *testing.T) {
 }
 
 func TestExampleWorkers(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct{ program, file, typ, payload, want, bad string }{
 		{"python3", "worker.py", "words", `{"text":"to be or not to be"}`, `{"to":2,"be":2,"or":1,"not":1}`, `{}`},
 		{"node", "worker.js", "dns.lookup", `{"name":"127.0.0.1"}`, `["127.0.0.1"]`, `{"name":"none.invalid"}`},

@@ -12,14 +12,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 const root = "../.."
 
-// TestMutants applies each mutant, and compiles what it changes as far as types go.
+// TestMutants checks that each mutant's edits still apply to the source, and type-checks the
+// result. The default run type-checks only the first mutant.
 func TestMutants(t *testing.T) {
+	typeChecked := testenv.Size(1, len(mutants))
 	dirs := map[string]bool{}
-	for i := range mutants {
+	for i := range typeChecked {
 		for _, e := range mutants[i].edits {
 			dirs["./"+filepath.Dir(e.file)] = true
 		}
@@ -39,6 +43,9 @@ func TestMutants(t *testing.T) {
 			changed, err := m.files(root)
 			if err != nil {
 				t.Fatal(err)
+			}
+			if i >= typeChecked {
+				return
 			}
 			checked := map[string]bool{}
 			for name := range changed {
@@ -69,7 +76,6 @@ func exports(t *testing.T, dirs map[string]bool) importer.Lookup {
 	}
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // as everything else is built, and then it is there already
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,8 @@ package founding
 import (
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // TestModel runs nodes through losses, cuts and crashes at every step, drawn from many
@@ -10,11 +12,7 @@ import (
 // with fewer nodes than two lists need there is at most one. In the end everything is
 // well again, and all must agree.
 func TestModel(t *testing.T) {
-	seeds := uint64(400)
-	if testing.Short() {
-		seeds = 50
-	}
-	for seed := range seeds {
+	for seed := range testenv.Size[uint64](50, 400) {
 		bubble(t, func(t *testing.T) { model(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)

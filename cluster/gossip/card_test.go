@@ -50,6 +50,7 @@ func FuzzOpen(f *testing.F) {
 }
 
 func TestCardSkipsWhatItDoesNotKnow(t *testing.T) {
+	t.Parallel()
 	// {"m": {"c": "x", "new": [1, {"a": 2}]}, "also": 1}
 	b := []byte("\x82\xa1m\x82\xa1c\xa1x\xa3new\x92\x01\x81\xa1a\x02\xa4also\x01")
 	c, err := decodeCard(b)
@@ -59,6 +60,7 @@ func TestCardSkipsWhatItDoesNotKnow(t *testing.T) {
 }
 
 func TestOfSeveralStartsTheNewestThatLivesCounts(t *testing.T) {
+	t.Parallel()
 	r := &registry{starts: make(map[string]*sighting)}
 	put := func(at int64, version string, alive bool) {
 		b, err := card{Meta: Meta{Version: version}}.encode()

@@ -12,6 +12,7 @@ import (
 )
 
 func TestNodesFindEachOther(t *testing.T) {
+	t.Parallel()
 	t.Run("by one address", func(t *testing.T) {
 		a := start(t, "n-a", setup{meta: Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}})
 		b := start(t, "n-b", setup{join: []string{a.addr()}})
@@ -84,6 +85,7 @@ func TestNodesFindEachOther(t *testing.T) {
 }
 
 func TestChanges(t *testing.T) {
+	t.Parallel()
 	t.Run("of what a node tells spread at once", func(t *testing.T) {
 		a := start(t, "n-a", setup{meta: Meta{Fresh: true}})
 		b := start(t, "n-b", setup{join: []string{a.addr()}})
@@ -119,6 +121,7 @@ func TestChanges(t *testing.T) {
 }
 
 func TestAddressMayChange(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	c := start(t, "n-c", setup{join: []string{a.addr()}})
 	b := start(t, "n-b", setup{join: []string{a.addr()}})
@@ -133,6 +136,7 @@ func TestAddressMayChange(t *testing.T) {
 }
 
 func TestSameAddressAfterRestart(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	b := start(t, "n-b", setup{join: []string{a.addr()}, meta: Meta{Version: "1"}})
 	a.sees("n-b")
@@ -143,6 +147,7 @@ func TestSameAddressAfterRestart(t *testing.T) {
 }
 
 func TestTwoProcessesWithOneIdAreReported(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	start(t, "n-b", setup{join: []string{a.addr()}})
 	start(t, "n-b", setup{join: []string{a.addr()}})
@@ -150,6 +155,7 @@ func TestTwoProcessesWithOneIdAreReported(t *testing.T) {
 }
 
 func TestForeignCluster(t *testing.T) {
+	t.Parallel()
 	t.Run("is not joined", func(t *testing.T) {
 		a := start(t, "n-a", setup{meta: Meta{Cluster: "one"}})
 		b := start(t, "n-b", setup{meta: Meta{Cluster: "two"}, join: []string{a.addr()}})
@@ -175,6 +181,7 @@ func TestForeignCluster(t *testing.T) {
 }
 
 func TestPacketsLost(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	b := start(t, "n-b", setup{})
 	a.udp.cut.Store(true)
@@ -194,6 +201,7 @@ func TestPacketsLost(t *testing.T) {
 }
 
 func TestCutHealsHoweverLong(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	b := start(t, "n-b", setup{join: []string{a.addr()}})
 	a.sees("n-b")
@@ -214,6 +222,7 @@ func TestCutHealsHoweverLong(t *testing.T) {
 }
 
 func TestWrongKey(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	b := start(t, "n-b", setup{keys: [][]byte{key('b')}, join: []string{a.addr()}})
 	b.logs(errWrongKey.Error())
@@ -222,6 +231,7 @@ func TestWrongKey(t *testing.T) {
 }
 
 func TestKeyChangesWhileNodesRun(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	b := start(t, "n-b", setup{join: []string{a.addr()}})
 	a.sees("n-b")
@@ -249,6 +259,7 @@ func TestKeyChangesWhileNodesRun(t *testing.T) {
 }
 
 func TestGarbagePacketsAreCounted(t *testing.T) {
+	t.Parallel()
 	a := start(t, "n-a", setup{})
 	b := start(t, "n-b", setup{join: []string{a.addr()}})
 	a.sees("n-b")
@@ -277,12 +288,14 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 }
 
 func TestStopsWhileItsNameIsUnknown(t *testing.T) {
+	t.Parallel()
 	n := start(t, "n-a", setup{change: func(cfg *Config) { cfg.Advertise = "no-such-host.invalid:7701" }})
 	n.logs("the name to advertise has no address yet")
 	n.stop()
 }
 
 func TestNewRefuses(t *testing.T) {
+	t.Parallel()
 	p, l := listenBoth(t, "127.0.0.1:0")
 	t.Cleanup(func() { _, _ = p.Close(), l.Close() })
 	base := Config{
@@ -327,6 +340,7 @@ func errText(err error) string {
 }
 
 func TestJitterStaysNear(t *testing.T) {
+	t.Parallel()
 	for range 1000 {
 		if d := jitter(time.Second); d < 750*time.Millisecond || d > 1250*time.Millisecond {
 			t.Fatal(d)
@@ -337,6 +351,7 @@ func TestJitterStaysNear(t *testing.T) {
 // TestStopWhileJoining shows that a node that is told to stop doesn't wait for others
 // that don't answer: neither for a connection nor for what comes over one.
 func TestStopWhileJoining(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"connecting", "connected"} {
 		t.Run(name, func(t *testing.T) {
 			asked, why := make(chan struct{}, 10), make(chan error, 10)

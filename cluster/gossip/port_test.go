@@ -52,6 +52,7 @@ func newRing(t *testing.T, keys ...string) *keyring.Ring {
 }
 
 func TestOverTheClusterPort(t *testing.T) {
+	t.Parallel()
 	one, two := keyring.Generate(), keyring.Generate()
 	rings := []*keyring.Ring{newRing(t, one), newRing(t, one), newRing(t, two)}
 	a := startOnPort(t, "n-a", rings[0], setup{meta: Meta{Cluster: "c"}})

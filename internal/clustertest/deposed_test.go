@@ -10,7 +10,10 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 )
 
-func TestDeposedLeader(t *testing.T) { synctest.Test(t, testDeposedLeader) }
+func TestDeposedLeader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, testDeposedLeader)
+}
 
 // testDeposedLeader makes leaders that don't know yet that another one leads: the
 // answers of the others take long, so for a while after its own messages are lost a

@@ -25,6 +25,7 @@ func bubbles(t *testing.T) func(name string, test func(t *testing.T)) {
 }
 
 func TestForward(t *testing.T) {
+	t.Parallel()
 	run := bubbles(t)
 	run("a follower records, and reads what it has recorded", func(t *testing.T) {
 		c := Start(t, Config{})

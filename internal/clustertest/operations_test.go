@@ -17,6 +17,7 @@ import (
 // TestOperationLosesLeaders redrives 10,050 failures on three nodes while the leader is killed
 // twice: none is left, none is lost, and none is redriven twice.
 func TestOperationLosesLeaders(t *testing.T) {
+	t.Parallel()
 	var c atomic.Pointer[Cluster]
 	config := Config{Real: true, Change: func(i int, cfg *cluster.Config) {
 		m, _ := cfg.Machine.(*fsm.Machine)

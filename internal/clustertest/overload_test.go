@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -42,6 +43,7 @@ func (s slow) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 // take. New jobs are refused then, so it never needs a copy of the database, and what
 // was accepted is there.
 func TestOverload(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("takes seconds of real time")
 	}
@@ -52,6 +54,7 @@ func TestOverload(t *testing.T) {
 	c := Start(t, Config{Real: true, Change: func(i int, cfg *cluster.Config) {
 		registries[i] = prometheus.NewRegistry()
 		cfg.Registerer, cfg.SnapshotThreshold = registries[i], keeps
+		cfg.TrailingLogs = testenv.Size[uint64](1024, 8192) // admission control starts at half of this
 		if i == 2 {
 			cfg.Machine = slow{cfg.Machine, ctx.Done()}
 		}

@@ -12,18 +12,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
 // TestPartitions lets chance do everything to the network that it can do, and some
 // nodes die of it. ORRERY_TEST_SEEDS says how often.
 func TestPartitions(t *testing.T) {
+	t.Parallel()
 	seeds := uint64(1)
 	if n, err := strconv.ParseUint(os.Getenv("ORRERY_TEST_SEEDS"), 10, 32); err == nil {
 		seeds = n
 	}
 	for seed := range seeds {
-		for _, nodes := range []int{3, 5} {
+		for _, nodes := range testenv.Size([]int{3}, []int{3, 5}) {
 			t.Run(fmt.Sprintf("nodes=%d/seed=%d", nodes, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { partitions(t, nodes, seed) })
 			})
@@ -36,7 +38,7 @@ func partitions(t *testing.T, nodes int, seed uint64) {
 	h.start(Config{Nodes: nodes, Seed: seed, Log: slog.New(slog.DiscardHandler)})
 	h.c.Leader()
 	h.under(seed, 4, 4, func(r *rand.Rand) {
-		for end := time.Now().Add(30 * time.Second); time.Now().Before(end); {
+		for end := time.Now().Add(testenv.Size(10*time.Second, 30*time.Second)); time.Now().Before(end); {
 			trouble(h.c, r)
 			time.Sleep(time.Duration(r.IntN(1500)) * time.Millisecond)
 		}
@@ -107,7 +109,10 @@ func trouble(c *Cluster, r *rand.Rand) {
 	}
 }
 
-func TestRollingRestart(t *testing.T) { synctest.Test(t, testRollingRestart) }
+func TestRollingRestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, testRollingRestart)
+}
 
 // testRollingRestart restarts one node after the other under load. A node that runs on
 // answers everybody; the clients of one that stops try once more, on another.

@@ -7,13 +7,15 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 )
 
 // TestUnique_race has 64 clients on three nodes submit jobs that are the same, while the
 // leadership changes. Each job that was made has ended before the next one: nobody wins twice.
 func TestUnique_race(t *testing.T) {
-	const clients, rounds, digests = 64, 12, 5
+	t.Parallel()
+	const clients, digests = 64, 5
 	c := Start(t, Config{Real: true})
 	c.Record(c.Leader(), command.Item{Command: &command.Migrate{To: fsm.NewestSchema}})
 	made := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
@@ -21,7 +23,7 @@ func TestUnique_race(t *testing.T) {
 		made[i] = map[job.ID]int{}
 	}
 	var mu sync.Mutex
-	for round := range rounds {
+	for round := range testenv.Size(5, 12) {
 		var all sync.WaitGroup
 		for client := range clients {
 			all.Go(func() {

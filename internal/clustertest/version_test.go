@@ -54,6 +54,7 @@ func (c *Cluster) lead(n *Node) {
 }
 
 func TestMixedVersions(t *testing.T) {
+	t.Parallel()
 	run := bubbles(t)
 	versions := func(i int, cfg *cluster.Config) {
 		cfg.Version = "2.0.0"
@@ -108,6 +109,7 @@ func TestMixedVersions(t *testing.T) {
 }
 
 func TestRequestIDs(t *testing.T) {
+	t.Parallel()
 	run := bubbles(t)
 	run("a request whose answer was lost gets it from the next leader", func(t *testing.T) {
 		c := Start(t, Config{})

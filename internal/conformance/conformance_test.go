@@ -41,7 +41,7 @@ func TestGoAgent(t *testing.T) {
 
 func passes(t *testing.T, kind string, cases []Case) {
 	t.Helper()
-	if err := Run(t.Context(), Config{Command: program(t, kind), Report: func(r Result) { passed(t, r) }}, cases); err != nil {
+	if err := Run(t.Context(), Config{Command: program(t, kind), Parallel: 24, Report: func(r Result) { passed(t, r) }}, cases); err != nil {
 		t.Error(err)
 	}
 }

@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"context"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -283,6 +285,12 @@ func (m *mutant) write(ctx context.Context, to *websocket.Conn, msgs []wire.Mess
 func TestMutants(t *testing.T) {
 	t.Parallel()
 	cases := allCases(t)
+	mutants := maps.Clone(mutants)
+	if !testenv.Long() {
+		for _, name := range slices.Sorted(maps.Keys(mutants))[3:] {
+			delete(mutants, name)
+		}
+	}
 	found := map[string]Result{}
 	var mu sync.Mutex
 	var playing sync.WaitGroup

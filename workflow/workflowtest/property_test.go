@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 	"github.com/orrery-io/orrery/workflow/workflowtest"
@@ -117,10 +118,7 @@ func (w *writer) definition() string {
 // TestRandomRuns runs random definitions with random failures, pauses and cancels, and messages that come twice.
 // Every run ends; each step is done once; what has to be undone is, in reverse order.
 func TestRandomRuns(t *testing.T) {
-	count := 1000
-	if testing.Short() {
-		count = 200
-	}
+	count := testenv.Size(200, 1000)
 	states := make(map[job.RunState]int)
 	undone := 0
 	for seed := range uint64(count) {

@@ -1,0 +1,41 @@
+package testenv
+
+import (
+	"flag"
+	"os"
+	"runtime"
+	"strconv"
+	"testing"
+)
+
+// Long reports whether the full-size tests were requested.
+func Long() bool { return os.Getenv("ORRERY_TEST_LONG") != "" }
+
+// Size returns long if the full-size tests were requested, and normal otherwise.
+func Size[T any](normal, long T) T {
+	if Long() {
+		return long
+	}
+	return normal
+}
+
+// RequireLong skips the test unless the full-size tests were requested. The reason states what
+// makes the test expensive.
+func RequireLong(tb testing.TB, reason string) {
+	tb.Helper()
+	if !Long() {
+		tb.Skipf("%s; run `make test-long`", reason)
+	}
+}
+
+// RunParallel runs a package's tests with at least n parallel tests at a time, unless the
+// -parallel flag is given, and returns the exit code. Call it from TestMain in packages whose
+// tests mostly wait for other processes, disks or timeouts. The default of one test per CPU would
+// leave a small machine idle.
+func RunParallel(m *testing.M, n int) int {
+	// m.Run parses the command line later, which overrides this value.
+	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err)
+	}
+	return m.Run()
+}
