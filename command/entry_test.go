@@ -75,7 +75,7 @@ func samples() []Command {
 		&TrimFeed{Through: 1 << 40},
 		&Verify{},
 		&SetSchedule{
-			Name: "n", Rev: 4, Anchor: 5, Cursor: 6, Next: 7,
+			Name: "n", Rev: 4, Anchor: 5, Cursor: 6, Next: 7, Run: &job.RunSpec{Workflow: "w", Version: 1},
 			Spec: job.ScheduleSpec{
 				Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1, End: 2, Exclude: []string{"12-25"}, Jitter: 3,
 				CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: 4, Max: 5}, Overlap: job.OverlapQueueOne,
@@ -85,7 +85,7 @@ func samples() []Command {
 		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, Rev: 6},
 		&DeleteSchedule{Name: "n", Rev: 6},
 		&Tick{Schedule: "n", Rev: 1, Planned: 2, Through: 3, Count: 4, AtLeast: true, Action: job.TickMissed, Reason: "r", Next: 5, Run: &job.RunSpec{Workflow: "w", Version: 1}},
-		&RunSchedule{Schedule: "n", Times: []job.Time{1, 2}, Reason: "r", Run: &job.RunSpec{Workflow: "w", Version: 1}},
+		&RunSchedule{Schedule: "n", Rev: 3, Times: []job.Time{1, 2}, Reason: "r", Run: &job.RunSpec{Workflow: "w", Version: 1}},
 		&ReportTicks{Schedule: "n", ID: 1, Agent: "a", Rev: 2, Next: 5, Ticks: []LocalTick{{After: 3, Tick: job.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
 		&SetSettings{Match: true, Rev: 1, Set: []job.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},
 		&NarrowLease{Rev: 1},

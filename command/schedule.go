@@ -25,6 +25,9 @@ type SetSchedule struct {
 	Cursor job.Time `msg:"c,omitempty"`
 	// Next is the first planned time behind the cursor, zero for none.
 	Next job.Time `msg:"x,omitempty"`
+	// Run is the run that a queued tick starts under the new definition. It is nil if the
+	// definition creates jobs.
+	Run *job.RunSpec `msg:"rn,omitempty"`
 }
 
 // Kind implements Command.
@@ -93,6 +96,9 @@ func (*Tick) Kind() Kind { return KindTick }
 // policy are.
 type RunSchedule struct {
 	Schedule string `msg:"s"`
+	// Rev is the revision of the schedule that Times and Run were derived from. The command is
+	// rejected if the schedule has changed since. Zero accepts any revision.
+	Rev uint64 `msg:"v,omitempty"`
 	// Times are the planned times of the past to make jobs for, in order; none makes
 	// one job for no planned time.
 	Times  []job.Time `msg:"t,omitempty"`

@@ -757,20 +757,24 @@ func (z *ReportTicks) Msgsize() (s int) {
 func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.Times == nil {
+	if z.Rev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Reason == "" {
+	if z.Times == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Run == nil {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.Run == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -781,6 +785,11 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x73)
 		o = msgp.AppendString(o, z.Schedule)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendUint64(o, z.Rev)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Times)))
@@ -791,12 +800,12 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.Times[za0001]))
 			}
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
 			if z.Run == nil {
@@ -839,6 +848,12 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Schedule, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Schedule")
+				return
+			}
+		case "v":
+			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rev")
 				return
 			}
 		case "t":
@@ -905,7 +920,7 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunSchedule) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.ArrayHeaderSize + (len(z.Times) * (msgp.Int64Size)) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Times) * (msgp.Int64Size)) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3
 	if z.Run == nil {
 		s += msgp.NilSize
 	} else {
@@ -918,8 +933,8 @@ func (z *RunSchedule) Msgsize() (s int) {
 func (z *SetSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Rev == 0 {
 		zb0001Len--
@@ -932,6 +947,10 @@ func (z *SetSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Run == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -965,6 +984,19 @@ func (z *SetSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "rn"
+			o = append(o, 0xa2, 0x72, 0x6e)
+			if z.Run == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Run.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Run")
+					return
+				}
+			}
 		}
 	}
 	return
@@ -1040,6 +1072,23 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Next = job.Time(zb0004)
 			}
+		case "rn":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Run = nil
+			} else {
+				if z.Run == nil {
+					z.Run = new(job.RunSpec)
+				}
+				bts, err = z.Run.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Run")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1054,7 +1103,12 @@ func (z *SetSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetSchedule) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.Spec.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.Spec.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3
+	if z.Run == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Run.Msgsize()
+	}
 	return
 }
 

@@ -60,6 +60,9 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 	}
 	next.ScheduleSpec = c.Spec
 	next.Rev, next.UpdatedAt = a.index, a.now
+	if next.Queued != 0 {
+		next.QueuedRun = c.Run // a queued tick follows the new definition
+	}
 	switch {
 	case c.Cursor == 0:
 	case old != nil && old.Agent != "":
@@ -115,7 +118,7 @@ func (a *apply) pauseSchedule(c *command.PauseSchedule) error {
 			gone := job.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick waited"}
 			a.skipped(job.ScheduleSkipped, next, &gone)
 			a.history(next, gone)
-			next.Queued = 0
+			next.Queued, next.QueuedRun = 0, nil
 			next.Ticks.Paused++
 		}
 	} else {

@@ -409,3 +409,23 @@ func TestTickHistory(t *testing.T) {
 		t.Fatalf("%d more, the last %+v, %v", len(rest), rest[len(rest)-1], err)
 	}
 }
+
+// A schedule that names a workflow has no template, so it must never create a job.
+func TestScheduleChangedToWorkflow(t *testing.T) {
+	t.Parallel()
+	b := scheduled(t, job.OverlapQueueOne)
+	open := b.do(b.tick("s", 10, job.TickFired)).Job
+	b.do(b.tick("s", 10, job.TickQueued))
+	before := b.row("s").Rev
+	b.do(&command.SetSchedule{Name: "s", Rev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+
+	b.refused(&command.RunSchedule{Schedule: "s"}, "revision_conflict")
+	b.refused(&command.RunSchedule{Schedule: "s", Times: []job.Time{5}, Run: &job.RunSpec{Workflow: "other"}}, "revision_conflict")
+	b.refused(&command.RunSchedule{Schedule: "s", Rev: before, Run: &job.RunSpec{Workflow: "w"}}, "revision_conflict")
+
+	b.end(open)
+	want := []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped}
+	if s, got := b.row("s"), b.ticks("s"); s.Open != 0 || s.Ticks.Skipped != 1 || !slices.Equal(got, want) {
+		t.Errorf("history %v, row %+v", got, s)
+	}
+}

@@ -130,18 +130,30 @@ func (a *apply) fireQueued() error {
 		t := job.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: "the jobs that it waited for have ended"}
 		run := s.QueuedRun
 		s.Queued, s.QueuedRun = 0, nil
-		if other == 0 {
-			a.fire(s, &t, run)
-		} else {
+		switch {
+		case !matchesTarget(s, run):
+			t.Action, t.Reason = job.TickSkipped, "the schedule's target changed while the tick was queued"
+			a.passed(s, t)
+		case other != 0:
 			t.Action, t.Reason = job.TickSkipped, reasonSame(other)
-			s.Ticks.Skipped++
-			a.skipped(job.ScheduleSkipped, s, &t)
+			a.passed(s, t)
+		default:
+			a.fire(s, &t, run)
+			a.history(s, t)
 		}
-		a.history(s, t)
 		a.schedules.Put(s.Key(), s)
 	}
 	a.freed = a.freed[:0]
 	return nil
+}
+
+// matchesTarget reports whether run is what the schedule's current definition starts: a run of its
+// workflow, or nil if it creates jobs. A schedule that names a workflow has an empty template.
+func matchesTarget(s *job.Schedule, run *job.RunSpec) bool {
+	if run == nil {
+		return s.Workflow == ""
+	}
+	return run.Workflow == s.Workflow
 }
 
 // fire makes the job of a tick, or begins its run, for a row that is not stored yet.
@@ -213,9 +225,12 @@ func (a *apply) newFrom(namespace string, t *job.Template) *job.Job {
 
 // runSchedule makes jobs of a schedule by hand.
 func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
-	old, err := a.schedule(c.Schedule, 0)
+	old, err := a.schedule(c.Schedule, c.Rev)
 	if err != nil {
 		return err
+	}
+	if !matchesTarget(old, c.Run) {
+		return refuse(errRevision(old))
 	}
 	if other, err := a.holder(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
 		if err == nil {

@@ -35,7 +35,7 @@ func (a *API) scheduleActionRoutes() []route {
 			},
 			body: typeOf[Reason](), optional: true,
 			answers:  []answer{{status: http.StatusCreated, doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", body: typeOf[job.Job]()}},
-			refusals: []int{http.StatusNotFound},
+			refusals: []int{http.StatusNotFound, http.StatusConflict},
 			curl:     `-X POST $ORRERY/v1/schedules/nightly/run`,
 			handle:   a.runSchedule,
 		},
@@ -64,7 +64,7 @@ func (a *API) scheduleActionRoutes() []route {
 			params:   []param{requestParam()},
 			body:     typeOf[Backfill](),
 			answers:  []answer{{status: http.StatusOK, doc: "How many, and which jobs.", body: typeOf[BackfillAnswer]()}},
-			refusals: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
+			refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
 			curl:     `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
 			handle:   a.backfill,
 		},
@@ -87,17 +87,25 @@ func (a *API) runSchedule(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	var run *job.RunSpec
-	if row, err := a.machine.Schedule(w.key(name)); err == nil {
-		if run, err = a.scheduledRun(r.Context(), w.namespace, &row.ScheduleSpec); err != nil {
-			return err
-		}
+	// The command is tied to the revision that is read here, so it must be the current one.
+	if err := a.caughtUp(r.Context()); err != nil {
+		return err
 	}
-	res, err := a.proposeSchedule(w, r, &command.RunSchedule{Schedule: name, Reason: reason, Run: run})
+	c := &command.RunSchedule{Schedule: name, Reason: reason}
+	row, err := a.machine.Schedule(w.key(name))
+	if err == nil {
+		c.Rev = row.Rev
+		c.Run, err = a.scheduledRun(r.Context(), w.namespace, &row.ScheduleSpec)
+	}
+	if err != nil && !a.knew(w, r, 0, "") {
+		return unknownSchedule(name, err)
+	}
+	res, err := a.proposeSchedule(w, r, c)
 	if err != nil {
 		return unknownSchedule(name, err)
 	}
-	if run != nil {
+	// A repeated request may have created a job although the schedule now starts runs, or the reverse.
+	if _, err := a.machine.WorkflowRun(r.Context(), res.Job); err == nil {
 		return a.replyBegun(w, r, res.Job, wait)
 	}
 	j, err := a.machine.Job(r.Context(), res.Job)

@@ -77,7 +77,7 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 		if err != nil {
 			return err
 		}
-		res, err := a.proposeSchedule(w, r, &command.RunSchedule{Schedule: name, Times: times, Reason: b.reason, Run: run})
+		res, err := a.proposeSchedule(w, r, &command.RunSchedule{Schedule: name, Rev: row.Rev, Times: times, Reason: b.reason, Run: run})
 		if err != nil {
 			return unknownSchedule(name, err)
 		}

@@ -42,7 +42,7 @@ func (a *API) previewSchedule(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.followSchedule(r.Context(), w, p.spec); err != nil {
+	if _, err := a.admitSchedule(r.Context(), w, p.spec); err != nil {
 		return err
 	}
 	now := job.At(time.Now())

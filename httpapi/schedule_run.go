@@ -10,14 +10,13 @@ import (
 	"github.com/orrery-io/orrery/runs"
 )
 
-// followSchedule checks what a schedule makes by what is said of that: the type of its jobs, or the
-// workflow of its runs.
-func (a *API) followSchedule(ctx context.Context, w *response, s *job.ScheduleSpec) error {
+// admitSchedule validates the target of a schedule: its job template, or its workflow and input.
+// It returns the run that a tick would start now, or nil if the schedule creates jobs.
+func (a *API) admitSchedule(ctx context.Context, w *response, s *job.ScheduleSpec) (*job.RunSpec, error) {
 	if s.Workflow == "" {
-		return a.followType(w, &s.Template, "/template")
+		return nil, a.followType(w, &s.Template, "/template")
 	}
-	_, err := a.scheduledRun(ctx, w.namespace, s)
-	return err
+	return a.scheduledRun(ctx, w.namespace, s)
 }
 
 // scheduledRun is what a tick of a schedule begins now; nil for one that makes jobs.

@@ -287,11 +287,12 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 		}
 		old, err := a.meant(r.Context(), w, name, when)
 		var spec *job.ScheduleSpec
+		var run *job.RunSpec
 		if err == nil {
 			spec, err = make(old)
 		}
 		if err == nil {
-			err = a.followSchedule(r.Context(), w, spec)
+			run, err = a.admitSchedule(r.Context(), w, spec)
 		}
 		if err != nil {
 			// The leader was asked: this node may know by now that it is a repetition.
@@ -310,7 +311,12 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 			}
 			continue
 		}
-		done, err := a.tryToSet(w, r, name, old, spec, part)
+		c, err := setCommand(name, old, spec, job.At(time.Now()))
+		if err != nil {
+			return err
+		}
+		c.Run, part.Command = run, c
+		done, err := a.tryToSet(w, r, name, part)
 		if done || err != nil {
 			return err
 		}
@@ -318,17 +324,12 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 	return job.Errorf(job.Conflict, "revision_conflict", "schedule %s is being changed by others all the time", name).WithHint("try again")
 }
 
-// tryToSet proposes a definition made from old, and answers. It returns false when
+// tryToSet proposes a definition, and answers. It returns false when
 // the schedule was changed meanwhile.
-func (a *API) tryToSet(w *response, r *http.Request, name string, old *job.Schedule, spec *job.ScheduleSpec, item command.Item) (bool, error) {
-	c, err := setCommand(name, old, spec, job.At(time.Now()))
-	if err != nil {
-		return true, err
-	}
-	item.Command = c
+func (a *API) tryToSet(w *response, r *http.Request, name string, item command.Item) (bool, error) {
 	res, err := a.proposeOne(r.Context(), w, item)
 	switch {
-	case isConflict(err), old != nil && errors.Is(err, job.ErrScheduleNotFound):
+	case isConflict(err), errors.Is(err, job.ErrScheduleNotFound):
 		return false, a.machine.WaitApplied(r.Context(), res.Index)
 	case err != nil:
 		return true, err

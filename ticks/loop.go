@@ -107,13 +107,14 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
 		t.log.ErrorContext(ctx, "schedule can't be read, it doesn't fire", obs.Schedule(string(x.key)), obs.Err(err))
 		return
 	}
-	d := deciding{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, row, id) }}
+	d := deciding{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
 	for _, c := range d.decide() {
 		at := job.Time(0)
-		if row.Workflow != "" {
-			c = t.ofRun(ctx, row, c)
+		if cancel, ok := c.(*command.Cancel); ok {
+			c = t.cancelCommand(ctx, cancel)
 		}
 		if tick, ok := c.(*command.Tick); ok {
+			t.resolveTarget(ctx, row, tick)
 			switch tick.Action {
 			case job.TickFired:
 				at = due.FireAt(row, tick.Planned)
@@ -126,34 +127,36 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
 	}
 }
 
-// cancelling reports whether what a schedule has made was asked to stop already.
-func (t *term) cancelling(ctx context.Context, row *job.Schedule, id job.ID) bool {
-	if row.Workflow != "" {
-		r, err := t.machine.WorkflowRun(ctx, id)
-		return err == nil && r.State == job.RunStopping
+// cancelling reports whether an open job or run of a schedule is already being canceled. After an
+// edit a schedule can have both, so its current definition does not determine which one id is.
+func (t *term) cancelling(ctx context.Context, id job.ID) bool {
+	if j, err := t.machine.Job(ctx, id); err == nil {
+		return j.CancelRequested
 	}
-	j, err := t.machine.Job(ctx, id)
-	return err == nil && j.CancelRequested
+	r, err := t.machine.WorkflowRun(ctx, id)
+	return err == nil && r.State == job.RunStopping
 }
 
-// ofRun makes a decision about a job of a schedule one about a run.
-func (t *term) ofRun(ctx context.Context, row *job.Schedule, c command.Command) command.Command {
-	switch c := c.(type) {
-	case *command.Cancel:
-		return &command.TellRun{Run: c.Job, Message: job.RunMessage{Word: job.RunCancel, Text: c.Reason}}
-	case *command.Tick:
-		if c.Action != job.TickFired && c.Action != job.TickCaughtUp && c.Action != job.TickQueued {
-			return c
-		}
-		err := errNoWorkflows
-		if t.begin != nil {
-			c.Run, err = t.begin(ctx, row.Namespace, row.Workflow, row.Input)
-		}
-		if err != nil {
-			c.Action, c.Reason = job.TickSkipped, "workflow "+row.Workflow+" can't run: "+err.Error()
-		}
+// cancelCommand returns c, or the equivalent command for a run if c names one.
+func (t *term) cancelCommand(ctx context.Context, c *command.Cancel) command.Command {
+	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
+		return c
 	}
-	return c
+	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Word: job.RunCancel, Text: c.Reason}}
+}
+
+// resolveTarget adds the run that a tick starts. If the run cannot start, the tick is skipped.
+func (t *term) resolveTarget(ctx context.Context, row *job.Schedule, c *command.Tick) {
+	if row.Workflow == "" || !c.Action.Fires() && c.Action != job.TickQueued {
+		return
+	}
+	err := errNoWorkflows
+	if t.begin != nil {
+		c.Run, err = t.begin(ctx, row.Namespace, row.Workflow, row.Input)
+	}
+	if err != nil {
+		c.Action, c.Reason = job.TickSkipped, "workflow "+row.Workflow+" can't run: "+err.Error()
+	}
 }
 
 var errNoWorkflows = errors.New("this node knows no workflows")

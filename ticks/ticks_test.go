@@ -1,6 +1,7 @@
 package ticks
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -439,4 +440,28 @@ func TestTicksExactlyOnce(t *testing.T) {
 			play(t, func(b *bundle) { exactlyOnce(b, seed) })
 		})
 	}
+}
+
+func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
+	play(t, func(b *bundle) {
+		b.stop()
+		b.s.begin = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
+			return &job.RunSpec{Workflow: workflow, Version: 1}, nil
+		}
+		b.lead()
+		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
+		b.pass(10 * time.Second)
+		open := b.waiting()
+		row, err := b.Machine.Schedule("s")
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		spec := row.ScheduleSpec
+		spec.Template, spec.Workflow = job.Template{}, "w"
+		b.record(&command.SetSchedule{Name: "s", Rev: row.Rev, Spec: spec})
+
+		b.pass(10 * time.Second)
+		b.is(open, job.Cancelled)
+		b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
+	})
 }

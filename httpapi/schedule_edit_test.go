@@ -1,0 +1,77 @@
+package httpapi
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+const (
+	jobSchedule      = `{"expressions":"@daily","overlap":"queue_one","template":{"type":"echo"}}`
+	workflowSchedule = `{"expressions":"@daily","overlap":"queue_one","workflow":"w"}`
+)
+
+func (b *testBundle) scheduleRow(name string) *job.Schedule {
+	b.t.Helper()
+	row, err := b.machine.Schedule(job.Key(name))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return row
+}
+
+func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, before, after string
+		// wantInput is the input of the run that the tick starts. It is empty for a job.
+		wantInput string
+	}{
+		{"job to workflow", jobSchedule, workflowSchedule, `{"n":0}`},
+		{"workflow to job", workflowSchedule, jobSchedule, ""},
+		{"new input", workflowSchedule, `{"expressions":"@daily","overlap":"queue_one","workflow":"w","input":{"n":2}}`, `{"n":2}`},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := setup(t)
+			b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).want(201)
+			b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).want(201)
+			open := b.post("/v1/schedules/s/run", "").want(201).job().ID
+			b.send(http.MethodPut, "/v1/schedules/s", tt.before).want(200)
+			row := b.scheduleRow("s")
+			run, err := b.scheduledRun(t.Context(), "", &row.ScheduleSpec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			b.propose(&command.Tick{Schedule: "s", Rev: row.Rev, Planned: row.Cursor + 1, Action: job.TickQueued, Run: run})
+
+			b.send(http.MethodPut, "/v1/schedules/s", tt.after).want(200)
+			b.propose(&command.Cancel{Job: open})
+
+			created := b.scheduleRow("s").OpenJobs
+			if len(created) != 1 {
+				t.Fatalf("the queued tick created %v", created)
+			}
+			if tt.wantInput == "" {
+				if j, err := b.machine.Job(t.Context(), created[0]); err != nil || j.Type != "echo" {
+					t.Errorf("job %+v, %v", j, err)
+				}
+			} else if r, err := b.machine.WorkflowRun(t.Context(), created[0]); err != nil || string(r.RunSpec.Input) != tt.wantInput {
+				t.Errorf("run %+v, %v", r, err)
+			}
+		})
+	}
+}
+
+func TestRepeatedRunNowAfterScheduleEdit(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).want(201)
+	b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).want(201)
+	first := b.post("/v1/schedules/s/run", "", requestHeader, "r1").want(201).job()
+	b.send(http.MethodPut, "/v1/schedules/s", workflowSchedule).want(200)
+	if again := b.post("/v1/schedules/s/run", "", requestHeader, "r1").want(201).job(); again.ID != first.ID {
+		t.Errorf("got job %d, want %d", again.ID, first.ID)
+	}
+}
