@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
 // Config describes one node.
@@ -81,6 +83,8 @@ type Config struct {
 	OnRepair func(what string)
 	// Log gets what the node has to tell; nil means nowhere.
 	Log *slog.Logger
+
+	parts seam.Parts // set by NewSimulated
 }
 
 // ErrConfig is what an error of New is when the Config is wrong by itself, whatever the

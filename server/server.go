@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/leader"
 	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/server/internal/seam"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
@@ -35,7 +36,7 @@ type Server struct {
 	profile  net.Listener // nil without profiles
 	machine  *fsm.Machine
 	net      *network // nil on a node alone
-	node     *cluster.Node
+	node     seam.Node
 	sched    *scheduler.Scheduler
 	services []leader.Service
 	hub      *agentconn.Hub
@@ -89,7 +90,7 @@ func (s *Server) alone() bool { return s.cfg.Cluster == "" }
 
 // openHTTP listens for clients and agents.
 func (s *Server) openHTTP(ctx context.Context) (err error) {
-	if s.listener, err = listen(ctx, s.cfg.HTTP, access{token: s.tokens != nil, tls: s.certs != nil, insecure: s.cfg.Insecure}); err != nil {
+	if s.listener, err = s.newListener(ctx); err != nil {
 		return err
 	}
 	if s.cfg.Profile != "" {
@@ -146,7 +147,7 @@ func (s *Server) openNode(context.Context) (err error) {
 		return err
 	}
 	s.services = s.leaderServices(workflows)
-	if s.node, err = cluster.New(clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))); err != nil {
+	if s.node, err = s.newNode(clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))); err != nil {
 		return err
 	}
 	s.node.OnLeader(s.relay.LeaderChanged)

@@ -31,6 +31,7 @@ var layers = [][]string{
 	{"cli", "examples/embedded", "examples/deploy", "examples/edge"},
 	{"internal/bench", "internal/conformance"},
 	{"server"},
+	{"server/internal/seam"},
 	{"httpapi"},
 	{"httpapi/dashboard"},
 	{"cluster", "scheduler", "ticks", "pauses", "batches", "operations", "retention", "runs", "agentconn", "backups"},

@@ -1,0 +1,44 @@
+package seam
+
+import (
+	"context"
+	"net"
+
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/command"
+)
+
+// Node is what a server uses of *cluster.Node, which documents the methods.
+type Node interface {
+	Run(ctx context.Context) error
+	Close()
+	Settled() <-chan struct{}
+	Status() cluster.Status
+	Damaged(err error)
+
+	Propose(ctx context.Context, items ...command.Item) ([]command.Result, error)
+	ReadIndex(ctx context.Context) (uint64, error)
+	ConfirmLead(ctx context.Context, term uint64) error
+
+	IsLeader() bool
+	Leader() string
+	OnLeader(f func(id string))
+	Transfer(ctx context.Context, to string) (leader string, err error)
+
+	Handlers() map[string]cluster.Handler
+	Members(ctx context.Context) ([]cluster.Member, error)
+	Remove(ctx context.Context, id string, force bool) error
+
+	Verify(ctx context.Context) (cluster.Verification, error)
+	Snapshot(ctx context.Context) (index uint64, err error)
+	Backup(ctx context.Context, path string) (size int64, err error)
+	Restore(ctx context.Context, path string, how cluster.RestoreOptions) error
+}
+
+// Parts holds the replacements. A nil field selects the real implementation.
+type Parts struct {
+	// Listener replaces the TCP listener of the HTTP API.
+	Listener net.Listener
+	// NewNode replaces cluster.New.
+	NewNode func(cluster.Config) Node
+}

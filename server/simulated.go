@@ -1,0 +1,41 @@
+package server
+
+import (
+	"context"
+	"net"
+	"net/http"
+
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/server/internal/seam"
+)
+
+// NewSimulated is like New, but replaces Raft and the listener, and also returns the handler of the
+// HTTP API. It exists for package server/simulation and is not part of the supported API.
+func NewSimulated(cfg Config, parts seam.Parts) (*Server, http.Handler, error) {
+	cfg.parts = parts
+	s, err := New(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s, s.api, nil
+}
+
+// newListener opens the address of the HTTP API.
+func (s *Server) newListener(ctx context.Context) (net.Listener, error) {
+	if l := s.cfg.parts.Listener; l != nil {
+		return l, nil
+	}
+	return listen(ctx, s.cfg.HTTP, access{token: s.tokens != nil, tls: s.certs != nil, insecure: s.cfg.Insecure})
+}
+
+// newNode creates this server's member of the Raft cluster.
+func (s *Server) newNode(cfg cluster.Config) (seam.Node, error) {
+	if replace := s.cfg.parts.NewNode; replace != nil {
+		return replace(cfg), nil
+	}
+	n, err := cluster.New(cfg)
+	if err != nil {
+		return nil, err // a nil *cluster.Node would be a non-nil seam.Node
+	}
+	return n, nil
+}
