@@ -70,7 +70,7 @@ var mutants = []mutant{
 		name: "cursor", missing: "apply takes a tick whatever the cursor and the revision",
 		invariants: "8", faults: "kill-leader,transfer", duration: "30s",
 		edits: []edit{
-			{"fsm/apply_tick.go", `a.schedule(c.Schedule, c.Rev)`, `a.schedule(c.Schedule, 0)`},
+			{"fsm/apply_tick.go", "Tick, r *command.Result) error {\n\told, err := a.schedule(c.Schedule, c.Rev)", "Tick, r *command.Result) error {\n\told, err := a.schedule(c.Schedule, 0)"},
 			{"fsm/apply_tick.go", `if c.Planned <= old.Cursor {`, `if false {`},
 		},
 	},
