@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=agent.go -o=agent_gen.go
+//go:generate go run ../internal/msgpgen agent.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Ordered with:uint8

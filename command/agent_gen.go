@@ -161,7 +161,7 @@ func (z *LabelAgents) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Reset == nil {
+	if len(z.Reset) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=batch.go -o=batch_gen.go
+//go:generate go run ../internal/msgpgen batch.go
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
 

@@ -168,7 +168,7 @@ func (z *CreateBatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Jobs == nil {
+	if len(z.Jobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}

@@ -27,8 +27,8 @@
 // node would stop at it for good.
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=job.go -o=job_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=schedule.go -o=schedule_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=cluster.go -o=cluster_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=settings.go -o=settings_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=result.go -o=result_gen.go
+//go:generate go run ../internal/msgpgen job.go
+//go:generate go run ../internal/msgpgen schedule.go
+//go:generate go run ../internal/msgpgen cluster.go
+//go:generate go run ../internal/msgpgen settings.go
+//go:generate go run ../internal/msgpgen result.go

@@ -157,7 +157,7 @@ func (z *Assign) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Rates == nil {
+	if len(z.Rates) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -835,11 +835,11 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Result == nil {
+	if len(z.Result) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.ResultBytes == nil {
+	if len(z.ResultBytes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -1511,7 +1511,7 @@ func (z *Redrive) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Payload == nil {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -1798,7 +1798,7 @@ func (z *SaveCheckpoint) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Data == nil {
+	if len(z.Data) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -2115,7 +2115,7 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.BodyHash == nil {
+	if len(z.BodyHash) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -2123,7 +2123,7 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Done == nil {
+	if len(z.Done) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}

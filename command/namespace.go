@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=namespace.go -o=namespace_gen.go
+//go:generate go run ../internal/msgpgen namespace.go
 
 // SetNamespace makes a namespace, or gives it another description.
 type SetNamespace struct {

@@ -440,11 +440,11 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Jobs == nil {
+	if len(z.Jobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Revs == nil {
+	if len(z.Revs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=placement.go -o=placement_gen.go
+//go:generate go run ../internal/msgpgen placement.go
 
 //msgp:replace job.Time with:int64
 

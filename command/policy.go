@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=policy.go -o=policy_gen.go
+//go:generate go run ../internal/msgpgen policy.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.ID with:int64

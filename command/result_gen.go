@@ -18,7 +18,7 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Jobs == nil {
+	if len(z.Jobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=run.go -o=run_gen.go
+//go:generate go run ../internal/msgpgen run.go
 
 //msgp:replace job.ID with:int64
 //msgp:replace job.JSON with:[]byte

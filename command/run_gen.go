@@ -18,23 +18,23 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Jobs == nil {
+	if len(z.Jobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Runs == nil {
+	if len(z.Runs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Ended == nil {
+	if len(z.Ended) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.StopJobs == nil {
+	if len(z.StopJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.StopRuns == nil {
+	if len(z.StopRuns) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -599,7 +599,7 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Faults == nil {
+	if len(z.Faults) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -850,7 +850,7 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.BodyHash == nil {
+	if len(z.BodyHash) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}

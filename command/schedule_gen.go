@@ -100,7 +100,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(12)
 	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
-	if z.Attempts == nil {
+	if len(z.Attempts) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -112,11 +112,11 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Payload == nil {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.PayloadBytes == nil {
+	if len(z.PayloadBytes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -124,11 +124,11 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Result == nil {
+	if len(z.Result) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.ResultBytes == nil {
+	if len(z.ResultBytes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
@@ -136,7 +136,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Lines == nil {
+	if len(z.Lines) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -604,7 +604,7 @@ func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Ticks == nil {
+	if len(z.Ticks) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -764,7 +764,7 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Times == nil {
+	if len(z.Times) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}

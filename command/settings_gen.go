@@ -84,11 +84,11 @@ func (z *SetSettings) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Set == nil {
+	if len(z.Set) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Reset == nil {
+	if len(z.Reset) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=steps.go -o=steps_gen.go
+//go:generate go run ../internal/msgpgen steps.go
 
 //msgp:replace job.ID with:int64
 //msgp:replace job.Fence with:uint64

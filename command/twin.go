@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=twin.go -o=twin_gen.go
+//go:generate go run ../internal/msgpgen twin.go
 
 //msgp:replace job.Key with:string
 //msgp:replace job.JSON with:[]byte

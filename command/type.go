@@ -1,6 +1,6 @@
 package command
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=type.go -o=type_gen.go
+//go:generate go run ../internal/msgpgen type.go
 
 //msgp:replace job.Time with:int64
 

@@ -37,4 +37,4 @@
 // a database is refused beside SQLite's write-ahead log of another one (stamp.go).
 package fsm
 
-//go:generate go tool -modfile=../tools.mod msgp -unexported -tests=false -io=false -file=rows.go -o=rows_gen.go
+//go:generate go run ../internal/msgpgen -unexported rows.go

@@ -575,7 +575,7 @@ func (z *keyRow) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Hash == nil {
+	if len(z.Hash) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}

@@ -45,7 +45,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.History == nil {
+	if len(z.History) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}

@@ -336,7 +336,7 @@ func (z *BatchSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Tags == nil {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=checkpoint.go -o=checkpoint_gen.go
+//go:generate go run ../internal/msgpgen checkpoint.go
 
 //msgp:replace Time with:int64
 //msgp:replace Fence with:uint64

@@ -13,7 +13,7 @@ func (z *Checkpoint) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(5)
 	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.Data == nil {
+	if len(z.Data) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}

@@ -13,11 +13,11 @@ func (z *DependsOn) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Jobs == nil {
+	if len(z.Jobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Items == nil {
+	if len(z.Items) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -182,11 +182,11 @@ func (z *Ties) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Dependents == nil {
+	if len(z.Dependents) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Patient == nil {
+	if len(z.Patient) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}

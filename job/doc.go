@@ -18,11 +18,11 @@
 // Rows are immutable: whoever changes one makes a copy first.
 package job
 
-//go:generate go tool -modfile=../tools.mod msgp -unexported=false -tests=false -io=false -file=job.go -o=job_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=unique.go -o=unique_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=depend.go -o=depend_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=values.go -o=values_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=schedule.go -o=schedule_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=agent.go -o=agent_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=settings_row.go -o=settings_row_gen.go
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=errors.go -o=errors_gen.go
+//go:generate go run ../internal/msgpgen job.go
+//go:generate go run ../internal/msgpgen unique.go
+//go:generate go run ../internal/msgpgen depend.go
+//go:generate go run ../internal/msgpgen values.go
+//go:generate go run ../internal/msgpgen schedule.go
+//go:generate go run ../internal/msgpgen agent.go
+//go:generate go run ../internal/msgpgen settings_row.go
+//go:generate go run ../internal/msgpgen errors.go

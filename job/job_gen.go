@@ -494,7 +494,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Attempts == nil {
+	if len(z.Attempts) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -502,11 +502,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Result == nil {
+	if len(z.Result) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ResultBytes == nil {
+	if len(z.ResultBytes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
@@ -558,7 +558,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.WaitingFor == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
@@ -578,7 +578,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Trail == nil {
+	if len(z.Trail) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
@@ -1943,7 +1943,7 @@ func (z *Retry) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Delays == nil {
+	if len(z.Delays) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -2101,11 +2101,11 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(27)
 	var zb0001Mask uint32 /* 27 bits */
 	_ = zb0001Mask
-	if z.Payload == nil {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.PayloadBytes == nil {
+	if len(z.PayloadBytes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -2133,7 +2133,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Tags == nil {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -2153,11 +2153,11 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Concurrency == nil {
+	if len(z.Concurrency) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Rate == nil {
+	if len(z.Rate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}

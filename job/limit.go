@@ -1,6 +1,6 @@
 package job
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=limit.go -o=limit_gen.go
+//go:generate go run ../internal/msgpgen limit.go
 
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64

@@ -13,11 +13,11 @@ func (z *Claims) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(5)
 	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.Concurrency == nil {
+	if len(z.Concurrency) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Rate == nil {
+	if len(z.Rate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=namespace.go -o=namespace_gen.go
+//go:generate go run ../internal/msgpgen namespace.go
 
 //msgp:replace Time with:int64
 

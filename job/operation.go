@@ -1,6 +1,6 @@
 package job
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=operation.go -o=operation_gen.go
+//go:generate go run ../internal/msgpgen operation.go
 
 //msgp:replace Time with:int64
 //msgp:replace ID with:int64

@@ -57,11 +57,11 @@ func (z *Change) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Payload == nil {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.PayloadBytes == nil {
+	if len(z.PayloadBytes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -309,7 +309,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Again == nil {
+	if len(z.Again) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -333,7 +333,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Errors == nil {
+	if len(z.Errors) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}

@@ -2,7 +2,7 @@ package job
 
 import "strings"
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=pause.go -o=pause_gen.go
+//go:generate go run ../internal/msgpgen pause.go
 
 //msgp:replace Time with:int64
 //msgp:ignore PausedKeys

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=retention.go -o=retention_gen.go
+//go:generate go run ../internal/msgpgen retention.go
 
 //msgp:replace Duration with:int64
 

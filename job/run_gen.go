@@ -33,7 +33,7 @@ func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Targets == nil {
+	if len(z.Targets) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -176,11 +176,11 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Steps == nil {
+	if len(z.Steps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Inbox == nil {
+	if len(z.Inbox) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -611,7 +611,7 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Output == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -655,11 +655,11 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Signals == nil {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Input == nil {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -1001,7 +1001,7 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Output == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -1219,7 +1219,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Payload == nil {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -1529,7 +1529,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Input == nil {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -1545,7 +1545,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Tags == nil {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -1901,7 +1901,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Output == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
@@ -1921,7 +1921,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Votes == nil {
+	if len(z.Votes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
@@ -2349,11 +2349,11 @@ func (z *RunTurn) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Steps == nil {
+	if len(z.Steps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Items == nil {
+	if len(z.Items) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -2643,7 +2643,7 @@ func (z *Vote) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Form == nil {
+	if len(z.Form) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}

@@ -222,7 +222,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.OpenJobs == nil {
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
@@ -660,7 +660,7 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Exclude == nil {
+	if len(z.Exclude) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -676,7 +676,7 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Input == nil {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}

@@ -94,7 +94,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Values == nil {
+	if len(z.Values) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}

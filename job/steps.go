@@ -1,6 +1,6 @@
 package job
 
-//go:generate go tool -modfile=../tools.mod msgp -tests=false -io=false -file=steps.go -o=steps_gen.go
+//go:generate go run ../internal/msgpgen steps.go
 
 //msgp:replace Time with:int64
 //msgp:replace JSON with:[]byte

@@ -115,7 +115,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Result == nil {
+	if len(z.Result) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -208,7 +208,7 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Done == nil {
+	if len(z.Done) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -216,7 +216,7 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Signals == nil {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}

@@ -149,7 +149,7 @@ func (z *TwinState) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.State == nil {
+	if len(z.State) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}

@@ -37,15 +37,15 @@ func (z *Defaults) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Tags == nil {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Concurrency == nil {
+	if len(z.Concurrency) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Rate == nil {
+	if len(z.Rate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -757,7 +757,7 @@ func (z *TypeSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Schema == nil {
+	if len(z.Schema) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -765,7 +765,7 @@ func (z *TypeSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Errors == nil {
+	if len(z.Errors) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}

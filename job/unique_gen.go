@@ -342,7 +342,7 @@ func (z *Unique) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(5)
 	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.By == nil {
+	if len(z.By) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}

@@ -1,0 +1,188 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// encodable is a pointer to a row or a command.
+type encodable interface {
+	msgp.MarshalSizer
+	msgp.Unmarshaler
+}
+
+// rowTypes returns the Go type of every kind of row. It fails the test if a kind is not covered.
+func rowTypes(t *testing.T) []reflect.Type {
+	t.Helper()
+	// These two tables keep counters instead of a row cache.
+	types := []reflect.Type{reflect.TypeFor[QueueInfo](), reflect.TypeFor[TypeCounts]()}
+	for field := range reflect.TypeFor[state]().Fields() {
+		table := field.Type
+		if table.Kind() == reflect.Pointer {
+			table = table.Elem()
+		}
+		if table.Kind() != reflect.Struct {
+			continue
+		}
+		if put, ok := table.FieldByName("Put"); ok { // rowcache.Table.Put is a func(K, *V)
+			types = append(types, put.Type.In(1).Elem())
+		}
+	}
+	if len(types) != len(kinds) {
+		t.Fatalf("found %d row types for %d kinds of rows; add the new type to rowTypes", len(types), len(kinds))
+	}
+	return types
+}
+
+// valueGenerator fills values with random data, with a bias toward zero and empty values.
+type valueGenerator struct {
+	t    *testing.T
+	rand *rand.Rand
+	// emptyAsNil selects how slices and maps of length zero are represented. It does not affect
+	// the random sequence.
+	emptyAsNil bool
+}
+
+func (g *valueGenerator) fill(v reflect.Value, depth int) {
+	const maxDepth = 8 // commands are recursive
+	switch v.Kind() {
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if !field.IsExported() {
+				g.t.Fatalf("%s.%s is unexported, so it would be lost when the value is stored", v.Type(), field.Name)
+			}
+			g.fill(value, depth+1)
+		}
+	case reflect.Array:
+		for i := range v.Len() {
+			g.fill(v.Index(i), depth+1)
+		}
+	case reflect.Pointer:
+		choice := g.rand.IntN(3) // nil, a pointer to the zero value, or a pointer to a random value
+		if choice > 0 {
+			v.Set(reflect.New(v.Type().Elem()))
+		}
+		if choice == 2 && depth < maxDepth {
+			g.fill(v.Elem(), depth+1)
+		}
+	case reflect.Slice, reflect.Map:
+		if n := g.rand.IntN(3); n > 0 && depth < maxDepth {
+			g.fillCollection(v, n, depth)
+		} else if !g.emptyAsNil {
+			g.fillCollection(v, 0, depth)
+		}
+	default:
+		if g.rand.IntN(3) > 0 {
+			g.fillScalar(v)
+		}
+	}
+}
+
+func (g *valueGenerator) fillCollection(v reflect.Value, n, depth int) {
+	if v.Kind() == reflect.Slice {
+		v.Set(reflect.MakeSlice(v.Type(), n, n))
+		for i := range n {
+			g.fill(v.Index(i), depth+1)
+		}
+		return
+	}
+	v.Set(reflect.MakeMap(v.Type()))
+	for range n {
+		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		g.fill(key, depth+1)
+		g.fill(value, depth+1)
+		v.SetMapIndex(key, value)
+	}
+}
+
+func (g *valueGenerator) fillScalar(v reflect.Value) {
+	bits := g.rand.Uint64() >> g.rand.IntN(64)
+	switch {
+	case v.CanInt():
+		v.SetInt(int64(bits))
+	case v.CanUint():
+		v.SetUint(bits)
+	case v.CanFloat():
+		v.SetFloat(g.rand.NormFloat64())
+	case v.Kind() == reflect.Bool:
+		v.SetBool(true)
+	case v.Kind() == reflect.String:
+		v.SetString(fmt.Sprintf("\x00\xff%x", bits))
+	default:
+		g.t.Fatalf("cannot generate values of type %s", v.Type())
+	}
+}
+
+// TestEncodingRoundTrip checks, for every row type and command kind, that the encoding does not
+// depend on whether a value is empty or nil, and that decoding returns the value with nil for
+// everything empty. Otherwise a node that reads a row from SQLite would differ from one that still
+// has the row in memory.
+func TestEncodingRoundTrip(t *testing.T) {
+	t.Parallel()
+	types := append(rowTypes(t), reflect.TypeFor[command.Result]())
+	for _, kind := range command.Kinds() {
+		types = append(types, reflect.TypeOf(command.New(kind)).Elem())
+	}
+	for _, typ := range types {
+		t.Run(typ.String(), func(t *testing.T) {
+			for seed := range testenv.Size[uint64](100, 5000) {
+				checkRoundTrip(t, typ, seed)
+			}
+		})
+	}
+}
+
+func checkRoundTrip(t *testing.T, typ reflect.Type, seed uint64) {
+	t.Helper()
+	generate := func(emptyAsNil bool) (encodable, []byte) {
+		v := reflect.New(typ)
+		g := valueGenerator{t: t, rand: rand.New(rand.NewPCG(seed, 0)), emptyAsNil: emptyAsNil}
+		g.fill(v.Elem(), 0)
+		value := v.Interface().(encodable)
+		encoded, err := value.MarshalMsg(nil)
+		if err != nil || len(encoded) > value.Msgsize() {
+			t.Fatalf("seed %d: encoded %d bytes, Msgsize is %d, error %v", seed, len(encoded), value.Msgsize(), err)
+		}
+		return value, encoded
+	}
+	want, withNil := generate(true)
+	if _, withEmpty := generate(false); !bytes.Equal(withEmpty, withNil) {
+		t.Fatalf("seed %d: empty and nil values are encoded differently; generate the code with internal/msgpgen\nempty: %q\nnil:   %q", seed, withEmpty, withNil)
+	}
+	got := reflect.New(typ).Interface().(encodable)
+	if rest, err := got.UnmarshalMsg(withNil); err != nil || len(rest) > 0 {
+		t.Fatalf("seed %d: decoding left %d bytes, error %v", seed, len(rest), err)
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Fatalf("seed %d: the value changed in a round trip\ngot:  %#v\nwant: %#v", seed, got, want)
+	}
+}
+
+func TestEmptyValuesHashEquallyAfterRestart(t *testing.T) {
+	t.Parallel()
+	hash := func(restart bool) []byte {
+		b := setupNewest(t)
+		running, failed := b.do(submission(nil)).Job, b.do(submission(nil)).Job
+		b.dispatch(running)
+		b.dispatch(failed)
+		b.do(&command.SaveCheckpoint{Job: running, Fence: b.job(running).Fence, Seq: 1, Data: []byte{}})
+		b.do(&command.SaveCheckpoint{Job: failed, Fence: b.job(failed).Fence, Seq: 1, Data: []byte{}})
+		if restart {
+			b.reopen()
+		}
+		b.do(&command.SignalJob{Job: running, Name: "x", Payload: job.JSON("1")})
+		b.finish(failed, job.OutcomeFailed, job.Failed, nil)
+		return b.verify()
+	}
+	if with, without := hash(true), hash(false); !bytes.Equal(with, without) {
+		t.Errorf("hash is %x with a restart and %x without", with, without)
+	}
+}
