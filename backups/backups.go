@@ -27,17 +27,24 @@ type Config struct {
 	Every time.Duration
 	// Keep is how many are kept; zero means 3.
 	Keep int
+	// Space returns the free space in bytes that a backup needs, including what must remain free
+	// afterwards. A backup is skipped if there is less. Nil means no check.
+	Space func() int64
 	// Log gets what there is to tell; nil means nowhere.
 	Log *slog.Logger
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
+
+	free func(dir string) (int64, error) // replaces fsm.FreeRoom in tests
 }
 
 // Service makes backups on schedule and removes old ones.
 type Service struct {
-	cfg    Config
-	made   prometheus.Counter
-	failed prometheus.Counter
+	cfg     Config
+	made    prometheus.Counter
+	failed  prometheus.Counter
+	skipped prometheus.Counter
+	pruned  prometheus.Counter
 }
 
 // New starts nothing.
@@ -50,6 +57,9 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.free == nil {
+		cfg.free = fsm.FreeRoom
+	}
 	b := &Service{
 		cfg: cfg,
 		made: prometheus.NewCounter(prometheus.CounterOpts{
@@ -60,9 +70,17 @@ func New(cfg Config) (*Service, error) {
 			Name: "orrery_cluster_backups_failed_total",
 			Help: "Backups on schedule that could not be made.",
 		}),
+		skipped: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "orrery_cluster_backups_skipped_total",
+			Help: "Automatic backups that were skipped for lack of disk space.",
+		}),
+		pruned: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "orrery_cluster_backups_pruned_total",
+			Help: "Automatic backups that were deleted early to free disk space.",
+		}),
 	}
 	if cfg.Registerer != nil {
-		cfg.Registerer.MustRegister(b.made, b.failed)
+		cfg.Registerer.MustRegister(b.made, b.failed, b.skipped, b.pruned)
 	}
 	return b, nil
 }
@@ -101,8 +119,13 @@ func (b *Service) Run(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // it was cancelled
 			}
-			b.failed.Inc()
 			wait = min(b.cfg.Every, retryAfter)
+			if errors.Is(err, errNoSpace) {
+				b.skipped.Inc()
+				b.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full", obs.Path(b.cfg.Dir), slog.Duration("again_in", wait))
+				continue
+			}
+			b.failed.Inc()
 			b.cfg.Log.ErrorContext(ctx, "the backup on schedule could not be made; the ones before are kept", obs.Path(b.cfg.Dir), obs.Err(err), slog.Duration("again_in", wait))
 		}
 	}
@@ -151,6 +174,9 @@ func (b *Service) make(ctx context.Context) error {
 	if err := b.sweep(); err != nil {
 		return err
 	}
+	if err := b.makeSpace(ctx); err != nil {
+		return err
+	}
 	now := time.Now().UTC()
 	if _, err := b.cfg.Make(ctx, filepath.Join(b.cfg.Dir, filePrefix+now.Format(fileTime)+fileSuffix), now); err != nil {
 		return err
@@ -161,7 +187,7 @@ func (b *Service) make(ctx context.Context) error {
 		return err
 	}
 	for len(found) > max(b.cfg.Keep, 1) {
-		if err := os.Remove(found[0].path); err != nil {
+		if err := os.Remove(found[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove an old backup: %w", err)
 		}
 		found = found[1:]

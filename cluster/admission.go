@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 )
@@ -58,7 +59,8 @@ const (
 // be read by anybody.
 type admission struct {
 	shared
-	closed atomic.Bool
+	closed    atomic.Bool
+	diskLevel atomic.Int32 // a disk.Level; see quorumDiskLevel
 
 	samples []sample         // oldest first
 	paces   map[string]*pace // of each server
@@ -90,6 +92,7 @@ func newAdmission(part shared) *admission {
 // reset forgets everything: another node leads.
 func (a *admission) reset() {
 	a.closed.Store(false)
+	a.diskLevel.Store(int32(disk.OK))
 	a.samples, a.why = nil, ""
 	clear(a.paces)
 }
@@ -293,7 +296,9 @@ func (a *admission) watchFollowers(ctx context.Context) {
 		if len(a.samples) > 0 {
 			first = a.samples[0]
 		}
-		a.look(now, waits, a.node.members.Followers(), a.limits(now, first))
+		followers := a.node.members.Followers()
+		a.diskLevel.Store(int32(quorumDiskLevel(a.cfg.DiskLevel(), followers)))
+		a.look(now, waits, followers, a.limits(now, first))
 		for _, id := range a.left {
 			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Took(holdFor))
 		}
@@ -324,6 +329,8 @@ func (a *admission) screen() (s screen) {
 	switch {
 	case a.node.term.Load() == 0:
 		return s // another node decides
+	case a.node.DiskLevel() != disk.OK:
+		s.full = errDiskLow
 	case a.cfg.Full():
 		s.full = errNoMemory
 	case a.closed.Load():

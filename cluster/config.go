@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -158,6 +159,8 @@ type Config struct {
 	// Full reports whether this node has so little memory left that, while it leads, it
 	// takes no new jobs and schedules; nil means never.
 	Full func() bool
+	// DiskLevel returns the level of this node's disk space. Nil means always disk.OK.
+	DiskLevel func() disk.Level
 
 	// Log gets what the node has to tell; nil means nowhere.
 	Log *slog.Logger
@@ -191,6 +194,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.Full == nil {
 		cfg.Full = func() bool { return false }
+	}
+	if cfg.DiskLevel == nil {
+		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
 	if cfg.OnHang == nil {
 		cfg.OnHang = func(error) {}

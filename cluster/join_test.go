@@ -14,11 +14,12 @@ import (
 	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
 
 // fullDisk is a disk with so little room that its node gets no vote.
-func fullDisk(string) (int64, error) { return 1 << 20, nil }
+func fullDisk() disk.Level { return disk.Low }
 
 func TestJoin(t *testing.T) {
 	t.Parallel()
@@ -67,13 +68,13 @@ func TestJoin(t *testing.T) {
 	inBubble(t, "a node whose disk is in trouble gets no vote", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.record("1")
-		var free atomic.Int64
-		free.Store(20 << 20)
-		w.build("n2", func(cfg *Config) { cfg.free = func(string) (int64, error) { return free.Load(), nil } })
+		var level atomic.Int32
+		level.Store(int32(disk.Low))
+		w.build("n2", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n2")
 		time.Sleep(20 * time.Second)
-		w.awaitMember("n2", func(m Member) bool { return !m.Voter && strings.HasPrefix(m.Trouble, "only 20 MiB are free") })
-		free.Store(lowRoom)
+		w.awaitMember("n2", func(m Member) bool { return !m.Voter && strings.HasPrefix(m.Trouble, "low on disk space") })
+		level.Store(int32(disk.OK))
 		w.awaitVoters("n1", "n2")
 	})
 
@@ -120,8 +121,9 @@ func TestJoin(t *testing.T) {
 	inBubble(t, "a node that answers, but that raft doesn't reach, gets no vote", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
-		var free atomic.Int64
-		w.build("n4", func(cfg *Config) { cfg.free = func(string) (int64, error) { return free.Load(), nil } })
+		var level atomic.Int32
+		level.Store(int32(disk.Low))
+		w.build("n4", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n4")
 		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 && m.Lag == 0 })
 		deafen := func(deaf bool) {
@@ -132,7 +134,7 @@ func TestJoin(t *testing.T) {
 		}
 		deafen(true)
 		time.Sleep(5 * time.Second)
-		free.Store(lowRoom)
+		level.Store(int32(disk.OK))
 		time.Sleep(time.Minute)
 		w.awaitMember("n4", func(m Member) bool { return !m.Voter && m.Alive && m.Lag == 0 })
 		deafen(false)
@@ -344,7 +346,7 @@ func TestMove(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
 		m := machinetest.New(nil)
-		w.build("n4", func(cfg *Config) { cfg.Machine, cfg.free = m, fullDisk })
+		w.build("n4", func(cfg *Config) { cfg.Machine, cfg.DiskLevel = m, fullDisk })
 		w.start("n4")
 		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
 		if err := w.stop("n4"); err != nil {

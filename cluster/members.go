@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -33,10 +34,6 @@ var ErrRemoved = membership.ErrRemoved
 // membersLimit is how long Members waits for the leader's answer before it tells what this
 // node knows itself.
 const membersLimit = 2 * time.Second
-
-// lowRoom is below how many free bytes a node's disk is in trouble: the log may grow by that
-// much before it is cut.
-const lowRoom = 64 << 20
 
 // Members returns all servers of the cluster, as the leader sees them. When there is
 // no leader to ask it returns what this node knows itself, and marks it as stale.
@@ -185,9 +182,9 @@ func (n *Node) report() membership.Report {
 	}
 	if free, err := n.cfg.free(n.cfg.Dir); err == nil {
 		rep.Free = max(free, 1)
-		if free < lowRoom {
-			rep.Trouble = fmt.Sprintf("only %d MiB are free; the node ends when there is no more", free>>20)
-		}
+	}
+	if rep.Disk = n.cfg.DiskLevel(); rep.Disk != disk.OK {
+		rep.Trouble = fmt.Sprintf("low on disk space (%d MiB free); delete finished jobs, shorten retention or add space", rep.Free>>20)
 	}
 	return rep
 }

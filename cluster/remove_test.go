@@ -72,7 +72,7 @@ func TestRemove(t *testing.T) {
 	inBubble(t, "a node that catches up may go at any time", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.record("1")
-		w.build("n2", func(cfg *Config) { cfg.free = fullDisk })
+		w.build("n2", func(cfg *Config) { cfg.DiskLevel = fullDisk })
 		n := w.start("n2")
 		w.awaitMember("n2", func(m Member) bool { return m.Applied > 0 })
 		if err := n.Remove(t.Context(), "n2", false); err != nil {
@@ -150,7 +150,7 @@ func TestCleanUp(t *testing.T) {
 	inBubble(t, "a node that never became a voter is forgotten sooner", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.record("1")
-		w.build("n2", func(cfg *Config) { cfg.free = fullDisk })
+		w.build("n2", func(cfg *Config) { cfg.DiskLevel = fullDisk })
 		w.start("n2")
 		w.awaitMember("n2", func(m Member) bool { return m.Applied > 0 })
 		if err := w.stop("n2"); err != nil {
@@ -222,7 +222,7 @@ func TestTransfer(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
 		leader := w.leader()
-		w.build("n4", func(cfg *Config) { cfg.free = fullDisk })
+		w.build("n4", func(cfg *Config) { cfg.DiskLevel = fullDisk })
 		w.start("n4")
 		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
 		dead := remove([]string{"n1", "n2", "n3"}, leader.cfg.ID)[0]

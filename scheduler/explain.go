@@ -26,6 +26,8 @@ const (
 	KeyPaused ReasonKind = "key_paused"
 	// Restored lasts for as long as the leases of agents before a restore.
 	Restored ReasonKind = "restored"
+	// DiskCritical lasts until the cluster has enough disk space to record results.
+	DiskCritical ReasonKind = "disk_critical"
 	// LimitFull lasts until a job ends that has its part of the limit, RateFull until the next
 	// may start.
 	LimitFull ReasonKind = "limit_full"

@@ -29,6 +29,9 @@ type Config struct {
 	// block, and keeps the order within a session. Several goroutines call it. The lists of
 	// messages are used again when it has returned; what they point to is not.
 	Send func(envelopes []wire.Envelope)
+	// DiskCritical reports whether dispatching must stop for lack of disk space. It must not
+	// block. Nil means never.
+	DiskCritical func() bool
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.

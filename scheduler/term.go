@@ -133,6 +133,7 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	t.seen = last.Index
 	t.settings = m.Settings().Settings()
 	t.awaitLeases(m.Settings())
+	t.watchDisk()
 	t.shared.begins(m.LastTime())
 	limits := m.Limits()
 	t.shared.declare(limits)

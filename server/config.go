@@ -60,6 +60,10 @@ type Config struct {
 	// zero none. BackupKeep is how many are kept; zero means 3.
 	BackupEvery time.Duration
 	BackupKeep  int
+	// DiskReserve is the disk space in bytes that is reserved for work that has already been
+	// accepted. With less space available, new work is rejected. Zero means a quarter of the file
+	// system, but at most 512 MiB. A negative value disables the reserve.
+	DiskReserve int64
 	// Memory is how many bytes of memory the node may have. Near them it refuses new
 	// jobs. Zero means the limit of the control group, or three quarters of the machine's.
 	Memory int64

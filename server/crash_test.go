@@ -284,7 +284,7 @@ func TestFullDisk(t *testing.T) {
 		t.Skipf("no small file system can be mounted here: %v", err)
 	}
 	addr := freeAddr(t)
-	env := []string{dataEnv + "=" + filepath.Join(disk, "data"), httpEnv + "=" + addr}
+	env := []string{dataEnv + "=" + filepath.Join(disk, "data"), httpEnv + "=" + addr, noReserveEnv + "=1"}
 	node := startChild(t, "node", env...)
 	c := newClient(t, addr)
 	var acked []job.ID

@@ -214,6 +214,7 @@ var where = []struct{ prefix, title, text string }{
 	{"orrery_agentconn_", "Agents' connections", "On the nodes to which the agents are connected."},
 	{"orrery_batches_", "Batches", "On the leader, which cancels their jobs."},
 	{"orrery_cluster_", "Consensus", "On every node. `orrery_cluster_throttled` and what counts proposals, entries, refusals and terms tell of the time in which the node led."},
+	{"orrery_disk_", "Disk", "On every node."},
 	{"orrery_fsm_", "State machine and database", "On every node, of its own copy."},
 	{"orrery_gossip_", "Gossip", "On the nodes of a cluster (`--cluster`)."},
 	{"orrery_httpapi_", "API", "On every node, of the requests that came to it."},

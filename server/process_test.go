@@ -44,6 +44,8 @@ const (
 	keyEnv     = "ORRERY_TEST_KEY"
 	// memoryEnv is Config.Memory.
 	memoryEnv = "ORRERY_TEST_MEMORY"
+	// noReserveEnv disables the disk reserve, so that a test can fill the disk completely.
+	noReserveEnv = "ORRERY_TEST_NO_RESERVE"
 	// levelEnv is from where on the node logs; warnings when it is not set.
 	levelEnv = "ORRERY_TEST_LEVEL"
 )
@@ -94,6 +96,9 @@ func childNode(ctx context.Context) error {
 		// No test is about it, so the process ends with it.
 		OnRepair: func(what string) { panic("the leader had counted wrong: " + what) },
 		Log:      slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})),
+	}
+	if os.Getenv(noReserveEnv) != "" {
+		cfg.DiskReserve = -1
 	}
 	if text := os.Getenv(joinEnv); text != "" {
 		cfg.Join = strings.Split(text, ",")

@@ -77,6 +77,7 @@ func (s *Server) Run(ctx context.Context) error {
 		begin(name, run)
 		parts[len(parts)-1].soon = true
 	}
+	begin("disk", s.disk.Run)
 	if s.net != nil {
 		s.net.run(begin, s.log)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/leader"
@@ -45,6 +46,7 @@ type Server struct {
 	api      *httpapi.API
 	url      string // of the API, as others reach it
 	budget   *memory.Budget
+	disk     *disk.Budget
 	metrics  *prometheus.Registry
 	draining atomic.Bool
 	leaving  atomic.Bool // it was told to stop
@@ -70,7 +72,7 @@ func New(cfg Config) (_ *Server, err error) {
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.loadSecrets, s.openHTTP, s.openData, s.openNode, s.openAgents, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openNode, s.openAgents, s.openBackups} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}
@@ -133,21 +135,24 @@ func (s *Server) openNode(context.Context) (err error) {
 	}
 	s.relay = s.newRelay()
 	s.sched = scheduler.New(schedulerMemory(s.budget, scheduler.Config{
-		Machine:     s.machine,
-		Propose:     s.propose,
-		Confirm:     s.confirmLead,
-		Send:        s.relay.Deliver,
-		OnRepair:    s.cfg.OnRepair,
-		MetricNames: s.cfg.MetricNames,
-		Log:         s.log,
-		Registerer:  s.metrics,
+		Machine:      s.machine,
+		Propose:      s.propose,
+		Confirm:      s.confirmLead,
+		Send:         s.relay.Deliver,
+		DiskCritical: s.diskCritical(),
+		OnRepair:     s.cfg.OnRepair,
+		MetricNames:  s.cfg.MetricNames,
+		Log:          s.log,
+		Registerer:   s.metrics,
 	}))
 	workflows, err := s.runs()
 	if err != nil {
 		return err
 	}
 	s.services = s.leaderServices(workflows)
-	if s.node, err = s.newNode(clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))); err != nil {
+	conf := clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))
+	conf.DiskLevel, conf.SnapshotThreshold = s.disk.Level, s.snapshotThreshold(conf.SnapshotThreshold)
+	if s.node, err = s.newNode(conf); err != nil {
 		return err
 	}
 	s.node.OnLeader(s.relay.LeaderChanged)
@@ -207,6 +212,7 @@ func (s *Server) openBackups(context.Context) (err error) {
 		Make:       s.makeBackup,
 		Every:      s.cfg.BackupEvery,
 		Keep:       s.cfg.BackupKeep,
+		Space:      s.backupSpace,
 		Log:        s.log,
 		Registerer: s.metrics,
 	})

@@ -1,6 +1,10 @@
 package membership
 
-import "time"
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/internal/disk"
+)
 
 // The methods with which nodes ask each other about membership. Bodies are JSON, so
 // that versions that know more or less understand each other.
@@ -45,6 +49,8 @@ type Report struct {
 	Trouble string `json:"trouble,omitempty"`
 	// Free is how much room its disk has, in bytes; zero when it doesn't say.
 	Free int64 `json:"free,omitempty"`
+	// Disk is the level of the node's disk space.
+	Disk disk.Level `json:"disk,omitempty"`
 	// Memory is what it may have and uses.
 	Memory *Memory `json:"memory,omitempty"`
 }

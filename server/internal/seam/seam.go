@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/disk"
 )
 
 // Node is what a server uses of *cluster.Node, which documents the methods.
@@ -15,6 +16,7 @@ type Node interface {
 	Settled() <-chan struct{}
 	Status() cluster.Status
 	Damaged(err error)
+	DiskLevel() disk.Level
 
 	Propose(ctx context.Context, items ...command.Item) ([]command.Result, error)
 	ReadIndex(ctx context.Context) (uint64, error)

@@ -1,0 +1,64 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// errNoSpace means that a backup was skipped to leave the disk space to the live data.
+var errNoSpace = errors.New("not enough disk space")
+
+// Prune deletes automatic backups, oldest first, until their file system has target bytes free or
+// none are left. It may be called concurrently with Run.
+func (b *Service) Prune(ctx context.Context, target int64) {
+	found, _ := b.list() // the directory may not exist yet
+	b.prune(ctx, found, target)
+}
+
+func (b *Service) prune(ctx context.Context, candidates []backup, target int64) {
+	for _, x := range candidates {
+		if free, err := b.cfg.free(b.cfg.Dir); err != nil || free >= target {
+			return
+		}
+		if err := os.Remove(x.path); err != nil {
+			continue // already deleted, or not deletable; try the next one
+		}
+		b.pruned.Inc()
+		b.cfg.Log.WarnContext(ctx, "deleted an automatic backup to free disk space", obs.Path(x.path))
+	}
+}
+
+// makeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
+// otherwise. It keeps the latest backup, because the new one may fail.
+func (b *Service) makeSpace(ctx context.Context) error {
+	if b.cfg.Space == nil {
+		return nil
+	}
+	found, err := b.list()
+	if err != nil {
+		return err
+	}
+	free, err := b.cfg.free(b.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	older := found[:max(len(found)-1, 0)]
+	for _, x := range older {
+		info, err := os.Stat(x.path)
+		if err == nil {
+			free += info.Size()
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	need := b.cfg.Space()
+	if free < need {
+		return errNoSpace
+	}
+	b.prune(ctx, older, need)
+	return nil
+}

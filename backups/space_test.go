@@ -1,0 +1,73 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	dto "github.com/prometheus/client_model/go"
+)
+
+func TestBackupsYieldDiskSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		const size = 10
+		capacity := int64(100)
+		var b *Service
+		days := func() (list []int) {
+			found, _ := b.list()
+			for _, x := range found {
+				list = append(list, x.at.Day())
+			}
+			return list
+		}
+		b, err := New(Config{
+			Dir:   dir,
+			Space: func() int64 { return size + 20 },
+			free:  func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
+			Make: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
+				return fsm.BackupInfo{}, os.WriteFile(path, make([]byte, size), 0o600)
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		manual := filepath.Join(dir, "before-upgrade.db")
+		if err := os.WriteFile(manual, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		backUp := func(wantErr error, wantDays ...int) {
+			t.Helper()
+			if err := b.make(t.Context()); !errors.Is(err, wantErr) || !slices.Equal(days(), wantDays) {
+				t.Fatalf("got %v and the backups of days %v, want %v and %v", err, days(), wantErr, wantDays)
+			}
+			time.Sleep(24 * time.Hour)
+		}
+		backUp(nil, 1)
+		backUp(nil, 1, 2)
+		backUp(nil, 1, 2, 3)
+		capacity = 45 // a new backup fits only in place of the two oldest
+		backUp(nil, 3, 4)
+		capacity = 39 // deleting all but the latest would not help, so nothing is deleted
+		backUp(errNoSpace, 3, 4)
+
+		b.Prune(t.Context(), 25)
+		if !slices.Equal(days(), []int{4}) {
+			t.Errorf("pruning left the backups of days %v, want only the latest", days())
+		}
+		b.Prune(t.Context(), 1000)
+		if _, err := os.Stat(manual); err != nil || len(days()) != 0 {
+			t.Errorf("pruning everything left days %v; the operator's own file: %v", days(), err)
+		}
+		var pruned dto.Metric
+		if err := b.pruned.Write(&pruned); err != nil || pruned.GetCounter().GetValue() != 4 {
+			t.Errorf("%v pruned backups were counted, want 4; %v", pruned.GetCounter(), err)
+		}
+	})
+}

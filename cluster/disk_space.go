@@ -1,0 +1,33 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/job"
+)
+
+// errDiskLow rejects new work while the cluster's disk level is not OK.
+var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
+	WithHint("delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
+
+// DiskLevel returns the disk level of the cluster as a whole while this node is the leader, and
+// disk.OK otherwise.
+func (n *Node) DiskLevel() disk.Level { return disk.Level(n.admission.diskLevel.Load()) }
+
+// quorumDiskLevel returns the best level at which a majority of voters can operate. A minority
+// with full disks therefore does not stop the cluster, just as a minority of failed nodes doesn't.
+func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level {
+	levels, voters := []disk.Level{own}, 1
+	for i := range followers {
+		if f := &followers[i]; f.Voter {
+			voters++
+			if f.Alive {
+				levels = append(levels, f.Report.Disk)
+			}
+		}
+	}
+	slices.Sort(levels)
+	return levels[min(voters/2, len(levels)-1)]
+}

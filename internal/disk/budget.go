@@ -1,0 +1,189 @@
+package disk
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sys/unix"
+)
+
+// Level classifies the available disk space. Higher is worse.
+type Level int32
+
+// The levels. See the package documentation for their effects.
+const (
+	OK Level = iota
+	Low
+	Critical
+)
+
+const (
+	// maxDefaultReserve is enough for the Raft log, SQLite's write-ahead log and the unflushed
+	// rows, all at their maximum sizes.
+	maxDefaultReserve = 512 << 20
+	checkInterval     = 100 * time.Millisecond
+)
+
+// Usage returns the bytes available to this process, and the total size, of the file system that
+// holds dir.
+func Usage(dir string) (free, total int64, err error) {
+	var s unix.Statfs_t
+	if err := unix.Statfs(dir, &s); err != nil {
+		return 0, 0, fmt.Errorf("read the free space of %s: %w", dir, err)
+	}
+	return int64(s.Bavail) * int64(s.Bsize), int64(s.Blocks) * int64(s.Bsize), nil //nolint:gosec,unconvert // the types differ between systems
+}
+
+// Config describes a budget. Dir is required.
+type Config struct {
+	// Dir is the data directory.
+	Dir string
+	// Reserve is the reserved space in bytes. Zero means a quarter of the file system, but at
+	// most 512 MiB. A negative value disables the budget.
+	Reserve int64
+	// Database returns the bytes that are free inside the database file, which never shrinks,
+	// and the bytes that are about to be written to it. Nil means zero for both.
+	Database func(context.Context) (reusable, unflushed int64)
+	// Reclaim deletes expendable files until the given number of bytes is free or none are left.
+	// It may be nil.
+	Reclaim func(ctx context.Context, target int64)
+	// Log receives level changes. Nil discards them.
+	Log *slog.Logger
+	// Registerer receives the metrics. It may be nil.
+	Registerer prometheus.Registerer
+
+	usage func(dir string) (free, total int64, err error) // replaces Usage in tests
+}
+
+// Budget tracks the available space of one data directory. Its methods are safe for concurrent use.
+type Budget struct {
+	cfg     Config
+	reserve atomic.Int64
+	free    atomic.Int64
+	level   atomic.Int32
+}
+
+// New returns a budget at level OK. Call Run to keep it up to date.
+func New(cfg Config) (*Budget, error) {
+	if cfg.usage == nil {
+		cfg.usage = Usage
+	}
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	b := &Budget{cfg: cfg}
+	if _, err := b.measure(); err != nil {
+		return nil, err
+	}
+	if cfg.Registerer != nil {
+		gauge := func(name, help string, value func() int64) {
+			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
+		}
+		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.free.Load)
+		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.Reserve)
+		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical.", func() int64 { return int64(b.Level()) })
+	}
+	return b, nil
+}
+
+// Level returns the level as of the latest check.
+func (b *Budget) Level() Level { return Level(b.level.Load()) }
+
+// Reserve returns the reserved space in bytes, or zero if the budget is disabled.
+func (b *Budget) Reserve() int64 { return b.reserve.Load() }
+
+// BackupHeadroom returns the bytes that must remain free after an automatic backup.
+func (b *Budget) BackupHeadroom() int64 { return 2 * b.Reserve() }
+
+// Run checks the disk ten times a second until ctx is cancelled, and then returns nil.
+func (b *Budget) Run(ctx context.Context) error {
+	interval := checkInterval
+	if b.cfg.Reserve < 0 {
+		interval = time.Minute // only for the metrics
+	}
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		b.check(ctx)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+// measure returns the free space. It also updates the default reserve, because file systems can
+// be resized while they are mounted.
+func (b *Budget) measure() (int64, error) {
+	free, total, err := b.cfg.usage(b.cfg.Dir)
+	if err != nil {
+		return 0, err
+	}
+	reserve := max(b.cfg.Reserve, 0)
+	if b.cfg.Reserve == 0 {
+		reserve = min(total/4, maxDefaultReserve) // 0 on file systems that report no size
+	}
+	b.reserve.Store(reserve)
+	b.free.Store(free)
+	return free, nil
+}
+
+func (b *Budget) check(ctx context.Context) {
+	free, err := b.measure()
+	reserve := b.Reserve()
+	if target := reserve * 3 / 2; err == nil && free < target && b.cfg.Reclaim != nil {
+		b.cfg.Reclaim(ctx, target)
+		free, err = b.measure()
+	}
+	if err != nil {
+		return // keep the last level; writes report a broken disk
+	}
+	available := free
+	if free < 2*reserve && b.cfg.Database != nil {
+		reusable, unflushed := b.cfg.Database(ctx)
+		available += reusable - unflushed
+	}
+	old := b.Level()
+	level := classify(free, available, reserve, old)
+	if level == old {
+		return
+	}
+	b.level.Store(int32(level))
+	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", reserve)}
+	switch level {
+	case OK:
+		b.cfg.Log.InfoContext(ctx, "disk space is sufficient again", attrs...)
+	case Low:
+		b.cfg.Log.WarnContext(ctx, "disk space is low; delete finished jobs, shorten retention or add space", attrs...)
+	case Critical:
+		b.cfg.Log.ErrorContext(ctx, "disk space is critically low; delete jobs or add space", attrs...)
+	}
+}
+
+// classify returns the level for the given space. Available includes free pages in the database.
+// The logs cannot use those pages, so the file system itself must keep a minimum too.
+func classify(free, available, reserve int64, old Level) Level {
+	if reserve == 0 {
+		return OK
+	}
+	// A level ends only when there is some margin, so that it does not flap.
+	margin := func(l Level) int64 {
+		if old >= l {
+			return reserve / 8
+		}
+		return 0
+	}
+	switch {
+	case available < reserve/2+margin(Critical), free < reserve/16:
+		return Critical
+	case available < reserve+margin(Low):
+		return Low
+	default:
+		return OK
+	}
+}

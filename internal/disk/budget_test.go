@@ -1,0 +1,69 @@
+package disk
+
+import (
+	"context"
+	"testing"
+)
+
+func TestLevels(t *testing.T) {
+	var free, reusable, unflushed, backups int64
+	b, err := New(Config{
+		usage:    func(string) (int64, int64, error) { return free, 3200, nil },
+		Database: func(context.Context) (int64, int64) { return reusable, unflushed },
+		Reclaim: func(_ context.Context, target int64) {
+			for ; backups > 0 && free < target; backups-- {
+				free += 100
+			}
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b.Reserve() != 800 {
+		t.Fatalf("the reserve is %d, want a quarter of the disk", b.Reserve())
+	}
+	backups = 5
+	for _, step := range []struct {
+		name                      string
+		free, reusable, unflushed int64
+		want                      Level
+		wantBackups               int64
+	}{
+		{"plenty of space", 1200, 0, 0, OK, 5},
+		{"only as many backups are deleted as necessary", 1050, 0, 0, OK, 3},
+		{"backups are deleted before work is rejected", 700, 0, 0, OK, 0},
+		{"unflushed rows count as written", 850, 0, 100, Low, 0},
+		{"the level does not flap", 850, 0, 0, Low, 0},
+		{"half of the reserve is used", 390, 0, 0, Critical, 0},
+		{"some space was added", 600, 0, 0, Low, 0},
+		{"deleted rows make space in the database", 600, 400, 0, OK, 0},
+		{"the logs cannot use space in the database", 40, 2000, 0, Critical, 0},
+	} {
+		free, reusable, unflushed = step.free, step.reusable, step.unflushed
+		b.check(t.Context())
+		if b.Level() != step.want || backups != step.wantBackups {
+			t.Errorf("%s: level %d with %d backups, want level %d with %d", step.name, b.Level(), backups, step.want, step.wantBackups)
+		}
+	}
+}
+
+func TestReserve(t *testing.T) {
+	for _, tt := range []struct {
+		name                    string
+		configured, total, want int64
+	}{
+		{"large disk", 0, 1 << 40, 512 << 20},
+		{"configured", 10 << 30, 1 << 40, 10 << 30},
+		{"disabled", -1, 1 << 40, 0},
+		{"unknown size", 0, 0, 0},
+	} {
+		b, err := New(Config{Reserve: tt.configured, usage: func(string) (int64, int64, error) { return 0, tt.total, nil }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.check(t.Context())
+		if b.Reserve() != tt.want || (b.Level() == OK) != (tt.want == 0) {
+			t.Errorf("%s: reserve %d and level %d on a full disk, want reserve %d", tt.name, b.Reserve(), b.Level(), tt.want)
+		}
+	}
+}

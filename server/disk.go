@@ -1,0 +1,42 @@
+package server
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/internal/disk"
+)
+
+// openDisk creates the disk budget. Its callbacks run only after New has built the whole node.
+func (s *Server) openDisk(context.Context) (err error) {
+	s.disk, err = disk.New(disk.Config{
+		Dir:        s.data.path,
+		Reserve:    s.cfg.DiskReserve,
+		Database:   s.machine.DiskUsage,
+		Reclaim:    func(ctx context.Context, target int64) { s.backups.Prune(ctx, target) },
+		Log:        s.log,
+		Registerer: s.metrics,
+	})
+	return err
+}
+
+// diskCritical returns the scheduler's test for a critically full disk, or nil if the budget is disabled.
+func (s *Server) diskCritical() func() bool {
+	if s.cfg.DiskReserve < 0 {
+		return nil
+	}
+	return func() bool { return s.node.DiskLevel() == disk.Critical }
+}
+
+// backupSpace returns the free space in bytes that an automatic backup needs.
+func (s *Server) backupSpace() int64 {
+	return s.machine.Stats().DatabaseBytes + s.disk.BackupHeadroom()
+}
+
+// snapshotThreshold lowers the default size of the Raft log on a small disk, so that the log
+// fits into the reserve.
+func (s *Server) snapshotThreshold(byMemory int64) int64 {
+	if s.cfg.SnapshotThreshold != 0 || s.disk.Reserve() == 0 {
+		return byMemory
+	}
+	return min(byMemory, max(s.disk.Reserve()/8, mib))
+}

@@ -1,0 +1,111 @@
+package server
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestDiskBudget submits jobs to a node on a small disk until it rejects them. The node must
+// delete its automatic backup first, keep serving, and recover when jobs are deleted.
+func TestDiskBudget(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to mount a small file system")
+	}
+	ctx := bounded(t)
+	mount, size := t.TempDir(), testenv.Size(128, 512)
+	if err := mountSmall(ctx, t, mount, fmt.Sprint(size, "m")); err != nil {
+		t.Skipf("cannot mount a small file system: %v", err)
+	}
+	f := newTestCluster(t)
+	v := f.add(1)[0]
+	v.data = filepath.Join(mount, "data")
+	v.spawn(clusterEnv+"=", keyEnv+"=")
+	mustBeReady(t, v)
+	backup := filepath.Join(v.data, "backups", "orrery-20260101T000000Z.db")
+	if err := os.MkdirAll(filepath.Dir(backup), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(backup, make([]byte, size<<20/4), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	release := filepath.Join(t.TempDir(), "release")
+	startChild(t, "agent", httpEnv+"="+v.http, idEnv+"=worker")
+	running, err := v.client.Submit(ctx, client.Submission{Type: "hold", Payload: heldJob{release}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	waitForEvent(ctx, t, v.client, running.ID, job.JobStarted)
+
+	// The client would retry a 429, so use plain HTTP.
+	random, payload := rand.NewChaCha8([32]byte{}), make([]byte, 128<<10)
+	submit := func() (id job.ID, code string) {
+		_, _ = random.Read(payload)
+		body, _ := json.Marshal(map[string]any{"type": "unhandled", "payload": payload})
+		res, err := http.Post("http://"+v.http+"/v1/jobs", "application/json", bytes.NewReader(body))
+		if err != nil {
+			t.Fatalf("%v\n%s", err, v.stderr)
+		}
+		defer res.Body.Close()
+		var response struct {
+			ID   job.ID
+			Code string
+		}
+		if err := json.NewDecoder(res.Body).Decode(&response); err != nil {
+			t.Fatal(err)
+		}
+		return response.ID, response.Code
+	}
+	fill := func() (ids []job.ID) {
+		for {
+			id, code := submit()
+			if code == "disk_low" {
+				return ids
+			} else if code != "" {
+				t.Fatalf("job %d was rejected with %s", len(ids), code)
+			}
+			ids = append(ids, id)
+		}
+	}
+	ids := fill()
+	if _, err := os.Stat(backup); err == nil {
+		t.Error("new work was rejected while an automatic backup still used space")
+	}
+	v.says("deleted an automatic backup")
+
+	write(t, release, "")
+	if j, err := v.client.Wait(ctx, running.ID); err != nil || j.State != job.Completed {
+		t.Fatalf("the running job did not complete: %+v, %v", j, err)
+	}
+	for _, id := range ids {
+		if _, err := v.client.Cancel(ctx, id, ""); err != nil {
+			t.Fatal(err)
+		}
+		if err := v.client.Delete(ctx, id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.eventually("new jobs are accepted again", func() (bool, string) {
+		_, code := submit()
+		return code == "", code
+	})
+	t.Logf("%d jobs fit on a disk of %d MiB", len(ids), size)
+	if testenv.Long() {
+		if again := fill(); len(again) < len(ids)/2 {
+			t.Errorf("only %d jobs fit after %d were deleted", len(again), len(ids))
+		}
+	}
+	v.stop()
+	checkDatabase(t, v.data)
+}
