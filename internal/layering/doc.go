@@ -1,6 +1,6 @@
 // Package layering holds no code, only tests that read the repository: which
 // package may import which, what the state machine may do, how packages and
-// files are named, how large things may become, and that every dependency has its
+// files are named, and that every dependency has its
 // reason written down.
 //
 // The order of the packages is the table in layering_test.go. It says the same
