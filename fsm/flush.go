@@ -108,6 +108,26 @@ func (m *Machine) Flush(context.Context) error {
 	return m.flushLocked(flushReason{whole: true})
 }
 
+// WaitFlushed blocks until queries see everything that was applied before the call. Unlike Flush
+// it does not force a flush, so frequent callers do not reduce throughput. It takes up to a second
+// under load.
+func (m *Machine) WaitFlushed(ctx context.Context) error {
+	index := m.applied.Load()
+	for {
+		flushed := m.flushDone.wait()
+		if m.flushed.Load() >= index {
+			return nil
+		}
+		select {
+		case <-flushed:
+		case <-m.dead:
+			return m.failed()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
 // flushNow writes what is dirty now. It waits for a flush under way.
 func (m *Machine) flushNow(why flushReason) error {
 	m.flushMu.Lock()
@@ -212,6 +232,7 @@ func (m *Machine) wrote(f *flush, feedBytes int64, why flushReason) {
 	m.applyMu.Lock()
 	m.state.requests.flushed(f.index)
 	m.applyMu.Unlock()
+	m.flushDone.broadcast()
 }
 
 // release lets go of rows, and keeps the room.

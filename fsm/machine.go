@@ -63,6 +63,8 @@ type flushing struct {
 	flushed atomic.Uint64 // and queries find all that they have changed
 	synced  atomic.Uint64 // fsynced
 
+	flushDone signal // flushed has advanced
+
 	wake   chan struct{} // something is dirty
 	urgent chan struct{} // much is
 }
@@ -181,6 +183,7 @@ func (m *Machine) open(ctx context.Context) error {
 	m.clusterID.Store(&id)
 	m.feedSize.Store(feedBytes)
 	m.ring.reset(s.index)
+	m.flushDone.broadcast()
 	return nil
 }
 

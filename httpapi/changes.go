@@ -82,6 +82,10 @@ func (a *API) followChanges(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	defer stop()
+	// Clients reload their lists when the stream opens, and no message reports earlier changes.
+	if err := a.machine.WaitFlushed(ctx); err != nil {
+		return err
+	}
 	s := newStream(w, r, format)
 	if s == nil {
 		return nil
@@ -101,10 +105,16 @@ func (a *API) sumUp(ctx context.Context, s *stream, sum *changes, every time.Dur
 	}
 	for next := time.Now(); ; {
 		if sum.any() && !time.Now().Before(next) || time.Since(next) >= changesAlive-every {
+			next = time.Now().Add(every)
+			// A client that reloads a list because of this message must find the changes in it.
+			if err := a.machine.WaitFlushed(ctx); ctx.Err() != nil {
+				return nil //nolint:nilerr // the stream has ended
+			} else if err != nil {
+				return err
+			}
 			if err := a.sendChanges(s, sum); err != nil {
 				return err
 			}
-			next = time.Now().Add(every)
 		}
 		until := next.Add(changesAlive - every)
 		if sum.any() {

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -73,6 +75,27 @@ func TestChanges(t *testing.T) {
 	if !slices.Contains(sum.Changed["job"], strconv.FormatInt(int64(id), 10)) || !slices.Contains(sum.Changed["agent"], "a1") {
 		t.Errorf("changed is %v", sum.Changed)
 	}
+}
+
+// Lists are read from SQLite, which lags behind apply. The dashboard reloads a list once per
+// message, so a message that came before the flush left the list out of date indefinitely.
+func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
+	t.Parallel()
+	b := setupMachine(t, fsm.Config{FlushEvery: 400 * time.Millisecond})
+	expectListed := func(when string, id job.ID) {
+		t.Helper()
+		jobs, _, err := b.node.machine.Jobs(t.Context(), fsm.JobFilter{}, 0, 1)
+		if err != nil || len(jobs) == 0 || jobs[0].ID != id {
+			t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
+		}
+	}
+	b.submit()
+	id := b.submit()
+	next := followed(b, "/v1/changes?every=100ms")
+	expectListed("when the stream opened", id)
+	id = b.submit()
+	gathered(next, func(sum *Changes) bool { return sum.Events["job.submitted"] > 0 })
+	expectListed("after the message", id)
 }
 
 // TestChanges_names_a_bounded_number: a message stays small however much happens.
