@@ -177,7 +177,7 @@ func TestJoin(t *testing.T) {
 		// From now on only the new node hears the old leader.
 		w.separate(true, old.cfg.ID, remove([]string{"n1", "n2", "n3"}, old.cfg.ID)...)
 		w.separate(false, old.cfg.ID, "n4")
-		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", Fresh: true, Protocol: membership.Protocol, Schema: fsm.NewestSchema})
+		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", Fresh: true, Schema: fsm.NewestSchema})
 		if err == nil {
 			t.Fatal("a leader without a majority has admitted a node")
 		}
@@ -204,7 +204,7 @@ func TestJoin(t *testing.T) {
 		if err != nil || len(list) != 1 || !list[0].Stale || list[0].Address != "n1:1" {
 			t.Errorf("members %+v, %v", list, err)
 		}
-		if _, err := n.Join(t.Context(), membership.JoinRequest{ID: "n2", Address: "n2:1", Fresh: true, Protocol: membership.Protocol, Schema: 1}); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := n.Join(t.Context(), membership.JoinRequest{ID: "n2", Address: "n2:1", Fresh: true, Schema: 1}); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("Join: %v", err)
 		}
 	})
@@ -229,14 +229,13 @@ func TestJoinRefused(t *testing.T) {
 	inBubble(t, "with a sentence", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
-		good := membership.JoinRequest{ID: "n9", Address: "n9:1", Fresh: true, Version: "v0", Protocol: membership.Protocol, Schema: fsm.NewestSchema}
+		good := membership.JoinRequest{ID: "n9", Address: "n9:1", Fresh: true, Version: "v0", Schema: fsm.NewestSchema}
 		for _, c := range []struct {
 			name, code string
 			change     func(*membership.JoinRequest)
 		}{
 			{"no id", "", func(j *membership.JoinRequest) { j.ID = "" }},
 			{"no address", "", func(j *membership.JoinRequest) { j.Address = "" }},
-			{"another protocol", "other_protocol", func(j *membership.JoinRequest) { j.Protocol++ }},
 			{"a foreign cluster", "foreign_cluster", func(j *membership.JoinRequest) { j.Cluster = "OTHER" }},
 			{"an older schema", "schema_too_new", func(j *membership.JoinRequest) { j.Schema = 0 }},
 			{"removed before", "node_removed", func(j *membership.JoinRequest) { j.Fresh = false }},

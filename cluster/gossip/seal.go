@@ -5,11 +5,13 @@ import (
 	"crypto/cipher"
 	"errors"
 	"fmt"
+
+	"github.com/orrery-io/orrery/cluster/port"
 )
 
 // A sealed packet is this byte, 12 random bytes, the ciphertext and a tag of 16.
 const (
-	sealVersion = 1
+	sealVersion = port.NodeProtocol // so that packets from incompatible nodes are dropped
 	sealCost    = 1 + 12 + 16
 )
 

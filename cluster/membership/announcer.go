@@ -155,7 +155,7 @@ func (b *announcer) joining() (JoinRequest, error) {
 	was, err := n.cfg.Store.Text(logstore.KeyMember)
 	return JoinRequest{
 		ID: n.cfg.ID, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), Fresh: was == "",
-		Version: n.cfg.Version, Protocol: Protocol, Schema: n.cfg.Schema,
+		Version: n.cfg.Version, Schema: n.cfg.Schema,
 	}, err
 }
 
@@ -194,7 +194,7 @@ func (b *announcer) fatal(j JoinRequest, err error) error {
 			return err
 		}
 		return ErrRemoved
-	case codeProtocol, codeSchema:
+	case codeSchema:
 		if j.Fresh {
 			return errors.New(sentence(err))
 		}

@@ -21,10 +21,8 @@ type JoinRequest struct {
 	Fresh   bool   `json:"fresh,omitempty"`
 	HTTP    string `json:"http,omitempty"`
 	Version string `json:"version,omitempty"`
-	// Protocol is the version of what it says to other nodes, Schema the newest schema
-	// that it knows.
-	Protocol int `json:"protocol"`
-	Schema   int `json:"schema"`
+	// Schema is the newest cluster version that the node supports.
+	Schema int `json:"schema"`
 }
 
 // JoinReply is what a node that has asked to join is told.
@@ -38,10 +36,9 @@ type JoinReply struct {
 
 // The codes of refusals after which a node need not ask again.
 const (
-	codeForeign  = "foreign_cluster"
-	codeProtocol = "other_protocol"
-	codeSchema   = "schema_too_new"
-	codeRemoved  = "node_removed"
+	codeForeign = "foreign_cluster"
+	codeSchema  = "schema_too_new"
+	codeRemoved = "node_removed"
 )
 
 // placeholder is the address in the configuration of a server that is known not to be
@@ -89,9 +86,6 @@ func (m *Members) admissible(j JoinRequest) error {
 	switch {
 	case j.ID == "" || j.Address == "":
 		return job.Errorf(job.Invalid, "bad_request", "a node that joins must name its id and its address")
-	case j.Protocol != Protocol:
-		return job.Errorf(job.Conflict, codeProtocol, "node %s (version %s) speaks version %d of the language between nodes, this cluster version %d", j.ID, j.Version, j.Protocol, Protocol).
-			WithHint("start it with the version of Orrery that the cluster runs: %s", m.cfg.Version)
 	case j.Cluster != "" && j.Cluster != mine:
 		return job.Errorf(job.Conflict, codeForeign, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.Cluster, mine).
 			WithHint("start it with an empty data folder to let it join this one")

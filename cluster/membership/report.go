@@ -18,11 +18,6 @@ const (
 	MethodRemoved  = "cluster.removed"  // from the leader: you are no member any more
 )
 
-// Protocol is the version of what nodes say to each other and of how the log is
-// written. Nodes of different protocols don't form a cluster; commands and rows have
-// versions of their own and may differ.
-const Protocol = 1
-
 // Report is what a node says of itself when the leader asks.
 type Report struct {
 	ID      string `json:"id"`

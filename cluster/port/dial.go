@@ -24,6 +24,8 @@ var (
 	ErrWrongKey = keyring.ErrWrongKey
 	// ErrForeignCluster means that the other node belongs to another cluster.
 	ErrForeignCluster = errors.New("another cluster")
+	// ErrIncompatible means that the other node has a different NodeProtocol.
+	ErrIncompatible = errors.New("incompatible version")
 	// ErrWrongNode means that another node answers there.
 	ErrWrongNode = errors.New("another node")
 	// ErrProtocol means that what answers isn't the cluster port of a node, or of one
@@ -82,6 +84,8 @@ func outcome(err error) string {
 		return reasonKey
 	case errors.Is(err, ErrForeignCluster):
 		return reasonForeign
+	case errors.Is(err, ErrIncompatible):
+		return reasonIncompatible
 	case errors.Is(err, ErrWrongNode):
 		return "wrong_node"
 	case errors.Is(err, ErrProtocol):
@@ -156,6 +160,8 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 		return nil, dialError(addr, ErrProtocol, err, "node %s at %s doesn't introduce itself as it should; is its version older?", who.Node, addr)
 	case err != nil:
 		return nil, p.handshakeError(addr, who.Node, err)
+	case incompatibility(mine, h) != "":
+		return nil, dialError(addr, ErrIncompatible, nil, "incompatible version at %s: %s", addr, incompatibility(mine, h))
 	case h.Refused == refusedForeign, foreign(mine.Cluster, h.Cluster):
 		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); a node changes over only with an empty data folder",
 			who.Node, addr, h.Cluster, mine.Cluster)

@@ -6,7 +6,8 @@
 // it wants to speak (ALPN), and the connection comes out of the Listener of that
 // protocol. After the handshake each side says hello: its node id, which must be that
 // of its certificate, the id of its cluster, and its version. Nodes of two different
-// clusters refuse each other, even when they have the same key.
+// clusters refuse each other, even when they have the same key. So do nodes with a different
+// NodeProtocol.
 //
 //	dial ── TCP ── TLS, both certificates ── hello → ── ← hello ── Conn
 //	                 wrong key, protocol       foreign cluster, busy

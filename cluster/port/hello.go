@@ -25,6 +25,8 @@ type hello struct {
 	Node    string `json:"node"`
 	Cluster string `json:"cluster,omitempty"`
 	Version string `json:"version,omitempty"`
+	// Protocol is the sender's NodeProtocol. Builds with protocol 1 omit it.
+	Protocol int `json:"protocol,omitempty"`
 	// Refused says why there will be no connection, as one of the refusals; empty
 	// means that there is one.
 	Refused string `json:"refused,omitempty"`

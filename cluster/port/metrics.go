@@ -15,11 +15,13 @@ const (
 	reasonCrowded     = "crowded" // pushed out by newer ones
 	reasonBusy        = refusedBusy
 	reasonStopping    = refusedStopping
+
+	reasonIncompatible = "incompatible_version" // a different NodeProtocol
 )
 
 var reasons = []string{
 	reasonNoTLS, reasonKey, reasonCertificate, reasonProtocol, reasonHello,
-	reasonForeign, reasonTimeout, reasonClosed, reasonCrowded, reasonBusy, reasonStopping,
+	reasonForeign, reasonTimeout, reasonClosed, reasonCrowded, reasonBusy, reasonStopping, reasonIncompatible,
 }
 
 // metrics is everything that this package measures.

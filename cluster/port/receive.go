@@ -79,6 +79,14 @@ func (p *Port) welcome(s *stranger) {
 // answer says hello to a node, and hands the connection out if it may be.
 func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring.Peer) {
 	mine := p.hello()
+	if problem := incompatibility(mine, h); problem != "" {
+		mine.Refused = incompatibleRefusal(mine)
+		p.refused(reasonIncompatible, errors.New(problem), w.RemoteAddr())
+		_ = writeHello(conn, mine) // the connection is closed either way
+		linger(w)
+		_ = w.Close()
+		return
+	}
 	var why error
 	if foreign(mine.Cluster, h.Cluster) {
 		mine.Refused = refusedForeign
@@ -105,7 +113,7 @@ func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring
 }
 
 func (p *Port) hello() hello {
-	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version}
+	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version, Protocol: NodeProtocol}
 }
 
 // foreign reports whether two nodes belong to two clusters. One that belongs to none
@@ -202,7 +210,7 @@ func (p *Port) refused(reason string, err error, from net.Addr) {
 	p.metrics.refused.WithLabelValues(reason).Inc()
 	level := slog.LevelDebug
 	switch reason {
-	case reasonKey, reasonForeign, reasonCrowded, reasonBusy:
+	case reasonKey, reasonIncompatible, reasonForeign, reasonCrowded, reasonBusy:
 		level = slog.LevelWarn
 	}
 	if !p.log.Enabled(context.Background(), level) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -97,7 +98,7 @@ func TestStrangers(t *testing.T) {
 		{"a hello with a long name", greet(frame(`{"node":"n9","version":"` + strings.Repeat("x", 300) + `"}`)), reasonHello, ""},
 		{"a hello with control characters", greet(frame(`{"node":"n9","version":"\u001b[2J"}`)), reasonHello, ""},
 		{"a hello of somebody else", greet(frame(`{"node":"n1"}`)), reasonHello, ""},
-		{"a foreign cluster", greet(frame(`{"node":"n9","cluster":"c2"}`)), reasonForeign, `"refused":"foreign_cluster"`},
+		{"a foreign cluster", greet(frame(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeign, `"refused":"foreign_cluster"`},
 		{"gone at once", func(s side) net.Conn { c := raw(s.t, s.addr); c.Close(); return c }, reasonClosed, ""},
 		{"gone in the middle of the handshake", func(s side) net.Conn {
 			c := send(recorded[:len(recorded)-5])(s)

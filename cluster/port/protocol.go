@@ -1,0 +1,27 @@
+package port
+
+import "fmt"
+
+// NodeProtocol is the version of everything that nodes exchange: messages, log entries and
+// snapshots. Nodes with different values refuse each other's connections and gossip packets.
+//
+// Increment it for a change that is not gated on the cluster version. That is only allowed before
+// the first release; see docs/compatibility.md.
+const NodeProtocol = 2
+
+// incompatibility explains why two nodes cannot be in the same cluster. It returns "" if they can.
+func incompatibility(mine, theirs hello) string {
+	if mine.Protocol == theirs.Protocol {
+		return ""
+	}
+	return fmt.Sprintf("node %s (version %s) uses node protocol %d, but node %s (version %s) uses node protocol %d; %s",
+		theirs.Node, theirs.Version, max(theirs.Protocol, 1), mine.Node, mine.Version, mine.Protocol, sameVersionAdvice)
+}
+
+const sameVersionAdvice = "stop all nodes, then start them all with the newer version"
+
+// incompatibleRefusal returns the refusal for a node with another protocol. It is a complete
+// message because builds with protocol 1 do not check the protocol and only print this text.
+func incompatibleRefusal(mine hello) string {
+	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", mine.Protocol, sameVersionAdvice)
+}

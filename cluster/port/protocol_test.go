@@ -1,0 +1,52 @@
+package port
+
+import (
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+)
+
+// TestIncompatibleNodes connects to and from peers with another node protocol. Protocol 0 is a
+// build whose hello has no such field.
+func TestIncompatibleNodes(t *testing.T) {
+	ring := newRing(t)
+	for _, protocol := range []int{0, NodeProtocol + 1} {
+		var logged logText
+		node := start(t, "n1", ring, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
+		node.echo(Raft)
+		peer := hello{Node: "n2", Version: "other", Protocol: protocol}
+
+		conn, err := tls.Dial("tcp", node.Addr(), ring.ClientConfig(peer.Node, Raft))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := writeHello(conn, peer); err != nil {
+			t.Fatal(err)
+		}
+		if reply, err := readHello(conn); err != nil || !strings.Contains(reply.Refused, "incompatible version") {
+			t.Errorf("protocol %d: the reply is %+v, error %v", protocol, reply, err)
+		}
+		if says(conn, "x") == nil {
+			t.Errorf("protocol %d: the connection was accepted", protocol)
+		}
+		conn.Close()
+		node.await(t, "orrery_port_refused_total", reasonIncompatible, 1)
+		if !strings.Contains(logged.String(), "node n2 (version other) uses node protocol") {
+			t.Errorf("protocol %d: the log is %q", protocol, logged.String())
+		}
+
+		// This peer accepts every hello, as builds with protocol 1 do.
+		addr := silent(t, func(c net.Conn) {
+			server := tls.Server(c, ring.ServerConfig(peer.Node, Raft))
+			if _, err := readHello(server); err == nil {
+				_ = writeHello(server, peer)
+			}
+		})
+		if _, err := node.Dial(t.Context(), Raft, addr, ""); !errors.Is(err, ErrIncompatible) || !strings.Contains(err.Error(), "stop all nodes") {
+			t.Errorf("protocol %d: Dial returned %v", protocol, err)
+		}
+	}
+}
