@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/client"
 	"github.com/spf13/cobra"
@@ -140,7 +141,10 @@ func newClusterVerify(a *app) *cobra.Command {
 		Use:   "verify",
 		Short: "Check that all nodes hold the same",
 		Long: `Let every node hash all its rows at the same place of the log, and compare. It
-ends with code 1 when a node differs or has not answered.`,
+ends with code 1 when a node differs or has not answered.
+
+A node that differs from a majority of the voters stops, quarantines its database
+and fetches the state from the leader.`,
 		Args: nothing(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.client()
@@ -187,6 +191,9 @@ func (a *app) showVerification(v *client.Verification) error {
 // verdict is the error of a verification that did not show that all are equal.
 func verdict(v *client.Verification) error {
 	switch {
+	case len(v.Resyncing) > 0:
+		return failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and verify again when the node is ready",
+			"diverged from the majority and now resynchronizing: %s", strings.Join(v.Resyncing, ", "))
 	case len(v.Faults) > 0 && len(v.Hashes) == 0:
 		return failuref("keep the data folders as they are, check the disks, and restore an earlier backup; please report this",
 			"no node that has answered has a sound database")
@@ -194,7 +201,7 @@ func verdict(v *client.Verification) error {
 		return failuref("stop such a node, check its disk, move its db folder away and start it again: it gets a copy from the leader",
 			"the database of %s is not sound", count(len(v.Faults), "node"))
 	case !v.Equal:
-		return failuref("stop the node whose hash differs from the others', move its db folder away and start it again: it gets a copy from the leader; please report this, with the log of that node",
+		return failuref("no majority agrees, so nothing was changed; keep all data directories, start any voters that are down, and verify again",
 			"the nodes do not hold the same")
 	case len(v.Missing) > 0:
 		return failuref("`orrery cluster status` says how they are", "%s did not answer; the others hold the same", count(len(v.Missing), "node"))

@@ -99,6 +99,7 @@ func TestConcerns(t *testing.T) {
 		{"stopped in order", nil, []client.Member{node("a"), node("b"), node("c"), node("d"), node("e", dead, func(m *client.Member) { m.State = "stopped" })}, []string{"e was stopped 90s ago; start it again"}},
 		{"restoring", nil, []client.Member{node("a", func(m *client.Member) { m.State = "restoring" }), node("b"), node("c")}, []string{"a restores a backup"}},
 		{"behind", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Lag = 12345 })}, []string{"c is 12345 entries behind"}},
+		{"diverged", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Divergence = "rows differ" })}, []string{"c reports diverged replicas without a majority: rows differ"}},
 		{"in trouble", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Trouble = "the disk is full" })}, []string{"c: the disk is full"}},
 		{"out of memory", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Memory = &client.Memory{Limit: 2, Used: 1, Full: true} })}, []string{"c is near the end of its memory"}},
 		{"draining, and another version", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Draining, m.Version = true, "v2" })}, []string{
@@ -222,6 +223,7 @@ func TestClusterVerify(t *testing.T) {
 		{`{"index":7,"equal":false,"hashes":{"n1":"aa","n2":"bb"}}`, 1, "ID  HASH AT 7\nn1  aa\nn2  bb\n", "the nodes do not hold the same"},
 		{`{"index":7,"equal":true,"hashes":{"n1":"aa"},"missing":["n2"]}`, 1, "ID  HASH AT 7\nn1  aa\nn2  no answer\n", "1 node did not answer"},
 		{`{"index":7,"hashes":{"n1":"aa"},"faults":{"n2":"why"}}`, 1, "ID  HASH AT 7\nn1  aa\nn2  why\n", "the database of 1 node is not sound"},
+		{`{"index":7,"hashes":{"n1":"aa","n2":"bb","n3":"aa"},"resyncing":["n2"]}`, 1, "ID  HASH AT 7\nn1  aa\nn2  bb\nn3  aa\n", "resynchronizing: n2"},
 		{`{"index":7,"faults":{"n1":"why"}}`, 1, "ID  HASH AT 7\nn1  why\n", "restore an earlier backup"},
 	} {
 		b := setup(t)

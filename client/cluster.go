@@ -70,6 +70,9 @@ type Member struct {
 	State string `json:"state,omitempty"`
 	// Trouble says what is wrong with its disk, "" when nothing is known to be.
 	Trouble string `json:"trouble,omitempty"`
+	// Divergence is set while this node's state differs from another node's and no majority agrees
+	// on either. It names the log index and each node's checksum.
+	Divergence string `json:"divergence,omitempty"`
 	// Stale is true when there was no leader to ask: this is what the node that
 	// answered knows itself, and of the others it knows little.
 	Stale bool `json:"stale,omitempty"`
@@ -112,6 +115,9 @@ type Verification struct {
 	// Faults say, by id, how the rows of a server contradict each other. It has no hash then, and
 	// Equal is false.
 	Faults map[string]string `json:"faults,omitempty"`
+	// Resyncing lists the nodes that differ from a majority of the voters. Each quarantines its
+	// database and fetches the state from the leader.
+	Resyncing []string `json:"resyncing,omitempty"`
 }
 
 // What the node may take beyond Config.Timeout.

@@ -78,5 +78,6 @@ func (n *Node) Handlers() map[string]Handler {
 	maps.Copy(all, n.commits.commitHandlers())
 	maps.Copy(all, n.restorer.restoreHandlers())
 	maps.Copy(all, n.hashHandlers())
+	maps.Copy(all, n.divergence.handlers())
 	return all
 }

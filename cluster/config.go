@@ -39,6 +39,7 @@ type Machine interface {
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (fsm.BackupInfo, error)
 	Synced() uint64
 	Hash(ctx context.Context, index uint64) ([]byte, error)
+	Digest(index uint64) fsm.Digest
 }
 
 var _ Machine = (*fsm.Machine)(nil)

@@ -63,6 +63,9 @@ type Verification struct {
 	// Faults say, by id, how the rows of a node contradict each other. It has no hash then, and
 	// Equal is false.
 	Faults map[string]string `json:"faults,omitempty"`
+	// Resyncing lists the nodes that differ from a majority of the voters. Each quarantines its
+	// database and fetches the state from the leader.
+	Resyncing []string `json:"resyncing,omitempty"`
 }
 
 // Join lets a node become a member, first without a vote, or takes note of its new
@@ -167,7 +170,7 @@ func (n *Node) report() membership.Report {
 	if !st.LastContact.IsZero() {
 		rep.Silence = time.Since(st.LastContact)
 	}
-	rep.Installing = st.Installing
+	rep.Installing, rep.Divergence = st.Installing, n.divergence.alarm()
 	if r := n.raft.Load(); r != nil {
 		rep.LogLast = max(rep.LogLast, r.LastIndex()) // after an install the log is empty
 	}

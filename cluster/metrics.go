@@ -62,6 +62,17 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	if reg != nil {
 		reg.MustRegister(m.write, m.terms, m.restores, m.verifications, m.unequal, m.throttled, m.turned,
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "orrery_cluster_divergence_alarm",
+				Help: "1 while this node's state differs from another node's and no majority agrees on either.",
+			}, func() float64 { return oneIf(n.divergence.alarm() != "") }),
+			prometheus.NewCounterFunc(prometheus.CounterOpts{
+				Name: "orrery_cluster_resyncs_total",
+				Help: "Times that this node diverged from the majority and resynchronized. The count survives restarts.",
+			}, func() float64 {
+				count, _ := n.store.Number(logstore.KeyResyncs) // 0 after the store is closed
+				return float64(count)
+			}),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_queued_items",
 				Help: "Commands that wait for the proposer.",
 			}, func() float64 { return float64(n.proposer.Queued()) }),
@@ -72,12 +83,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_is_leader",
 				Help: "1 while this node leads.",
-			}, func() float64 {
-				if n.IsLeader() {
-					return 1
-				}
-				return 0
-			}),
+			}, func() float64 { return oneIf(n.IsLeader()) }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_applied_index",
 				Help: "Index of the newest applied entry.",
@@ -87,4 +93,11 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			}))
 	}
 	return m
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
 }

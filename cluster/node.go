@@ -19,19 +19,20 @@ import (
 // Node is this process's part in the cluster. Its methods may be called at any time,
 // from any goroutine.
 type Node struct {
-	cfg       Config
-	log       *slog.Logger
-	metrics   *metrics
-	store     *logstore.Store
-	cache     *logstore.Cache // of store, once raft has started
-	snaps     *snapshot.Store
-	applier   *snapshot.Applier
-	proposer  *proposer.Proposer
-	transport raft.Transport
-	guard     *guard // nil when this node is alone
-	startup   *startup
-	members   *membership.Members
-	restorer  *restorer
+	cfg        Config
+	log        *slog.Logger
+	metrics    *metrics
+	store      *logstore.Store
+	cache      *logstore.Cache // of store, once raft has started
+	snaps      *snapshot.Store
+	applier    *snapshot.Applier
+	proposer   *proposer.Proposer
+	transport  raft.Transport
+	guard      *guard // nil when this node is alone
+	startup    *startup
+	members    *membership.Members
+	restorer   *restorer
+	divergence *divergenceDetector
 
 	raft      atomic.Pointer[raft.Raft]         // nil until Run has started it
 	term      atomic.Uint64                     // the term in which this node leads and takes proposals; zero: none
@@ -73,6 +74,7 @@ func New(cfg Config) (*Node, error) {
 	n.startup = &startup{shared: part, settled: make(chan struct{})}
 	n.restorer = &restorer{shared: part, waiting: make(chan *restoration)}
 	n.terms = &terms{part}
+	n.divergence = &divergenceDetector{shared: part}
 	n.reads, n.commits, n.admission = newReads(part), newCommitNotifier(part), newAdmission(part)
 	n.proposer = proposer.New(n.proposerConfig())
 	n.forward = proposer.NewForwarder(n.forwarderConfig())

@@ -97,6 +97,7 @@ func (n *Node) run(ctx context.Context) error {
 	work.Go(func() { n.admission.watchFollowers(late) })
 	if n.cfg.Peers != nil {
 		work.Go(func() { n.commits.notify(late, r) })
+		work.Go(func() { n.divergence.run(ctx) })
 	}
 	n.electAlone(r)
 

@@ -61,7 +61,8 @@ func (n *Node) hash(ctx context.Context, index uint64) (string, error) {
 // Verify compares the rows of all servers at the same entry, on any node. Every server
 // reads all of its rows for that, several seconds for a million jobs, while it goes
 // on working. A server that can't be reached, or doesn't come to that entry within a
-// minute, is missing in the answer. Unequal rows are also logged and counted.
+// minute, is missing in the answer. Unequal rows are also logged and counted. A node that
+// differs from a majority of the voters stops and resynchronizes.
 func (n *Node) Verify(ctx context.Context) (Verification, error) {
 	results, err := n.Propose(ctx, command.Item{Command: &command.Verify{}})
 	if err == nil {
@@ -97,9 +98,9 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if e, ok := errors.AsType[*job.Error](err); ok && e.Code == fsm.CodeInconsistent {
+			if isInconsistent(err) {
 				n.log.ErrorContext(ctx, "the rows of a node contradict each other", obs.Node(id), obs.Index(v.Index), obs.Err(err))
-				v.Faults[id] = e.Message
+				v.Faults[id] = err.Error()
 				return
 			}
 			if err != nil {
@@ -113,7 +114,14 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 	wg.Wait()
 	slices.Sort(v.Missing)
 	n.judge(ctx, &v)
+	v.Resyncing = n.divergence.announce(ctx, &v)
 	return v, nil
+}
+
+// isInconsistent reports whether err means that a node's rows contradict each other.
+func isInconsistent(err error) bool {
+	e, ok := errors.AsType[*job.Error](err)
+	return ok && e.Code == fsm.CodeInconsistent
 }
 
 // judge compares the hashes of a verification.
@@ -134,7 +142,7 @@ func (n *Node) judge(ctx context.Context, v *Verification) {
 	}
 	n.metrics.unequal.Set(float64(len(v.Faults) + len(v.Hashes) - most))
 	for id, h := range v.Hashes {
-		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log; back up, find out which is right, and let the others join again with an empty folder",
+		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log",
 			obs.Node(id), obs.Index(v.Index), obs.Reason(h))
 	}
 }

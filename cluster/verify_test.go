@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 )
 
-// TestVerify_fault: a column that is in no hash is wrong on one node, which is named and goes on.
+// TestVerify_fault: a column that is in no hash is wrong on one node, which is named and resynchronizes.
 func TestVerify_fault(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -25,6 +25,6 @@ func TestVerify_fault(t *testing.T) {
 		if v.Equal || len(v.Hashes) != 2 || len(v.Missing) > 0 || !strings.Contains(v.Faults["n2"], "column tags") {
 			t.Errorf("%+v", v)
 		}
-		c.record(t, 1, "2")
+		c.awaitResync(t, 1)
 	})
 }

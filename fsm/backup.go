@@ -316,7 +316,9 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 	err = rewrite(ctx, path, sqlUseBackup, int64(at.Index), int64(at.Term), int64(at.ConfigurationIndex), sealCopy(at.Configuration), //nolint:gosec // log indexes
 		cluster, int64(id), chunk, int64(last), int64(now))
 	if err == nil {
-		err = edit(ctx, path, func(tx *sql.Tx) error { return carryLeases(ctx, tx, schema, longest, now, silent) })
+		err = edit(ctx, path, func(tx *sql.Tx) error {
+			return errors.Join(clearDigest(ctx, tx), carryLeases(ctx, tx, schema, longest, now, silent))
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("make a snapshot of the backup: %w", explain(path, err))

@@ -86,6 +86,10 @@ func (m *Machine) change(e *Entry, a *apply, items []command.Item) ([]command.Re
 		return nil, 0, err
 	}
 	m.state.lastTime = a.now
+	if a.schema >= schemaDigest {
+		a.extendDigest(e.Term, results)
+		m.digests.add(a.digest)
+	}
 	if id := a.clusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}

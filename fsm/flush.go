@@ -19,6 +19,7 @@ type flush struct {
 	lastChunk   int64
 	clusterID   string
 	trimmed     uint64
+	digest      Digest
 	conf        configuration
 	marker      *Marker
 	migrate     int
@@ -197,7 +198,7 @@ func (m *Machine) take(f *flush, why flushReason) bool {
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
 	f.before = m.stored.Load()
 	f.lastID, f.lastChunk, f.clusterID, f.trimmed = s.lastID, s.lastChunk, s.clusterID, s.trimmed
-	f.conf = s.conf
+	f.conf, f.digest = s.conf, s.digest
 	f.marker, f.migrate = why.marker, s.migrate
 	s.migrate = 0
 	f.kinds = s.rows

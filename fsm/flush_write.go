@@ -132,6 +132,9 @@ func (s *store) writeRows(f *flush, feedBytes int64) (int64, error) {
 			return 0, err
 		}
 	}
+	if err := s.writeDigest(f.digest); err != nil {
+		return 0, err
+	}
 	next := s.stamp.next()
 	err = s.stmts.putMeta.exec(int64(f.index), int64(f.term), int64(f.lastTime), int64(f.lastID), f.lastChunk, f.clusterID, //nolint:gosec // log indexes
 		int64(f.trimmed), feedBytes, int64(f.conf.index), sealCopy(f.conf.data), next[:]) //nolint:gosec // log indexes

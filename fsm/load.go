@@ -21,6 +21,9 @@ func (s *store) loadState(ctx context.Context, to *state) (marker Marker, feedBy
 	if to.index < marker.Index {
 		return marker, 0, errDamaged(s.path, fmt.Sprintf("it ends at log index %d, before its own snapshot marker %d", to.index, marker.Index))
 	}
+	if to.digest, err = s.loadDigest(ctx); err != nil {
+		return marker, 0, fmt.Errorf("load digest: %w", explain(s.path, err))
+	}
 	to.schema, s.trimmed = s.version, to.trimmed
 	for _, k := range to.rows {
 		if k.about().since > s.version {

@@ -44,6 +44,7 @@ type Machine struct {
 	flushing
 	feedSize atomic.Int64
 	hashes   hashes
+	digests  digestHistory
 
 	dead   chan struct{} // closed by fail
 	fault  atomic.Pointer[error]
@@ -168,6 +169,7 @@ func (m *Machine) open(ctx context.Context) error {
 	m.applyMu.Lock()
 	m.state, m.marker = s, marker
 	m.configure(marker)
+	m.digests.reset(s.digest)
 	m.moveTo(s.index, s.term)
 	m.applyMu.Unlock()
 	m.pending = flush{}

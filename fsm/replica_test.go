@@ -195,6 +195,9 @@ func compare(t *testing.T, bundles ...*bundle) {
 			tell(t, first, b)
 			t.FailNow()
 		}
+		if got, want := b.digest(), first.digest(); got != want {
+			t.Errorf("machine %d: digest is %+v, want %+v", i+1, got, want)
+		}
 		if !reflect.DeepEqual(b.m.Queues(), first.m.Queues()) {
 			t.Errorf("machine %d: queues differ", i+1)
 		}

@@ -28,6 +28,7 @@ type state struct {
 	lastChunk   int64
 	clusterID   string
 	trimmed     uint64 // the feed no longer has entries up to this one
+	digest      Digest // of the results of all applied entries
 	versions
 
 	conf configuration

@@ -40,6 +40,7 @@ type statements struct {
 	putFeed, trimFeed         *statement
 	putRequests, trimRequests *statement
 	putMeta, putMarker        *statement
+	putDigest                 *statement // prepared on first use
 	begin, commit, rollback   *statement
 }
 

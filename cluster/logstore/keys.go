@@ -43,6 +43,8 @@ var (
 	KeyRestored = []byte("OrreryRestored")
 	// KeyDiscard is 1 when the database is not what the cluster has agreed on.
 	KeyDiscard = []byte("OrreryDiscard")
+	// KeyResyncs counts how often this node has diverged from the majority.
+	KeyResyncs = []byte("OrreryResyncs")
 )
 
 // Number reads a value that may be missing, which is zero.

@@ -234,6 +234,9 @@ func (m *Machine) Backup(_ context.Context, path string, _ time.Time, _ string) 
 	return fsm.BackupInfo{}, errors.New("a fake has no backup")
 }
 
+// Digest implements cluster.Machine. The fake has no digest.
+func (m *Machine) Digest(uint64) fsm.Digest { return fsm.Digest{} }
+
 // Hash implements cluster.Machine.
 func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
 	return nil, errors.New("a fake has no hash")

@@ -42,6 +42,8 @@ type Report struct {
 	Installing *Installing `json:"installing,omitempty"`
 	// Trouble says what is wrong with its disk, "" when nothing is.
 	Trouble string `json:"trouble,omitempty"`
+	// Divergence describes a difference between replicas that no majority can resolve.
+	Divergence string `json:"divergence,omitempty"`
 	// Free is how much room its disk has, in bytes; zero when it doesn't say.
 	Free int64 `json:"free,omitempty"`
 	// Disk is the level of the node's disk space.

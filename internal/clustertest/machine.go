@@ -346,6 +346,9 @@ func (m *Machine) Backup(context.Context, string, time.Time, string) (fsm.Backup
 	return fsm.BackupInfo{}, errors.New("a machine in memory has no backup")
 }
 
+// Digest implements cluster.Machine. The fake has no digest.
+func (m *Machine) Digest(uint64) fsm.Digest { return fsm.Digest{} }
+
 // Hash implements cluster.Machine.
 func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
 	m.mu.Lock()

@@ -1,0 +1,333 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/cluster/peers"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+const (
+	// methodDigest returns a node's latest digest at or before a log index.
+	methodDigest = "cluster.digest"
+	// methodVerified sends a node the hashes that a verification has collected.
+	methodVerified = "cluster.verified"
+)
+
+const (
+	// compareInterval is how often a node compares its digest while entries are being applied.
+	compareInterval = 250 * time.Millisecond
+	// alarmRounds is how many consecutive comparisons must find no majority before the alarm is
+	// raised. A single one may only have missed a voter that lags.
+	alarmRounds = 8
+)
+
+// inconsistentRows stands in for the hash of a node whose rows contradict each other. It never wins
+// a vote.
+const inconsistentRows = "inconsistent"
+
+// comparison holds the checksum of each node's state at one log entry, by node ID.
+type comparison struct {
+	Index uint64            `json:"index"`
+	Sums  map[string]string `json:"sums"`
+}
+
+// majority returns the checksum that more than half of all voters have, or "" if there is none. A
+// single node never outvotes another, even if it is the only voter.
+func (c comparison) majority(voters []string) string {
+	need := len(voters)/2 + 1
+	if !c.unanimous() {
+		need = max(need, 2)
+	}
+	votes := map[string]int{}
+	for _, id := range voters {
+		if sum := c.Sums[id]; sum != "" && sum != inconsistentRows {
+			if votes[sum]++; votes[sum] >= need {
+				return sum
+			}
+		}
+	}
+	return ""
+}
+
+// outvoted returns the sorted IDs of the nodes that differ from a majority of the voters.
+func (c comparison) outvoted(voters []string) (ids []string) {
+	majority := c.majority(voters)
+	for _, id := range slices.Sorted(maps.Keys(c.Sums)) {
+		if majority != "" && c.Sums[id] != majority {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (c comparison) unanimous() bool {
+	return len(slices.Compact(slices.Sorted(maps.Values(c.Sums)))) <= 1
+}
+
+// String lists the checksums for logs and alarms.
+func (c comparison) String() string {
+	var sums []string
+	for _, id := range slices.Sorted(maps.Keys(c.Sums)) {
+		sums = append(sums, fmt.Sprintf("%s has %.16s", id, c.Sums[id]))
+	}
+	return fmt.Sprintf("at log index %d, %s", c.Index, strings.Join(sums, ", "))
+}
+
+// divergenceDetector finds out whether this node's state differs from that of the voters. Each node
+// checks itself, so the leader is treated like any other node. See
+// docs/decisions/0027-replica-digest.md.
+type divergenceDetector struct {
+	shared
+	resyncOnce sync.Once
+
+	mu sync.Mutex
+	// The alarms describe a difference without a majority, and are "" if there is none. They are
+	// separate because equal digests do not prove that all rows are equal.
+	digestAlarm, verifyAlarm string
+}
+
+type digestRequest struct {
+	Index uint64 `json:"index"`
+}
+
+type digestReply struct {
+	Cluster string     `json:"cluster"`
+	Digest  fsm.Digest `json:"digest"`
+}
+
+func (d *divergenceDetector) handlers() map[string]Handler {
+	return map[string]Handler{
+		methodDigest: peers.Answer(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
+			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), Cluster: d.cfg.Machine.ClusterID()}, nil
+		}),
+		methodVerified: peers.Answer(func(ctx context.Context, _ string, c comparison) (struct{}, error) {
+			d.verified(ctx, c)
+			return struct{}{}, nil
+		}),
+	}
+}
+
+// voters returns the IDs of the voters, or nil before Raft has started.
+func (d *divergenceDetector) voters() (ids []string) {
+	if r := d.node.raft.Load(); r != nil {
+		for _, s := range r.GetConfiguration().Configuration().Servers {
+			if s.Suffrage == raft.Voter {
+				ids = append(ids, string(s.ID))
+			}
+		}
+	}
+	return ids
+}
+
+// run compares digests until ctx ends. It sends no requests while the latest digest is confirmed.
+func (d *divergenceDetector) run(ctx context.Context) {
+	tick := time.NewTicker(compareInterval)
+	defer tick.Stop()
+	var confirmed fsm.Digest
+	var disputes int    // consecutive comparisons without a majority
+	var disputed uint64 // the log index of the latest of them
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		latest := d.cfg.Machine.Digest(math.MaxUint64)
+		if latest.Index == 0 || latest == confirmed {
+			continue
+		}
+		voters := d.voters()
+		c := d.compare(ctx, voters, latest.Index)
+		switch majority := c.majority(voters); {
+		case c.Sums[d.cfg.ID] == "": // nothing could be compared
+		case majority == "" && !c.unanimous():
+			disputed = c.Index
+			if disputes++; disputes >= alarmRounds {
+				d.raise(&d.digestAlarm, "apply results differ "+c.String())
+			}
+		case majority == "" || c.Index < disputed && majority == c.Sums[d.cfg.ID]: // inconclusive
+		case majority != c.Sums[d.cfg.ID]:
+			d.resync("apply results differ " + c.String())
+		default:
+			disputes = 0
+			d.clear(&d.digestAlarm)
+			if c.Index == latest.Index {
+				confirmed = latest
+			}
+		}
+	}
+}
+
+// compare returns the digests of this node and the voters at one common entry, at or before index.
+// That is the earliest entry at which a voter is known to differ from this node or, if none
+// differs, the latest entry that a majority has applied.
+func (d *divergenceDetector) compare(ctx context.Context, voters []string, index uint64) comparison {
+	replies := d.fetch(ctx, voters, index)
+	var agreed, differing []uint64
+	for _, theirs := range replies {
+		switch mine := d.cfg.Machine.Digest(theirs.Index); {
+		case mine == theirs:
+			agreed = append(agreed, theirs.Index)
+		case samePosition(mine, theirs):
+			differing = append(differing, theirs.Index)
+		}
+	}
+	if len(differing) > 0 {
+		index = slices.Min(differing)
+		replies = d.fetch(ctx, voters, index)
+	} else if need := len(voters)/2 + 1; len(agreed) >= need {
+		slices.Sort(agreed)
+		index = agreed[len(agreed)-need]
+	}
+	// Read this node's digest last, in case a snapshot has replaced its state in the meantime.
+	mine := d.cfg.Machine.Digest(index)
+	c := comparison{Index: index, Sums: map[string]string{}}
+	if mine.Index != index {
+		return c
+	}
+	replies[d.cfg.ID] = mine
+	for id, theirs := range replies {
+		if theirs.Index > index && theirs == d.cfg.Machine.Digest(theirs.Index) {
+			theirs = mine // agreement at a later entry implies agreement at this one
+		}
+		if samePosition(mine, theirs) {
+			c.Sums[id] = fmt.Sprintf("%016x", theirs.Sum)
+		}
+	}
+	return c
+}
+
+// samePosition reports whether two digests cover the same entries. The term matters because a
+// restore that never reached a majority leaves one node with a different log.
+func samePosition(a, b fsm.Digest) bool { return a.Index == b.Index && a.Term == b.Term }
+
+// fetch returns each voter's latest digest at or before index. It omits voters that have none, do
+// not respond or belong to another cluster.
+func (d *divergenceDetector) fetch(ctx context.Context, voters []string, index uint64) map[string]fsm.Digest {
+	ctx, cancel := context.WithTimeout(ctx, membership.PollLimit)
+	defer cancel()
+	digests := map[string]fsm.Digest{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, id := range voters {
+		wg.Go(func() {
+			cluster := d.cfg.Machine.ClusterID()
+			var reply digestReply
+			var err error
+			if id == d.cfg.ID {
+				reply = digestReply{Cluster: cluster, Digest: d.cfg.Machine.Digest(index)}
+			} else {
+				reply, err = peers.Request[digestReply](ctx, d.cfg.Peers, id, methodDigest, digestRequest{index})
+			}
+			if err == nil && reply.Cluster == cluster && reply.Digest.Index != 0 {
+				mu.Lock()
+				defer mu.Unlock()
+				digests[id] = reply.Digest
+			}
+		})
+	}
+	wg.Wait()
+	return digests
+}
+
+// announce sends the result of a verification to every node that took part, and returns the IDs
+// of those that must resynchronize. This node comes last because it may stop as a result.
+func (d *divergenceDetector) announce(ctx context.Context, v *Verification) (outvoted []string) {
+	c := comparison{Index: v.Index, Sums: maps.Clone(v.Hashes)}
+	for id := range v.Faults {
+		c.Sums[id] = inconsistentRows
+	}
+	outvoted = c.outvoted(d.voters())
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), membersLimit)
+	defer cancel()
+	var wg sync.WaitGroup
+	for id := range c.Sums {
+		if id != d.cfg.ID {
+			wg.Go(func() {
+				if _, err := peers.Request[struct{}](ctx, d.cfg.Peers, id, methodVerified, c); err != nil {
+					d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.Member(id), obs.Err(err))
+				}
+			})
+		}
+	}
+	wg.Wait()
+	d.verified(context.WithoutCancel(ctx), c)
+	return outvoted
+}
+
+// verified acts on the hashes that a verification has collected.
+func (d *divergenceDetector) verified(ctx context.Context, c comparison) {
+	// Ignore the result if this node has been resynchronized since it reported its hash.
+	ctx, cancel := context.WithTimeout(ctx, membership.PollLimit)
+	defer cancel()
+	mine, err := d.node.hash(ctx, c.Index)
+	if isInconsistent(err) {
+		mine = inconsistentRows
+	}
+	if mine == "" || mine != c.Sums[d.cfg.ID] {
+		return
+	}
+	switch majority := c.majority(d.voters()); {
+	case majority == mine:
+		d.clear(&d.verifyAlarm)
+	case majority != "":
+		d.resync("rows differ " + c.String())
+	case !c.unanimous():
+		d.raise(&d.verifyAlarm, "rows differ "+c.String())
+	}
+}
+
+// resync stops the node. On its next start it moves the database to a quarantine directory, sets a
+// vote floor and fetches the state from the leader (see refill). A leader stops without a handover,
+// because it must not make any more decisions.
+func (d *divergenceDetector) resync(reason string) {
+	d.resyncOnce.Do(func() {
+		d.log.Error("this node has diverged from the majority; it stops, quarantines its database and resynchronizes", obs.Reason(reason))
+		// A failed write to the store stops the node by itself.
+		if d.node.store.SetUint64(logstore.KeyDiscard, 1) != nil {
+			return
+		}
+		if n, err := d.node.store.Number(logstore.KeyResyncs); err == nil {
+			_ = d.node.store.SetUint64(logstore.KeyResyncs, n+1)
+		}
+		d.node.life.fail(fmt.Errorf("this node has diverged from the majority (%s); %w", reason, ErrStartAgain))
+	})
+}
+
+func (d *divergenceDetector) raise(alarm *string, reason string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if *alarm == "" {
+		*alarm = reason
+		d.log.Error("replicas have diverged and no majority agrees; all databases are kept", obs.Reason(reason))
+	}
+}
+
+func (d *divergenceDetector) clear(alarm *string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if *alarm != "" {
+		d.log.Info("the divergence alarm is cleared because a majority agrees with this node", obs.Was(*alarm))
+		*alarm = ""
+	}
+}
+
+// alarm describes a divergence that no majority can resolve. It returns "" if there is none.
+func (d *divergenceDetector) alarm() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return cmp.Or(d.digestAlarm, d.verifyAlarm)
+}

@@ -1,0 +1,200 @@
+package cluster
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/command"
+)
+
+// submitKeyed submits the same job with an idempotency key each time.
+func (c *dbCluster) submitKeyed(t *testing.T) {
+	t.Helper()
+	s := spec("0")
+	s.IdempotencyKey = "key"
+	_, err := c.node(c.leader(t)).Propose(t.Context(), command.Item{Command: &command.Submit{Spec: s}})
+	check(t, err)
+}
+
+// editDatabase restarts node i and runs a statement on its database while it is stopped.
+func (c *dbCluster) editDatabase(t *testing.T, i int, statement string) {
+	t.Helper()
+	c.equal(t)
+	c.stop(t, i)
+	db, err := sql.Open("sqlite", filepath.Join(c.dirs[i], "db", "gen-1", "state.db"))
+	check(t, err)
+	_, err = db.ExecContext(t.Context(), statement)
+	check(t, errors.Join(err, db.Close()))
+	c.start(t, i)
+	c.record(t, i, "1")
+}
+
+const flipKeyBit = "UPDATE keys SET key = 'kex'"
+
+// awaitResync checks that node i stops by itself, and that a restart quarantines its database and
+// makes it equal to the other nodes.
+func (c *dbCluster) awaitResync(t *testing.T, i int) {
+	t.Helper()
+	n := c.node(i)
+	select {
+	case <-n.ended:
+	case <-time.After(5 * time.Second):
+		t.Fatalf("node %d is still running", i)
+	}
+	n.fails = true
+	if err := n.stop(); !errors.Is(err, ErrStartAgain) || !strings.Contains(err.Error(), "diverged") {
+		t.Fatalf("node %d stopped with %v", i, err)
+	}
+	c.start(t, i)
+	c.record(t, i, "2")
+	c.equal(t)
+	if _, err := os.Stat(filepath.Join(c.dirs[i], "db", "quarantine-1", "gen-1", "state.db")); err != nil {
+		t.Error(err)
+	}
+	if count, err := c.node(i).store.Number(logstore.KeyResyncs); count != 1 {
+		t.Errorf("%d resyncs were counted, error %v", count, err)
+	}
+	c.wantAlarm(t, false)
+}
+
+// wantAlarm waits for several comparisons, and checks that no node has stopped and whether each has an alarm.
+func (c *dbCluster) wantAlarm(t *testing.T, want bool) {
+	t.Helper()
+	time.Sleep(2 * alarmRounds * compareInterval)
+	for i := range c.nodes {
+		n := c.node(i)
+		if n == nil {
+			continue
+		}
+		if n.life.isClosed() {
+			t.Fatalf("node %d stopped: %v", i, n.stop())
+		}
+		if alarm := n.report().Divergence; (alarm != "") != want {
+			t.Errorf("the alarm of node %d is %q", i, alarm)
+		}
+	}
+}
+
+func TestDivergence(t *testing.T) {
+	t.Parallel()
+	run := func(name string, test func(t *testing.T)) {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	}
+	for _, leads := range []bool{false, true} {
+		run(fmt.Sprint("the minority resynchronizes, leader=", leads), func(t *testing.T) {
+			c := newDBCluster(t, 3, 0, nil)
+			c.submitKeyed(t)
+			bad := (c.leader(t) + 1) % 3
+			c.editDatabase(t, bad, flipKeyBit)
+			c.wantAlarm(t, false)
+			if leads {
+				_, err := c.node(bad).Transfer(t.Context(), string(dbNodeID(bad)))
+				check(t, err)
+			}
+			c.submitKeyed(t)
+			c.awaitResync(t, bad)
+		})
+	}
+	run("an alarm lasts until a third voter breaks the tie", func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, nil)
+		c.submitKeyed(t)
+		leader := c.leader(t)
+		bad, down := (leader+1)%3, (leader+2)%3
+		c.editDatabase(t, bad, flipKeyBit)
+		c.stop(t, down)
+		c.submitKeyed(t)
+		c.wantAlarm(t, true)
+		c.record(t, bad, "3")
+		members, err := c.node(bad).Members(t.Context())
+		check(t, err)
+		if m := members[bad]; !strings.Contains(m.Divergence, "n"+fmt.Sprint(leader+1)+" has") || m.State != "troubled" {
+			t.Errorf("the member is %+v", m)
+		}
+		c.start(t, down)
+		time.Sleep(15 * time.Second) // Raft's replication backoff
+		c.awaitResync(t, bad)
+	})
+	const editCounter = "UPDATE meta SET feed_trimmed = 1" // visible to verify, but not in any result
+	run("a leader that verify names resynchronizes", func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, nil)
+		c.submitKeyed(t)
+		c.editDatabase(t, 0, editCounter)
+		_, err := c.node(0).Transfer(t.Context(), "n1")
+		check(t, err)
+		v, err := c.node(0).Verify(t.Context())
+		if err != nil || !slices.Equal(v.Resyncing, []string{"n1"}) {
+			t.Fatalf("Verify returned %+v, %v", v, err)
+		}
+		c.awaitResync(t, 0)
+	})
+	run("verify raises an alarm without a majority", func(t *testing.T) {
+		c := newDBCluster(t, 2, 0, nil)
+		c.submitKeyed(t)
+		c.editDatabase(t, 0, editCounter)
+		if v, err := c.node(1).Verify(t.Context()); err != nil || v.Equal || len(v.Resyncing) > 0 {
+			t.Fatalf("Verify returned %+v, %v", v, err)
+		}
+		c.record(t, 0, "3")
+		c.wantAlarm(t, true)
+	})
+	run("no false positive from lag, a foreign backup or a join", func(t *testing.T) {
+		other := newDBCluster(t, 1, 0, nil)
+		path, _, _ := backedUp(t, other)
+		other.stop(t, 0)
+		c := newDBCluster(t, 3, 1, short)
+		c.submitKeyed(t)
+		lagging := (c.leader(t) + 1) % 3
+		for i := range 40 { // past the index of the backup
+			if i == 20 {
+				c.cut(lagging, true)
+			}
+			c.record(t, c.leader(t), fmt.Sprint(i))
+		}
+		c.wantAlarm(t, false)
+		check(t, c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{}))
+		c.wantAlarm(t, false)
+		c.submitKeyed(t)
+		c.cut(lagging, false)
+		c.admit(t, 3)
+		c.equal(t)
+		c.wantAlarm(t, false)
+	})
+}
+
+func TestComparisonOutvoted(t *testing.T) {
+	t.Parallel()
+	// Nodes are named a, b, c and so on. In sums, "-" means no response and "!" inconsistent rows.
+	for _, tt := range []struct{ voters, sums, want string }{
+		{"abc", "111", ""},
+		{"abc", "112", "c"},
+		{"abc", "11!", "c"},
+		{"abc", "1-2", ""},
+		{"abc", "123", ""},
+		{"abc", "!!1", ""},
+		{"abc", "1-21", ""}, // a node without a vote does not break a tie
+		{"abc", "11-2", "d"},
+		{"a", "12", ""},
+		{"abcd", "1122", ""},
+		{"abcde", "112--", ""},
+		{"abcde", "11123", "de"},
+	} {
+		c := comparison{Sums: map[string]string{}}
+		for i, sum := range strings.Split(tt.sums, "") {
+			if sum != "-" {
+				c.Sums["abcde"[i:i+1]] = strings.ReplaceAll(sum, "!", inconsistentRows)
+			}
+		}
+		if got := strings.Join(c.outvoted(strings.Split(tt.voters, "")), ""); got != tt.want {
+			t.Errorf("voters %s with sums %s outvote %q, want %q", tt.voters, tt.sums, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package fsm
+
+import "github.com/orrery-io/orrery/command"
+
+// schemaDigest is the first version with a digest. Starting at a migration gives every node the
+// same first entry, however far each had applied the log when it was upgraded.
+const schemaDigest = 13
+
+// Digest is a running checksum of the results of all log entries up to a position. Two nodes that
+// have applied the same entries have the same Sum, unless one of them has diverged.
+type Digest struct {
+	// Index and Term identify the last entry that is included. Index is 0 if there is none.
+	Index uint64 `json:"index"`
+	Term  uint64 `json:"term"`
+	Sum   uint64 `json:"sum"`
+}
+
+// extendDigest adds the entry's results, events and allocated IDs to the digest. It leaves out
+// payloads and messages to stay cheap; Hash covers those. Nodes compare digests across builds, so
+// a change here needs a new cluster version.
+func (a *apply) extendDigest(term uint64, results []command.Result) {
+	sum := digestSum(a.digest.Sum).add(a.index).add(uint64(a.lastID)).add(uint64(a.lastChunk))
+	for i := range results {
+		r := &results[i]
+		sum = sum.add(r.Index).add(uint64(r.Job)).add(uint64(r.Run)).add(uint64(r.Count)).add(uint64(r.LogSeq))
+		sum = sum.add(uint64(r.Joined)<<4 | bit(r.Existing)<<3 | bit(r.Dispatched)<<2 | bit(r.Turned)<<1 | bit(r.Repeated))
+		for _, id := range r.Jobs {
+			sum = sum.add(uint64(id))
+		}
+		if r.Err != nil {
+			for _, c := range []byte(r.Err.Code) {
+				sum = sum.add(uint64(c))
+			}
+		}
+	}
+	for i := range a.events {
+		e := &a.events[i]
+		sum = sum.add(uint64(e.Type)<<8 | uint64(e.State)).add(uint64(e.Subject.ID)).add(uint64(e.Fence))
+		if e.Row != nil {
+			sum = sum.add(e.Row.Rev)
+		}
+	}
+	a.digest = Digest{Index: a.index, Term: term, Sum: uint64(sum)}
+}
+
+// digestSum is a non-cryptographic hash of a sequence of integers.
+type digestSum uint64
+
+// add is a bijection for each x, so two different checksums stay different while the same values
+// are added to both.
+func (c digestSum) add(x uint64) digestSum {
+	c = ((c ^ digestSum(x)) + 1) * 0x9e3779b97f4a7c15
+	return c ^ c>>32
+}
+
+func bit(b bool) uint64 {
+	if b {
+		return 1
+	}
+	return 0
+}

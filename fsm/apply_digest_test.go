@@ -1,0 +1,95 @@
+package fsm
+
+import (
+	"math"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+func (b *bundle) digest() Digest { return b.m.Digest(math.MaxUint64) }
+
+// See TestReplicas for equal digests across flushes, restarts and snapshots.
+func TestDigest(t *testing.T) {
+	t.Parallel()
+	keyed := submission(func(s *job.Spec) { s.IdempotencyKey = "key" })
+	t.Run("a damaged idempotency key changes it permanently", func(t *testing.T) {
+		sound, damaged := setupNewest(t), setupNewest(t)
+		both := func(c command.Command) (equal bool) {
+			sound.do(c)
+			damaged.do(c)
+			return sound.digest() == damaged.digest()
+		}
+		both(keyed)
+		damaged.close()
+		execFile(t, statePath(damaged.cfg.Dir), "UPDATE keys SET key = 'kex'")
+		damaged.open()
+		if !both(submission(nil)) {
+			t.Error("the digests differ before the key was used")
+		}
+		if both(keyed) || both(&command.TrimFeed{}) {
+			t.Error("the digests are equal after the key was used")
+		}
+	})
+	t.Run("it starts at the migration", func(t *testing.T) {
+		b := setup(t, Config{})
+		b.do(&command.Migrate{To: schemaDigest - 1})
+		b.do(keyed)
+		b.reopen()
+		if got := b.digest(); got != (Digest{}) {
+			t.Errorf("the digest before the migration is %+v", got)
+		}
+		b.do(&command.Migrate{To: schemaDigest})
+		if got := b.digest(); got.Index != b.index || got.Term != 1 {
+			t.Errorf("the digest after the migration at %d is %+v", b.index, got)
+		}
+	})
+	t.Run("a marker does not move it", func(t *testing.T) {
+		b := setupNewest(t)
+		want := b.digest()
+		b.mark(b.index + 5)
+		b.reopen()
+		if got := b.digest(); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
+	t.Run("a restore clears it", func(t *testing.T) {
+		source, target := setupNewest(t), setupNewest(t)
+		source.do(keyed)
+		if _, err := target.m.Install(t.Context(), source.backup(), Marker{Index: 10, Term: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if got := target.digest(); got != (Digest{}) {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+func TestDigestHistory(t *testing.T) {
+	t.Parallel()
+	var m Machine
+	const last = 2 * (2*minDigests + 1)
+	for index := uint64(2); index <= last; index += 2 {
+		m.digests.add(Digest{Index: index})
+	}
+	const oldest = last - 2*minDigests
+	for index, want := range map[uint64]uint64{last + 7: last, last - 1: last - 2, oldest: oldest, oldest - 1: 0} {
+		if got := m.Digest(index).Index; got != want {
+			t.Errorf("Digest(%d) has index %d, want %d", index, got, want)
+		}
+	}
+}
+
+// BenchmarkDigest measures the digest's share of BenchmarkApply: three results and three events per job.
+func BenchmarkDigest(b *testing.B) {
+	a := apply{state: new(state), events: make([]job.Event, 3*jobsPerEntry)}
+	for i := range a.events {
+		a.events[i].Row = new(job.Job)
+	}
+	results := make([]command.Result, len(a.events))
+	for b.Loop() {
+		a.extendDigest(1, results)
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*jobsPerEntry), "ns/job")
+}

@@ -1,0 +1,95 @@
+package fsm
+
+import (
+	"context"
+	"database/sql"
+	"encoding/binary"
+	"slices"
+	"sort"
+	"sync"
+)
+
+// minDigests is how many recent digests are kept for comparisons with nodes that lag. The history
+// holds at most twice as many, which is 384 KiB.
+const minDigests = 8192
+
+// digestHistory holds the digests of the most recent entries, oldest first. It has its own lock so
+// that readers never wait for apply.
+type digestHistory struct {
+	mu      sync.Mutex
+	digests []Digest
+}
+
+func (h *digestHistory) add(d Digest) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.digests) == 2*minDigests {
+		h.digests = slices.Delete(h.digests, 0, minDigests)
+	}
+	h.digests = append(h.digests, d)
+}
+
+// reset replaces the history with the digest of a database that was just opened.
+func (h *digestHistory) reset(d Digest) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.digests = []Digest{d}
+}
+
+// Digest returns the digest of the latest applied entry whose index is at most index. It returns
+// the zero Digest if that entry is no longer in memory, or if there is none because the cluster
+// version is too old or a backup was just restored. It never waits for apply.
+func (m *Machine) Digest(index uint64) Digest {
+	h := &m.digests
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	n := sort.Search(len(h.digests), func(i int) bool { return h.digests[i].Index > index })
+	if n == 0 {
+		return Digest{}
+	}
+	return h.digests[n-1]
+}
+
+// writeDigest stores the digest in the transaction of the rows that it describes.
+func (s *store) writeDigest(d Digest) error {
+	if d.Index == 0 {
+		return nil
+	}
+	if s.stmts.putDigest == nil { // older schemas do not have the column
+		err := s.stmts.prepareAll(context.Background(), s.raw, []preparation{{&s.stmts.putDigest, "UPDATE meta SET digest = ?"}})
+		if err != nil {
+			return err
+		}
+	}
+	doc, err := binary.Append(nil, binary.BigEndian, d)
+	if err != nil {
+		return err
+	}
+	return s.stmts.putDigest.exec(seal(doc))
+}
+
+func (s *store) loadDigest(ctx context.Context) (d Digest, err error) {
+	if s.version < schemaDigest {
+		return d, nil
+	}
+	var doc []byte
+	if err := s.keyed.QueryRowContext(ctx, "SELECT digest FROM meta").Scan(&doc); err != nil || doc == nil {
+		return d, err
+	}
+	if doc, err = unseal(doc); err != nil {
+		return d, err
+	}
+	_, err = binary.Decode(doc, binary.BigEndian, &d)
+	return d, err
+}
+
+// clearDigest removes the digest from a backup that is being restored. Its position may belong to
+// the log of another cluster, and must not be compared with the same position in this one.
+func clearDigest(ctx context.Context, tx *sql.Tx) error {
+	var version int
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schemaDigest {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")
+	return err
+}
