@@ -218,6 +218,9 @@ func concerns(cl *client.Cluster, members []client.Member, now time.Time) []stri
 		if m.Trouble != "" {
 			say("%s: %s", m.ID, m.Trouble)
 		}
+		if m.Stuck != "" {
+			say("the write path of %s is stuck: %s; see its log, and restart it if it does not recover", m.ID, m.Stuck)
+		}
 		if m.Divergence != "" {
 			say("%s reports diverged replicas without a majority: %s; keep all data directories and start any voters that are down", m.ID, m.Divergence)
 		}

@@ -100,6 +100,7 @@ func TestConcerns(t *testing.T) {
 		{"restoring", nil, []client.Member{node("a", func(m *client.Member) { m.State = "restoring" }), node("b"), node("c")}, []string{"a restores a backup"}},
 		{"behind", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Lag = 12345 })}, []string{"c is 12345 entries behind"}},
 		{"diverged", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Divergence = "rows differ" })}, []string{"c reports diverged replicas without a majority: rows differ"}},
+		{"stuck", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Stuck = "why" })}, []string{"the write path of c is stuck: why"}},
 		{"in trouble", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Trouble = "the disk is full" })}, []string{"c: the disk is full"}},
 		{"out of memory", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Memory = &client.Memory{Limit: 2, Used: 1, Full: true} })}, []string{"c is near the end of its memory"}},
 		{"draining, and another version", nil, []client.Member{node("a"), node("b"), node("c", func(m *client.Member) { m.Draining, m.Version = true, "v2" })}, []string{

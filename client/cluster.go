@@ -73,6 +73,8 @@ type Member struct {
 	// Divergence is set while this node's state differs from another node's and no majority agrees
 	// on either. It names the log index and each node's checksum.
 	Divergence string `json:"divergence,omitempty"`
+	// Stuck is the cause while the node's write path is stuck.
+	Stuck string `json:"stuck,omitempty"`
 	// Stale is true when there was no leader to ask: this is what the node that
 	// answered knows itself, and of the others it knows little.
 	Stale bool `json:"stale,omitempty"`

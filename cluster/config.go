@@ -38,6 +38,7 @@ type Machine interface {
 	Reset(ctx context.Context) (quarantined string, err error)
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (fsm.BackupInfo, error)
 	Synced() uint64
+	Flushing() bool
 	Hash(ctx context.Context, index uint64) ([]byte, error)
 	Digest(index uint64) fsm.Digest
 }

@@ -30,6 +30,8 @@ type lifecycle struct {
 	onDamage sync.Once
 	leftOpen bool // the disk hangs: Run must not touch the log again
 
+	stalls stallDetector
+
 	phase    atomic.Int32   // of stopping
 	inflight sync.WaitGroup // calls that another node answers
 
@@ -40,7 +42,7 @@ type lifecycle struct {
 }
 
 func newLifecycle(part shared) *lifecycle {
-	l := &lifecycle{shared: part, hung: make(chan struct{}), over: make(chan struct{})}
+	l := &lifecycle{shared: part, stalls: stallDetector{shared: part}, hung: make(chan struct{}), over: make(chan struct{})}
 	l.dead, l.fail = context.WithCancelCause(context.Background())
 	return l
 }

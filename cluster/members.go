@@ -170,7 +170,7 @@ func (n *Node) report() membership.Report {
 	if !st.LastContact.IsZero() {
 		rep.Silence = time.Since(st.LastContact)
 	}
-	rep.Installing, rep.Divergence = st.Installing, n.divergence.alarm()
+	rep.Installing, rep.Stuck, rep.Divergence = st.Installing, st.Stuck, n.divergence.alarm()
 	if r := n.raft.Load(); r != nil {
 		rep.LogLast = max(rep.LogLast, r.LastIndex()) // after an install the log is empty
 	}

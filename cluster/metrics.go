@@ -65,6 +65,10 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 				Name: "orrery_cluster_divergence_alarm",
 				Help: "1 while this node's state differs from another node's and no majority agrees on either.",
 			}, func() float64 { return oneIf(n.divergence.alarm() != "") }),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "orrery_cluster_write_path_stuck",
+				Help: "1 while a stage of this node's write path makes no progress.",
+			}, func() float64 { return oneIf(n.life.stalls.cause() != "") }),
 			prometheus.NewCounterFunc(prometheus.CounterOpts{
 				Name: "orrery_cluster_resyncs_total",
 				Help: "Times that this node diverged from the majority and resynchronized. The count survives restarts.",

@@ -87,7 +87,7 @@ func New(cfg Config) (*Node, error) {
 		CleanupFloor: cfg.CleanupFloor, Cleanup: cfg.cleanup, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
 	n.snaps = snapshot.New(snapshot.Config{
-		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: cfg.Machine, Log: cfg.Log, Store: n.store, Grace: cfg.PinGrace,
+		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: watchedMachine{cfg.Machine, &n.life.stalls.applying}, Log: cfg.Log, Store: n.store, Grace: cfg.PinGrace,
 		Context: n.runCtx, Gate: n.awaitNeed, Registerer: cfg.Registerer,
 	})
 	n.applier = snapshot.NewApplier(n.snaps, snapshot.ApplierConfig{Fail: n.life.fail, Damaged: func(err error) error {
@@ -131,7 +131,7 @@ func (n *Node) logConfig(file logstore.Backend) logstore.Config {
 
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
-		Version: n.cfg.Version, Prepare: n.cfg.Prepare, Committed: n.commits.committed, Fail: n.life.fail, Touches: touches(n.cfg.Machine),
+		Version: n.cfg.Version, Prepare: n.life.stalls.prepare, Committed: n.commits.committed, Fail: n.life.fail, Touches: touches(n.cfg.Machine),
 		Apply: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.Checksum(data)}, 0)
 		},
@@ -225,15 +225,16 @@ type Status struct {
 	// Refetching says that this node has lost its database, and that no leader has sent
 	// it a copy yet.
 	Refetching bool `json:"refetching,omitempty"`
+	// Stuck is the cause while this node's write path is stuck.
+	Stuck string `json:"stuck,omitempty"`
 }
 
 // Status returns how the node stands. Before Run and after it most of it is empty.
+// It never waits for apply, which may be stuck.
 func (n *Node) Status() Status {
 	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", Synced: n.cfg.Machine.Synced()}
 	st.Applied, _ = n.cfg.Machine.Applied()
-	if m, ok := n.cfg.Machine.Marker(); ok {
-		st.Snapshot = m.Index
-	}
+	st.Snapshot, st.Stuck = n.snaps.Marker(), n.life.stalls.cause()
 	st.Refetching = st.ClusterID == "" && n.floor.Load() != nil
 	if n.cfg.Receiving != nil {
 		if got, size := n.cfg.Receiving(); size > 0 {

@@ -1,12 +1,10 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"runtime/pprof"
 	"sync"
 	"time"
 
@@ -88,6 +86,7 @@ func (n *Node) run(ctx context.Context) error {
 	led := make(chan struct{})
 	work.Go(func() { defer close(led); n.terms.lead(ctx, r) })
 	work.Go(func() { n.keepMarkers(ctx, r) })
+	work.Go(func() { n.life.stalls.run(ctx, r) })
 	work.Go(func() { n.members.Announce(ctx, r) })
 	// These go on until the leadership is in other hands.
 	late, endLate := context.WithCancel(context.WithoutCancel(ctx))
@@ -125,9 +124,7 @@ func (n *Node) run(ctx context.Context) error {
 	case <-n.life.hung:
 	case <-limit.C:
 		n.life.leftOpen = true
-		var stacks bytes.Buffer
-		_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1) // a buffer takes everything
-		n.log.Error("something of this node did not end when it was told to; what everything waits for", obs.Stacks(stacks.String()))
+		n.log.Error("something of this node did not end when it was told to; what everything waits for", obs.Stacks(goroutineStacks()))
 		return fmt.Errorf("the node could not stop within %s", stopLimit)
 	}
 	n.life.leftOpen = true

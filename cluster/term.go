@@ -58,7 +58,9 @@ func (t *terms) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
 	return func() {
 		cancel(job.ErrNotLeader)
 		t.leaveTerm()
+		t.node.life.stalls.endingTerm.enter()
 		<-done
+		t.node.life.stalls.endingTerm.leave()
 	}
 }
 

@@ -129,6 +129,9 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 	}
 }
 
+// Flushing reports whether a flush is writing to SQLite. It never waits.
+func (m *Machine) Flushing() bool { return m.writing.Load() }
+
 // flushNow writes what is dirty now. It waits for a flush under way.
 func (m *Machine) flushNow(why flushReason) error {
 	m.flushMu.Lock()
@@ -147,6 +150,7 @@ func (m *Machine) flushLocked(why flushReason) error {
 	}
 	m.busy.Store(float64(f.rows()) > busyRows*start.Sub(m.last).Seconds())
 	m.last = start
+	m.writing.Store(true)
 	if f.migrate != 0 { // readers ask for the columns that there are
 		m.gate.Lock()
 		defer m.gate.Unlock()
@@ -159,6 +163,7 @@ func (m *Machine) flushLocked(why flushReason) error {
 		feedBytes, err = m.store.write(f, m.feedSize.Load(), why.sync, m.cfg.migrations)
 		return err
 	})
+	m.writing.Store(false)
 	if err != nil {
 		err = fmt.Errorf("flush up to log index %d: %w", f.index, explain(m.store.path, err))
 		m.fail(err)

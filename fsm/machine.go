@@ -60,6 +60,7 @@ type flushing struct {
 	pending flush         // buffers, used again
 	last    time.Time     // a flush began
 	busy    atomic.Bool   // so much changes that flushes are to be fewer
+	writing atomic.Bool   // see Flushing
 	stored  atomic.Uint64 // entries up to it are in SQLite
 	flushed atomic.Uint64 // and queries find all that they have changed
 	synced  atomic.Uint64 // fsynced

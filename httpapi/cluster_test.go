@@ -268,6 +268,9 @@ func TestReady(t *testing.T) {
 	b.get("/readyz").problem(503, "no_leader")
 	b.node.status = healthy
 
+	b.node.status.Stuck = "applying a log entry does not finish"
+	b.get("/readyz").problem(503, "write_path_stuck")
+	b.node.status = healthy
 	draining = true
 	b.get("/readyz").problem(503, "draining")
 	draining = false

@@ -50,7 +50,7 @@ func (a *API) nodeRoutes() []route {
 		{
 			method: http.MethodGet, path: "/readyz", id: "readiness", tag: "node", permission: access.Public, always: true,
 			summary: "Ask whether the node can do its work",
-			doc:     "It can when it knows a leader that a majority follows, is abreast of it within two seconds, and is not being drained. For load balancers; a node that is not ready still answers what it can.",
+			doc:     "It can when it knows a leader that a majority follows, is abreast of it within two seconds, and is not being drained. It is not ready while its write path is stuck. For load balancers; a node that is not ready still answers what it can.",
 			answers: []answer{{status: http.StatusOK, doc: "It can.", body: typeOf[Health]()}}, refusals: []int{http.StatusServiceUnavailable},
 			curl:   `$ORRERY/readyz`,
 			handle: a.ready,
@@ -112,6 +112,9 @@ func (a *API) ready(w *response, r *http.Request, _ *query) error {
 	}
 	st := a.node.Status()
 	switch {
+	case st.Stuck != "":
+		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.Stuck).
+			WithHint("use another node; the log of this one has goroutine stacks; restart it if it does not recover")
 	case st.Installing != nil, st.Leader == "" && st.Refetching, st.Leader == "" && st.ClusterID == "":
 		return a.nothingYet(&st)
 	case st.Leader == "":

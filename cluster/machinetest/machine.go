@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
@@ -39,7 +40,8 @@ type Disk struct {
 
 // Machine keeps submitted payloads in memory, and writes when it is told to.
 type Machine struct {
-	Disk *Disk // what was flushed
+	Disk    *Disk       // what was flushed
+	InFlush atomic.Bool // the result of Flushing
 
 	Mu      sync.Mutex // held while a field is read or changed
 	changed *sync.Cond
@@ -236,6 +238,9 @@ func (m *Machine) Backup(_ context.Context, path string, _ time.Time, _ string) 
 
 // Digest implements cluster.Machine. The fake has no digest.
 func (m *Machine) Digest(uint64) fsm.Digest { return fsm.Digest{} }
+
+// Flushing implements cluster.Machine.
+func (m *Machine) Flushing() bool { return m.InFlush.Load() }
 
 // Hash implements cluster.Machine.
 func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {

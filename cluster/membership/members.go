@@ -174,7 +174,7 @@ func (f *Follower) member() Member {
 	m := Member{
 		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.Heard,
 		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, Trouble: f.Report.Trouble,
-		Divergence: f.Report.Divergence, Memory: f.Report.Memory, State: f.state(),
+		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Memory: f.Report.Memory, State: f.state(),
 	}
 	if m.Address == placeholder(m.ID) {
 		m.Address = "" // it is not where it was, and has not said where it is
@@ -201,7 +201,7 @@ func (f *Follower) state() MemberState {
 		return MemberInstalling
 	case f.Report.Restoring:
 		return MemberRestoring
-	case f.Report.Trouble != "", f.Report.Divergence != "":
+	case f.Report.Trouble != "", f.Report.Divergence != "", f.Report.Stuck != "":
 		return MemberTroubled
 	case f.Report.Draining:
 		return MemberDraining
@@ -259,6 +259,8 @@ type Member struct {
 	// Divergence is set while this node's state differs from another node's and no majority agrees
 	// on either. It names the log index and each node's checksum.
 	Divergence string `json:"divergence,omitempty"`
+	// Stuck is the cause while the node's write path is stuck.
+	Stuck string `json:"stuck,omitempty"`
 	// Stale is true when there was no leader to ask: this is what the node that was
 	// asked knows itself, and of the others it knows little.
 	Stale bool `json:"stale,omitempty"`
@@ -294,7 +296,7 @@ const (
 	MemberInstalling MemberState = "installing" // it receives a copy of the database
 	MemberRestoring  MemberState = "restoring"  // a backup takes the place of what it had
 	MemberDraining   MemberState = "draining"
-	MemberTroubled   MemberState = "troubled" // see Trouble and Divergence
+	MemberTroubled   MemberState = "troubled" // see Trouble, Divergence and Stuck
 	MemberStopping   MemberState = "stopping" // it was told to stop
 	MemberStopped    MemberState = "stopped"  // it was, and says nothing any more
 	MemberSilent     MemberState = "silent"   // it says nothing, and nobody knows why

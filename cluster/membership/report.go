@@ -44,6 +44,8 @@ type Report struct {
 	Trouble string `json:"trouble,omitempty"`
 	// Divergence describes a difference between replicas that no majority can resolve.
 	Divergence string `json:"divergence,omitempty"`
+	// Stuck is the cause while the node's write path is stuck.
+	Stuck string `json:"stuck,omitempty"`
 	// Free is how much room its disk has, in bytes; zero when it doesn't say.
 	Free int64 `json:"free,omitempty"`
 	// Disk is the level of the node's disk space.

@@ -83,7 +83,7 @@ func (m *Members) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 	return "", job.Errorf(job.Unavailable, "transfer_failed", "the leadership was given to node %s, but nobody leads yet", target.ID).WithHint("look again in a few seconds")
 }
 
-// Resign gives the leadership to whoever can have it, because this node stops.
+// Resign gives the leadership to whoever can have it, because this node stops or is stuck.
 func (m *Members) Resign(ctx context.Context, r *raft.Raft) error {
 	_, err := m.handOver(ctx, r, func() (Server, error) { return m.target(ctx, r, targetLimit, true) })
 	return err
@@ -187,6 +187,8 @@ func (m *Members) target(ctx context.Context, r *raft.Raft, limit time.Duration,
 				rep, a.err = peers.Request[Report](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
 			}
 			switch {
+			case rep.Stuck != "":
+				a.err = ErrNoTarget // it would step down immediately
 			case rep.Leaving, rep.Trouble != "":
 				a.rank = unfit
 			case rep.Draining:

@@ -349,6 +349,9 @@ func (m *Machine) Backup(context.Context, string, time.Time, string) (fsm.Backup
 // Digest implements cluster.Machine. The fake has no digest.
 func (m *Machine) Digest(uint64) fsm.Digest { return fsm.Digest{} }
 
+// Flushing implements cluster.Machine. The fake flushes instantly.
+func (m *Machine) Flushing() bool { return false }
+
 // Hash implements cluster.Machine.
 func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
 	m.mu.Lock()

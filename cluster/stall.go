@@ -1,0 +1,178 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"runtime/pprof"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// Stalls are measured in checks, not in elapsed time, so that a pause of the whole process
+// (SIGSTOP, a suspended virtual machine) counts as one check.
+const (
+	stallInterval = time.Second
+	// stallChecks is how many checks without progress make a stage stuck. Checks during a database
+	// flush do not count, because every stage may have to wait for a flush.
+	stallChecks = 10
+	// stallChecksFlushing is the limit that includes checks during a flush.
+	stallChecksFlushing = 120
+)
+
+// activity records when one goroutine enters and leaves a stage. The count is odd inside the stage.
+type activity struct{ count atomic.Uint64 }
+
+func (a *activity) enter() { a.count.Add(1) }
+func (a *activity) leave() { a.count.Add(1) }
+
+func (a *activity) sample() (progress uint64, busy bool) {
+	n := a.count.Load()
+	return n, n%2 == 1
+}
+
+// stage is a part of the write path as the stallDetector observes it.
+type stage struct {
+	// cause is reported when the stage is stuck.
+	cause string
+	// sample returns a number that changes when the stage makes progress, and whether it has work.
+	sample func() (progress uint64, busy bool)
+
+	progress         uint64
+	checks, flushing int // without progress: outside and during a flush
+}
+
+// stuck takes a sample and reports whether the stage has exceeded a limit.
+func (s *stage) stuck(flushing bool) bool {
+	progress, busy := s.sample()
+	switch {
+	case !busy || progress != s.progress:
+		s.progress, s.checks, s.flushing = progress, 0, 0
+	case flushing:
+		s.flushing++
+	default:
+		s.checks++
+	}
+	return s.checks >= stallChecks || s.checks+s.flushing >= stallChecksFlushing
+}
+
+// stallDetector finds out when this node's write path is stuck. Raft cannot: heartbeats continue,
+// so the node would stay leader while no write completes.
+//
+// It only watches local work. Waiting for followers or installing a snapshot is not a stall, and the
+// log store has its own deadline for disk writes.
+type stallDetector struct {
+	shared
+	applying, preparing, completing, endingTerm activity
+
+	stuck atomic.Pointer[string] // the cause, or nil
+}
+
+// cause describes why the write path is stuck. It returns "" if it is not.
+func (d *stallDetector) cause() string {
+	if cause := d.stuck.Load(); cause != nil {
+		return *cause
+	}
+	return ""
+}
+
+// stages lists the stages. Those that others may wait for come first, so that the cause is reported.
+func (d *stallDetector) stages() []stage {
+	return []stage{
+		{cause: "applying a log entry does not finish", sample: func() (uint64, bool) {
+			batches, busy := d.applying.sample()
+			applied, _ := d.cfg.Machine.Applied() // advances within a batch
+			return batches + applied, busy
+		}},
+		{cause: "preparing a log entry does not finish", sample: d.preparing.sample},
+		{cause: "processing the results of a log entry does not finish", sample: d.completing.sample},
+		{cause: "the leader services of the previous term do not stop", sample: d.endingTerm.sample},
+		{cause: "the proposer does not take queued commands", sample: func() (uint64, bool) {
+			entries, _ := d.preparing.sample()
+			return entries, d.node.proposer.Queued() > 0 && d.node.proposer.InFlight() == 0
+		}},
+	}
+}
+
+// run checks the stages until ctx ends. While one is stuck, the node gives up leadership whenever
+// it has it.
+func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
+	tick := time.NewTicker(stallInterval)
+	defer tick.Stop()
+	stages := d.stages()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		cause, flushing := "", d.cfg.Machine.Flushing()
+		for i := range stages {
+			if stages[i].stuck(flushing) && cause == "" {
+				cause = stages[i].cause
+			}
+		}
+		d.set(ctx, cause)
+		if cause != "" && r.State() == raft.Leader {
+			d.stepDown(ctx, r)
+		}
+	}
+}
+
+func (d *stallDetector) set(ctx context.Context, cause string) {
+	switch was := d.cause(); cause {
+	case was:
+	case "":
+		d.stuck.Store(nil)
+		d.log.InfoContext(ctx, "the write path has recovered", obs.Was(was))
+	default:
+		d.stuck.Store(&cause)
+		d.log.ErrorContext(ctx, "the write path is stuck; this node is not ready and gives up leadership", obs.Reason(cause), obs.Stacks(goroutineStacks()))
+	}
+}
+
+// stepDown transfers leadership. The node stays leader if no other voter can take over.
+func (d *stallDetector) stepDown(ctx context.Context, r *raft.Raft) {
+	ctx, cancel := context.WithTimeout(ctx, resignLimit)
+	defer cancel()
+	if err := d.node.members.Resign(ctx, r); err != nil && !errors.Is(err, membership.ErrNoTarget) {
+		d.log.WarnContext(ctx, "the stuck leader could not transfer leadership and will retry", obs.Err(err))
+	}
+}
+
+// prepare calls Config.Prepare and records its activity.
+func (d *stallDetector) prepare(items []command.Item) func([]command.Result, error) {
+	d.preparing.enter()
+	done := d.cfg.Prepare(items)
+	d.preparing.leave()
+	return func(results []command.Result, err error) {
+		d.completing.enter()
+		done(results, err)
+		d.completing.leave()
+	}
+}
+
+// watchedMachine records the activity of Apply.
+type watchedMachine struct {
+	Machine
+	applying *activity
+}
+
+// Apply implements Machine.
+func (m watchedMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
+	m.applying.enter()
+	defer m.applying.leave()
+	return m.Machine.Apply(entries)
+}
+
+func goroutineStacks() string {
+	var stacks bytes.Buffer
+	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1) // writing to a buffer cannot fail
+	return stacks.String()
+}

@@ -1,0 +1,166 @@
+package cluster
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+)
+
+// blocker blocks the first goroutine that passes it after arm, until release.
+type blocker struct {
+	armed   atomic.Bool
+	gate    chan struct{}
+	release func()
+}
+
+func newBlocker() *blocker {
+	b := &blocker{gate: make(chan struct{})}
+	b.release = sync.OnceFunc(func() { close(b.gate) })
+	return b
+}
+
+func (b *blocker) pass() {
+	if b.armed.CompareAndSwap(true, false) {
+		<-b.gate
+	}
+}
+
+const stallLimit = (stallChecks + 3) * stallInterval
+
+func TestStuckLeaderStepsDown(t *testing.T) {
+	t.Parallel()
+	for _, stage := range []string{"preparing", "applying", "processing the results"} {
+		t.Run(stage, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				prepare, done := newBlocker(), newBlocker()
+				w := newMemCluster(t, 3, func(cfg *Config) {
+					cfg.Prepare = func([]command.Item) func([]command.Result, error) {
+						prepare.pass()
+						return func([]command.Result, error) { done.pass() }
+					}
+				})
+				w.record("1")
+				stuck := w.leader()
+				var release func()
+				switch stage {
+				case "preparing":
+					prepare.armed.Store(true)
+					release = prepare.release
+				case "applying":
+					release = stuck.machine.Hold()
+				default:
+					done.armed.Store(true)
+					release = done.release
+				}
+				defer release()
+				go stuck.Propose(t.Context(), submit("2"))
+				time.Sleep(stallLimit)
+				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.Stuck, stage) {
+					t.Fatalf("the status is %+v", st)
+				}
+				if n := w.lines.count("the write path is stuck"); n != 1 {
+					t.Errorf("the stall was logged %d times", n)
+				}
+				w.record("3")
+
+				// If it becomes leader again, it steps down again.
+				_, _ = w.leader().Transfer(t.Context(), stuck.cfg.ID)
+				time.Sleep(3 * stallInterval)
+				if st := stuck.Status(); st.State != "follower" {
+					t.Fatalf("the status after a transfer is %+v", st)
+				}
+				if m, _ := w.member(stuck.cfg.ID); m.Stuck == "" || m.State != "troubled" {
+					t.Errorf("the member is %+v", m)
+				}
+
+				release()
+				time.Sleep(2 * stallInterval)
+				if cause := stuck.Status().Stuck; cause != "" {
+					t.Errorf("it is still stuck: %s", cause)
+				}
+				w.record("4")
+				w.agree("n1", "n2", "n3")
+			})
+		})
+	}
+}
+
+func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		lead := newBlocker()
+		defer lead.release()
+		w := newMemCluster(t, 3, func(cfg *Config) {
+			cfg.Lead = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.pass(); return nil }
+		})
+		w.record("1")
+		stuck := w.leader()
+		lead.armed.Store(true)
+		_, err := stuck.Transfer(t.Context(), "")
+		check(t, err)
+		_, err = w.leader().Transfer(t.Context(), stuck.cfg.ID)
+		check(t, err)
+		time.Sleep(stallLimit)
+		if st := stuck.Status(); st.State != "follower" || !strings.Contains(st.Stuck, "previous term") {
+			t.Fatalf("the status is %+v", st)
+		}
+		w.record("2")
+	})
+}
+
+func TestSlowLeaderKeepsLeading(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		w := newMemCluster(t, 3, func(cfg *Config) {
+			cfg.MaxEntryItems = 1
+			cfg.Prepare = func([]command.Item) func([]command.Result, error) {
+				if slow.Load() {
+					time.Sleep((stallChecks - 2) * stallInterval)
+				}
+				return func([]command.Result, error) {}
+			}
+		})
+		w.record("1")
+		leader := w.leader()
+		term := leader.Status().Term
+
+		// The queue is never empty for much longer than the limit, but entries complete.
+		slow.Store(true)
+		_, err := leader.Propose(t.Context(), submit("2"), submit("3"), submit("4"))
+		check(t, err)
+		slow.Store(false)
+
+		// Apply waits for a long flush.
+		leader.machine.InFlush.Store(true)
+		time.AfterFunc(3*stallLimit, leader.machine.Hold())
+		_, err = leader.Propose(t.Context(), submit("5"))
+		check(t, err)
+
+		if st := leader.Status(); st.Term != term || w.lines.count("the write path is stuck") > 0 {
+			t.Errorf("the status is %+v, and the term was %d", st, term)
+		}
+	})
+}
+
+func TestStageLimits(t *testing.T) {
+	t.Parallel()
+	for flushing, want := range map[bool]int{false: stallChecks, true: stallChecksFlushing} {
+		var a activity
+		a.enter()
+		s := stage{sample: a.sample}
+		checks := 0
+		for !s.stuck(flushing) && checks <= want {
+			checks++
+		}
+		if checks != want {
+			t.Errorf("flushing=%v: stuck after %d checks, want %d", flushing, checks, want)
+		}
+	}
+}
