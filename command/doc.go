@@ -14,8 +14,8 @@
 // does is in the table of fsm. A new command is a struct with its Kind, a line in either
 // table, and a sample in the tests, which miss whatever is left out.
 //
-// Fields may be added to a command at any time: decoders skip what they do not
-// know. A new Kind comes with a new version of the schema, because the cluster's schema
+// Decoders skip fields that they do not know, so a new field needs a new cluster version
+// (see Newer and docs/compatibility.md). A new Kind comes with a new version of the schema, because the cluster's schema
 // becomes newer only when every node knows it: before that the leader refuses the
 // command, and it is never in the log. A node that meets an unknown Kind stops, naming
 // the version that wrote it.

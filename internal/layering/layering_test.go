@@ -89,7 +89,7 @@ var testOnly = []string{"internal/clustertest", "internal/logtest", "internal/te
 
 // standalone are packages that are no part of the product: they import nothing of
 // ours and nobody imports them.
-var standalone = []string{"internal/layering", "internal/msgpgen", "chaos/mutants"}
+var standalone = []string{"internal/layering", "internal/compat", "internal/msgpgen", "chaos/mutants"}
 
 // Package is what `go list -json` says of a package, as far as it matters here.
 type Package struct {

@@ -1,0 +1,157 @@
+package compat
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+var update = flag.Bool("update", false, "rewrite "+golden)
+
+const (
+	root   = "../.."
+	golden = "testdata/formats.txt"
+)
+
+// sources lists the directories that declare formats, including their subdirectories. The test
+// parses the source because many of the types are unexported.
+var sources = []struct {
+	dir   string
+	tags  []string // struct tags that mark an encoded field
+	enums bool     // whether constants declared with iota are encoded
+}{
+	{"command", []string{"msg"}, true},
+	{"job", []string{"msg"}, true},
+	{"fsm", []string{"msg", "json"}, false},
+	{"wire", []string{"msg"}, false}, // nodes relay agent messages to each other
+	{"cluster", []string{"msg", "json"}, false},
+	{"server", []string{"msg", "json"}, false},
+}
+
+// formats is the version line followed by one line for each encoded field, enum value and method.
+type formats struct {
+	version string
+	lines   []string
+}
+
+func readFormats(t *testing.T) formats {
+	t.Helper()
+	var f formats
+	var protocol string
+	for _, source := range sources {
+		err := filepath.WalkDir(filepath.Join(root, source.dir), func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_gen.go") {
+				return err
+			}
+			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			if err != nil {
+				return err
+			}
+			for node := range ast.Preorder(file) {
+				switch node := node.(type) {
+				case *ast.TypeSpec:
+					f.addFields(file.Name.Name, node, source.tags)
+				case *ast.GenDecl:
+					if source.enums {
+						f.addEnum(file.Name.Name, node)
+					}
+				case *ast.ValueSpec:
+					if name := node.Names[0].Name; name == "NodeProtocol" {
+						protocol = types.ExprString(node.Values[0])
+					} else if strings.HasPrefix(strings.ToLower(name), "method") && len(node.Values) == 1 {
+						f.lines = append(f.lines, "method "+types.ExprString(node.Values[0]))
+					}
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	schemas, err := os.ReadDir(filepath.Join(root, "fsm", "schema"))
+	if err != nil || protocol == "" {
+		t.Fatalf("cannot read the versions: NodeProtocol is %q, error %v", protocol, err)
+	}
+	f.version = fmt.Sprintf("cluster version %d, node protocol %s", len(schemas), protocol)
+	slices.Sort(f.lines)
+	return f
+}
+
+func (f *formats) addFields(pkg string, spec *ast.TypeSpec, keys []string) {
+	structType, ok := spec.Type.(*ast.StructType)
+	if !ok {
+		return
+	}
+	for _, field := range structType.Fields.List {
+		if field.Tag == nil {
+			continue
+		}
+		tag, _ := strconv.Unquote(field.Tag.Value) // the parser has checked the syntax
+		for _, key := range keys {
+			if name, ok := reflect.StructTag(tag).Lookup(key); ok {
+				f.lines = append(f.lines, fmt.Sprintf("%s.%s %s:%q %s", pkg, spec.Name, key, name, types.ExprString(field.Type)))
+				break
+			}
+		}
+	}
+}
+
+func (f *formats) addEnum(pkg string, decl *ast.GenDecl) {
+	if decl.Tok != token.CONST || len(decl.Specs) == 0 {
+		return
+	}
+	first := decl.Specs[0].(*ast.ValueSpec)
+	if !strings.Contains(types.ExprString(first.Values[0]), "iota") {
+		return
+	}
+	for i, spec := range decl.Specs {
+		f.lines = append(f.lines, fmt.Sprintf("%s.%s iota=%d", pkg, spec.(*ast.ValueSpec).Names[0], i))
+	}
+}
+
+// diff lists the lines that were removed from old or added to it.
+func (f *formats) diff(old []string) string {
+	var b strings.Builder
+	list := func(sign string, lines, others []string) {
+		for _, line := range lines {
+			if _, found := slices.BinarySearch(others, line); !found {
+				fmt.Fprintln(&b, sign, line)
+			}
+		}
+	}
+	list("-", old, f.lines)
+	list("+", f.lines, old)
+	return b.String()
+}
+
+func TestFormatsChangeOnlyWithVersion(t *testing.T) {
+	current := readFormats(t)
+	text, err := os.ReadFile(golden)
+	if err != nil && (!*update || !errors.Is(err, fs.ErrNotExist)) {
+		t.Fatal(err)
+	}
+	recorded := strings.Split(strings.TrimSpace(string(text)), "\n")
+	switch diff := current.diff(recorded[1:]); {
+	case recorded[0] == current.version && diff != "":
+		t.Fatalf("formats changed without a new version (%s); see docs/compatibility.md:\n%s", current.version, diff)
+	case *update:
+		if err := os.WriteFile(golden, []byte(current.version+"\n"+strings.Join(current.lines, "\n")+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	case recorded[0] != current.version:
+		t.Fatalf("%s records %q, but this build has %q; run `go test ./internal/compat -update`", golden, recorded[0], current.version)
+	}
+}
