@@ -36,6 +36,15 @@ func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int)
 	return v, m.readError(err)
 }
 
+// DefinitionInMemory is like Definition but never reads from disk. It returns nil if the version
+// is not in memory.
+func (m *Machine) DefinitionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
+	m.gate.RLock()
+	defer m.gate.RUnlock()
+	v, _ := m.state.definitions.Peek(job.VersionKey(workflow, version))
+	return v
+}
+
 // WorkflowRun returns the newest version of a run, or an error of kind job.NotFound.
 func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) {
 	if m.SchemaVersion() < schemaRuns {

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,9 @@ type Definitions struct {
 // definition is one that was read.
 type definition struct {
 	*workflow.Definition
+	// source is the text that was parsed. A restore, or deleting and recreating a workflow, reuses
+	// names and version numbers, so an entry is valid only while the stored source is the same.
+	source []byte
 	// named means that it may ask for the id of its run.
 	named bool
 }
@@ -40,7 +44,6 @@ var asksID = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
 
 type versionKey struct {
 	workflow job.Key
-	since    job.ID // of the workflow: another one may have had its name
 	version  int
 }
 
@@ -56,24 +59,17 @@ func (d *Definitions) Parse(source []byte) (*workflow.Definition, []workflow.Pro
 
 // Of returns a version of a workflow.
 func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workflow.Definition, error) {
-	_, text := name.Split()
-	w := d.machine.Workflow(name)
-	if w == nil {
-		return nil, fsm.ErrNoWorkflow(text)
-	}
-	key := versionKey{name, w.Since, version}
-	d.mu.Lock()
-	known := d.ready[key]
-	d.mu.Unlock()
-	if known.Definition != nil {
-		return known.Definition, nil
-	}
 	row, err := d.machine.Definition(ctx, name, version)
 	if err != nil {
 		return nil, err
 	}
-	if now := d.machine.Workflow(name); row == nil || now == nil || now.Since != w.Since {
+	if row == nil {
+		_, text := name.Split()
 		return nil, fsm.ErrNoWorkflow(text)
+	}
+	key := versionKey{name, version}
+	if known, ok := d.cached(key, row); ok {
+		return known.Definition, nil
 	}
 	read, problems := workflow.Parse(row.Source, d.options)
 	if read == nil {
@@ -84,20 +80,26 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 	if len(d.ready) >= mostDefinitions {
 		clear(d.ready)
 	}
-	d.ready[key] = definition{read, asksID.Match(row.Source)}
+	d.ready[key] = definition{read, row.Source, asksID.Match(row.Source)}
 	return read, nil
+}
+
+// cached returns the parsed form of a stored version, if the cache has it.
+func (d *Definitions) cached(key versionKey, row *job.WorkflowVersion) (definition, bool) {
+	d.mu.Lock()
+	known, ok := d.ready[key]
+	d.mu.Unlock()
+	return known, ok && bytes.Equal(known.source, row.Source)
 }
 
 // named reports whether a definition may ask for the id of its run, or isn't known yet.
 func (d *Definitions) named(name job.Key, version int) bool {
-	w := d.machine.Workflow(name)
-	if w == nil {
+	row := d.machine.DefinitionInMemory(name, version)
+	if row == nil {
 		return true
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	known := d.ready[versionKey{name, w.Since, version}]
-	return known.Definition == nil || known.named
+	known, ok := d.cached(versionKey{name, version}, row)
+	return !ok || known.named
 }
 
 // OfRun returns what a run does: a workflow, or what a step of it does again and again.

@@ -2,6 +2,7 @@ package logtest
 
 import (
 	"context"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -125,6 +126,28 @@ func (l *Log) Record(commands ...command.Command) []command.Result {
 		}
 	}
 	return results
+}
+
+// Backup writes a backup of the current state and returns its path.
+func (l *Log) Backup() string {
+	l.t.Helper()
+	path := filepath.Join(l.t.TempDir(), "backup.db")
+	if _, err := l.Machine.Backup(l.t.Context(), path, time.Now(), "test"); err != nil {
+		l.t.Fatal(err)
+	}
+	return path
+}
+
+// Restore replaces the state with a backup and consumes the file. Stop all services first, as a
+// leader does.
+func (l *Log) Restore(path string) {
+	l.t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index++
+	if _, err := l.Machine.Install(l.t.Context(), path, fsm.Marker{Index: l.index, Term: 1}); err != nil {
+		l.t.Fatal(err)
+	}
 }
 
 // Lead has a service lead until stop is called; it must not fail.
