@@ -157,7 +157,7 @@ func (a *API) listRuns(w *response, r *http.Request, q *query) error {
 
 // shortSteps are steps without what they have handed on, for lists.
 func shortSteps(steps []job.RunStep) []job.RunStep {
-	short := slices.Clone(steps)
+	short := append([]job.RunStep{}, steps...) // never nil, which would be encoded as null
 	for i := range short {
 		short[i].Output = nil
 	}

@@ -22,3 +22,10 @@ func TestShownRun_has_the_input_with_which_it_went_on(t *testing.T) {
 		t.Errorf("the row has changed: %s", r.RunSpec.Input)
 	}
 }
+
+func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
+	t.Parallel()
+	if text, err := json.Marshal(shortSteps(nil)); err != nil || string(text) != "[]" {
+		t.Errorf("steps = %s, %v; want []", text, err)
+	}
+}
