@@ -22,7 +22,8 @@ const (
 	QueueWhenFull WhenFull = iota
 	// DropWhenFull cancels the job.
 	DropWhenFull
-	// CancelOldest cancels the job that has been running longest, and takes its place.
+	// CancelOldest cancels the running job that was submitted first and takes its place. A job
+	// never displaces one that was submitted after it.
 	CancelOldest
 	// KeepNewest cancels those that wait for the limit already.
 	KeepNewest

@@ -60,7 +60,7 @@ func (t *term) makeRoom(g *group, l limit, fx *effects) {
 		case job.DropWhenFull:
 			t.drop(g, waiting, "limit "+nameOf(l.key)+" was full", fx)
 		case job.KeepNewest:
-			t.drop(g, waiting[:len(waiting)-1], fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", waiting[len(waiting)-1], nameOf(l.key)), fx)
+			t.keepNewest(g, c, waiting, fx)
 		case job.CancelOldest:
 			t.cancelOldest(g, c, waiting, fx)
 		case job.QueueWhenFull:
@@ -94,39 +94,75 @@ func (t *term) cancelFor(g *group, id job.ID, why string, fx *effects) {
 	})
 }
 
-// cancelOldest cancels the jobs that have been running longest, as many as those that wait
-// need, and of these all but the newest when they are too many themselves.
-func (t *term) cancelOldest(g *group, c *claim, waiting []job.ID, fx *effects) {
-	bound := c.bound()
-	why := "a newer job took its place in limit " + nameOf(c.key)
-	if most := max(1, bound/c.units); len(waiting) > most {
-		t.drop(g, waiting[:len(waiting)-most], why, fx)
-		waiting = waiting[len(waiting)-most:]
-	}
-	var holders []*attempt
-	need := c.running + c.reserved + len(waiting)*min(c.units, bound) - bound
+// contender is a job that holds units of a concurrency limit, or waits for them.
+type contender struct {
+	id      job.ID
+	units   int
+	attempt *attempt // nil for a waiting job
+}
+
+// holders returns the jobs that hold units of c, except those that are already being canceled.
+func (t *term) holders(c *claim) (list []contender) {
 	for _, att := range t.attempts {
-		i := -1
-		if att.shares != nil {
-			i = slices.IndexFunc(att.shares.claims, func(o claim) bool { return o.counter == c.counter })
+		if att.shares == nil || att.cancelled || att.displaced {
+			continue
 		}
-		switch {
-		case i < 0:
-		case att.cancelled || att.displaced:
-			need -= att.shares.claims[i].units // it is on its way out
-		default:
-			holders = append(holders, att)
+		if i := slices.IndexFunc(att.shares.claims, func(o claim) bool { return o.counter == c.counter }); i >= 0 {
+			list = append(list, contender{id: att.id, units: att.shares.claims[i].units, attempt: att})
 		}
 	}
-	slices.SortFunc(holders, func(a, b *attempt) int { return cmp.Or(cmp.Compare(a.fence, b.fence), cmp.Compare(a.id, b.id)) })
-	for _, att := range holders {
-		if need <= 0 {
-			return
+	return list
+}
+
+// keepNewest cancels all waiting jobs but the newest, and that one too if a newer job is running.
+func (t *term) keepNewest(g *group, c *claim, waiting []job.ID, fx *effects) {
+	newest := waiting[len(waiting)-1]
+	for _, h := range t.holders(c) {
+		newest = max(newest, h.id)
+	}
+	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
+	t.drop(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameOf(c.key)), fx)
+}
+
+// cancelOldest gives the limit to the newest jobs, running or waiting, and cancels the others.
+// Age is submission order. A job that waits again after a retry, snooze or redrive keeps its age,
+// so it never displaces a newer job.
+func (t *term) cancelOldest(g *group, c *claim, waiting []job.ID, fx *effects) {
+	all := t.holders(c)
+	for _, id := range waiting {
+		all = append(all, contender{id: id, units: c.units})
+	}
+	slices.SortFunc(all, func(a, b contender) int { return cmp.Compare(b.id, a.id) })
+	why := "a newer job took its place in limit " + nameOf(c.key)
+	bound := c.bound()
+	free, displacing := bound, false
+	for _, x := range all {
+		switch units := min(x.units, bound); {
+		case units <= free:
+			free -= units
+			displacing = displacing || x.attempt == nil
+		case x.attempt == nil:
+			t.drop(g, []job.ID{x.id}, why, fx)
+		default:
+			free = 0 // older jobs do not outlive this one
+			if displacing {
+				x.attempt.displaced = true
+				t.cancelFor(g, x.id, why, fx)
+			}
 		}
-		i := slices.IndexFunc(att.shares.claims, func(o claim) bool { return o.counter == c.counter })
-		need -= att.shares.claims[i].units
-		att.displaced = true
-		t.cancelFor(g, att.id, why, fx)
+	}
+}
+
+// recheckOverflow applies the age-based policies again to the jobs that wait for c. Those policies
+// compare against attempts, so they cannot see a job while its dispatch is being committed.
+func (x *shared) recheckOverflow(c *claim) {
+	if c.full != job.CancelOldest && c.full != job.KeepNewest {
+		return
+	}
+	for _, p := range c.line.places {
+		for _, m := range p.groups {
+			x.overflow(m.group)
+		}
 	}
 }
 

@@ -316,6 +316,7 @@ func (x *shared) release(of stake) {
 	for _, c := range s.claims {
 		c.reserved -= c.units
 		x.hasRoom(&c.refusal)
+		x.recheckOverflow(&c)
 	}
 	s.inflight(-1)
 	x.letGo(s)
