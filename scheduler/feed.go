@@ -98,9 +98,10 @@ func (t *term) happened(events []job.Event, i int, now time.Duration, fx *effect
 		t.reconfigure()
 		return
 	case job.LimitSet, job.LimitDeleted, job.LimitPaused, job.LimitResumed:
-		limits := t.s.machine.Limits()
-		t.shared.declare(limits)
-		t.pauseKeys(limits)
+		t.loadLimits()
+		return
+	case job.NamespaceDeleted:
+		t.namespaceDeleted(e.Subject.Name)
 		return
 	case job.AgentCordoned, job.AgentUncordoned, job.AgentOrdered, job.AgentChanged:
 		t.instructed(e.Subject.Key(), fx)
@@ -155,6 +156,24 @@ func (t *term) happened(events []job.Event, i int, now time.Duration, fx *effect
 		t.withdrawJob(demandOfEvent(e), e.Job)
 	default:
 		t.end(e.Job)
+	}
+}
+
+// loadLimits reads the declared and paused limits.
+func (t *term) loadLimits() {
+	limits := t.s.machine.Limits()
+	t.shared.declare(limits)
+	t.pauseKeys(limits)
+}
+
+// namespaceDeleted drops the state that mirrors the rows of a deleted namespace. Those rows are
+// removed without events of their own, and a new namespace with the same name must not inherit them.
+func (t *term) namespaceDeleted(name string) {
+	t.loadLimits()
+	for queue := range t.pauses {
+		if namespace, _ := queue.Split(); namespace == name {
+			t.setPaused(queue, false)
+		}
 	}
 }
 

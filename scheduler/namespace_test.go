@@ -53,3 +53,30 @@ func TestNamespaces(t *testing.T) {
 		b.is(waits, job.Pending)
 	})
 }
+
+func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
+	t.Parallel()
+	for name, pause := range map[string]command.Command{
+		"queue": &command.SetQueue{Queue: job.DefaultQueue, Paused: true},
+		"limit": &command.PauseLimit{Key: "k", Paused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, Config{}, func(b *bundle) {
+				within := func(c command.Command) job.ID {
+					results, err := b.propose(b.t.Context(), command.Item{Namespace: "team", Command: c})
+					if err != nil || results[0].Err != nil {
+						b.t.Fatalf("%T: %v, %v", c, err, results)
+					}
+					synctest.Wait()
+					return results[0].Job
+				}
+				b.record(&command.SetNamespace{Name: "team"})
+				within(pause)
+				b.record(&command.DeleteNamespace{Name: "team"})
+				b.record(&command.SetNamespace{Name: "team"})
+				b.agent(string(job.KeyOf("team", "a")), 1)
+				b.is(within(&command.Submit{Spec: normal(limited("k", 1))}), job.Dispatched)
+			})
+		})
+	}
+}

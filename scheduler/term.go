@@ -135,9 +135,7 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	t.awaitLeases(m.Settings())
 	t.watchDisk()
 	t.shared.begins(m.LastTime())
-	limits := m.Limits()
-	t.shared.declare(limits)
-	t.pauseKeys(limits)
+	t.loadLimits()
 	for _, q := range m.Queues() {
 		if q.Paused {
 			t.setPaused(q.Key(), true)
