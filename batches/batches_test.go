@@ -118,3 +118,26 @@ func TestCancel_later(t *testing.T) {
 		}
 	})
 }
+
+// A service that returns an error restarts all services of the leader; Lead fails the test then.
+func TestCancelOutlastsTheFeed(t *testing.T) {
+	logtest.Play(t, func(t *testing.T, l *logtest.Log) {
+		first, second := fill(l, 1, 0), fill(l, 1, 0)
+		defer lead(l)()
+		synctest.Wait()
+		l.Refuse(func(items []command.Item) error {
+			if _, ok := items[0].Command.(*command.Cancel); ok {
+				return job.Errorf(job.Overloaded, "busy", "not now")
+			}
+			return nil
+		})
+		l.Record(&command.CancelBatch{Batch: first.Job})
+		synctest.Wait()
+		l.Record(&command.TrimFeed{Through: l.Record(&command.CancelBatch{Batch: second.Job})[0].Index})
+		l.Refuse(nil)
+		time.Sleep(2 * againAfter)
+		if b := state(t, l, second.Job); b.State != job.BatchCancelled {
+			t.Errorf("second batch is %s", b.State)
+		}
+	})
+}

@@ -60,6 +60,11 @@ func (s *Service) Lead(ctx context.Context, term uint64) error {
 func (s *Service) follow(ctx context.Context, changes *fsm.Subscription) error {
 	for {
 		events, err := changes.Next(ctx)
+		if fsm.IsTrimmed(err) {
+			// Canceling a large batch can outlast the feed. goOn finds the requests that were missed.
+			changes = s.machine.SubscribeTo(s.machine.LastEvent(), job.BatchCancelRequested)
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("feed: %w", err)
 		}

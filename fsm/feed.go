@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sort"
@@ -265,8 +266,16 @@ func (s *Subscription) fromRing(most int) (events []job.Event, base uint64, ok b
 	return s.m.ring.after(s.cursor, most)
 }
 
+const codeTrimmed = "events_trimmed"
+
+// IsTrimmed reports whether err means that a subscription fell behind the oldest stored event.
+func IsTrimmed(err error) bool {
+	e, ok := errors.AsType[*job.Error](err)
+	return ok && e.Code == codeTrimmed
+}
+
 func errTrimmed(after job.EventID, trimmed uint64) error {
-	return job.Errorf(job.NotFound, "events_trimmed", "the events after %s are no longer kept", after).
+	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer kept", after).
 		WithHint("begin again after event %d", trimmed)
 }
 

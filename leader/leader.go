@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -55,27 +56,60 @@ type Propose func(ctx context.Context, items ...command.Item) ([]command.Result,
 // is proposed again.
 const retryPause = 50 * time.Millisecond
 
-// Retrying returns a Propose that tries again while the log refuses for a reason that
-// passes. So an error means: the outcome is unknown, or will never be any other, or ctx
-// has ended.
+// Permanent reports whether err rejects a command that can never succeed as it is.
+func Permanent(err error) bool {
+	kind := job.KindOf(err)
+	return kind == job.Invalid || kind == job.TooLarge
+}
+
+// Retrying returns a Propose that retries while the log is unavailable or overloaded. If the log
+// rejects a call permanently, it is split and proposed in parts, so that a bad item fails alone:
+// its error is in its Result. An error for the whole call means that the outcome is unknown or
+// that ctx has ended.
 func Retrying(propose Propose, log *slog.Logger) Propose {
-	return func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-		for {
-			results, err := propose(ctx, items...)
-			if err == nil || ctx.Err() != nil {
-				return results, err
-			}
-			switch job.KindOf(err) {
-			case job.Unavailable, job.Overloaded:
-			default:
-				log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
-				return nil, err
-			}
+	return retrier{propose, log}.propose
+}
+
+type retrier struct {
+	next Propose
+	log  *slog.Logger
+}
+
+func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	for {
+		results, err := r.next(ctx, items...)
+		if err == nil || ctx.Err() != nil {
+			return results, err
+		}
+		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
 			if !Sleep(ctx, retryPause) {
 				return nil, err
 			}
+			continue
 		}
+		if Permanent(err) && len(items) > 1 {
+			return r.bisect(ctx, items)
+		}
+		r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
+		if rejection, ok := errors.AsType[*job.Error](err); ok && Permanent(err) {
+			return []command.Result{{Err: rejection}}, nil
+		}
+		return nil, err
 	}
+}
+
+// bisect proposes the two halves of items in order.
+func (r retrier) bisect(ctx context.Context, items []command.Item) ([]command.Result, error) {
+	half := len(items) / 2
+	first, err := r.propose(ctx, items[:half]...)
+	if err != nil {
+		return nil, err
+	}
+	second, err := r.propose(ctx, items[half:]...)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(first, second), nil
 }
 
 // Sleep waits for d, and reports false when ctx has ended before.

@@ -102,3 +102,31 @@ func TestRetrying(t *testing.T) {
 		})
 	}
 }
+
+func TestRetryingIsolatesARejectedItem(t *testing.T) {
+	tooLarge := job.Errorf(job.TooLarge, "command_too_large", "too large")
+	var recorded []string
+	propose := leader.Retrying(func(_ context.Context, items ...command.Item) ([]command.Result, error) {
+		if slices.ContainsFunc(items, func(it command.Item) bool { return it.Actor == "bad" }) {
+			return nil, tooLarge
+		}
+		for _, it := range items {
+			recorded = append(recorded, it.Actor)
+		}
+		return make([]command.Result, len(items)), nil
+	}, slog.New(slog.DiscardHandler))
+
+	items := []command.Item{{Actor: "a"}, {Actor: "b"}, {Actor: "bad"}, {Actor: "c"}, {Actor: "d"}}
+	results, err := propose(t.Context(), items...)
+	if err != nil || len(results) != len(items) {
+		t.Fatalf("got %d results, %v", len(results), err)
+	}
+	for i, r := range results {
+		if (r.Err != nil) != (items[i].Actor == "bad") {
+			t.Errorf("item %s: error %v", items[i].Actor, r.Err)
+		}
+	}
+	if want := []string{"a", "b", "c", "d"}; !slices.Equal(recorded, want) {
+		t.Errorf("recorded %v, want %v", recorded, want)
+	}
+}

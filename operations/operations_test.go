@@ -288,3 +288,19 @@ func TestOldOnesAreForgotten(t *testing.T) {
 		}
 	})
 }
+
+func TestPermanentErrorFailsTheOperation(t *testing.T) {
+	play(t, func(t *testing.T, l *logtest.Log) {
+		submit(l, 3, nil)
+		l.Refuse(func(items []command.Item) error {
+			if _, ok := items[0].Command.(*command.StepOperation); ok {
+				return job.Errorf(job.TooLarge, "command_too_large", "too large")
+			}
+			return nil
+		})
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		if o := ended(t, l, id); o.State != job.OperationFailed || o.Error != "too large" {
+			t.Errorf("operation = %+v", o)
+		}
+	})
+}

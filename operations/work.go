@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/leader"
 )
 
 const (
@@ -153,6 +154,9 @@ func (w *work) change(ctx context.Context, o *job.Operation, again []fsm.Selecte
 	if err != nil {
 		// Whether it was recorded says the row.
 		w.forget()
+		if leader.Permanent(err) {
+			return 0, w.end(ctx, o, err)
+		}
 		if job.KindOf(err) == job.Conflict || job.KindOf(err) == job.NotFound {
 			err = nil
 		}

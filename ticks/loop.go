@@ -171,8 +171,12 @@ func (t *term) ticked(ctx context.Context, items []command.Item, at []job.Time, 
 			continue
 		}
 		if err := results[i].Err; err != nil {
-			// The schedule or its jobs changed meanwhile: it is decided again.
 			t.metrics.refused.Inc()
+			if leader.Permanent(err) {
+				t.skipRejected(ctx, items[i].Namespace, c, err)
+				continue
+			}
+			// The schedule or its jobs changed meanwhile: it is decided again.
 			overloaded = overloaded || err.Kind == job.Overloaded
 			t.log.DebugContext(ctx, "tick decided anew", obs.Schedule(c.Schedule), obs.Err(err))
 			continue
@@ -183,6 +187,19 @@ func (t *term) ticked(ctx context.Context, items []command.Item, at []job.Time, 
 		}
 	}
 	return overloaded
+}
+
+// skipRejected records a permanently rejected tick as skipped. Otherwise it would stay due and be
+// proposed again in a tight loop.
+func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Tick, why *job.Error) {
+	skip := *c
+	skip.Action, skip.Reason, skip.Run = job.TickSkipped, why.Message, nil
+	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(why))
+	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
+		leader.Sleep(ctx, pause)
+		return
+	}
+	t.metrics.ticks[job.TickSkipped].Add(float64(c.Count))
 }
 
 // replan says when to look at a schedule next.

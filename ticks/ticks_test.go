@@ -465,3 +465,22 @@ func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 		b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
 	})
 }
+
+func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
+	play(t, func(b *bundle) {
+		b.Refuse(func(items []command.Item) error {
+			for _, it := range items {
+				if c, ok := it.Command.(*command.Tick); ok && c.Schedule == "bad" && c.Action.Fires() {
+					return job.Errorf(job.TooLarge, "command_too_large", "too large")
+				}
+			}
+			return nil
+		})
+		b.schedule("bad", "* * * * *", nil)
+		b.schedule("good", "* * * * *", nil)
+		b.pass(time.Minute + time.Second)
+		if bad, good := b.row("bad").Ticks, b.row("good").Ticks; bad.Skipped != 1 || good.Fired != 1 {
+			b.t.Errorf("bad: %+v, good: %+v", bad, good)
+		}
+	})
+}
