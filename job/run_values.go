@@ -45,6 +45,25 @@ func (r *Run) Told(word RunWord) bool {
 	return slices.ContainsFunc(r.Inbox, func(m RunMessage) bool { return m.Word == word })
 }
 
+// RetryCancelled reports whether a retry of the run was canceled while it waited for the run's
+// concurrency key. Such a retry is discarded.
+func (r *Run) RetryCancelled() bool {
+	if r.Key == "" || !r.State.Ended() || r.State == RunCompleted || r.Told(RunAdmit) {
+		return false
+	}
+	retried, cancelled := false, false
+	for i := range r.Inbox {
+		switch r.Inbox[i].Word {
+		case RunRetry:
+			retried, cancelled = true, false
+		case RunCancel:
+			cancelled = retried
+		default:
+		}
+	}
+	return cancelled
+}
+
 // Step returns a step of the run, nil when it has not begun.
 func (r *Run) Step(id string) *RunStep {
 	for i := range r.Steps {

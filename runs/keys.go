@@ -85,7 +85,10 @@ func (k *keys) take() (list []keyed, fresh bool) {
 // waitsForKey reports whether a run has to wait until it is admitted, whatever else it was told: it has yet to
 // begin, or is to go on where it failed.
 func waitsForKey(r *job.Run) bool {
-	return r.Key != "" && !r.Told(job.RunAdmit) && (r.State == job.RunPending || r.State.Ended() && r.Told(job.RunRetry))
+	if r.Key == "" || r.Told(job.RunAdmit) {
+		return false
+	}
+	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.Told(job.RunRetry) && !r.RetryCancelled()
 }
 
 // changed has the key of a run looked at, because the run has come or ended. Of one that is there no more
@@ -122,12 +125,13 @@ func (t *term) admit(ctx context.Context, _ uint64) error {
 		if fresh {
 			err = t.Machine.Flush(ctx)
 		}
-		for i := range list {
-			if err == nil {
-				err = t.admitKey(ctx, list[i])
-			}
-			if err != nil {
-				t.keys.add(list[i], true)
+		flushed := err == nil
+		for _, key := range list {
+			if !flushed {
+				t.keys.add(key, true)
+			} else if keyErr := t.admitKey(ctx, key); keyErr != nil { // the other keys are not affected
+				err = keyErr
+				t.keys.add(key, true)
 			}
 		}
 		if err != nil && ctx.Err() == nil {

@@ -62,7 +62,12 @@ func (t *turn) cancel(m *job.RunMessage) {
 		t.ask(reason)
 	case job.RunStopping:
 		t.ask(reason)
-	case job.RunCompensating, job.RunFinishing, job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
+	case job.RunFailed, job.RunCancelled, job.RunTimedOut:
+		if t.r.RetryCancelled() {
+			t.head.Reason = m.Text
+			t.conclude(job.RunCancelled)
+		}
+	case job.RunCompensating, job.RunFinishing, job.RunCompleted:
 	}
 }
 
