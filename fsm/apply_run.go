@@ -202,6 +202,10 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	for i := range c.Change.Items {
 		a.items.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
 	}
+	for _, list := range c.Change.Lists {
+		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: job.ListItem}
+		a.items.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
+	}
 	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
 	for i := range c.Jobs {
 		id, dispatched, err := a.add(&c.Jobs[i], 0)

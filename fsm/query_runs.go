@@ -119,7 +119,7 @@ const (
 	sqlRunsFrom       = "SELECT id, doc FROM runs NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
 	sqlRunItems       = "SELECT doc FROM run_items WHERE run = ? AND step = ?"
 	sqlItemsUp        = " AND item > ? ORDER BY item LIMIT ?"
-	sqlItemsDown      = " AND item < ? ORDER BY item DESC LIMIT ?"
+	sqlItemsDown      = " AND item > 0 AND item < ? ORDER BY item DESC LIMIT ?"
 )
 
 // ids returns up to limit ids below another one, newest first, among which are those of the filter.

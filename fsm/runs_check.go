@@ -87,7 +87,7 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 			return err
 		}
 		x, err := decodeDoc[job.RunItem](doc)
-		if err == nil && (x.StepRef != ref || x.State != state || ref.Item < 1 || x.Job > c.lastID || x.Child > c.lastID || !areTimes(x.EndedAt)) {
+		if err == nil && (x.StepRef != ref || x.State != state || ref.Item < job.ListItem || x.Job > c.lastID || x.Child > c.lastID || !areTimes(x.EndedAt)) {
 			err = fmt.Errorf("item %d of a step of run %d is none that can be", ref.Item, ref.Run)
 		}
 		return err

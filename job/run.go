@@ -249,8 +249,8 @@ type Loop struct {
 	// Again is for a run that goes on where it failed: items from this one on that have ended badly
 	// are begun again. Zero means that none are.
 	Again int64 `json:"-" msg:"a,omitempty"`
-	// Targets are the items when they were looked up at its start, as the agents that a selector has
-	// named. Others are computed again whenever they are needed: what they come from stays.
+	// Targets are the agents that the selector of an agents step matched when the step started. For
+	// the items of a foreach step, see ItemList.
 	Targets JSON `json:"targets,omitempty" msg:"g,omitempty"`
 }
 
@@ -274,6 +274,18 @@ type RunItem struct {
 	Error   *RunError    `json:"error,omitempty" msg:"e,omitempty"`
 	EndedAt Time         `json:"ended_at,omitempty,omitzero" msg:"ea,omitempty"`
 }
+
+// ItemList is the JSON array that the expression of a foreach step produced when the step started.
+//
+// It is stored as the Output of the step's RunItem number ListItem, which has no state. It is not
+// part of the RunStep, because every transition of the loop writes that to the log again.
+type ItemList struct {
+	Step  string `msg:"s"`
+	Items JSON   `msg:"i"`
+}
+
+// ListItem is the number of the RunItem that stores an ItemList. Real items count from 1.
+const ListItem = 0
 
 // RunWord is what a run can be told.
 type RunWord uint8
@@ -336,6 +348,8 @@ type RunTurn struct {
 	Steps []RunStep `msg:"s,omitempty"`
 	// Items are those that have ended.
 	Items []RunItem `msg:"i,omitempty"`
+	// Lists are the items of the foreach steps that start in this transition.
+	Lists []ItemList `msg:"l,omitempty"`
 	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
 	Ended bool `msg:"e,omitempty"`
 }

@@ -7,6 +7,71 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
+func (z *ItemList) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 2
+	// string "s"
+	o = append(o, 0x82, 0xa1, 0x73)
+	o = msgp.AppendString(o, z.Step)
+	// string "i"
+	o = append(o, 0xa1, 0x69)
+	o = msgp.AppendBytes(o, []byte(z.Items))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *ItemList) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
+				return
+			}
+		case "i":
+			{
+				var zb0002 []byte
+				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Items))
+				if err != nil {
+					err = msgp.WrapError(err, "Items")
+					return
+				}
+				z.Items = JSON(zb0002)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *ItemList) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.Items))
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -33,7 +98,7 @@ func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if len(z.Targets) == 0 {
+	if z.Targets == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -176,11 +241,11 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.Steps) == 0 {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if len(z.Inbox) == 0 {
+	if z.Inbox == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -611,7 +676,7 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.Output) == 0 {
+	if z.Output == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -655,11 +720,11 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if len(z.Signals) == 0 {
+	if z.Signals == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if len(z.Input) == 0 {
+	if z.Input == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -1001,7 +1066,7 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Output) == 0 {
+	if z.Output == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -1219,7 +1284,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if len(z.Payload) == 0 {
+	if z.Payload == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -1529,7 +1594,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Input) == 0 {
+	if z.Input == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -1545,7 +1610,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if len(z.Tags) == 0 {
+	if z.Tags == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -1901,7 +1966,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if len(z.Output) == 0 {
+	if z.Output == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
@@ -1921,7 +1986,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if len(z.Votes) == 0 {
+	if z.Votes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
@@ -2342,24 +2407,28 @@ func (z RunStepState) Msgsize() (s int) {
 func (z *RunTurn) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Seen == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if len(z.Steps) == 0 {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Items) == 0 {
+	if z.Items == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Ended == false {
+	if z.Lists == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.Ended == false {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2403,6 +2472,20 @@ func (z *RunTurn) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Lists)))
+			for za0003 := range z.Lists {
+				// map header, size 2
+				// string "s"
+				o = append(o, 0x82, 0xa1, 0x73)
+				o = msgp.AppendString(o, z.Lists[za0003].Step)
+				// string "i"
+				o = append(o, 0xa1, 0x69)
+				o = msgp.AppendBytes(o, []byte(z.Lists[za0003].Items))
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendBool(o, z.Ended)
@@ -2479,6 +2562,58 @@ func (z *RunTurn) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "l":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Lists")
+				return
+			}
+			if cap(z.Lists) >= int(zb0004) {
+				z.Lists = (z.Lists)[:zb0004]
+			} else {
+				z.Lists = make([]ItemList, zb0004)
+			}
+			for za0003 := range z.Lists {
+				var zb0005 uint32
+				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Lists", za0003)
+					return
+				}
+				for zb0005 > 0 {
+					zb0005--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Lists", za0003)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "s":
+						z.Lists[za0003].Step, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Lists", za0003, "Step")
+							return
+						}
+					case "i":
+						{
+							var zb0006 []byte
+							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Lists[za0003].Items))
+							if err != nil {
+								err = msgp.WrapError(err, "Lists", za0003, "Items")
+								return
+							}
+							z.Lists[za0003].Items = JSON(zb0006)
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Lists", za0003)
+							return
+						}
+					}
+				}
+			}
 		case "e":
 			z.Ended, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -2506,6 +2641,10 @@ func (z *RunTurn) Msgsize() (s int) {
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Items {
 		s += z.Items[za0002].Msgsize()
+	}
+	s += 2 + msgp.ArrayHeaderSize
+	for za0003 := range z.Lists {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.Lists[za0003].Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.Lists[za0003].Items))
 	}
 	s += 2 + msgp.BoolSize
 	return
@@ -2643,7 +2782,7 @@ func (z *Vote) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Form) == 0 {
+	if z.Form == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}

@@ -106,6 +106,7 @@ func BenchmarkLoop(b *testing.B) {
 	if len(t.Jobs) != 100 {
 		b.Fatalf("%d jobs", len(t.Jobs))
 	}
+	w.it.Output = t.Lists[0].Items // the item also serves as the list's row
 	r = r.After(&t.RunTurn)
 	r.Inbox = []job.RunMessage{{Word: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
 	b.ReportAllocs()

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -77,6 +78,14 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 			return
 		}
 		st.Loop.Targets = raw
+	} else if _, fixed := s.loop.items.static(); !fixed {
+		raw, wrong := s.loop.items.render(&scope{view: t.view})
+		if wrong != nil {
+			fail(expressionKind, wrong.text)
+			return
+		}
+		t.out.Lists = append(t.out.Lists, job.ItemList{Step: s.id, Items: raw})
+		t.bytes -= len(raw)
 	}
 	items, wrong := t.items(s, st)
 	if wrong != nil {
@@ -93,22 +102,17 @@ func (t *turn) items(s *step, st *job.RunStep) (*list, *fault) {
 	if m != nil && m.retries != t.head.Retries {
 		*m = Memory{retries: t.head.Retries}
 	}
-	if m != nil && m.lists[s.id] != nil {
+	raw, wrong := t.recordedItems(s, st)
+	if wrong != nil {
+		return nil, wrong
+	}
+	// The cached list may come from a transition that was never committed.
+	if m != nil && m.lists[s.id] != nil && bytes.Equal(m.lists[s.id].raw, raw) {
 		return m.lists[s.id], nil
 	}
-	raw := st.Loop.Targets
-	if raw == nil {
-		var wrong *fault
-		if raw, wrong = s.loop.items.render(&scope{view: t.view}); wrong != nil {
-			return nil, wrong
-		}
-	}
 	l, ok := listOf(raw)
-	switch {
-	case !ok:
+	if !ok {
 		return nil, faultf("foreach needs a list, and was given %s", wordOf(raw))
-	case st.Loop.Total > 0 && st.Loop.Total != int64(len(l.at)):
-		return nil, faultf("the list has %d entries now and had %d when the step began; begin a new run for another list", len(l.at), st.Loop.Total)
 	}
 	if m != nil {
 		if m.lists == nil {
@@ -117,6 +121,25 @@ func (t *turn) items(s *step, st *job.RunStep) (*list, *fault) {
 		m.lists[s.id] = &l
 	}
 	return &l, nil
+}
+
+// recordedItems returns the JSON array of a step's items as it was when the step started.
+func (t *turn) recordedItems(s *step, st *job.RunStep) (job.JSON, *fault) {
+	if st.Loop.Targets != nil {
+		return st.Loop.Targets, nil
+	}
+	if raw, fixed := s.loop.items.static(); fixed {
+		return raw, nil
+	}
+	for _, l := range slices.Backward(t.out.Lists) {
+		if l.Step == s.id {
+			return l.Items, nil
+		}
+	}
+	if row := t.w.Item(s.id, job.ListItem); row != nil {
+		return row.Output, nil
+	}
+	return nil, faultf("the items of the step were not recorded; start a new run")
 }
 
 // fill begins as many items as may run at once, and ends the step when there are none left.

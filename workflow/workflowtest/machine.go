@@ -83,6 +83,7 @@ type run struct {
 	d      *workflow.Definition
 	row    *job.Run
 	items  map[string]map[int64]*job.RunItem
+	lists  map[string]job.JSON
 	memory workflow.Memory
 	times  map[string]int
 	// hanging are jobs that end when they are asked to.
@@ -136,7 +137,7 @@ func (m *Machine) start(d *workflow.Definition, spec job.RunSpec) job.ID {
 	r.State = job.RunRunning
 	m.runs[r.ID] = &run{
 		m: m, d: d, row: r, items: make(map[string]map[int64]*job.RunItem), times: make(map[string]int),
-		hanging: make(map[job.ID]job.StepRef), acted: make(map[string]bool),
+		hanging: make(map[job.ID]job.StepRef), acted: make(map[string]bool), lists: make(map[string]job.JSON),
 	}
 	m.wake(r.ID)
 	return r.ID
@@ -227,6 +228,9 @@ func (m *Machine) turn(r *run) {
 	r.row = next
 	for i := range t.Items {
 		r.item(t.Items[i].Step, t.Items[i].Item, &t.Items[i])
+	}
+	for _, l := range t.Lists {
+		r.lists[l.Step] = l.Items
 	}
 	for _, s := range t.Steps {
 		if s.Since == 0 && s.State == job.StepWaiting {
@@ -509,7 +513,12 @@ func (r *run) Items(step string, state job.RunStepState, from int64, n int) (fou
 }
 
 // Item implements workflow.World.
-func (r *run) Item(step string, item int64) *job.RunItem { return r.items[step][item] }
+func (r *run) Item(step string, item int64) *job.RunItem {
+	if list := r.lists[step]; item == job.ListItem && list != nil {
+		return &job.RunItem{Output: list}
+	}
+	return r.items[step][item]
+}
 
 // Agents implements workflow.World.
 func (r *run) Agents(selector string) []string {

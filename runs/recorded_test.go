@@ -1,0 +1,84 @@
+package runs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+const eachHost = `
+workflow: w
+input: {hosts: {}}
+steps:
+  - {id: each, foreach: "${{ %s }}", limit: 1, job: visit, with: "${{ item }}"}
+`
+
+func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
+	playOnce(t, fmt.Sprintf(eachHost, "input.hosts.filter(h, input.hosts[h])"), true, func(b *bundle) {
+		id := b.start(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
+		visited := []string{"visit " + string(b.round()[0].Payload)}
+		synctest.Wait()
+		b.stop()
+		b.Restore(b.Backup())
+		b.lead()
+		visited = append(visited, b.work()...)
+		slices.Sort(visited)
+		if got, want := strings.Join(visited, ""), `visit "a"visit "b"visit "c"visit "d"visit "e"visit "f"`; got != want {
+			b.t.Errorf("got %s, want %s", got, want)
+		}
+		b.wantEnd(id, job.RunCompleted, "")
+	})
+}
+
+func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
+	play(t, fmt.Sprintf(eachHost, "input.hosts"), func(b *bundle) {
+		id := b.start(`{"hosts":[1,2,3]}`)
+		b.round()
+		b.fails["visit"] = true
+		b.wantEnd(id, job.RunFailed, "")
+		b.fails["visit"] = false
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
+		b.wantDone("[visit 2 visit 3]")
+	})
+}
+
+func TestForeachWritesItsItemsOnce(t *testing.T) {
+	playOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *bundle) {
+		lists := 0
+		b.Refuse(func(items []command.Item) error {
+			if c, ok := items[0].Command.(*command.AdvanceRun); ok {
+				lists += len(c.Change.Lists)
+			}
+			return nil
+		})
+		b.wantEnd(b.start(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
+		if lists != 1 {
+			b.t.Errorf("the list was written %d times", lists)
+		}
+	})
+}
+
+func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(b *bundle) {
+		synctest.Wait()
+		// The first lookup is large enough to be cached, and its transition is lost.
+		agents := []string{strings.Repeat("x", worthKeeping)}
+		b.service.Agents = func(string, string) []string { return agents }
+		b.Refuse(func(items []command.Item) error {
+			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {
+				agents = []string{"a"}
+				return job.ErrOutcomeUnknown
+			}
+			return nil
+		})
+		b.start("{}")
+		time.Sleep(2 * time.Second)
+		b.wantDone(`[visit "a"]`)
+	})
+}
