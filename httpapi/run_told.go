@@ -24,7 +24,7 @@ type VoteBody struct {
 
 // RetryBody says with what a run goes on.
 type RetryBody struct {
-	Input job.JSON `json:"input,omitempty" doc:"Another input. What has completed keeps its result."`
+	Input job.JSON `json:"input,omitempty" doc:"Another input. What has completed keeps its result. The input cannot change after an approval step has completed."`
 }
 
 func (a *API) runToldRoutes() []route {

@@ -140,6 +140,8 @@ func (t *term) do(ctx context.Context, a *act) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
 	switch {
+	case a.what.Failed != nil:
+		failed = a.what.Failed
 	case a.what.Targets != nil:
 		t.watchTargets(ctx, a)
 		return

@@ -3,8 +3,10 @@ package runs
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"sync"
@@ -242,6 +244,25 @@ func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMess
 		return job.Errorf(job.Conflict, "key_changed", "with this input run %d would have another key, %q instead of %q", r.ID, spec.Key, r.Key).
 			WithHint("begin another run instead")
 	}
+	for i := range r.Steps {
+		if s := &r.Steps[i]; s.State == job.StepCompleted && def.Approval(s.ID) != nil && !equalJSON(spec.Input, r.Given()) {
+			return job.Errorf(job.Conflict, "input_approved", "step %s of run %d was approved for a different input", s.ID, r.ID).
+				WithHint("retry without changing the input, or start a new run")
+		}
+	}
 	m.Payload = spec.Input
 	return nil
+}
+
+// equalJSON reports whether two documents are equal apart from white space and the order of keys.
+func equalJSON(a, b job.JSON) bool {
+	decode := func(text job.JSON) (v any, err error) {
+		d := json.NewDecoder(bytes.NewReader(text))
+		d.UseNumber()
+		err = d.Decode(&v)
+		return v, err
+	}
+	x, errA := decode(a)
+	y, errB := decode(b)
+	return errA == nil && errB == nil && reflect.DeepEqual(x, y)
 }

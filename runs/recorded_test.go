@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/workflow"
 )
 
 const eachHost = `
@@ -81,4 +82,34 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		b.wantDone(`[visit "a"]`)
 	})
+}
+
+func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
+	playOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(b *bundle) {
+		b.fails["deploy"] = true
+		id := b.start(`{"a":1,"b":2}`)
+		synctest.Wait()
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunVote, Approve: true}})
+		b.wantEnd(id, job.RunFailed, "")
+		retry := func(input string) error {
+			return b.defs.Hears(b.t.Context(), b.run(id), &job.RunMessage{Word: job.RunRetry, Payload: job.JSON(input)})
+		}
+		if err := retry(`{"b": 2, "a": 1}`); err != nil {
+			b.t.Errorf("retry with the same input: %v", err)
+		}
+		if err := retry(`{"a":1,"b":3}`); job.KindOf(err) != job.Conflict {
+			b.t.Errorf("retry with another input: %v", err)
+		}
+	})
+}
+
+func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
+	d, problems := workflow.Parse([]byte(`{workflow: w, input: {a: {}}, steps: [{id: ask, call: x, with: "${{ input.a }}"}]}`), workflow.Options{})
+	if d == nil {
+		t.Fatal(problems)
+	}
+	r := &job.Run{RunHead: job.RunHead{State: job.RunRunning}, Steps: []job.RunStep{{ID: "ask", State: job.StepRunning}}}
+	if acts := d.Acts(r, &world{run: r}); len(acts) != 1 || acts[0].Failed == nil {
+		t.Errorf("acts = %+v", acts)
+	}
 }

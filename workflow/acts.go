@@ -22,6 +22,7 @@ func (d *Definition) Acts(r *job.Run, w World) (acts []Act) {
 			continue
 		}
 		act := Act{Step: s.id, Times: st.Times}
+		var wrong *fault
 		switch a := s.do.(type) {
 		case *submits:
 			if st.Loop != nil && s.loop.bound && r.State != job.RunPaused {
@@ -29,18 +30,21 @@ func (d *Definition) Acts(r *job.Run, w World) (acts []Act) {
 			}
 		case *calls:
 			if st.State == job.StepRunning {
-				act.Call, _ = a.call(sc) // it was computed when the step began
+				act.Call, wrong = a.call(sc)
 			}
 		case *notifies:
 			if st.State == job.StepRunning {
-				act.Notify, _ = a.notify(sc)
+				act.Notify, wrong = a.notify(sc)
 			}
 		case *waits:
 			if a.event != nil {
 				act.Event = &Event{Types: a.event.Types, cond: a.event.cond, of: v}
 			}
 		}
-		if act.Call != nil || act.Notify != nil || act.Event != nil || act.Targets != nil {
+		if wrong != nil {
+			act.Failed = &job.RunError{Step: s.id, Kind: expressionKind, Message: wrong.text}
+		}
+		if act.Failed != nil || act.Call != nil || act.Notify != nil || act.Event != nil || act.Targets != nil {
 			acts = append(acts, act)
 		}
 	}

@@ -104,6 +104,9 @@ type Act struct {
 	Notify  *Notify
 	Event   *Event
 	Targets *Targets
+	// Failed means that the call or request could not be evaluated, although it could when the step
+	// started. The step fails with this error unless the call or request is already in flight.
+	Failed *job.RunError
 }
 
 // Targets are the agents to which the items of a step are bound. The engine cancels the job of one that stays
