@@ -75,7 +75,7 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 	}
 	read, problems := workflow.Parse(row.Source, d.options)
 	if read == nil {
-		return nil, job.Errorf(job.Unavailable, "definition_unreadable", "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
+		return nil, job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,11 +6,16 @@ import (
 )
 
 type metrics struct {
-	turns prometheus.Counter
+	turns   prometheus.Counter
+	aborted prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
-	return &metrics{turns: promauto.With(r).NewCounter(prometheus.CounterOpts{
-		Name: "orrery_runs_turns_total", Help: "Turns of runs of workflows that this node has recorded as the leader.",
-	})}
+	counter := func(name, help string) prometheus.Counter {
+		return promauto.With(r).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	return &metrics{
+		turns:   counter("orrery_runs_turns_total", "Turns of runs of workflows that this node has recorded as the leader."),
+		aborted: counter("orrery_runs_aborted_total", "Runs that failed because their next transition could not be computed or recorded."),
+	}
 }

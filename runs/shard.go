@@ -33,6 +33,8 @@ type shard struct {
 	// memories are of runs that were looked at lately, and kept is how large they are together; the goroutine's.
 	memories map[job.ID]*workflow.Memory
 	kept     int
+	// panics counts the consecutive panics of each run; the goroutine's.
+	panics map[job.ID]int
 	// paced is when the items that were begun would all have been at itemPace; the goroutine's.
 	paced time.Time
 }
@@ -40,7 +42,7 @@ type shard struct {
 func newShard() *shard {
 	return &shard{
 		waiting: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), adopted: make(map[job.ID]struct{}),
-		resting: make(map[job.ID]struct{}), memories: make(map[job.ID]*workflow.Memory),
+		resting: make(map[job.ID]struct{}), memories: make(map[job.ID]*workflow.Memory), panics: make(map[job.ID]int),
 	}
 }
 

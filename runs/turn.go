@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"runtime/debug"
@@ -33,10 +34,11 @@ func (t *term) turns(ctx context.Context, s *shard) error {
 	}
 }
 
-// advance has runs go on. False means that nobody knows what became of it.
+// advance computes and commits the next transition of each run. It returns false if the outcome
+// of a proposal is unknown.
 func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
-	var items []command.Item
-	var made []*turn
+	var batch []*turn
+	size := 0
 	for _, id := range ids {
 		if s.rests(id) {
 			continue
@@ -46,33 +48,67 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
 			t.lookLater(id)
-		case x != nil:
-			made = append(made, x)
-			items = append(items, x.item())
+		case err == nil && x != nil:
+			batch, size = append(batch, x), size+x.command.Msgsize()
+		}
+		if size > batchBytes {
+			if !t.commit(ctx, s, batch) {
+				return false
+			}
+			batch, size = nil, 0
 		}
 	}
-	if len(items) == 0 {
+	return t.commit(ctx, s, batch)
+}
+
+// commit proposes transitions. It returns false if the outcome is unknown.
+func (t *term) commit(ctx context.Context, s *shard, batch []*turn) bool {
+	if len(batch) == 0 {
 		return true
+	}
+	items := make([]command.Item, len(batch))
+	for i, x := range batch {
+		items[i] = x.item()
 	}
 	results, err := t.Propose(ctx, items...)
 	if err != nil {
 		return ctx.Err() != nil
 	}
-	for i, x := range made {
-		if r := &results[i]; r.Err != nil {
-			if r.Err.Code != "run_advanced" && r.Err.Code != "run_not_found" {
-				t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.run.ID), obs.Err(r.Err))
-				t.lookLater(x.run.ID)
-				continue
+	var aborts []*turn
+	for i, x := range batch {
+		err := results[i].Error()
+		switch e := results[i].Err; {
+		case e == nil:
+			t.makeWay(s, x)
+			t.metrics.turns.Inc()
+			t.report(ctx, x)
+			t.recorded(ctx, x)
+			if len(x.next.Inbox) > 0 {
+				s.add(x.run.ID) // see inboxBytes
 			}
+			continue
+		case e.Code == "run_advanced", e.Code == "run_not_found":
 			s.add(x.run.ID) // it is another one now
 			continue
+		case leader.Permanent(e) && !x.aborts:
+			var abort *turn
+			if abort, err = t.abort(ctx, x.run, e); err == nil {
+				aborts = append(aborts, abort)
+				continue
+			}
 		}
-		t.makeWay(s, x)
-		t.metrics.turns.Inc()
-		t.recorded(ctx, x)
+		t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.run.ID), obs.Err(err))
+		t.lookLater(x.run.ID)
 	}
-	return true
+	return t.commit(ctx, s, aborts)
+}
+
+// report logs and counts the failures in a committed transition that operators should know about.
+func (t *term) report(ctx context.Context, x *turn) {
+	if x.aborts && x.command.Change.Ended {
+		t.metrics.aborted.Inc()
+		t.log.ErrorContext(ctx, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
+	}
 }
 
 // turn is a turn with the command that records it.
@@ -81,6 +117,8 @@ type turn struct {
 	next    *job.Run // as the turn leaves it, without the ids of what it begins
 	acts    []workflow.Act
 	command *command.AdvanceRun
+	// aborts is set if the transition fails the run because of a permanent error.
+	aborts bool
 }
 
 func (x *turn) item() command.Item {
@@ -119,6 +157,9 @@ func (t *term) decide(ctx context.Context, s *shard, id job.ID) (x *turn, err er
 	if x, err = t.turnOf(ctx, r, &world{term: t, ctx: ctx, memory: memory, run: r, now: now}); x != nil && !x.next.State.Ended() {
 		s.keep(id, memory)
 	}
+	if s.panicsRepeatedly(id, err) || permanent(err) {
+		return t.abort(ctx, r, err)
+	}
 	return x, err
 }
 
@@ -140,29 +181,52 @@ func (t *term) adopted(ctx context.Context, r *job.Run, now job.Time) error {
 func (t *term) turnOf(ctx context.Context, r *job.Run, w *world) (x *turn, err error) {
 	defer func() {
 		if p := recover(); p != nil { // of one run; the others go on
-			x, err = nil, fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+			t.log.ErrorContext(ctx, "transition of a run panicked", obs.RunID(r.ID), obs.Err(fmt.Errorf("%v\n%s", p, debug.Stack())))
+			x, err = nil, errPanicked
 		}
 	}()
 	d, err := t.Definitions.OfRun(ctx, r)
-	if job.KindOf(err) == job.NotFound {
-		return t.broken(r, err), nil
-	}
 	if err != nil {
-		return nil, err // the next leader may be able to read it
+		return nil, err
 	}
-	what := workflow.Advance(d, r, w)
+	// Defaults are added to jobs and inputs after Advance has counted their size. If that makes the
+	// transition too large, compute it again with fewer starts.
+	for starts := workflow.MaxStarts; ; {
+		x, err = t.transition(ctx, d, w, starts)
+		over, ok := errors.AsType[*overBudget](err)
+		if !ok || w.quick {
+			return x, err
+		}
+		if starts == 1 {
+			return nil, errTooLarge
+		}
+		starts = max(1, min(over.fit, starts/2))
+	}
+}
+
+// transition computes the next transition of w.run with a limited number of starts. It returns nil
+// if nothing changes.
+func (t *term) transition(ctx context.Context, d *workflow.Definition, w *world, starts int) (*turn, error) {
+	r := w.run
+	what := workflow.AdvanceUpTo(d, withInboxPrefix(r), w, starts)
 	if w.fault != nil {
 		return nil, w.fault
 	}
 	next := r.After(&what.RunTurn)
-	x = &turn{run: r, next: next, acts: d.Acts(next, w)}
+	x := &turn{run: r, next: next, acts: d.Acts(next, w)}
 	what.Head.Acts = len(x.acts) > 0
 	if idle(r, what) {
 		return nil, nil //nolint:nilnil // nothing has changed
 	}
-	err = t.commands(ctx, x, what, w)
+	limit := sizeLimitFor(w, starts)
+	if err := t.commands(ctx, x, what, w, limit); err != nil {
+		return nil, err
+	}
+	if x.command.Msgsize() > limit.total {
+		return nil, &overBudget{}
+	}
 	t.noteOther(x, w.now)
-	return x, err
+	return x, nil
 }
 
 // idle reports whether a turn changes nothing.
@@ -171,19 +235,8 @@ func idle(r *job.Run, t *workflow.Turn) bool {
 		reflect.DeepEqual(t.Head, r.RunHead)
 }
 
-// broken ends a run whose definition is there no more. One that was to go on ends again: its parent waits for that.
-func (t *term) broken(r *job.Run, err error) *turn {
-	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}}
-	if h := &c.Change.Head; !h.State.Ended() || r.Told(job.RunUndo) || r.Told(job.RunRetry) {
-		h.State, h.Outcome, h.EndedAt, h.Acts = job.RunFailed, job.RunFailed, t.wall(), false
-		h.Error = &job.RunError{Kind: "definition", Message: err.Error()}
-		c.Change.Ended = true
-	}
-	return &turn{run: r, next: r.After(&c.Change), command: c}
-}
-
 // commands makes the command of a turn.
-func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *world) error {
+func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *world, limit sizeLimit) error {
 	r := x.run
 	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: what.RunTurn}
 	x.command = c
@@ -199,6 +252,9 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 			continue
 		}
 		c.Jobs = append(c.Jobs, command.Submit{Spec: *spec, Of: &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}})
+		if err := limit.spend(c.Jobs[len(c.Jobs)-1].Msgsize()); err != nil {
+			return err
+		}
 	}
 	for i := range what.Runs {
 		child := &what.Runs[i]
@@ -208,6 +264,9 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 			continue
 		}
 		c.Runs = append(c.Runs, *spec)
+		if err := limit.spend(spec.Msgsize()); err != nil {
+			return err
+		}
 		if child.Detached {
 			c.Ended = append(c.Ended, job.RunMessage{Word: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
 		}

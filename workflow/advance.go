@@ -6,10 +6,14 @@ import (
 
 // Advance returns what comes next for a run that was told something, that has begun, or whose Wake has
 // come. It takes all messages that are there. A turn that changes nothing is one, too: it takes them.
-func Advance(d *Definition, r *job.Run, w World) *Turn {
+func Advance(d *Definition, r *job.Run, w World) *Turn { return AdvanceUpTo(d, r, w, MaxStarts) }
+
+// AdvanceUpTo is like Advance, but leaves further steps and items to the next transition once it has
+// started the given number of jobs and runs, which must be positive.
+func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 	t := &turn{
 		view: viewOf(d, r, w), clock: w.Now(), own: make([]bool, len(d.steps)), closed: make([]bool, len(d.steps)),
-		bytes: turnBytes, left: turnMost,
+		bytes: turnBytes, left: starts,
 		out: &Turn{RunTurn: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}},
 	}
 	t.head = &t.out.Head

@@ -12,7 +12,8 @@ const expressionKind = "expression"
 // Bounds of what one turn begins, so that what is recorded of it stays small; the next turn begins at once.
 const (
 	turnBytes = 256 << 10
-	turnMost  = 1000
+	// MaxStarts is how many jobs and runs Advance starts in one transition.
+	MaxStarts = 1000
 )
 
 // turn is a turn while it is made.

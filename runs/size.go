@@ -1,0 +1,71 @@
+package runs
+
+import "github.com/orrery-io/orrery/job"
+
+// Size limits of transitions, in encoded bytes.
+const (
+	// maxTransitionBytes is the hard limit. A run whose transition cannot be split to fit is aborted.
+	maxTransitionBytes = 32 << 20
+	// startBytes limits the jobs and runs that one transition starts, and inboxBytes the messages
+	// that it consumes. The rest is left to the next transition.
+	startBytes = 4 << 20
+	inboxBytes = 4 << 20
+	// preparedBytes limits a transition that Prepare adds to an entry that has already been sized.
+	preparedBytes = 1 << 20
+	// batchBytes is the size at which a shard proposes the transitions that it has computed.
+	batchBytes = 4 << 20
+)
+
+// messageOverhead estimates what consuming a message adds to a transition, apart from its payload.
+const messageOverhead = 512
+
+// sizeLimit tracks the size of one transition.
+type sizeLimit struct {
+	total   int // limit of the whole command
+	left    int // bytes left for jobs and runs
+	started int
+}
+
+func sizeLimitFor(w *world, starts int) sizeLimit {
+	switch {
+	case w.quick:
+		return sizeLimit{total: preparedBytes, left: preparedBytes}
+	case starts == 1: // it cannot be split further
+		return sizeLimit{total: maxTransitionBytes, left: maxTransitionBytes}
+	default:
+		return sizeLimit{total: maxTransitionBytes, left: startBytes}
+	}
+}
+
+// spend accounts for one job or run.
+func (b *sizeLimit) spend(size int) error {
+	if b.left -= size; b.left < 0 {
+		return &overBudget{fit: b.started}
+	}
+	b.started++
+	return nil
+}
+
+// overBudget reports that a transition exceeded its budget after fit jobs and runs.
+type overBudget struct{ fit int }
+
+// Error implements error.
+func (*overBudget) Error() string { return "the transition exceeds its size budget" }
+
+// withInboxPrefix returns r with only the messages that fit into one transition. A run that waits
+// for admission keeps all of them, because the last one may admit it.
+func withInboxPrefix(r *job.Run) *job.Run {
+	if r.State == job.RunPending || r.State.Ended() {
+		return r
+	}
+	size := 0
+	for i := range r.Inbox {
+		if size > inboxBytes {
+			prefix := *r
+			prefix.Inbox = r.Inbox[:i]
+			return &prefix
+		}
+		size += len(r.Inbox[i].Payload) + messageOverhead
+	}
+	return r
+}
