@@ -45,13 +45,15 @@ UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 
 	// The recorded time goes on from the later one, but not from one that the clock has
 	// not reached: a clock that was set forward and back is forgotten with a restore.
 	// The jobs that were submitted since the backup are gone, but their ids are not
-	// given again; whoever follows the events learns that some are missing.
+	// given again; whoever follows the events learns that some are missing. The backup's events
+	// stay in the table until the next trim, for triggers that had not processed them: see
+	// SubscribeStored.
 	sqlUseBackup = `DROP TABLE backup;
-DELETE FROM feed;
+DELETE FROM feed WHERE idx >= ?1;
 UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker_term = ?2, conf_index = ?3, conf = ?4, marker_conf_index = ?3, marker_conf = ?4,
 	cluster_id = CASE ?5 WHEN '' THEN cluster_id ELSE ?5 END,
 	last_id = max(last_id, ?6), last_chunk = max(last_chunk, ?7), last_time = min(max(last_time, ?8), ?9),
-	feed_trimmed = ?1, feed_bytes = 0`
+	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
 )
 
 // backupRoom is how much room must be left after a backup, in bytes.

@@ -175,6 +175,7 @@ type Subscription struct {
 	light  bool
 	copies []job.Event // what a light one gave last
 	only   typeSet
+	stored bool // see SubscribeStored
 }
 
 // Subscribe returns a subscription to all events after the given one. The zero
@@ -197,6 +198,13 @@ func (m *Machine) SubscribeTo(after job.EventID, types ...job.EventType) *Subscr
 	return &Subscription{m: m, cursor: after, only: typesOf(types)}
 }
 
+// SubscribeStored is like SubscribeTo, but also returns trimmed events that are still stored. A
+// restore hides the backup's events from clients. Triggers and waiting steps must still process
+// them, because the restored state includes the jobs and runs that those events describe.
+func (m *Machine) SubscribeStored(after job.EventID, types ...job.EventType) *Subscription {
+	return &Subscription{m: m, cursor: after, only: typesOf(types), stored: true}
+}
+
 // Cursor is the id after which Next goes on.
 func (s *Subscription) Cursor() job.EventID { return s.cursor }
 
@@ -214,7 +222,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 			return nil, context.Cause(ctx)
 		}
 		arrival := s.m.ring.arrival.wait()
-		if trimmed := s.m.trimmed.Load(); trimmed > 0 && s.cursor.Less(endOf(trimmed)) {
+		if trimmed := s.m.trimmed.Load(); !s.stored && s.behind(trimmed) {
 			return nil, errTrimmed(s.cursor, trimmed)
 		}
 		most := nextEvents
@@ -224,7 +232,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		events, base, ok := s.fromRing(most)
 		if !ok {
 			var err error
-			if events, err = s.m.storedEvents(ctx, s.cursor, base, most); err != nil {
+			if events, err = s.fromStore(ctx, base, most); err != nil {
 				return nil, err
 			}
 			if len(events) == 0 {
@@ -257,6 +265,28 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		case <-arrival:
 		}
 	}
+}
+
+// behind reports whether the cursor is before the end of the trimmed events.
+func (s *Subscription) behind(trimmed uint64) bool {
+	return trimmed > 0 && s.cursor.Less(endOf(trimmed))
+}
+
+// fromStore reads the next events from SQLite, up to entry last.
+func (s *Subscription) fromStore(ctx context.Context, last uint64, most int) ([]job.Event, error) {
+	events, err := s.m.storedEvents(ctx, s.cursor, last, most)
+	// Check after reading, because a flush may delete trimmed events at any time. It deletes all of
+	// them together. Trimmed events that cannot be read count as deleted.
+	if trimmed := s.m.trimmed.Load(); s.behind(trimmed) {
+		kept := false
+		if err == nil {
+			kept, err = s.m.storesEventsThrough(ctx, trimmed)
+		}
+		if !kept && ctx.Err() == nil {
+			return nil, errTrimmed(s.cursor, trimmed)
+		}
+	}
+	return events, err
 }
 
 func (s *Subscription) fromRing(most int) (events []job.Event, base uint64, ok bool) {

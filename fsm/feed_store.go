@@ -3,6 +3,7 @@ package fsm
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/orrery-io/orrery/internal/obs"
@@ -12,6 +13,7 @@ import (
 const (
 	sqlReadFeed = "SELECT idx, doc FROM feed WHERE idx >= ? AND idx <= ? ORDER BY idx"
 	sqlFeedSize = "SELECT idx, length(doc) FROM feed ORDER BY idx LIMIT 10000"
+	sqlFeedHas  = "SELECT idx FROM feed WHERE idx <= ? LIMIT 1"
 	sqlFeedSum  = "SELECT coalesce(sum(length(doc)), 0) FROM feed WHERE idx <= ?"
 )
 
@@ -24,6 +26,15 @@ func (m *Machine) storedEvents(ctx context.Context, cursor job.EventID, last uin
 		return len(events) < most
 	})
 	return events, err
+}
+
+// storesEventsThrough reports whether SQLite has events of an entry up to index.
+func (m *Machine) storesEventsThrough(ctx context.Context, index uint64) (found bool, err error) {
+	err = m.list(ctx, sqlFeedHas, []any{int64(index)}, func(row) (bool, error) { //nolint:gosec // a log index
+		found = true
+		return false, nil
+	})
+	return found, err
 }
 
 // batches reads the stored batches of a range of entries, until f returns false.
@@ -59,6 +70,9 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 	}
 	trail := slices.Compact(slices.Clone(j.Trail))
 	for _, index := range trail {
+		if index <= m.trimmed.Load() {
+			continue
+		}
 		if x := m.ring.at(index); x != nil {
 			pick(x)
 			continue
@@ -71,13 +85,27 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 	return events, nil
 }
 
+// triggerBacklogFactor is how many times its configured size the feed may reach while it keeps
+// events that triggers have not processed.
+const triggerBacklogFactor = 4
+
 // FeedToTrim tells the leader that the stored feed is over its bound, and up to
-// which entry it should be dropped (TrimFeed).
+// which entry it should be dropped (TrimFeed). Events that triggers have not processed are
+// kept, within triggerBacklogFactor.
 func (m *Machine) FeedToTrim() (through uint64, ok bool) {
-	size, limit := m.feedSize.Load(), m.Settings().Settings().FeedSize
-	over := size - limit
+	limit := m.Settings().Settings().FeedSize
+	through = m.feedCut(limit)
+	if seen := m.TriggersSeen(); seen < through {
+		through = max(seen, m.feedCut(triggerBacklogFactor*limit))
+	}
+	return through, through > m.trimmed.Load()
+}
+
+// feedCut returns the entry up to which events must be dropped to fit into limit bytes, or zero.
+func (m *Machine) feedCut(limit int64) (through uint64) {
+	over := m.feedSize.Load() - limit
 	if over <= 0 {
-		return 0, false
+		return 0
 	}
 	over += limit / 16 // so that it is not needed again at once
 	err := m.list(context.Background(), sqlFeedSize, nil, func(r row) (bool, error) {
@@ -91,7 +119,22 @@ func (m *Machine) FeedToTrim() (through uint64, ok bool) {
 	})
 	if err != nil {
 		m.log.Error("cannot read the size of the feed", obs.Err(err))
-		return 0, false
+		return 0
 	}
-	return through, through > m.trimmed.Load()
+	// Restored events already count as trimmed. Only a later cut deletes them.
+	return max(through, m.trimmed.Load()+1)
+}
+
+// TriggersSeen returns the log index up to which the triggers of all workflows have processed the
+// feed, or math.MaxUint64 if no workflow has triggers.
+func (m *Machine) TriggersSeen() uint64 {
+	m.gate.RLock()
+	defer m.gate.RUnlock()
+	seen := uint64(math.MaxUint64)
+	m.state.workflows.Each(func(_ job.Key, w *job.Workflow) {
+		if w.Triggered {
+			seen = min(seen, w.Seen)
+		}
+	})
+	return seen
 }

@@ -8,6 +8,7 @@ import (
 type metrics struct {
 	turns   prometheus.Counter
 	aborted prometheus.Counter
+	triggerGaps prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -17,5 +18,6 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	return &metrics{
 		turns:   counter("orrery_runs_turns_total", "Turns of runs of workflows that this node has recorded as the leader."),
 		aborted: counter("orrery_runs_aborted_total", "Runs that failed because their next transition could not be computed or recorded."),
+		triggerGaps: counter("orrery_runs_trigger_gaps_total", "Times that events were trimmed from the feed before triggers processed them."),
 	}
 }

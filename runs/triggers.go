@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/leader"
@@ -21,7 +21,7 @@ import (
 
 const (
 	// seenEvery is how often that is recorded while there are triggers.
-	seenEvery = 30 * time.Second
+	seenEvery = 10 * time.Second
 	// triggersAgain is how long to wait after something could not be recorded.
 	triggersAgain = time.Second
 	// leastRetention is for how long a run that a trigger has begun is kept, whatever its definition says. Its
@@ -97,31 +97,37 @@ func (t *term) trigger(ctx context.Context, _ uint64) error {
 // followTriggers serves the triggers that there are, and returns when there may be others.
 func (t *term) followTriggers(ctx context.Context) error {
 	list, from, types := t.triggers(ctx)
-	feed := t.Machine.SubscribeTo(job.EventID{Index: from, N: 1<<32 - 1}, types...)
+	feed := t.Machine.SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
+	out := &triggerOutput{term: t}
 	for recorded := time.Now(); ; {
-		events, err := feed.Next(ctx)
-		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "events_trimmed" {
-			t.log.WarnContext(ctx, "events that triggers have not seen are no longer kept", obs.Err(err))
-			feed = t.Machine.SubscribeTo(t.Machine.FirstEvent(), types...)
-			continue
-		}
-		if err != nil {
+		// The position must also advance while no event matches: it holds back trimming.
+		wait, cancel := context.WithTimeout(ctx, seenEvery)
+		events, err := feed.Next(wait)
+		timedOut := wait.Err() != nil
+		cancel()
+		switch {
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // the term is over
+		case fsm.IsTrimmed(err):
+			first := t.Machine.FirstEvent()
+			out.gap(ctx, list, feed.Cursor(), first)
+			feed = t.Machine.SubscribeStored(first, types...)
+		case err != nil && !timedOut:
 			return err
 		}
-		var items []command.Item
-		seen, changed := new(command.SeenEvents), false
+		through, changed := feed.Cursor().Index, false
 		for i := range events {
 			e := &events[i]
-			if changed && e.ID.Index > seen.Through {
+			if changed && e.ID.Index > through {
 				break // the rest is for the new triggers
 			}
-			seen.Through = e.ID.Index
-			changed = changed || slices.Contains(changesTriggers, e.Type)
-			items = append(items, t.triggered(ctx, list, e, seen)...)
+			if !changed && slices.Contains(changesTriggers, e.Type) {
+				through, changed = e.ID.Index, true
+			}
+			t.triggered(ctx, list, e, out)
 		}
-		if len(list) > 0 && (len(items)+len(seen.Faults) > 0 || changed || time.Since(recorded) > seenEvery) {
-			// In two proposals: a node that is short of memory refuses new runs, and would record the rest.
-			if !t.record(ctx, items...) || !t.record(ctx, command.Item{Command: seen}) {
+		if out.dirty || (changed || time.Since(recorded) >= seenEvery) && t.Machine.TriggersSeen() < through {
+			if !out.flush(ctx, through) {
 				return nil
 			}
 			recorded = time.Now()
@@ -132,17 +138,21 @@ func (t *term) followTriggers(ctx context.Context) error {
 	}
 }
 
-// record proposes items that may be repeated until the log has them. It reports false when ctx has ended before.
-func (t *term) record(ctx context.Context, items ...command.Item) bool {
+// record proposes idempotent items until each is applied or rejected for a lasting reason. It
+// returns false if ctx ends first.
+func (t *term) record(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
+	transient := func(r command.Result) bool {
+		return r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
+	}
 	for len(items) > 0 {
-		if _, err := t.Propose(ctx, items...); err == nil {
-			break
+		if results, err := t.Propose(ctx, items...); err == nil && !slices.ContainsFunc(results, transient) {
+			return results, true
 		}
 		if !leader.Sleep(ctx, triggersAgain) {
-			return false
+			return nil, false
 		}
 	}
-	return true
+	return nil, true
 }
 
 // causedBy reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
@@ -184,8 +194,8 @@ func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
 	return err == nil && r.Body != ""
 }
 
-// triggered returns the runs that an event begins, and notes in seen which can't be.
-func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, seen *command.SeenEvents) (items []command.Item) {
+// triggered adds the runs that an event starts to out, or the reasons why they cannot start.
+func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, out *triggerOutput) {
 	var text job.JSON
 	for _, x := range list {
 		namespace, name := x.workflow.Split()
@@ -198,20 +208,18 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, seen
 		if text == nil {
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 		}
-		spec, err := t.because(ctx, namespace, name, x.of, text)
-		if err != nil {
-			seen.Faults = append(seen.Faults, command.TriggerFault{Workflow: x.workflow, Text: fmt.Sprintf("trigger %s, event %s: %s", x.of.Name, e.ID, err)})
-			continue
+		f := firing{workflow: x.workflow, trigger: x.of.Name, event: e.ID}
+		switch spec, err := t.because(ctx, namespace, name, x.of, text); {
+		case err != nil:
+			out.fail(f, err)
+		case spec != nil:
+			spec.Cause = job.RunCause{Kind: "event", Name: x.of.Name, ID: e.ID.String()}
+			out.start(f, &command.StartRun{Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.of.Name + "/" + e.ID.String()})
 		}
-		if spec == nil {
-			continue
+		if out.size > batchBytes && !out.flush(ctx, 0) {
+			return
 		}
-		spec.Cause = job.RunCause{Kind: "event", Name: x.of.Name, ID: e.ID.String()}
-		items = append(items, command.Item{Namespace: namespace, Command: &command.StartRun{
-			Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.of.Name + "/" + e.ID.String(),
-		}})
 	}
-	return items
 }
 
 // because returns what a trigger begins because of an event, nil when it doesn't want it.

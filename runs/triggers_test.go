@@ -1,11 +1,14 @@
 package runs
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -70,5 +73,107 @@ func TestRunWithItemsEndsOnce(t *testing.T) {
 		synctest.Wait()
 		b.start("{}")
 		b.wantDone("[after ]")
+	})
+}
+
+func TestTriggerBacklogSurvivesARestore(t *testing.T) {
+	playOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", true, func(b *bundle) {
+		b.set("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
+		waiter := b.Record(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
+		b.Record(&command.SetQueue{Queue: "processed", Paused: true})
+		b.wantDone("[one ]")
+		b.stop()
+		b.Record(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
+
+		// The second backup is made before any leader has seen the first restore.
+		b.Restore(b.Backup())
+		b.Restore(b.Backup())
+		if _, err := b.Machine.Subscribe(job.EventID{}).Next(b.t.Context()); !fsm.IsTrimmed(err) {
+			b.t.Errorf("a client reads events from before the restore: %v", err)
+		}
+		b.lead()
+		b.wantDone("[one  one ]")
+		b.wantEnd(waiter, job.RunCompleted, "")
+
+		b.stop()
+		b.lead()
+		b.wantDone("[]")
+		if fault := b.Machine.Workflow("w").Fault; fault != "" {
+			b.t.Errorf("trigger error: %s", fault)
+		}
+	})
+}
+
+// growFeed stores about the given number of bytes of events that no trigger matches.
+func (b *bundle) growFeed(size int64) {
+	b.t.Helper()
+	for target, n := b.Machine.Stats().FeedBytes+size, 0; b.Machine.Stats().FeedBytes < target; {
+		commands := make([]command.Command, 500)
+		for i := range commands {
+			n++
+			commands[i] = &command.SetNamespace{Name: "filler", Description: fmt.Sprintf("%0250d", n)}
+		}
+		b.Record(commands...)
+		if err := b.Machine.Flush(b.t.Context()); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}
+
+// trimFeed trims the feed as the retention service does, and returns the feed's size.
+func (b *bundle) trimFeed() int64 {
+	b.t.Helper()
+	if through, ok := b.Machine.FeedToTrim(); ok {
+		b.Record(&command.TrimFeed{Through: through})
+	}
+	if err := b.Machine.Flush(b.t.Context()); err != nil {
+		b.t.Fatal(err)
+	}
+	return b.Machine.Stats().FeedBytes
+}
+
+func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
+	const limit = 1 << 20
+	lagging := func(t *testing.T, f func(b *bundle)) {
+		playOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", false, func(b *bundle) {
+			b.stop()
+			b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
+			f(b)
+		})
+	}
+	for _, restore := range []bool{false, true} {
+		t.Run(fmt.Sprintf("within the backlog limit, restore %t", restore), func(t *testing.T) {
+			lagging(t, func(b *bundle) {
+				b.growFeed(limit + 1)
+				if restore {
+					b.Restore(b.Backup())
+				}
+				b.trimFeed()
+				b.lead()
+				b.wantDone("[one ]")
+
+				b.growFeed(1)
+				time.Sleep(2 * seenEvery)
+				if size := b.trimFeed(); size > limit {
+					b.t.Errorf("the feed still has %d bytes after the trigger caught up", size)
+				}
+			})
+		})
+	}
+	t.Run("beyond the backlog limit", func(t *testing.T) {
+		lagging(t, func(b *bundle) {
+			b.growFeed(4*limit + 1)
+			b.Restore(b.Backup()) // empties the in-memory feed
+			b.growFeed(1)
+			b.growFeed(1) // the newest entry is never trimmed
+			if size := b.trimFeed(); size > 4*limit {
+				b.t.Errorf("the feed has %d bytes", size)
+			}
+			b.lead()
+			b.wantDone("[]")
+			if fault := b.Machine.Workflow("w").Fault; !strings.Contains(fault, "missed events") {
+				b.t.Errorf("trigger error = %q", fault)
+			}
+		})
 	})
 }

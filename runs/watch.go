@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
@@ -149,12 +149,12 @@ func (t *term) listen(ctx context.Context, _ uint64) error {
 			at = t.Machine.LastEvent()
 			continue
 		}
-		feed := t.Machine.SubscribeTo(at, types...)
+		feed := t.Machine.SubscribeStored(at, types...)
 		for {
 			events, err := feed.Next(until)
 			if err != nil {
 				if until.Err() == nil {
-					if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "events_trimmed" {
+					if !fsm.IsTrimmed(err) {
 						return err
 					}
 					t.log.WarnContext(ctx, "events that runs wait for are no longer kept; what came before is not seen", obs.Err(err))
@@ -196,7 +196,7 @@ func (t *term) heard(ctx context.Context, e *job.Event) {
 	}
 	// In parts, so that an event for which many wait does not fill the log ahead of everybody else.
 	for part := range slices.Chunk(items, turnsAtOnce) {
-		if !t.record(ctx, part...) {
+		if _, ok := t.record(ctx, part...); !ok {
 			return
 		}
 	}
