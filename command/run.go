@@ -45,6 +45,11 @@ type StartRun struct {
 	// IdempotencyKey makes a repeated one return the first run, BodyHash tells others apart.
 	IdempotencyKey string `msg:"k,omitempty"`
 	BodyHash       []byte `msg:"h,omitempty"`
+	// Origin is the run whose event, or whose job's event, triggered this one. The new run joins its
+	// chain. It is zero if no run caused the event.
+	Origin job.ID `msg:"o,omitempty"`
+	// AfterFault is as in job.RunChain.
+	AfterFault bool `msg:"af,omitempty"`
 	// First is its first turn, without the id that it gets; nil leaves that to another entry.
 	First *AdvanceRun `msg:"f,omitempty"`
 }
@@ -123,6 +128,8 @@ type SeenEvents struct {
 type TriggerFault struct {
 	Workflow job.Key `msg:"w"`
 	Text     string  `msg:"t"`
+	// Quiet records the error without an event. See job.RunChain.AfterFault.
+	Quiet bool `msg:"q,omitempty"`
 }
 
 // Kind implements Command.

@@ -616,13 +616,31 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Faults)))
 			for za0001 := range z.Faults {
-				// map header, size 2
-				// string "w"
-				o = append(o, 0x82, 0xa1, 0x77)
-				o = msgp.AppendString(o, string(z.Faults[za0001].Workflow))
-				// string "t"
-				o = append(o, 0xa1, 0x74)
-				o = msgp.AppendString(o, z.Faults[za0001].Text)
+				// check for omitted fields
+				zb0002Len := uint32(3)
+				var zb0002Mask uint8 /* 3 bits */
+				_ = zb0002Mask
+				if z.Faults[za0001].Quiet == false {
+					zb0002Len--
+					zb0002Mask |= 0x4
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					// string "w"
+					o = append(o, 0xa1, 0x77)
+					o = msgp.AppendString(o, string(z.Faults[za0001].Workflow))
+					// string "t"
+					o = append(o, 0xa1, 0x74)
+					o = msgp.AppendString(o, z.Faults[za0001].Text)
+					if (zb0002Mask & 0x4) == 0 { // if not omitted
+						// string "q"
+						o = append(o, 0xa1, 0x71)
+						o = msgp.AppendBool(o, z.Faults[za0001].Quiet)
+					}
+				}
 			}
 		}
 	}
@@ -696,6 +714,12 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "Faults", za0001, "Text")
 							return
 						}
+					case "q":
+						z.Faults[za0001].Quiet, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Faults", za0001, "Quiet")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -721,7 +745,7 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *SeenEvents) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Faults {
-		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.Faults[za0001].Workflow)) + 2 + msgp.StringPrefixSize + len(z.Faults[za0001].Text)
+		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.Faults[za0001].Workflow)) + 2 + msgp.StringPrefixSize + len(z.Faults[za0001].Text) + 2 + msgp.BoolSize
 	}
 	return
 }
@@ -843,8 +867,8 @@ func (z *SetWorkflow) Msgsize() (s int) {
 func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.IdempotencyKey == "" {
 		zb0001Len--
@@ -854,9 +878,17 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.First == nil {
+	if z.Origin == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.AfterFault == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.First == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -881,6 +913,16 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBytes(o, z.BodyHash)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendInt64(o, int64(z.Origin))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendBool(o, z.AfterFault)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			if z.First == nil {
@@ -933,6 +975,22 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "BodyHash")
 				return
 			}
+		case "o":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Origin")
+					return
+				}
+				z.Origin = job.ID(zb0002)
+			}
+		case "af":
+			z.AfterFault, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AfterFault")
+				return
+			}
 		case "f":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -964,7 +1022,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StartRun) Msgsize() (s int) {
-	s = 1 + 2 + z.Spec.Msgsize() + 2 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 2 + msgp.BytesPrefixSize + len(z.BodyHash) + 2
+	s = 1 + 2 + z.Spec.Msgsize() + 2 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 2 + msgp.BytesPrefixSize + len(z.BodyHash) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2
 	if z.First == nil {
 		s += msgp.NilSize
 	} else {
@@ -1045,13 +1103,31 @@ func (z *TellRun) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z TriggerFault) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "w"
-	o = append(o, 0x82, 0xa1, 0x77)
-	o = msgp.AppendString(o, string(z.Workflow))
-	// string "t"
-	o = append(o, 0xa1, 0x74)
-	o = msgp.AppendString(o, z.Text)
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Quiet == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "w"
+		o = append(o, 0xa1, 0x77)
+		o = msgp.AppendString(o, string(z.Workflow))
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendString(o, z.Text)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "q"
+			o = append(o, 0xa1, 0x71)
+			o = msgp.AppendBool(o, z.Quiet)
+		}
+	}
 	return
 }
 
@@ -1089,6 +1165,12 @@ func (z *TriggerFault) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Text")
 				return
 			}
+		case "q":
+			z.Quiet, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Quiet")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1103,6 +1185,6 @@ func (z *TriggerFault) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z TriggerFault) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Workflow)) + 2 + msgp.StringPrefixSize + len(z.Text)
+	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Workflow)) + 2 + msgp.StringPrefixSize + len(z.Text) + 2 + msgp.BoolSize
 	return
 }

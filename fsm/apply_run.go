@@ -56,7 +56,12 @@ func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
 	if w == nil || c.Spec.Version > w.Version {
 		return refuse(ErrNoWorkflow(c.Spec.Workflow))
 	}
+	link, err := a.joinChain(c)
+	if err != nil {
+		return err
+	}
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
+	run.Chain = link
 	if c.IdempotencyKey != "" {
 		a.keys.Put(key, &keyRow{Job: run.ID, Hash: c.BodyHash})
 	}
@@ -134,6 +139,7 @@ func (a *apply) storeRun(old, next *job.Run) {
 	if run.Cause.Kind == causeSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
 		a.openOf(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
 	}
+	a.countOpenInChain(old, next)
 	switch {
 	case next == nil:
 		a.runs.Remove(old.ID)
@@ -218,18 +224,21 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	for i := range c.StopRuns {
 		a.does(next, c.StopRuns[i].Of, 0, c.StopRuns[i].Run)
 	}
-	for i := range c.Runs {
-		run := a.newRun(&c.Runs[i], "")
-		a.storeRun(nil, run)
-		a.emitRun(job.RunSubmitted, run, run.Workflow)
-		a.does(next, run.Parent, 0, run.ID)
+	chain, children, ended, err := a.newChildren(next, c)
+	if err != nil {
+		return err
 	}
-	for i := range c.Ended {
-		a.does(next, &job.StepRef{Run: next.ID, Step: c.Ended[i].Step, Item: c.Ended[i].Item}, 0, 0)
+	for i := range ended {
+		a.does(next, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
 	}
+	// Store the run first: it may be the root of the chain, whose totals the children change.
 	a.storeRun(old, next)
-	for i := range c.Ended {
-		if err := a.inform(next.ID, &c.Ended[i], stepText(&c.Ended[i])); err != nil {
+	for _, child := range children {
+		a.storeRun(nil, child)
+	}
+	a.saveChain(chain)
+	for i := range ended {
+		if err := a.inform(next.ID, &ended[i], stepText(&ended[i])); err != nil {
 			return err
 		}
 	}
@@ -347,7 +356,7 @@ func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 		if run == nil || !c.Anywhere && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.Anywhere && !a.hasNamespace(run.Namespace); !orphan && !run.State.Ended() {
+		if orphan := c.Anywhere && !a.hasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.Caused != nil && run.Caused.Open > 0) {
 			continue
 		}
 		if run.Parent != nil {

@@ -113,7 +113,9 @@ func (a *apply) seenEvents(c *command.SeenEvents) error {
 		next := new(*w)
 		next.Fault, next.FaultAt = detail(x.Text), a.now
 		a.workflows.Put(next.Key(), next)
-		a.emit(job.WorkflowUntriggered, next.Key(), x.Text)
+		if !x.Quiet {
+			a.emit(job.WorkflowUntriggered, next.Key(), x.Text)
+		}
 	}
 	return nil
 }

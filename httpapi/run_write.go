@@ -227,6 +227,10 @@ func (a *API) deleteRun(w *response, r *http.Request, _ *query) error {
 			return job.Errorf(job.Conflict, "run_needed", "run %d does a step of run %d, which may still ask it to undo that", id, run.Parent.Run).
 				WithHint("delete run %d first", run.Parent.Run)
 		}
+		if run.State.Ended() && run.Caused != nil && run.Caused.Open > 0 {
+			return job.Errorf(job.Conflict, "run_needed", "run %d caused %d runs that have not ended", id, run.Caused.Open).
+				WithHint("wait for those runs, or cancel them first")
+		}
 		return job.Errorf(job.Conflict, "run_not_ended", "run %d is %s", id, run.State).WithHint("wait for its end, or cancel it first")
 	}
 	w.WriteHeader(http.StatusNoContent)

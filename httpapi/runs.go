@@ -343,7 +343,7 @@ func runDocs() fieldDocs {
 			"times": "How often it was begun.", "started_at": "When it began.", "ended_at": "When it ended.", "until": "When it goes on or times out.", "output": "What it hands on.",
 			"error": "Why it did not complete.", "reason": "Why it was skipped, or what it waits for.", "items": "How far it is with its items.", "votes": "The answers to an approval.", "steps": "What its job has done in steps of its code, without results, and what it waits for between them.",
 		},
-		"RunCause": {"kind": "schedule, event, webhook or run.", "name": "That of the schedule or the trigger.", "id": "Which tick, event or delivery it was."},
+		"RunCause": {"kind": "schedule, event, webhook or run.", "name": "The name of the schedule or trigger, or the ID of the step.", "id": "Which tick, event or delivery it was."},
 		"StepRef":  {"run": "The run.", "step": "The step.", "item": "The item, from 1; absent when it has none."},
 		"RunError": {"step": "The step that failed.", "item": "Its item.", "kind": "A word for programs.", "message": "For people."},
 		"Loop":     {"total": "How many items there are.", "running": "Being done.", "completed": "Have completed.", "failed": "Have not.", "targets": "The items, when they were looked up at the start."},

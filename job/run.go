@@ -24,6 +24,45 @@ const (
 	MaxRunDepth = 16
 )
 
+// Limits of a chain: a root run and all runs that it causes, directly or indirectly, through steps
+// or through triggers on the events of its runs and jobs.
+const (
+	// MaxChainDepth is the number of causal links between the root and a run.
+	MaxChainDepth = 100
+	// MaxChainRecursion is the number of runs whose workflow is already among their own causes.
+	MaxChainRecursion = 1000
+	// MaxChainRuns is the number of runs of any kind.
+	MaxChainRuns = 1_000_000
+	// ChainRestartAfter is how long a root run must have been running before it can start one
+	// successor of the same workflow as the root of a new chain. This permits slow, endless loops.
+	ChainRestartAfter = Minute
+)
+
+// CodeChainLimit is the Error.Code and RunError.Kind of a run that a chain limit kept from starting.
+const CodeChainLimit = "chain_limit"
+
+// RunChain is the position of a run in its chain. It never changes.
+type RunChain struct {
+	// Root is the first run of the chain, and Depth the distance to it. Both are zero for a root.
+	Root  ID  `msg:"r,omitempty"`
+	Depth int `msg:"d,omitempty"`
+	// Workflows are the distinct workflows of the runs that caused this one.
+	Workflows []string `msg:"w,omitempty"`
+	// AfterFault is set if a workflow.untriggered event started the chain. Trigger errors in such a
+	// chain emit no further event, because that event would start another chain.
+	AfterFault bool `msg:"f,omitempty"`
+}
+
+// ChainTotals counts the runs of a chain, except its root.
+type ChainTotals struct {
+	// Runs and Recursive are compared with MaxChainRuns and MaxChainRecursion.
+	Runs      int64 `msg:"n,omitempty"`
+	Recursive int64 `msg:"r,omitempty"`
+	// Open counts the runs without a parent that have not ended. The root is not deleted while there
+	// are any, because that would reset the totals.
+	Open int64 `msg:"o,omitempty"`
+}
+
 // RunState is where a run stands.
 type RunState uint8
 
@@ -90,6 +129,10 @@ type Run struct {
 	// Inbox is what the run has been told since its last turn, oldest first.
 	Inbox []RunMessage `json:"-" msg:"in,omitempty"`
 
+	// Chain is set if another run caused this one. Caused is set on the root of a chain.
+	Chain  *RunChain    `json:"-" msg:"ch,omitempty"`
+	Caused *ChainTotals `json:"-" msg:"cd,omitempty"`
+
 	// CreatedAt and the other times are the leader's clock. CreatedBy is the name of the token with
 	// which it was begun; "" for none.
 	CreatedAt Time   `json:"created_at" msg:"ca"`
@@ -134,7 +177,7 @@ type RunSpec struct {
 type RunCause struct {
 	// Kind is "schedule", "event", "webhook" or "run"; "" is somebody who asked for it.
 	Kind string `json:"kind,omitempty" msg:"k,omitempty"`
-	// Name is that of the schedule or the trigger.
+	// Name is that of the schedule or the trigger, or the ID of the step.
 	Name string `json:"name,omitempty" msg:"n,omitempty"`
 	// ID is what exactly: the planned time of a tick, the event, the delivery.
 	ID string `json:"id,omitempty" msg:"i,omitempty"`

@@ -7,6 +7,103 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
+func (z ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Runs == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Recursive == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Open == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "n"
+			o = append(o, 0xa1, 0x6e)
+			o = msgp.AppendInt64(o, z.Runs)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendInt64(o, z.Recursive)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendInt64(o, z.Open)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *ChainTotals) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "n":
+			z.Runs, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Runs")
+				return
+			}
+		case "r":
+			z.Recursive, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Recursive")
+				return
+			}
+		case "o":
+			z.Open, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Open")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z ChainTotals) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *ItemList) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2
@@ -98,7 +195,7 @@ func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Targets == nil {
+	if len(z.Targets) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -230,8 +327,8 @@ func (z *Loop) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -241,21 +338,29 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Steps == nil {
+	if len(z.Steps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Inbox == nil {
+	if len(z.Inbox) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.CreatedBy == "" {
+	if z.Chain == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Caused == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
 	if z.IdempotencyKey == "" {
 		zb0001Len--
-		zb0001Mask |= 0x200
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -313,15 +418,73 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "ch"
+			o = append(o, 0xa2, 0x63, 0x68)
+			if z.Chain == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Chain.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Chain")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "cd"
+			o = append(o, 0xa2, 0x63, 0x64)
+			if z.Caused == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0002Len := uint32(3)
+				var zb0002Mask uint8 /* 3 bits */
+				_ = zb0002Mask
+				if z.Caused.Runs == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x1
+				}
+				if z.Caused.Recursive == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				if z.Caused.Open == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x4
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					if (zb0002Mask & 0x1) == 0 { // if not omitted
+						// string "n"
+						o = append(o, 0xa1, 0x6e)
+						o = msgp.AppendInt64(o, z.Caused.Runs)
+					}
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "r"
+						o = append(o, 0xa1, 0x72)
+						o = msgp.AppendInt64(o, z.Caused.Recursive)
+					}
+					if (zb0002Mask & 0x4) == 0 { // if not omitted
+						// string "o"
+						o = append(o, 0xa1, 0x6f)
+						o = msgp.AppendInt64(o, z.Caused.Open)
+					}
+				}
+			}
+		}
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -420,15 +583,84 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ch":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Chain = nil
+			} else {
+				if z.Chain == nil {
+					z.Chain = new(RunChain)
+				}
+				bts, err = z.Chain.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Chain")
+					return
+				}
+			}
+		case "cd":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Caused = nil
+			} else {
+				if z.Caused == nil {
+					z.Caused = new(ChainTotals)
+				}
+				var zb0005 uint32
+				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Caused")
+					return
+				}
+				for zb0005 > 0 {
+					zb0005--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Caused")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "n":
+						z.Caused.Runs, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Caused", "Runs")
+							return
+						}
+					case "r":
+						z.Caused.Recursive, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Caused", "Recursive")
+							return
+						}
+					case "o":
+						z.Caused.Open, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Caused", "Open")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Caused")
+							return
+						}
+					}
+				}
+			}
 		case "ca":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CreatedAt")
 					return
 				}
-				z.CreatedAt = Time(zb0005)
+				z.CreatedAt = Time(zb0006)
 			}
 		case "cb":
 			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -463,6 +695,18 @@ func (z *Run) Msgsize() (s int) {
 	s += 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Inbox {
 		s += z.Inbox[za0002].Msgsize()
+	}
+	s += 3
+	if z.Chain == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Chain.Msgsize()
+	}
+	s += 3
+	if z.Caused == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
 	return
@@ -562,6 +806,142 @@ func (z *RunCause) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RunCause) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.ID)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *RunChain) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.Root == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Depth == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if len(z.Workflows) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.AfterFault == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendInt64(o, int64(z.Root))
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendInt(o, z.Depth)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Workflows)))
+			for za0001 := range z.Workflows {
+				o = msgp.AppendString(o, z.Workflows[za0001])
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendBool(o, z.AfterFault)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RunChain) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "r":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Root")
+					return
+				}
+				z.Root = ID(zb0002)
+			}
+		case "d":
+			z.Depth, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Depth")
+				return
+			}
+		case "w":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Workflows")
+				return
+			}
+			if cap(z.Workflows) >= int(zb0003) {
+				z.Workflows = (z.Workflows)[:zb0003]
+			} else {
+				z.Workflows = make([]string, zb0003)
+			}
+			for za0001 := range z.Workflows {
+				z.Workflows[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Workflows", za0001)
+					return
+				}
+			}
+		case "f":
+			z.AfterFault, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AfterFault")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *RunChain) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Workflows {
+		s += msgp.StringPrefixSize + len(z.Workflows[za0001])
+	}
+	s += 2 + msgp.BoolSize
 	return
 }
 
@@ -676,7 +1056,7 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Output == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -720,11 +1100,11 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Signals == nil {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Input == nil {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -1066,7 +1446,7 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Output == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -1284,7 +1664,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Payload == nil {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -1594,7 +1974,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Input == nil {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -1610,7 +1990,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Tags == nil {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -1966,7 +2346,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Output == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
@@ -1986,7 +2366,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Votes == nil {
+	if len(z.Votes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
@@ -2414,15 +2794,15 @@ func (z *RunTurn) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Steps == nil {
+	if len(z.Steps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Items == nil {
+	if len(z.Items) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Lists == nil {
+	if len(z.Lists) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -2782,7 +3162,7 @@ func (z *Vote) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Form == nil {
+	if len(z.Form) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}

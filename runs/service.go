@@ -69,6 +69,8 @@ type term struct {
 	watch  *watch
 	// lastOther is the job.Time of the last turn for which steps with many items make way.
 	lastOther atomic.Int64
+	// lastChainLimit is the last message that chainLimited logged.
+	lastChainLimit atomic.Pointer[string]
 }
 
 // shards is how many goroutines look at runs: while one waits for its entry to be recorded, others

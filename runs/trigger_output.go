@@ -14,6 +14,9 @@ type firing struct {
 	workflow job.Key
 	trigger  string
 	event    job.EventID
+	// origin and afterFault are as in command.StartRun.
+	origin     job.ID
+	afterFault bool
 }
 
 // triggerOutput buffers the runs that triggers start, and their errors, until they are proposed.
@@ -25,6 +28,8 @@ type triggerOutput struct {
 	size    int // of starts and faults, in bytes
 	// dirty is set if there was output since the position in the feed was last recorded.
 	dirty bool
+	// limits has the last chain limit that was reported for each workflow.
+	limits map[job.Key]string
 }
 
 func (o *triggerOutput) start(f firing, c *command.StartRun) {
@@ -34,7 +39,20 @@ func (o *triggerOutput) start(f firing, c *command.StartRun) {
 }
 
 func (o *triggerOutput) fail(f firing, err error) {
-	o.fault(command.TriggerFault{Workflow: f.workflow, Text: fmt.Sprintf("trigger %s, event %s: %.1000s", f.trigger, f.event, err)})
+	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.trigger, f.event, err)
+	o.fault(command.TriggerFault{Workflow: f.workflow, Text: text, Quiet: f.afterFault})
+}
+
+// rejected reports a start that the state machine rejected. Repeats of a chain limit are only counted.
+func (o *triggerOutput) rejected(ctx context.Context, f firing, err *job.Error) {
+	if err.Code == job.CodeChainLimit {
+		o.term.chainLimited(ctx, err.Message)
+		if o.limits[f.workflow] == err.Message {
+			return
+		}
+		o.limits[f.workflow] = err.Message
+	}
+	o.fail(f, err)
 }
 
 func (o *triggerOutput) fault(x command.TriggerFault) {
@@ -67,7 +85,7 @@ func (o *triggerOutput) flush(ctx context.Context, through uint64) bool {
 	}
 	for i := range results {
 		if err := results[i].Err; err != nil {
-			o.fail(o.firings[i], err)
+			o.rejected(ctx, o.firings[i], err)
 		}
 	}
 	if through > 0 || len(o.faults) > 0 {

@@ -98,7 +98,7 @@ func (t *term) trigger(ctx context.Context, _ uint64) error {
 func (t *term) followTriggers(ctx context.Context) error {
 	list, from, types := t.triggers(ctx)
 	feed := t.Machine.SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
-	out := &triggerOutput{term: t}
+	out := &triggerOutput{term: t, limits: make(map[job.Key]string)}
 	for recorded := time.Now(); ; {
 		// The position must also advance while no event matches: it holds back trimming.
 		wait, cancel := context.WithTimeout(ctx, seenEvery)
@@ -155,13 +155,11 @@ func (t *term) record(ctx context.Context, items ...command.Item) ([]command.Res
 	return nil, true
 }
 
-// causedBy reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
-// about a fault of its triggers. A trigger that saw those would go on for ever.
-func (t *term) causedBy(ctx context.Context, e *job.Event, name string) bool {
+// originOf returns the run that an event is about, or whose job it is about. It returns nil if there
+// is none.
+func (t *term) originOf(ctx context.Context, e *job.Event) *job.Run {
 	var of *job.StepRef
 	switch {
-	case e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowUntriggered):
-		return true
 	case e.Subject.Kind == job.KindRun:
 		of = &job.StepRef{Run: e.Subject.ID}
 	case e.Row != nil:
@@ -171,15 +169,31 @@ func (t *term) causedBy(ctx context.Context, e *job.Event, name string) bool {
 			of = j.Of
 		}
 	}
-	for of != nil {
-		r, err := t.Machine.WorkflowRun(ctx, of.Run)
-		if err != nil {
-			return false
-		}
+	return t.runOf(ctx, of)
+}
+
+// runOf returns the run of a step, or nil if of is nil or the run cannot be read.
+func (t *term) runOf(ctx context.Context, of *job.StepRef) *job.Run {
+	if of == nil {
+		return nil
+	}
+	r, err := t.Machine.WorkflowRun(ctx, of.Run)
+	if err != nil {
+		return nil
+	}
+	return r
+}
+
+// causedBy reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
+// about a fault of its triggers. A trigger that saw those would go on for ever.
+func (t *term) causedBy(ctx context.Context, e *job.Event, origin *job.Run, name string) bool {
+	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowUntriggered) {
+		return true
+	}
+	for r := origin; r != nil; r = t.runOf(ctx, r.Parent) {
 		if r.Workflow == name {
 			return true
 		}
-		of = r.Parent
 	}
 	return false
 }
@@ -202,19 +216,25 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, out 
 		if e.ID.Index <= x.since || e.Subject.Namespace != x.namespace || !slices.Contains(x.of.Event.Types, e.Type.String()) {
 			continue
 		}
-		if t.causedBy(ctx, e, name) || t.ofItem(ctx, e) {
+		origin := t.originOf(ctx, e)
+		if t.causedBy(ctx, e, origin, name) || t.ofItem(ctx, e) {
 			continue
 		}
 		if text == nil {
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 		}
-		f := firing{workflow: x.workflow, trigger: x.of.Name, event: e.ID}
+		f := firing{workflow: x.workflow, trigger: x.of.Name, event: e.ID, afterFault: e.Type == job.WorkflowUntriggered}
+		if origin != nil {
+			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterFault
+		}
 		switch spec, err := t.because(ctx, namespace, name, x.of, text); {
 		case err != nil:
 			out.fail(f, err)
 		case spec != nil:
 			spec.Cause = job.RunCause{Kind: "event", Name: x.of.Name, ID: e.ID.String()}
-			out.start(f, &command.StartRun{Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.of.Name + "/" + e.ID.String()})
+			out.start(f, &command.StartRun{
+				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.of.Name + "/" + e.ID.String(), Origin: f.origin, AfterFault: f.afterFault,
+			})
 		}
 		if out.size > batchBytes && !out.flush(ctx, 0) {
 			return

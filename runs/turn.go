@@ -109,6 +109,21 @@ func (t *term) report(ctx context.Context, x *turn) {
 		t.metrics.aborted.Inc()
 		t.log.ErrorContext(ctx, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
 	}
+	for i := range x.run.Inbox[:x.command.Change.Seen] {
+		// A message from a child run only passes the child's error on.
+		if m := &x.run.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
+			t.chainLimited(ctx, m.Error.Message)
+		}
+	}
+}
+
+// chainLimited counts a run that a chain limit kept from starting. One chain can reach its limit
+// thousands of times, so a message that repeats the previous one is not logged.
+func (t *term) chainLimited(ctx context.Context, message string) {
+	t.metrics.chainLimited.Inc()
+	if last := t.lastChainLimit.Swap(&message); last == nil || *last != message {
+		t.log.WarnContext(ctx, "run chain reached its limit", obs.Reason(message))
+	}
 }
 
 // turn is a turn with the command that records it.
@@ -334,7 +349,7 @@ func (t *term) child(ctx context.Context, r *job.Run, c *workflow.Child) (*job.R
 		return nil, &job.RunError{Kind: "run", Message: fmt.Sprintf("runs are nested %d levels deep, which is the limit", job.MaxRunDepth)}
 	}
 	if c.Detached {
-		spec.Depth, spec.Cause = 1, job.RunCause{Kind: "run", ID: r.ID.String()}
+		spec.Depth, spec.Cause = 1, job.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
 	} else {
 		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
 	}

@@ -1,0 +1,186 @@
+package fsm
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+// chain checks the runs that one run causes against the limits of its chain. The totals are stored
+// in the root's row, so they survive leader changes and restores.
+type chain struct {
+	origin *job.Run
+	// link is the position of the runs that origin causes.
+	link   *job.RunChain
+	totals job.ChainTotals
+}
+
+// chainOf returns the chain of origin. If the root was deleted, origin takes its place.
+func (a *apply) chainOf(origin *job.Run) (*chain, error) {
+	root, link := origin, new(job.RunChain)
+	if origin.Chain != nil {
+		*link = *origin.Chain
+	}
+	if link.Root != 0 {
+		r, err := a.runs.Get(context.Background(), link.Root)
+		if err != nil {
+			return nil, err
+		}
+		if r != nil {
+			root = r
+		}
+	}
+	link.Root, link.Depth = root.ID, link.Depth+1
+	if !slices.Contains(link.Workflows, origin.Workflow) {
+		link.Workflows = append(slices.Clip(link.Workflows), origin.Workflow)
+	}
+	c := &chain{origin: origin, link: link}
+	if root.Caused != nil {
+		c.totals = *root.Caused
+	}
+	return c, nil
+}
+
+// admit counts a new run and returns its position, or the limit that it would exceed.
+func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Error) {
+	if c.restarts(spec, now) {
+		c.totals.Recursive++ // only one successor
+		return c.origin.Chain, nil
+	}
+	exceeds := func(limit int, what string) *job.Error {
+		return job.Errorf(job.Conflict, job.CodeChainLimit, "workflow %s was not started: the chain caused by run %d reached its limit of %d %s",
+			spec.Workflow, c.link.Root, limit, what)
+	}
+	recursive := spec.Body == "" && slices.Contains(c.link.Workflows, spec.Workflow)
+	switch {
+	case c.link.Depth > job.MaxChainDepth:
+		return nil, exceeds(job.MaxChainDepth, "runs in sequence; check for a cycle of steps and triggers")
+	case recursive && c.totals.Recursive >= job.MaxChainRecursion:
+		return nil, exceeds(job.MaxChainRecursion, "recursive runs; check for a cycle of steps and triggers")
+	case c.totals.Runs >= job.MaxChainRuns:
+		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs")
+	}
+	c.totals.Runs++
+	if recursive {
+		c.totals.Recursive++
+	}
+	return c.link, nil
+}
+
+// restarts reports whether spec succeeds a root run as the root of a new chain: see
+// job.ChainRestartAfter.
+func (c *chain) restarts(spec *job.RunSpec, now job.Time) bool {
+	return c.link.Depth == 1 && c.totals.Recursive == 0 && spec.Cause.Kind == causeRun && spec.Workflow == c.origin.Workflow &&
+		now.Sub(c.origin.StartedAt) >= job.ChainRestartAfter
+}
+
+// causeRun is the kind of cause of a run that a step starts without waiting for it.
+const causeRun = "run"
+
+// saveChain stores what admit has counted. A nil chain has counted nothing.
+func (a *apply) saveChain(c *chain) {
+	if c != nil {
+		a.updateTotals(c.link.Root, func(t *job.ChainTotals) { t.Runs, t.Recursive = c.totals.Runs, c.totals.Recursive })
+	}
+}
+
+// countOpenInChain maintains job.ChainTotals.Open when a run changes. Either version may be nil.
+func (a *apply) countOpenInChain(old, next *job.Run) {
+	open := func(r *job.Run) bool {
+		return r != nil && r.Chain != nil && r.Chain.Root != 0 && r.Parent == nil && !r.State.Ended()
+	}
+	switch was, is := open(old), open(next); {
+	case is && !was:
+		a.updateTotals(next.Chain.Root, func(t *job.ChainTotals) { t.Open++ })
+	case was && !is:
+		a.updateTotals(old.Chain.Root, func(t *job.ChainTotals) { t.Open-- })
+	}
+}
+
+// updateTotals changes the totals of a root run, unless it was deleted.
+func (a *apply) updateTotals(root job.ID, change func(*job.ChainTotals)) {
+	old, err := a.runs.Get(context.Background(), root)
+	if err != nil {
+		a.fault = err
+	}
+	if err != nil || old == nil {
+		return
+	}
+	next := new(*old)
+	next.Caused = new(job.ChainTotals)
+	if old.Caused != nil {
+		*next.Caused = *old.Caused
+	}
+	change(next.Caused)
+	a.runs.Put(root, next)
+}
+
+// joinChain returns the position of the run that c starts, or nil if no run caused it. The error is
+// a refusal if the chain is at its limit.
+func (a *apply) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
+	var origin *job.Run
+	if c.Origin != 0 {
+		if origin, err = a.runs.Get(context.Background(), c.Origin); err != nil {
+			return nil, err
+		}
+	}
+	if origin == nil {
+		if c.AfterFault {
+			link = &job.RunChain{AfterFault: true}
+		}
+		return link, nil
+	}
+	chain, err := a.chainOf(origin)
+	if err != nil {
+		return nil, err
+	}
+	link, limit := chain.admit(&c.Spec, a.clock)
+	if limit != nil {
+		return nil, refuse(limit)
+	}
+	a.saveChain(chain)
+	return link, nil
+}
+
+// newChildren creates, but does not store, the runs that a transition of parent starts. It returns
+// them with the updated chain and with c.Ended, in which the steps whose runs exceed a limit fail.
+func (a *apply) newChildren(parent *job.Run, c *command.AdvanceRun) (ch *chain, children []*job.Run, ended []job.RunMessage, err error) {
+	if len(c.Runs) == 0 {
+		return nil, nil, c.Ended, nil
+	}
+	if ch, err = a.chainOf(parent); err != nil {
+		return nil, nil, nil, err
+	}
+	ended = slices.Clone(c.Ended)
+	for i := range c.Runs {
+		spec := &c.Runs[i]
+		link, limit := ch.admit(spec, a.clock)
+		if limit != nil {
+			ended = failStart(ended, spec, limit)
+			continue
+		}
+		child := a.newRun(spec, "")
+		child.Chain = link
+		children = append(children, child)
+		a.emitRun(job.RunSubmitted, child, child.Workflow)
+		a.does(parent, child.Parent, 0, child.ID)
+	}
+	return ch, children, ended, nil
+}
+
+// failStart adds the failure of the step that tried to start spec to ended.
+func failStart(ended []job.RunMessage, spec *job.RunSpec, why *job.Error) []job.RunMessage {
+	ref := job.StepRef{Step: spec.Cause.Name}
+	if spec.Parent != nil {
+		ref = *spec.Parent
+	} else {
+		// The leader has completed the step, because it does not wait for the run.
+		ended = slices.DeleteFunc(ended, func(m job.RunMessage) bool { return m.Step == ref.Step })
+	}
+	return append(ended, job.RunMessage{
+		Word: job.RunStepEnded, Step: ref.Step, Item: ref.Item, State: job.StepFailed,
+		Error: &job.RunError{Step: ref.Step, Item: ref.Item, Kind: why.Code, Message: why.Message},
+	})
+}

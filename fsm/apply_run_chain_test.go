@@ -1,0 +1,20 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+// Package runs tests the other limits end to end. This one is too large for that.
+func TestChainSizeIsBounded(t *testing.T) {
+	t.Parallel()
+	c := &chain{origin: &job.Run{ID: 1}, link: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{Runs: job.MaxChainRuns - 1}}
+	spec := &job.RunSpec{Workflow: "w", Body: "each"}
+	if _, err := c.admit(spec, 0); err != nil {
+		t.Errorf("last run: %v", err)
+	}
+	if _, err := c.admit(spec, 0); err == nil || err.Code != job.CodeChainLimit {
+		t.Errorf("run beyond the limit: %v", err)
+	}
+}
