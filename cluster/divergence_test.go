@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/command"
 )
 
@@ -36,6 +37,7 @@ func (c *dbCluster) editDatabase(t *testing.T, i int, statement string) {
 	check(t, errors.Join(err, db.Close()))
 	c.start(t, i)
 	c.record(t, i, "1")
+	time.Sleep(2 * membership.PollEvery) // until the leader sees that the node is back
 }
 
 const flipKeyBit = "UPDATE keys SET key = 'kex'"
