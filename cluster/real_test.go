@@ -227,6 +227,14 @@ func killChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 
 // TestRealInstall lets a follower stay away for longer than the log, with real
 // databases.
+// unpipelined disables the pipeline of Raft's in-memory transport, which can block forever after
+// its leader has been deposed. The production transport bounds that wait.
+type unpipelined struct{ *raft.InmemTransport }
+
+func (unpipelined) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
 func TestRealInstall(t *testing.T) {
 	t.Parallel()
 	var founders []raft.Server
@@ -238,7 +246,8 @@ func TestRealInstall(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := make([]*dbNode, 3)
 	begin := func(i int) {
-		_, trans := raft.NewInmemTransport(founders[i].Address)
+		// A snapshot sent to a stopped node blocks for ten times this timeout, which must stay below stopLimit.
+		_, trans := raft.NewInmemTransportWithTimeout(founders[i].Address, 300*time.Millisecond)
 		if i < len(transports) {
 			transports[i] = trans
 		} else {
@@ -252,7 +261,7 @@ func TestRealInstall(t *testing.T) {
 			}
 		}
 		nodes[i] = launch(t, dirs[i], func(cfg *Config) {
-			cfg.ID, cfg.Transport, cfg.Founders = string(founders[i].ID), trans, founders
+			cfg.ID, cfg.Transport, cfg.Founders = string(founders[i].ID), unpipelined{trans}, founders
 			cfg.TrailingLogs, cfg.SnapshotThreshold = 1, 1<<40
 		})
 	}
