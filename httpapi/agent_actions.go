@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -126,8 +127,8 @@ func (a *API) readLabels(w *response, r *http.Request) (func(ids []string) comma
 			d.wrong(at, "an object", value)
 			return
 		}
-		for key, value := range members(value) {
-			name, _ := unquote(key)
+		for key, value := range jsonscan.Members(value) {
+			name, _ := jsonscan.Unquote(key)
 			if string(value) == "null" {
 				c.Reset = append(c.Reset, name)
 			} else {

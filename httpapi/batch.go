@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
 )
@@ -246,7 +247,7 @@ func (m manyJobs) split() (items [][]byte, _ error) {
 	body := m.text
 	if m.lines {
 		for line := range bytes.Lines(body) {
-			if line = trim(line); len(line) > 0 {
+			if line = jsonscan.Trim(line); len(line) > 0 {
 				if items = append(items, line); len(items) > job.MaxBatch {
 					return nil, errBatchSize()
 				}
@@ -257,11 +258,11 @@ func (m manyJobs) split() (items [][]byte, _ error) {
 	if f := checkJSON("the body", body); f != nil {
 		return nil, f
 	}
-	body = trim(body)
+	body = jsonscan.Trim(body)
 	if body[0] != '[' {
 		return nil, invalidFields("wrong_type", []job.FieldError{{Pointer: "", Detail: "must be an array of jobs, not " + kindOf(body)}})
 	}
-	for _, item := range elements(body) {
+	for _, item := range jsonscan.Elements(body) {
 		if items = append(items, item); len(items) > job.MaxBatch {
 			return nil, errBatchSize()
 		}

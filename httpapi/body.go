@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -132,7 +133,7 @@ func (a *API) object(w *response, r *http.Request, limit int64, optional bool, n
 		return err
 	}
 	defer a.buffers.put(b)
-	if optional && len(trim(b.Bytes())) == 0 {
+	if optional && len(jsonscan.Trim(b.Bytes())) == 0 {
 		return nil
 	}
 	if f := checkJSON("the body", b.Bytes()); f != nil {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -37,7 +38,7 @@ func (c *calling) readInput(r *http.Request) error {
 	if f := checkJSON("the header "+payloadHeader, payload); f != nil {
 		return f
 	}
-	c.call.Payload = trim(payload)
+	c.call.Payload = jsonscan.Trim(payload)
 	return nil
 }
 
@@ -118,7 +119,7 @@ func copyValues(ctx context.Context, in *agentconn.Input, body io.Reader) error 
 		case err != nil && !errors.Is(err, io.EOF):
 			return errBrokenInput
 		}
-		if value := trim(line); len(value) > 0 {
+		if value := jsonscan.Trim(line); len(value) > 0 {
 			if f := checkJSON("a line of the input", value); f != nil {
 				return f
 			}

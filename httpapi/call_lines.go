@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -174,7 +175,7 @@ func (l *lineCalls) read(ctx context.Context, body io.Reader) error {
 		case err != nil && !errors.Is(err, io.EOF):
 			return errBrokenInput
 		}
-		if line = trim(line); len(line) > 0 {
+		if line = jsonscan.Trim(line); len(line) > 0 {
 			if err := l.begin(ctx, bytes.Clone(line)); err != nil {
 				return err
 			}
@@ -202,7 +203,7 @@ func (l *lineCalls) begin(ctx context.Context, line []byte) error {
 		case 2:
 			c.Type = d.text(p, value)
 		case 3:
-			c.Payload = trim(value)
+			c.Payload = jsonscan.Trim(value)
 		case 4:
 			c.PayloadBytes = d.bytes(p, value)
 		case 5:

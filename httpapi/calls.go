@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/job"
@@ -191,7 +192,7 @@ func (a *API) readCall(w *response, r *http.Request, q *query) (*calling, error)
 	if f := checkJSON("the body", body); f != nil {
 		return nil, f
 	}
-	c.call.Payload = trim(body)
+	c.call.Payload = jsonscan.Trim(body)
 	return c, nil
 }
 

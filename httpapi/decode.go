@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
@@ -73,17 +74,17 @@ func (d *decoder) err() error {
 // object hands every field of the object at p to set, by its index in names.
 // Unknown and repeated fields are refused; null is as if the field were absent.
 func (d *decoder) object(p path, raw []byte, names []string, set func(name int, value []byte)) {
-	raw = trim(raw)
+	raw = jsonscan.Trim(raw)
 	if len(raw) == 0 || raw[0] != '{' {
 		d.wrong(p, "an object", raw)
 		return
 	}
 	var seen uint64
 	parent := ""
-	for key, value := range members(raw) {
+	for key, value := range jsonscan.Members(raw) {
 		n := find(names, key)
 		if n < 0 {
-			name, err := unquote(key)
+			name, err := jsonscan.Unquote(key)
 			if n = indexOf(names, name); n < 0 || err != nil {
 				if parent == "" {
 					parent = p.String()
@@ -145,7 +146,7 @@ func (d *decoder) text(p path, raw []byte) string {
 		d.wrong(p, "a string", raw)
 		return ""
 	}
-	s, err := unquote(raw)
+	s, err := jsonscan.Unquote(raw)
 	if err != nil {
 		d.fail("wrong_type", p, "is not a valid string")
 	}
@@ -268,7 +269,7 @@ func (d *decoder) list(p path, raw []byte, what string, most int, each func(p pa
 		return
 	}
 	count := 0
-	for range elements(raw) {
+	for range jsonscan.Elements(raw) {
 		count++
 	}
 	if count > most {
@@ -276,7 +277,7 @@ func (d *decoder) list(p path, raw []byte, what string, most int, each func(p pa
 		return
 	}
 	parent := p.String()
-	for n, value := range elements(raw) {
+	for n, value := range jsonscan.Elements(raw) {
 		at := path{parent, strconv.Itoa(n)}
 		if isNull(value) {
 			d.wrong(at, "one of the "+what, value)
@@ -300,7 +301,7 @@ func (d *decoder) labels(p path, raw []byte) job.Labels {
 		return nil
 	}
 	count := 0
-	for range members(raw) {
+	for range jsonscan.Members(raw) {
 		count++
 	}
 	if count > job.MaxLabels {
@@ -309,8 +310,8 @@ func (d *decoder) labels(p path, raw []byte) job.Labels {
 	}
 	m := make(map[string]string, count)
 	parent := p.String()
-	for key, value := range members(raw) {
-		name, err := unquote(key)
+	for key, value := range jsonscan.Members(raw) {
+		name, err := jsonscan.Unquote(key)
 		if err != nil {
 			d.fail("wrong_type", p, "has a key that is not a valid string")
 			continue

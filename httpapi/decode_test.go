@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -252,10 +253,10 @@ func FuzzScan(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		raw = trim(raw)
+		raw = jsonscan.Trim(raw)
 		var keys, values int
 		if len(raw) > 0 && raw[0] == '{' {
-			for key, value := range members(raw) {
+			for key, value := range jsonscan.Members(raw) {
 				keys++
 				if json.Valid(raw) && (!json.Valid(key) || !json.Valid(value)) {
 					t.Fatalf("%q: %q, %q", raw, key, value)
@@ -263,7 +264,7 @@ func FuzzScan(f *testing.F) {
 			}
 		}
 		if len(raw) > 0 && raw[0] == '[' {
-			for _, value := range elements(raw) {
+			for _, value := range jsonscan.Elements(raw) {
 				values++
 				if json.Valid(raw) && !json.Valid(value) {
 					t.Fatalf("%q: %q", raw, value)
@@ -279,11 +280,11 @@ func FuzzScan(f *testing.F) {
 			if err := json.Compact(&compact, raw); err != nil {
 				t.Fatal(err)
 			}
-			if !bytes.Equal(canonical(raw), canonical(compact.Bytes())) {
+			if !bytes.Equal(jsonscan.Canonical(raw), jsonscan.Canonical(compact.Bytes())) {
 				t.Fatalf("%q: the canonical form depends on white space", raw)
 			}
 		} else {
-			canonical(raw)
+			jsonscan.Canonical(raw)
 		}
 	})
 }

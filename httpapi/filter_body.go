@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/url"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
@@ -47,8 +48,8 @@ func (d *decoder) filterObject(p path, raw []byte) *query {
 	values := url.Values{}
 	known := append(filterNames(), "metadata")
 	parent := p.String()
-	for key, value := range members(raw) {
-		name, _ := unquote(key)
+	for key, value := range jsonscan.Members(raw) {
+		name, _ := jsonscan.Unquote(key)
 		at := path{parent, name}
 		switch {
 		case !knows(known, name):

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -83,7 +84,7 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	spec, err := a.definitions.Because(r.Context(), w.namespace, owner, of, bytes.Clone(trim(b.Bytes())))
+	spec, err := a.definitions.Because(r.Context(), w.namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())))
 	if err != nil {
 		return invalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -73,8 +74,8 @@ func (d *decoder) change(p path, raw []byte) (c job.Change) {
 	if len(d.fields) > faults {
 		return c
 	}
-	for key, value := range members(trim(raw)) {
-		name, _ := unquote(key)
+	for key, value := range jsonscan.Members(jsonscan.Trim(raw)) {
+		name, _ := jsonscan.Unquote(key)
 		switch {
 		case !isNull(value):
 		case name == "run_at" || name == "delay":

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/job"
 )
@@ -113,7 +114,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 		case "description":
 			s.Description = d.text(p, value)
 		case "schema":
-			s.Schema = bytes.Clone(trim(value))
+			s.Schema = bytes.Clone(jsonscan.Trim(value))
 		case "defaults":
 			s.Defaults = d.defaults(p, value)
 		case "errors":

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -87,7 +88,7 @@ func (a *API) sendMessage(w *response, r *http.Request, q *query) error {
 		if f := checkJSON("the body", body); f != nil {
 			return f
 		}
-		p.Data = trim(body)
+		p.Data = jsonscan.Trim(body)
 	}
 	agent, err := a.machine.Agent(w.key(id))
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
 )
@@ -74,12 +75,12 @@ func (a *API) remember(w *response, r *http.Request, body []byte) {
 	text := b.AvailableBuffer()
 	if media := r.Header.Get("Content-Type"); strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
 		for line := range bytes.Lines(body) {
-			if line = trim(line); len(line) > 0 {
-				text = append(canonicalAt(text, line, 0), '\n')
+			if line = jsonscan.Trim(line); len(line) > 0 {
+				text = append(jsonscan.AppendCanonical(text, line), '\n')
 			}
 		}
 	} else {
-		text = canonicalAt(text, body, 0)
+		text = jsonscan.AppendCanonical(text, body)
 	}
 	w.body = sha256.Sum256(text)
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -51,7 +52,7 @@ func (a *API) readRetention(w *response, r *http.Request) (*job.Retention, error
 		return nil, f
 	}
 	var d decoder
-	keep := d.retention(path{}, trim(b.Bytes()))
+	keep := d.retention(path{}, jsonscan.Trim(b.Bytes()))
 	for _, f := range keep.Check("") {
 		d.add("invalid_value", f)
 	}

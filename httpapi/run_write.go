@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -101,7 +102,7 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, r
 		return nil, invalidFields("invalid_value", []job.FieldError{{Pointer: parent + "/idempotency_key", Detail: "is too long"}})
 	}
 	if c.IdempotencyKey != "" {
-		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), canonical(input)...))
+		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
 		c.BodyHash = hash[:]
 	}
 	return c, nil
@@ -119,7 +120,7 @@ func (a *API) readRun(w *response, r *http.Request, name string) (*command.Start
 			return nil, err
 		}
 		defer a.buffers.put(b)
-		if raw = trim(b.Bytes()); len(raw) > 0 {
+		if raw = jsonscan.Trim(b.Bytes()); len(raw) > 0 {
 			if f := checkJSON("the body", raw); f != nil {
 				return nil, f
 			}

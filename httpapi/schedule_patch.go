@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -88,7 +89,7 @@ func patched(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p := old.Template.Payload; bytes.Equal(canonical(p), canonical(spec.Template.Payload)) {
+	if p := old.Template.Payload; bytes.Equal(jsonscan.Canonical(p), jsonscan.Canonical(spec.Template.Payload)) {
 		spec.Template.Payload = p // as it was sent
 	}
 	return spec, nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -202,8 +203,8 @@ func readSettings(c *command.SetSettings, patch []byte) error {
 	if err := d.err(); err != nil {
 		return err
 	}
-	for key, value := range members(trim(patch)) {
-		if name, err := unquote(key); err == nil && isNull(value) && slices.Contains(names, name) {
+	for key, value := range jsonscan.Members(jsonscan.Trim(patch)) {
+		if name, err := jsonscan.Unquote(key); err == nil && isNull(value) && slices.Contains(names, name) {
 			c.Reset = append(c.Reset, name)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -62,7 +63,7 @@ func (a *API) readSignal(w *response, r *http.Request) (job.JSON, error) {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return nil, f
 	}
-	payload := job.JSON(bytes.Clone(trim(b.Bytes())))
+	payload := job.JSON(bytes.Clone(jsonscan.Trim(b.Bytes())))
 	if payload.Depth() > job.MaxDepth {
 		return nil, invalid("too_deep", "the body is nested more than %d levels deep", job.MaxDepth)
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/job"
@@ -174,7 +175,7 @@ func (s *submission) hash() []byte {
 	spec.IdempotencyKey, spec.Traceparent = "", ""
 	spec.Batch = 0 // compared by itself
 	spec.Normalize()
-	spec.Payload = canonical(spec.Payload)
+	spec.Payload = jsonscan.Canonical(spec.Payload)
 	h := sha256.New()
 	// Rows are encoded without maps, so equal Specs have equal encodings.
 	b, err := spec.MarshalMsg(nil)

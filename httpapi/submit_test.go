@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -244,7 +245,7 @@ func TestCanonical(t *testing.T) {
 		{`[[],{}]`, `[ [ ] , { } ]`},
 	}
 	for _, s := range same {
-		if !bytes.Equal(canonical([]byte(s[0])), canonical([]byte(s[1]))) {
+		if !bytes.Equal(jsonscan.Canonical([]byte(s[0])), jsonscan.Canonical([]byte(s[1]))) {
 			t.Errorf("%s and %s differ", s[0], s[1])
 		}
 	}
@@ -252,7 +253,7 @@ func TestCanonical(t *testing.T) {
 		{`["a","b"]`, `["a\",\"b"]`}, {`["1:a"]`, `["a"]`}, {`{"a":"b"}`, `["a","b"]`}, {`1`, `"1"`}, {`1`, `1.0`}, {`[[1],2]`, `[[1,2]]`}, {`null`, `"null"`},
 	}
 	for _, s := range different {
-		if bytes.Equal(canonical([]byte(s[0])), canonical([]byte(s[1]))) {
+		if bytes.Equal(jsonscan.Canonical([]byte(s[0])), jsonscan.Canonical([]byte(s[1]))) {
 			t.Errorf("%s and %s are the same", s[0], s[1])
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
@@ -281,7 +282,7 @@ func (a *API) readTwinState(w *response, r *http.Request, types []string) (job.J
 	if wrong := job.CheckTwinState(b.Bytes()); wrong != "" {
 		return nil, invalid("invalid_twin", "the state %s", wrong)
 	}
-	return bytes.Clone(trim(b.Bytes())), nil
+	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil
 }
 
 // twinIsOther refuses a change of a state that has not the version that a request wants.

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -50,7 +51,7 @@ func uniqueDigest(s *job.Spec) (digest string, wrong []job.FieldError) {
 		case name == "payload" && s.PayloadBytes != nil:
 			hashPart(h, "payload_bytes", s.PayloadBytes)
 		case name == "payload":
-			hashPart(h, name, canonical(s.Payload))
+			hashPart(h, name, jsonscan.Canonical(s.Payload))
 		case name == "queue":
 			hashPart(h, name, []byte(cmp.Or(s.Queue, job.DefaultQueue)))
 		case name == "tags":
@@ -64,7 +65,7 @@ func uniqueDigest(s *job.Spec) (digest string, wrong []job.FieldError) {
 				pointer := "/unique/by/" + strconv.Itoa(slices.Index(by, name))
 				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(clip(name)) + ", and there is nothing in the payload"})
 			}
-			hashPart(h, name, canonical(value))
+			hashPart(h, name, jsonscan.Canonical(value))
 		}
 	}
 	return base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:16]), wrong
@@ -83,7 +84,7 @@ func hashPart(h hash.Hash, name string, value []byte) {
 // pointed returns the value in valid JSON at a pointer (RFC 6901) that is not empty. Of
 // fields with one name it is the last.
 func pointed(raw []byte, pointer string) (value []byte, ok bool) {
-	value = trim(raw)
+	value = jsonscan.Trim(raw)
 	for name := range strings.SplitSeq(pointer[1:], "/") {
 		name = strings.ReplaceAll(strings.ReplaceAll(name, "~1", "/"), "~0", "~")
 		in := value
@@ -93,13 +94,13 @@ func pointed(raw []byte, pointer string) (value []byte, ok bool) {
 		}
 		switch in[0] {
 		case '{':
-			for key, x := range members(in) {
-				if k, err := unquote(key); err == nil && k == name {
+			for key, x := range jsonscan.Members(in) {
+				if k, err := jsonscan.Unquote(key); err == nil && k == name {
 					value, ok = x, true
 				}
 			}
 		case '[':
-			for n, x := range elements(in) {
+			for n, x := range jsonscan.Elements(in) {
 				if strconv.Itoa(n) == name {
 					value, ok = x, true
 					break

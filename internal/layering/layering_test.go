@@ -52,7 +52,7 @@ var layers = [][]string{
 	{"workflow/workflowtest"},
 	{"command", "workflow", "selector"},
 	{"internal/local"},
-	{"internal/due"},
+	{"internal/due", "internal/jsonscan"},
 	{"access", "job", "wire", "cron", "internal/folder", "internal/cork", "internal/jsonobject", "internal/token", "internal/trust"},
 }
 

@@ -1,4 +1,4 @@
-package httpapi
+package jsonscan
 
 import (
 	"bytes"
@@ -6,19 +6,22 @@ import (
 	"strconv"
 )
 
-// canonical returns a form of valid JSON that is the same for all texts of one
+// Canonical returns a form of valid JSON that is the same for all texts of one
 // value: no white space, the fields of objects in the order of their names,
 // strings by their content. Numbers keep their text. It is meant for hashing, not
 // for reading back. What is nested deeper than any payload may be is taken as
 // it is.
-func canonical(raw []byte) []byte {
+func Canonical(raw []byte) []byte {
 	return canonicalAt(make([]byte, 0, len(raw)+len(raw)/4+16), raw, 0)
 }
+
+// AppendCanonical appends the canonical form of raw to b. See Canonical.
+func AppendCanonical(b, raw []byte) []byte { return canonicalAt(b, raw, 0) }
 
 const deepest = 100
 
 func canonicalAt(to, raw []byte, depth int) []byte {
-	raw = trim(raw)
+	raw = Trim(raw)
 	if len(raw) == 0 || depth > deepest {
 		return append(to, raw...)
 	}
@@ -27,7 +30,7 @@ func canonicalAt(to, raw []byte, depth int) []byte {
 		return canonicalString(to, raw)
 	case '[':
 		to = append(to, '[')
-		for _, value := range elements(raw) {
+		for _, value := range Elements(raw) {
 			to = append(canonicalAt(to, value, depth+1), ',')
 		}
 		return append(to, ']')
@@ -44,7 +47,7 @@ func canonicalMembers(to, raw []byte, depth int) []byte {
 	var room [16]member
 	all, sorted := room[:0], true
 	begin := len(to)
-	for key, value := range members(raw) {
+	for key, value := range Members(raw) {
 		m := member{from: len(to)}
 		to = canonicalString(to, key)
 		m.colon = len(to)
@@ -74,7 +77,7 @@ func canonicalString(to, raw []byte) []byte {
 		to = strconv.AppendInt(append(to, '"'), int64(n-2), 10)
 		return append(append(to, ':'), raw[1:n-1]...)
 	}
-	s, err := unquote(raw)
+	s, err := Unquote(raw)
 	if err != nil {
 		return append(to, raw...)
 	}
