@@ -45,6 +45,8 @@ type StepOperation struct {
 	// has another revision by now is to be looked at again.
 	Jobs []job.ID `msg:"j,omitempty"`
 	Revs []uint64 `msg:"jv,omitempty"`
+	// Rejected are selected jobs for which the change was not admitted. They count as failed.
+	Rejected []job.JobError `msg:"rj,omitempty"`
 	// Position is up to where the leader has looked at all jobs.
 	Position job.ID `msg:"p"`
 	// Last means that there are no more.

@@ -437,8 +437,8 @@ func (z *StartOperation) Msgsize() (s int) {
 func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if len(z.Jobs) == 0 {
 		zb0001Len--
@@ -448,9 +448,13 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
+	if z.Rejected == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
 	if z.Last == false {
 		zb0001Len--
-		zb0001Mask |= 0x20
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -485,10 +489,25 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendUint64(o, z.Revs[za0002])
 			}
 		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "rj"
+			o = append(o, 0xa2, 0x72, 0x6a)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Rejected)))
+			if uint32(len(z.Rejected)) > z96fab56dlimitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0003 := range z.Rejected {
+				o, err = z.Rejected[za0003].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Rejected", za0003)
+					return
+				}
+			}
+		}
 		// string "p"
 		o = append(o, 0xa1, 0x70)
 		o = msgp.AppendInt64(o, int64(z.Position))
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			o = msgp.AppendBool(o, z.Last)
@@ -585,15 +604,38 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "rj":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rejected")
+				return
+			}
+			if zb0006 > z96fab56dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Rejected) >= int(zb0006) {
+				z.Rejected = (z.Rejected)[:zb0006]
+			} else {
+				z.Rejected = make([]job.JobError, zb0006)
+			}
+			for za0003 := range z.Rejected {
+				bts, err = z.Rejected[za0003].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Rejected", za0003)
+					return
+				}
+			}
 		case "p":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Position")
 					return
 				}
-				z.Position = job.ID(zb0006)
+				z.Position = job.ID(zb0007)
 			}
 		case "l":
 			z.Last, bts, err = msgp.ReadBoolBytes(bts)
@@ -615,6 +657,10 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepOperation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.Revs) * (msgp.Uint64Size)) + 2 + msgp.Int64Size + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.Revs) * (msgp.Uint64Size)) + 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.Rejected {
+		s += z.Rejected[za0003].Msgsize()
+	}
+	s += 2 + msgp.Int64Size + 2 + msgp.BoolSize
 	return
 }

@@ -7,7 +7,7 @@ var change = job.Change{Priority: new(7), Queue: "q", RunAt: 1, Delay: 2, Payloa
 var _ = sampled(
 	&SetJob{Job: 1, Rev: 2, Set: change},
 	&StartOperation{Action: job.BulkSet, Filter: "type=a", Set: change, Reason: "r", PerSecond: 5, Total: 6, AtLeast: true},
-	&StepOperation{Operation: 1, Rev: 2, Jobs: []job.ID{3}, Revs: []uint64{4}, Position: 5, Last: true},
+	&StepOperation{Operation: 1, Rev: 2, Jobs: []job.ID{3}, Revs: []uint64{4}, Position: 5, Last: true, Rejected: []job.JobError{{Job: 6, Message: "m"}}},
 	&EndOperation{Operation: 1, Error: "e"},
 	&ForgetOperations{Keys: []string{"1"}},
 )

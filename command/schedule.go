@@ -8,7 +8,11 @@ package command
 //msgp:replace job.State with:uint8
 //msgp:replace job.JSON with:[]byte
 
-import "github.com/orrery-io/orrery/job"
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/job"
+)
 
 // SetSchedule makes a schedule or gives it another definition.
 type SetSchedule struct {
@@ -87,10 +91,37 @@ type Tick struct {
 	Next job.Time `msg:"x,omitempty"`
 	// Run is begun instead of a job, by a schedule that names a workflow.
 	Run *job.RunSpec `msg:"rn,omitempty"`
+	// Keys replace the computed keys of the schedule's template. Nil leaves them unchanged.
+	Keys *TemplateKeys `msg:"k,omitempty"`
 }
 
 // Kind implements Command.
 func (*Tick) Kind() Kind { return KindTick }
+
+// TemplateKeys are the fields of a job.Template that admission computes. They change when the
+// defaults of the job's type do.
+type TemplateKeys struct {
+	Concurrency     []job.Concurrency `msg:"c,omitempty"`
+	Rate            []job.Rate        `msg:"r,omitempty"`
+	FairnessKey     string            `msg:"f,omitempty"`
+	FairnessKeyFrom string            `msg:"ff,omitempty"`
+}
+
+// ChangedKeys returns the keys of admitted, or nil if they equal those of stored.
+func ChangedKeys(stored, admitted *job.Template) *TemplateKeys {
+	if slices.Equal(stored.Concurrency, admitted.Concurrency) && slices.Equal(stored.Rate, admitted.Rate) &&
+		stored.FairnessKey == admitted.FairnessKey && stored.FairnessKeyFrom == admitted.FairnessKeyFrom {
+		return nil
+	}
+	return &TemplateKeys{admitted.Concurrency, admitted.Rate, admitted.FairnessKey, admitted.FairnessKeyFrom}
+}
+
+// StoreIn writes the keys to t. It does nothing if k is nil.
+func (k *TemplateKeys) StoreIn(t *job.Template) {
+	if k != nil {
+		t.Concurrency, t.Rate, t.FairnessKey, t.FairnessKeyFrom = k.Concurrency, k.Rate, k.FairnessKey, k.FairnessKeyFrom
+	}
+}
 
 // RunSchedule makes jobs of a schedule by hand, whatever its times and its overlap
 // policy are.
@@ -103,8 +134,9 @@ type RunSchedule struct {
 	// one job for no planned time.
 	Times  []job.Time `msg:"t,omitempty"`
 	Reason string     `msg:"r,omitempty"`
-	// Run is as in Tick.
-	Run *job.RunSpec `msg:"rn,omitempty"`
+	// Run and Keys are as in Tick.
+	Run  *job.RunSpec  `msg:"rn,omitempty"`
+	Keys *TemplateKeys `msg:"k,omitempty"`
 }
 
 // Kind implements Command.

@@ -757,8 +757,8 @@ func (z *ReportTicks) Msgsize() (s int) {
 func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Rev == 0 {
 		zb0001Len--
@@ -775,6 +775,10 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Run == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.Keys == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -814,6 +818,19 @@ func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 				o, err = z.Run.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			if z.Keys == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Keys.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Keys")
 					return
 				}
 			}
@@ -906,6 +923,23 @@ func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "k":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Keys = nil
+			} else {
+				if z.Keys == nil {
+					z.Keys = new(TemplateKeys)
+				}
+				bts, err = z.Keys.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Keys")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -925,6 +959,12 @@ func (z *RunSchedule) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.Run.Msgsize()
+	}
+	s += 2
+	if z.Keys == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Keys.Msgsize()
 	}
 	return
 }
@@ -1113,11 +1153,189 @@ func (z *SetSchedule) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.Concurrency == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Rate == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.FairnessKey == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.FairnessKeyFrom == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Concurrency)))
+			if uint32(len(z.Concurrency)) > z895b4810limitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0001 := range z.Concurrency {
+				o, err = z.Concurrency[za0001].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Concurrency", za0001)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Rate)))
+			if uint32(len(z.Rate)) > z895b4810limitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0002 := range z.Rate {
+				o, err = z.Rate[za0002].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Rate", za0002)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendString(o, z.FairnessKey)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "ff"
+			o = append(o, 0xa2, 0x66, 0x66)
+			o = msgp.AppendString(o, z.FairnessKeyFrom)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z895b4810limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "c":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Concurrency")
+				return
+			}
+			if zb0002 > z895b4810limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Concurrency) >= int(zb0002) {
+				z.Concurrency = (z.Concurrency)[:zb0002]
+			} else {
+				z.Concurrency = make([]job.Concurrency, zb0002)
+			}
+			for za0001 := range z.Concurrency {
+				bts, err = z.Concurrency[za0001].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Concurrency", za0001)
+					return
+				}
+			}
+		case "r":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rate")
+				return
+			}
+			if zb0003 > z895b4810limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Rate) >= int(zb0003) {
+				z.Rate = (z.Rate)[:zb0003]
+			} else {
+				z.Rate = make([]job.Rate, zb0003)
+			}
+			for za0002 := range z.Rate {
+				bts, err = z.Rate[za0002].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Rate", za0002)
+					return
+				}
+			}
+		case "f":
+			z.FairnessKey, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FairnessKey")
+				return
+			}
+		case "ff":
+			z.FairnessKeyFrom, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FairnessKeyFrom")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *TemplateKeys) Msgsize() (s int) {
+	s = 1 + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Concurrency {
+		s += z.Concurrency[za0001].Msgsize()
+	}
+	s += 2 + msgp.ArrayHeaderSize
+	for za0002 := range z.Rate {
+		s += z.Rate[za0002].Msgsize()
+	}
+	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.StringPrefixSize + len(z.FairnessKeyFrom)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Through == 0 {
 		zb0001Len--
@@ -1138,6 +1356,10 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Run == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.Keys == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1188,6 +1410,19 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 				o, err = z.Run.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			if z.Keys == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Keys.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Keys")
 					return
 				}
 			}
@@ -1305,6 +1540,23 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "k":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Keys = nil
+			} else {
+				if z.Keys == nil {
+					z.Keys = new(TemplateKeys)
+				}
+				bts, err = z.Keys.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Keys")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1324,6 +1576,12 @@ func (z *Tick) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.Run.Msgsize()
+	}
+	s += 2
+	if z.Keys == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Keys.Msgsize()
 	}
 	return
 }

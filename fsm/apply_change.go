@@ -18,7 +18,7 @@ func (a *apply) setJob(c *command.SetJob, r *command.Result) error {
 	if !job.Accepts(old.State, job.ActChange) {
 		return refuse(job.Refusal(c.Job, old.State, job.ActChange).WithHint("only jobs that wait can be changed; cancel it, or wait until it has ended"))
 	}
-	if old.Collected != nil && len(c.Set.Payload)+len(c.Set.PayloadBytes) > 0 {
+	if old.Collected != nil && c.Set.SetsPayload() {
 		return refuse(job.Errorf(job.Conflict, "collecting", "job %d still collects its payload", c.Job).
 			WithHint("promote it first: then it has what it has collected"))
 	}
@@ -53,7 +53,7 @@ func (a *apply) change(j *job.Job, c *job.Change) (what []string) {
 		say("queue %s, was %s", c.Queue, j.Queue)
 		j.OwnSpec().Queue = c.Queue
 	}
-	if len(c.Payload)+len(c.PayloadBytes) > 0 {
+	if c.SetsPayload() {
 		say("another payload")
 		own := j.OwnSpec()
 		own.Payload, own.PayloadBytes = c.Payload, c.PayloadBytes

@@ -28,6 +28,7 @@ func (a *apply) tick(c *command.Tick, r *command.Result) error {
 	}
 	s := new(*old)
 	s.Cursor, s.Next = max(c.Planned, c.Through), c.Next
+	c.Keys.StoreIn(&s.Template)
 	t := job.Tick{Planned: c.Planned, Through: c.Through, Count: max(1, c.Count), AtLeast: c.AtLeast, Action: c.Action, Reason: c.Reason}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
@@ -243,6 +244,7 @@ func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
 			WithHint("backfill one time after the other, or take unique out of the template"))
 	}
 	s := new(*old)
+	c.Keys.StoreIn(&s.Template)
 	make := func(planned job.Time) job.ID {
 		if c.Run != nil {
 			return a.beginRun(s, planned, c.Run)

@@ -90,6 +90,9 @@ func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error
 	o := new(*old)
 	o.Rev++
 	o.Position, o.Again = min(max(old.Position, c.Position), old.Through), nil
+	for _, x := range c.Rejected {
+		countFailure(o, x.Job, x.Message)
+	}
 	for i, id := range c.Jobs {
 		j, err := a.find(id)
 		if err != nil {
@@ -143,14 +146,19 @@ func (a *apply) operate(o *job.Operation, id job.ID) error {
 	case refused && (no.why.Code == "wrong_state" || no.why.Kind == job.NotFound), !refused && r.Count == 0:
 		o.Skipped++
 	case refused:
-		o.Failed++
-		if len(o.Errors) < job.MaxOperationErrors {
-			o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: detail(no.why.Message)})
-		}
+		countFailure(o, id, no.why.Message)
 	default:
 		o.Done++
 	}
 	return nil
+}
+
+// countFailure records that an operation could not change a job.
+func countFailure(o *job.Operation, id job.ID, message string) {
+	o.Failed++
+	if len(o.Errors) < job.MaxOperationErrors {
+		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: detail(message)})
+	}
 }
 
 // endWith ends an operation in a row that is not stored yet.

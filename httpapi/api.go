@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/command"
@@ -73,6 +75,8 @@ type Config struct {
 	Node      Node
 	Scheduler Scheduler
 	Hub       Hub
+	// Admitter admits jobs. Nil creates one for Machine.
+	Admitter *admission.Admitter
 	// Caller reaches agents directly; nil reaches none.
 	Caller Caller
 	// Cluster are the nodes together; nil refuses all that is asked of them.
@@ -129,8 +133,9 @@ type API struct {
 	memory    Room
 	drainTime time.Duration
 	watchers  *watchers
-	schemas   schemas
-	compiled
+	admitter  *admission.Admitter
+	// definitions caches parsed workflows.
+	definitions *runs.Definitions
 	// mux has all routes, routes is what it was made from.
 	mux    *http.ServeMux
 	routes []route
@@ -162,6 +167,7 @@ func New(cfg Config) *API {
 		scheduler:  cfg.Scheduler,
 		hub:        cfg.Hub,
 		caller:     cfg.Caller,
+		admitter:   cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
 		cluster:    cfg.Cluster,
 		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, expiry: cfg.Expiry},
 		scratch:    cfg.Scratch,

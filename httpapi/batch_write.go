@@ -208,7 +208,7 @@ func (a *API) decodeCallback(w *response, p path, raw []byte) (*job.Template, er
 	t, err := decodeTemplate(p, raw)
 	t.Normalize()
 	if err == nil {
-		err = a.followType(w, &t, p.String())
+		err = a.admitTemplate(w, &t, p)
 	}
 	return &t, err
 }

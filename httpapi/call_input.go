@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )

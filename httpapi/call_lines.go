@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -259,17 +259,24 @@ func (l *lineCalls) answer(ctx context.Context, hangUp context.CancelCauseFunc, 
 		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Timeout: c.Timeout.Duration().Milliseconds(),
 	}}
 	var last *CallAnswer
-	_, err := l.api.ask(ctx, hangUp, &one, func(p *CallPart) error {
-		if p.Answer != nil {
-			last = p.Answer
-		}
-		return nil
-	})
+	var err error
+	rejection := l.api.admitCall(l.w.namespace, &one.call)
+	if rejection == nil {
+		_, err = l.api.ask(ctx, hangUp, &one, func(p *CallPart) error {
+			if p.Answer != nil {
+				last = p.Answer
+			}
+			return nil
+		})
+	}
 	l.mu.Lock()
 	delete(l.hangUps, c.ID)
 	l.mu.Unlock()
 	hangUp(nil)
 	switch {
+	case rejection != nil:
+		e := runError(rejection)
+		l.refuse(c, e.Kind, e.Message)
 	case last != nil && len(last.Result)+len(last.ResultBytes) > maxCallLine:
 		l.refuse(c, "too_large", "the result has more than 32 KiB; make a request of its own for such a call")
 	case last != nil:

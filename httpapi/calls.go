@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -96,7 +96,7 @@ func (a *API) callResource() resource {
 			{
 				method: http.MethodPost, path: "/v1/agents/{id}/call/{type}", id: "callAgent", tag: "calls", permission: access.Submit,
 				summary: "Have an agent's handler answer at once",
-				doc:     "The handler is the one for jobs of this type. The body is its payload: JSON or raw bytes, at most 1 MiB. The answer is what it returns, as it is.",
+				doc:     "The handler is the one for jobs of this type. The body is its payload: JSON or raw bytes, at most 1 MiB. It must match the schema of the type, if there is one. The answer is what it returns, as it is.",
 				params:  times, body: typeOf[job.JSON](), bodyTypes: []string{typeJSON, typeBinary, typeNDJSON}, optional: true,
 				answers: []answer{{status: http.StatusOK, doc: "What the handler has returned.", media: merged(streams, text{
 					typeJSON: "JSON, as the handler returned it.", typeBinary: "Raw bytes.",
@@ -170,30 +170,40 @@ func (a *API) readCall(w *response, r *http.Request, q *query) (*calling, error)
 		if c.call.Forget {
 			q.fail("invalid_value", "mode", "is forget, which does not go with input")
 		}
-		return c, c.readInput(r)
+		err = c.readInput(r)
+	} else {
+		err = a.readCallPayload(w, r, &c.call)
 	}
+	if err != nil {
+		return nil, err
+	}
+	return c, a.admitCall(w.namespace, &c.call)
+}
+
+// readCallPayload reads the request body, if there is one, into the payload of c.
+func (a *API) readCallPayload(w *response, r *http.Request, c *wire.Call) error {
 	if r.ContentLength == 0 {
-		return c, nil
+		return nil
 	}
 	media, err := contentType(r, typeJSON, typeBinary)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	b, err := a.read(w, r, job.MaxPayload)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer a.buffers.put(b)
 	body := bytes.Clone(b.Bytes())
 	if media == typeBinary {
-		c.call.PayloadBytes = body
-		return c, nil
+		c.PayloadBytes = body
+		return nil
 	}
 	if f := checkJSON("the body", body); f != nil {
-		return nil, f
+		return f
 	}
-	c.call.Payload = jsonscan.Trim(body)
-	return c, nil
+	c.Payload = jsonscan.Trim(body)
+	return nil
 }
 
 func (a *API) callAgent(w *response, r *http.Request, q *query) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
@@ -171,6 +172,16 @@ type selection struct {
 	dryRun    bool
 	payload   job.JSON
 	queue     string
+	// edit admits the new payload for each selected job. It is nil if the payload is unchanged.
+	edit *admission.Edit
+}
+
+// admit returns an error if the request may not be applied to j.
+func (s *selection) admit(j *job.Job) error {
+	if s.edit == nil || j.Of != nil { // jobs of workflow steps are never redriven
+		return nil
+	}
+	return admitEdit(s.edit, j)
 }
 
 // maxSelected bounds ids in one request.
@@ -233,6 +244,9 @@ func (a *API) redrive(w *response, r *http.Request, q *query) error {
 	}
 	if many, err := a.changeMany(w, r, s, job.BulkRedrive); many || err != nil {
 		return err
+	}
+	if len(s.payload) > 0 {
+		s.edit = a.admitter.Edit(&job.Change{Payload: s.payload, Queue: s.queue})
 	}
 	return a.changeDead(w, r, s, func(ids []job.ID) command.Command {
 		return &command.Redrive{Jobs: ids, Payload: s.payload, Queue: s.queue}
@@ -361,6 +375,12 @@ func (a *API) carryOut(ctx context.Context, w *response, c *deadChange) error {
 	if c.s.hasIDs {
 		each = a.eachDeadID
 	}
+	if c.s.edit != nil {
+		// Admit the payload for the whole selection first, so that a rejection changes nothing.
+		if err := each(ctx, c.s, c.after, func([]job.ID) error { return nil }); err != nil {
+			return err
+		}
+	}
 	err := each(ctx, c.s, c.after, change)
 	if err == nil && c.request != nil && !c.s.dryRun {
 		_, err = record(nil)
@@ -389,6 +409,9 @@ func (a *API) eachDeadID(ctx context.Context, s *selection, after job.ID, change
 				return err
 			}
 			if j.State.DeadLetter() && j.Namespace == s.filter.Namespace {
+				if err := s.admit(j); err != nil {
+					return err
+				}
 				dead = append(dead, id)
 				size += jobSize(j)
 			}
@@ -419,6 +442,9 @@ func (a *API) eachDead(ctx context.Context, s *selection, after job.ID, change f
 		}
 		ids := make([]job.ID, len(jobs))
 		for i, j := range jobs {
+			if err := s.admit(j); err != nil {
+				return err
+			}
 			ids[i] = j.ID
 		}
 		if err := change(ids); err != nil {

@@ -242,7 +242,7 @@ func FuzzDecodeSubmission(f *testing.F) {
 		if len(s.hash()) == 0 {
 			t.Fatal("no hash")
 		}
-		if _, err := s.command(path{}, 1); err != nil && job.KindOf(err) != job.Invalid {
+		if _, err := admitUntyped(s, 1); err != nil && job.KindOf(err) != job.Invalid {
 			t.Fatalf("%q: %v", raw, err)
 		}
 	})

@@ -3,9 +3,9 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -27,7 +27,8 @@ func (a *API) changeRoutes() []route {
 			method: http.MethodPatch, path: "/v1/jobs/{id}", id: "patchJob", tag: "jobs", permission: access.Submit,
 			summary: "Change a job that waits",
 			doc: "What is named is changed, at once: priority, queue, time, payload. A job that an agent has, or that has ended, is refused (409, wrong_state); " +
-				"a dead letter gets another payload or queue when it is redriven. A job that was put into another queue keeps its age.",
+				"a dead letter gets another payload or queue when it is redriven. A job that was put into another queue keeps its age. " +
+				"A new payload must match the schema of the job's type (400, invalid_payload).",
 			params: []param{jobMatchParam(), requestParam()},
 			body:   typeOf[JobPatch](), bodyTypes: []string{typeMergePatch, typeJSON},
 			answers:  []answer{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}},
@@ -109,6 +110,18 @@ func (a *API) patchJob(w *response, r *http.Request, _ *query) error {
 	c := d.change(path{}, b.Bytes())
 	if err := d.err(); err != nil {
 		return err
+	}
+	id, err := pathID(r)
+	if err != nil {
+		return err
+	}
+	// A job's type never changes, so the result still holds when the command is applied.
+	j, err := a.jobNow(r.Context(), w, id)
+	if err == nil {
+		err = admitEdit(a.admitter.Edit(&c), j)
+	}
+	if err != nil && !a.knew(w, r, 0, "") {
+		return unknownJob(id, err)
 	}
 	return a.actOn(w, r, func(id job.ID, rev uint64) command.Command { return &command.SetJob{Job: id, Rev: rev, Set: c} })
 }

@@ -90,13 +90,8 @@ func (a *API) readType(w *response, r *http.Request) (*job.TypeSpec, error) {
 	if err != nil {
 		return nil, err
 	}
-	if faults := checkKeysFrom(&a.expressions, s.Defaults); len(faults) > 0 {
-		return nil, invalidFields("invalid_value", faults)
-	}
-	if s.Defaults != nil {
-		if faults := checkRequires(&a.selectors, s.Defaults.Requires); len(faults) > 0 {
-			return nil, invalidFields("invalid_value", below(path{parent: "/defaults"}, faults))
-		}
+	if faults := a.admitter.CheckDefaults(s.Defaults); len(faults) > 0 {
+		return nil, invalidFields("invalid_value", below(path{parent: "/defaults"}, faults))
 	}
 	return s, nil
 }

@@ -141,10 +141,11 @@ func TestTypes_decideOnSchedules(t *testing.T) {
 	}
 	// A patch of something else leaves it to the type, and one may give it back.
 	b.send("PATCH", "/v1/schedules/nightly", `{"jitter":"1m","template":{"priority":null}}`).want(http.StatusOK)
-	b.send("PUT", "/v1/types/report", `{"schema":{"required":["week"]},"defaults":{"queue":"slower","priority":9}}`).want(http.StatusOK)
+	b.send("PUT", "/v1/types/report", `{"defaults":{"queue":"slower","priority":9}}`).want(http.StatusOK)
 	if j := b.post("/v1/schedules/nightly/run", "").want(http.StatusCreated).job(); j.Queue != "slower" || j.Priority != 9 {
 		t.Errorf("its job is %+v", j.Spec)
 	}
+	b.send("PUT", "/v1/types/report", `{"schema":{"required":["week"]}}`).want(http.StatusOK)
 	b.get("/v1/schedules/nightly").want(http.StatusOK).into(&s)
 	if !slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "does not fit the schema of type report any more") }) {
 		t.Errorf("it warns of %q", s.Warnings)

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )

@@ -103,7 +103,8 @@ func (a *API) operationRoutes() []route {
 			method: http.MethodPost, path: "/v1/operations", id: "startOperation", tag: "operations", permission: access.Operate,
 			summary: "Do something to all jobs that a filter selects",
 			doc: "The answer comes at once, and the leader does the work, also through changes of the leader. It is about the jobs that there are now, " +
-				"and changes those that fit when it comes to them, each of them once. With dry_run the answer is how many fit now.",
+				"and changes those that fit when it comes to them, each of them once. With dry_run the answer is how many fit now. " +
+				"A job whose type's schema rejects the new payload is left unchanged and counted as failed.",
 			params: []param{{name: "dry_run", kind: "boolean", def: false, doc: "Only count."}, requestParam()},
 			body:   typeOf[operationBody](),
 			answers: []answer{

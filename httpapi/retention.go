@@ -3,9 +3,9 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 

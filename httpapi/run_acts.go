@@ -36,6 +36,10 @@ func (a *API) CallForRun(ctx context.Context, namespace string, of *workflow.Cal
 	if err != nil {
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
+	call := wire.Call{Type: of.Type, Payload: of.Payload, Timeout: int64(of.Timeout)}
+	if err := a.admitCall(namespace, &call); err != nil {
+		return nil, runError(err)
+	}
 	all := a.agentsIn(namespace)
 	fit := a.selected(s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
 		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == of.Type })
@@ -45,7 +49,7 @@ func (a *API) CallForRun(ctx context.Context, namespace string, of *workflow.Cal
 	}
 	rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })
 	c := &calling{
-		call: wire.Call{Type: of.Type, Payload: of.Payload, Timeout: int64(of.Timeout)},
+		call: call,
 		to:   fit[:1], spare: fit[1:], timeout: of.Timeout.Duration(),
 	}
 	ctx, stop := context.WithCancelCause(ctx)

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/runs"
 )

@@ -50,13 +50,6 @@ func position(b []byte, offset int) (line, column int) {
 	return line, column
 }
 
-
-
-
-
-
-
-
 // kindOf says what sort of value b is, for people.
 func kindOf(b []byte) string {
 	if len(b) == 0 {
@@ -77,6 +70,4 @@ func kindOf(b []byte) string {
 	return "a number"
 }
 
-
 func isNull(b []byte) bool { return len(b) == 4 && b[0] == 'n' }
-

@@ -91,14 +91,16 @@ func (a *API) runSchedule(w *response, r *http.Request, q *query) error {
 	if err := a.caughtUp(r.Context()); err != nil {
 		return err
 	}
-	c := &command.RunSchedule{Schedule: name, Reason: reason}
+	var c *command.RunSchedule
 	row, err := a.machine.Schedule(w.key(name))
 	if err == nil {
-		c.Rev = row.Rev
-		c.Run, err = a.scheduledRun(r.Context(), w.namespace, &row.ScheduleSpec)
+		c, err = a.runScheduleCommand(r.Context(), w, row, reason)
 	}
-	if err != nil && !a.knew(w, r, 0, "") {
-		return unknownSchedule(name, err)
+	if err != nil {
+		if !a.knew(w, r, 0, "") {
+			return unknownSchedule(name, err)
+		}
+		c = &command.RunSchedule{Schedule: name} // not applied: the request has a recorded result
 	}
 	res, err := a.proposeSchedule(w, r, c)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/cron"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
@@ -68,16 +67,17 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
+	c, err := a.runScheduleCommand(r.Context(), w, row, b.reason)
+	if err != nil {
+		return err
+	}
 	ans := BackfillAnswer{Count: len(times), Jobs: []job.ID{}, DryRun: b.dryRun}
 	if len(times) > 0 {
 		ans.First, ans.Last = times[0], times[len(times)-1]
 	}
 	if !b.dryRun && len(times) > 0 {
-		run, err := a.scheduledRun(r.Context(), w.namespace, &row.ScheduleSpec)
-		if err != nil {
-			return err
-		}
-		res, err := a.proposeSchedule(w, r, &command.RunSchedule{Schedule: name, Rev: row.Rev, Times: times, Reason: b.reason, Run: run})
+		c.Times = times
+		res, err := a.proposeSchedule(w, r, c)
 		if err != nil {
 			return unknownSchedule(name, err)
 		}

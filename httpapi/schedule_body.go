@@ -196,11 +196,7 @@ func decodeTemplate(p path, raw []byte) (job.Template, error) {
 	if err != nil {
 		return job.Template{}, err
 	}
-	t := job.Template{Spec: s.spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessFrom, Unsaid: s.unsaid()}
-	if wrong := complete(&t.Spec); len(wrong) > 0 {
-		return t, invalidFields("invalid_value", below(p, wrong))
-	}
-	return t, nil
+	return s.template(), nil
 }
 
 // readSchedule reads a body of that kind.

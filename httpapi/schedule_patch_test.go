@@ -141,7 +141,7 @@ func TestScheduleDocument(t *testing.T) {
 			spec.Template.Unsaid = got.Template.Unsaid // what it can't have is left unsaid
 		}
 		if spec.Template.Unique != nil {
-			spec.Template.Unique.Digest, _ = uniqueDigest(&spec.Template.Spec)
+			spec.Template.Unique.Digest = "" // admission computes it
 		}
 		if !reflect.DeepEqual(*got, spec) {
 			t.Errorf("got\n%+v, want\n%+v", *got, spec)

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/cron"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/job"
@@ -103,9 +104,14 @@ func (a *API) warnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string 
 	} else if text := scheduler.Unhandled(a.machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
-	row := a.machine.Type(job.KeyOf(s.Namespace, s.Template.Type))
-	for _, f := range a.payloadFaults(row, &s.Template.Spec, "") {
-		list = append(list, "its payload does not fit the schema of type "+s.Template.Type+" any more: "+sentence(f))
+	if _, rejection := a.admitter.Job(s.Namespace, &s.Template, now); rejection != nil {
+		problem := "its job is no longer valid: "
+		if rejection.Code == admission.CodeInvalidPayload {
+			problem = "its payload does not fit the schema of type " + s.Template.Type + " any more: "
+		}
+		for _, f := range rejection.Fields {
+			list = append(list, problem+sentence(f))
+		}
 	}
 	return list
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/runs"
 )
@@ -14,9 +15,20 @@ import (
 // It returns the run that a tick would start now, or nil if the schedule creates jobs.
 func (a *API) admitSchedule(ctx context.Context, w *response, s *job.ScheduleSpec) (*job.RunSpec, error) {
 	if s.Workflow == "" {
-		return nil, a.followType(w, &s.Template, "/template")
+		return nil, a.admitTemplate(w, &s.Template, path{parent: "/template"})
 	}
 	return a.scheduledRun(ctx, w.namespace, s)
+}
+
+// runScheduleCommand admits the job or run that a stored schedule would start now, and returns the
+// command that starts it.
+func (a *API) runScheduleCommand(ctx context.Context, w *response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
+	spec := row.ScheduleSpec
+	run, err := a.admitSchedule(ctx, w, &spec)
+	if err != nil {
+		return nil, err
+	}
+	return &command.RunSchedule{Schedule: row.Name, Rev: row.Rev, Reason: reason, Run: run, Keys: command.ChangedKeys(&row.Template, &spec.Template)}, nil
 }
 
 // scheduledRun is what a tick of a schedule begins now; nil for one that makes jobs.

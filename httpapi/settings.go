@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
 

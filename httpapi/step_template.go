@@ -47,9 +47,3 @@ func faultsOf(err error) []job.FieldError {
 	}
 	return []job.FieldError{{Detail: err.Error()}}
 }
-
-// Complete has a template follow what is said of its type: the payload is checked, and the keys of
-// its limits are computed.
-func (a *API) Complete(namespace string, t *job.Template) error {
-	return a.followType(&response{namespace: namespace}, t, "")
-}

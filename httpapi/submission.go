@@ -5,10 +5,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
 )
 
 // RetryPolicy is what the OpenAPI document says of job.Retry.
@@ -31,12 +28,6 @@ type submission struct {
 	given uint64
 	// fairnessFrom is an expression for the fairness key.
 	fairnessFrom string
-	// defaults are those of its type, for the fields that it doesn't have; nil is none.
-	defaults *job.Defaults
-	// keys computes those that are given as expressions.
-	keys *expression.Cache
-	// selectors reads what it requires.
-	selectors *selector.Cache
 }
 
 // unsaid are the fields that it leaves to its type.
@@ -118,42 +109,9 @@ func decodeRetry(d *decoder, p path, raw []byte) (r job.Retry) {
 	return r
 }
 
-// command makes the command, with now as the moment from which delays count. p
-// is where the submission stood. When all that is wrong is that it comes too late, it
-// returns the command and an error; see API.knew.
-func (s *submission) command(p path, now job.Time) (*command.Submit, error) {
-	c := &command.Submit{Spec: s.spec}
-	c.Spec.Normalize()
-	fairnessFrom := s.fairnessFrom
-	if s.defaults != nil {
-		unsaid := s.unsaid()
-		s.defaults.Fill(&c.Spec, unsaid)
-		if unsaid&job.FieldFairness != 0 {
-			fairnessFrom = s.defaults.FairnessKeyFrom
-		}
-	}
-	if s.spec.IdempotencyKey != "" {
-		c.BodyHash = s.hash()
-	}
-	wrong := append(complete(&c.Spec), computeKeys(s.keys, &c.Spec, fairnessFrom)...)
-	wrong = append(wrong, checkRequires(s.selectors, c.Spec.Requires)...)
-	c.Delay, c.ExpiresIn = s.delay, s.expiresIn
-	// About what will come of it; the leader's clock decides.
-	spec := c.Spec
-	spec.Count(now, s.delay, s.expiresIn)
-	fields := append(spec.Check(), wrong...)
-	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
-		fields = append(fields, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})
-	}
-	if len(fields) == 0 {
-		return c, nil
-	}
-	timeless := spec
-	timeless.RunAt, timeless.ExpiresAt = 0, 0
-	if len(timeless.Check())+len(wrong) > 0 {
-		c = nil
-	}
-	return c, invalidFields("invalid_value", below(p, fields))
+// template returns the submission in the form that admission takes.
+func (s *submission) template() job.Template {
+	return job.Template{Spec: s.spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessFrom, Unsaid: s.unsaid()}
 }
 
 // below moves faults to where what they are about stands.

@@ -95,8 +95,11 @@ type Change struct {
 
 // IsZero reports whether nothing changes.
 func (c *Change) IsZero() bool {
-	return c.Priority == nil && c.Queue == "" && c.RunAt == 0 && c.Delay == 0 && len(c.Payload) == 0 && len(c.PayloadBytes) == 0
+	return c.Priority == nil && c.Queue == "" && c.RunAt == 0 && c.Delay == 0 && !c.SetsPayload()
 }
+
+// SetsPayload reports whether the change replaces the job's payload.
+func (c *Change) SetsPayload() bool { return len(c.Payload)+len(c.PayloadBytes) > 0 }
 
 // Check returns everything that is wrong with a change.
 func (c *Change) Check() []FieldError {

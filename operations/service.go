@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -20,6 +21,7 @@ import (
 
 // Machine is what a Service asks of this node's state machine; *fsm.Machine is one.
 type Machine interface {
+	admission.Types
 	Flush(ctx context.Context) error
 	Operations() []*job.Operation
 	Operation(key job.Key) (*job.Operation, error)
@@ -33,6 +35,8 @@ type Machine interface {
 // Config says with whom a Service speaks.
 type Config struct {
 	Machine Machine
+	// Admitter admits the changes that operations make to jobs. Nil creates one for Machine.
+	Admitter *admission.Admitter
 	// Propose hands decisions to the log.
 	Propose leader.Propose
 	// Log is where to say what happens; nil is nowhere.
@@ -43,17 +47,18 @@ type Config struct {
 
 // Service carries out operations.
 type Service struct {
-	machine Machine
-	propose leader.Propose
-	log     *slog.Logger
-	jobs    *prometheus.CounterVec
+	machine  Machine
+	admitter *admission.Admitter
+	propose  leader.Propose
+	log      *slog.Logger
+	jobs     *prometheus.CounterVec
 }
 
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	f := promauto.With(cfg.Registerer)
-	s := &Service{machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), log: log}
+	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.Retrying(cfg.Propose, log), log: log}
 	s.jobs = f.NewCounterVec(prometheus.CounterOpts{
 		Name: "orrery_scheduler_operation_jobs_total", Help: "Jobs that operations came to, by what became of them: done, skipped, failed.",
 	}, []string{"outcome"})

@@ -139,8 +139,8 @@ func (w *work) lookAgain(ctx context.Context, o *job.Operation) (again []fsm.Sel
 func (w *work) change(ctx context.Context, o *job.Operation, again []fsm.Selected) (pace time.Duration, err error) {
 	n := w.together(o, len(again))
 	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: w.reached}
-	for _, x := range append(again, w.jobs[:n]...) {
-		c.Jobs, c.Revs = append(c.Jobs, x.ID), append(c.Revs, x.Rev)
+	if err := w.admit(ctx, o, append(again, w.jobs[:n]...), c); err != nil {
+		return 0, err
 	}
 	if n < len(w.jobs) {
 		c.Position = max(o.Position, w.jobs[n].ID-1)
@@ -168,6 +168,30 @@ func (w *work) change(ctx context.Context, o *job.Operation, again []fsm.Selecte
 		pace = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)
 	}
 	return pace, nil
+}
+
+// admit adds the selected jobs to a step: to Jobs if the operation's change is admitted for them,
+// and to Rejected otherwise. Only a new payload depends on the job; the other fields were validated
+// when the operation started.
+func (w *work) admit(ctx context.Context, o *job.Operation, selected []fsm.Selected, c *command.StepOperation) error {
+	edit := w.s.admitter.Edit(&o.Set)
+	for _, x := range selected {
+		if o.Set.SetsPayload() {
+			j, err := w.s.machine.Job(ctx, x.ID)
+			switch {
+			case errors.Is(err, job.ErrJobNotFound): // apply counts it as skipped
+			case err != nil:
+				return err
+			default:
+				if rejection := edit.Admit(j); rejection != nil {
+					c.Rejected = append(c.Rejected, job.JobError{Job: x.ID, Message: rejection.Error()})
+					continue
+				}
+			}
+		}
+		c.Jobs, c.Revs = append(c.Jobs, x.ID), append(c.Revs, x.Rev)
+	}
+	return nil
 }
 
 // together is how many of the next jobs a step changes, beside some others.

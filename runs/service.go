@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
@@ -25,9 +26,8 @@ type Config struct {
 	Propose leader.Propose
 	// Definitions are those of Machine.
 	Definitions *Definitions
-	// Complete has a template follow the type of its jobs; an error says why no job can be made of
-	// it. Nil leaves it as it is.
-	Complete func(namespace string, t *job.Template) error
+	// Admitter admits the jobs of steps. Nil creates one for Machine.
+	Admitter *admission.Admitter
 	// Agents returns the ids of the connected agents that a selector names, in a stable order. Nil
 	// names none.
 	Agents func(namespace, selector string) []string
@@ -54,6 +54,7 @@ type Service struct {
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	cfg.Propose = leader.Retrying(cfg.Propose, cfg.Log)
 	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), clock: wallclock.Now}
 }

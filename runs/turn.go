@@ -261,12 +261,13 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 	}
 	for i := range what.Jobs {
 		j := &what.Jobs[i]
-		spec, err := t.spec(r, j.Template, w.now)
+		submit, err := t.admitStep(r, j.Template, w)
 		if err != nil {
 			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
 			continue
 		}
-		c.Jobs = append(c.Jobs, command.Submit{Spec: *spec, Of: &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}})
+		submit.Of = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
+		c.Jobs = append(c.Jobs, *submit)
 		if err := limit.spend(c.Jobs[len(c.Jobs)-1].Msgsize()); err != nil {
 			return err
 		}
@@ -320,26 +321,21 @@ func (t *term) stop(c *command.AdvanceRun, x *workflow.Stop, w *world) {
 	}
 }
 
-// spec is that of a job of a template, with what that leaves to the type of the job.
-func (t *term) spec(r *job.Run, of *job.Template, now job.Time) (*job.Spec, error) {
-	if t.Complete != nil {
-		of = new(*of)
-		if err := t.Complete(r.Namespace, of); err != nil {
-			return nil, err
+// admitStep returns the command that submits the job of a step. In the proposer, a job that needs a
+// schema, expression or selector evaluated defers the whole transition to the run's shard.
+func (t *term) admitStep(r *job.Run, template *job.Template, w *world) (*command.Submit, error) {
+	if w.quick {
+		if c := t.Admitter.SimpleJob(r.Namespace, template, w.now); c != nil {
+			return c, nil
 		}
+		w.failed(errLater)
+		return nil, errLater
 	}
-	var defaults *job.Defaults
-	if row := t.Machine.Type(job.KeyOf(r.Namespace, of.Type)); row != nil {
-		defaults = row.Defaults
+	c, rejection := t.Admitter.Job(r.Namespace, template, w.now)
+	if rejection != nil {
+		return nil, rejection
 	}
-	spec := of.Job(now, defaults)
-	if n := len(spec.Payload); n > job.MaxPayload {
-		return nil, fmt.Errorf("the payload is %d bytes; the limit is %d", n, job.MaxPayload)
-	}
-	if wrong := spec.Check(); len(wrong) > 0 { // what expressions have given was not there when the step was checked
-		return nil, wrong[0]
-	}
-	return &spec, nil
+	return c, nil
 }
 
 // child is the spec of a run that a run begins.

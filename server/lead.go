@@ -22,7 +22,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 	return []leader.Service{
 		{Name: "scheduler", Lead: s.sched.Lead},
 		{Name: "ticks", Lead: ticks.New(ticks.Config{
-			Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Admitter: s.admitter, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
 			Begin: func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error) {
 				return workflows.Definitions.Begin(ctx, namespace, workflow, 0, input)
 			},
@@ -36,7 +36,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
-			Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Admitter: s.admitter, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 	}
 }

@@ -24,7 +24,7 @@ func (s *Server) runs() (*runs.Service, error) {
 	return runs.New(runs.Config{
 		Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
 		Definitions: runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.StepTemplate}),
-		Complete:    func(namespace string, t *job.Template) error { return s.api.Complete(namespace, t) },
+		Admitter:    s.admitter,
 		Agents:      func(namespace, selector string) []string { return s.api.NamedAgents(namespace, selector) },
 		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.api.CallForRun(ctx, namespace, c)

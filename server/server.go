@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/backups"
 	"github.com/orrery-io/orrery/cluster"
@@ -36,6 +37,7 @@ type Server struct {
 	tokens   *token.Set   // nil for none
 	profile  net.Listener // nil without profiles
 	machine  *fsm.Machine
+	admitter *admission.Admitter
 	net      *network // nil on a node alone
 	node     seam.Node
 	sched    *scheduler.Scheduler
@@ -145,6 +147,7 @@ func (s *Server) openNode(context.Context) (err error) {
 		Log:          s.log,
 		Registerer:   s.metrics,
 	}))
+	s.admitter = admission.New(s.machine)
 	workflows, err := s.runs()
 	if err != nil {
 		return err
@@ -231,6 +234,7 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 	return httpapi.New(httpapi.Config{
 		Machine:    s.machine,
 		Node:       s.node,
+		Admitter:   s.admitter,
 		Cluster:    admin{s},
 		Scheduler:  s.relay,
 		Hub:        s.relay,

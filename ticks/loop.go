@@ -108,13 +108,22 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
 		return
 	}
 	d := deciding{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
+	var admitted *target // shared by all ticks of this pass
 	for _, c := range d.decide() {
 		at := job.Time(0)
 		if cancel, ok := c.(*command.Cancel); ok {
+			if admitted != nil && admitted.problem != "" {
+				continue // the tick was skipped, so nothing replaces the open jobs
+			}
 			c = t.cancelCommand(ctx, cancel)
 		}
 		if tick, ok := c.(*command.Tick); ok {
-			t.resolveTarget(ctx, row, tick)
+			if tick.Action.Fires() || tick.Action == job.TickQueued {
+				if admitted == nil {
+					admitted = t.admit(ctx, row, now)
+				}
+				admitted.addTo(tick)
+			}
 			switch tick.Action {
 			case job.TickFired:
 				at = due.FireAt(row, tick.Planned)
@@ -145,18 +154,46 @@ func (t *term) cancelCommand(ctx context.Context, c *command.Cancel) command.Com
 	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Word: job.RunCancel, Text: c.Reason}}
 }
 
-// resolveTarget adds the run that a tick starts. If the run cannot start, the tick is skipped.
-func (t *term) resolveTarget(ctx context.Context, row *job.Schedule, c *command.Tick) {
-	if row.Workflow == "" || !c.Action.Fires() && c.Action != job.TickQueued {
+// target is the result of admitting the job or run that a schedule starts.
+type target struct {
+	run  *job.RunSpec
+	keys *command.TemplateKeys
+	// problem is why the job or run was not admitted. It is empty if it was.
+	problem string
+}
+
+// addTo completes a tick that fires or is queued, or turns it into a skipped one.
+func (x *target) addTo(c *command.Tick) {
+	if x.problem != "" {
+		c.Action, c.Reason = job.TickSkipped, x.problem
 		return
 	}
-	err := errNoWorkflows
-	if t.begin != nil {
-		c.Run, err = t.begin(ctx, row.Namespace, row.Workflow, row.Input)
+	c.Run, c.Keys = x.run, x.keys
+}
+
+// admit admits a schedule's job or run. Its type or workflow may have changed since the schedule
+// was saved.
+func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time) *target {
+	x := new(target)
+	if row.Workflow == "" {
+		template := row.Template
+		if rejection := t.admitter.Template(row.Namespace, &template, now); rejection != nil {
+			x.problem = "the job was rejected: " + rejection.Error()
+		}
+		x.keys = command.ChangedKeys(&row.Template, &template)
+	} else {
+		err := errNoWorkflows
+		if t.begin != nil {
+			x.run, err = t.begin(ctx, row.Namespace, row.Workflow, row.Input)
+		}
+		if err != nil {
+			x.problem = "workflow " + row.Workflow + " can't run: " + err.Error()
+		}
 	}
-	if err != nil {
-		c.Action, c.Reason = job.TickSkipped, "workflow "+row.Workflow+" can't run: "+err.Error()
+	if x.problem != "" {
+		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(x.problem))
 	}
+	return x
 }
 
 var errNoWorkflows = errors.New("this node knows no workflows")

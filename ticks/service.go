@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
@@ -19,6 +20,8 @@ import (
 type Config struct {
 	// Machine is this node's state machine.
 	Machine *fsm.Machine
+	// Admitter admits the jobs of ticks. Nil creates one for Machine.
+	Admitter *admission.Admitter
 	// Propose hands decisions to the log.
 	Propose leader.Propose
 	// Begin returns what a run of a workflow is begun with, or why none can be. Nil knows no workflows.
@@ -31,11 +34,12 @@ type Config struct {
 
 // Service has schedules fire.
 type Service struct {
-	machine *fsm.Machine
-	propose leader.Propose
-	begin   func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
-	log     *slog.Logger
-	metrics *metrics
+	machine  *fsm.Machine
+	admitter *admission.Admitter
+	propose  leader.Propose
+	begin    func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error)
+	log      *slog.Logger
+	metrics  *metrics
 	// term is nil on a node that does not lead.
 	term atomic.Pointer[term]
 }
@@ -44,6 +48,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	s := &Service{machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), begin: cfg.Begin, log: log}
+	s.admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	s.metrics = newMetrics(s, cfg.Registerer)
 	return s
 }

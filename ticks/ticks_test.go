@@ -484,3 +484,34 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 		}
 	})
 }
+
+func TestRejectedTickIsSkipped(t *testing.T) {
+	play(t, func(b *bundle) {
+		b.schedule("bad", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
+		b.schedule("good", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
+		b.pass(10 * time.Second)
+		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
+		b.pass(10 * time.Second)
+		b.is(b.row("bad").LastJob, job.Pending) // a skipped tick cancels nothing
+		b.record(&command.Cancel{Job: b.row("bad").LastJob})
+		b.pass(10 * time.Second)
+
+		b.expectHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
+		b.expectHistory("bad", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30")
+		if ticks, err := b.Machine.Ticks(b.t.Context(), "bad", 0, 1); err != nil || !strings.Contains(ticks[0].Reason, "payload must be an object") {
+			b.t.Errorf("history %+v, %v", ticks, err)
+		}
+	})
+}
+
+func TestTickUsesLimitAddedToType(t *testing.T) {
+	play(t, func(b *bundle) {
+		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Unsaid = job.FieldConcurrency })
+		defaults := &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: `"in:" + queue`, Limit: 1}}}
+		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
+		b.pass(10 * time.Second)
+		if got := b.is(b.row("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
+			b.t.Errorf("limits %+v", got)
+		}
+	})
+}

@@ -35,7 +35,7 @@ var layers = [][]string{
 	{"httpapi"},
 	{"httpapi/dashboard"},
 	{"cluster", "scheduler", "ticks", "pauses", "batches", "operations", "retention", "runs", "agentconn", "backups"},
-	{"leader"},
+	{"leader", "admission"},
 	{"cluster/proposer", "cluster/membership"},
 	{"cluster/snapshot"},
 	{"cluster/logstore"},

@@ -1,4 +1,4 @@
-package httpapi
+package admission
 
 import (
 	"fmt"
@@ -88,67 +88,24 @@ func evaluate(cache *expression.Cache, s *job.Spec, list []givenFrom) (faults []
 	return faults
 }
 
-// computeTemplateKeys computes the keys of a template, and those of its type for the limits
-// that it leaves to it: see job.Template.
-func computeTemplateKeys(cache *expression.Cache, t *job.Template, defaults *job.Defaults) []job.FieldError {
-	if t.Unsaid&job.FieldConcurrency != 0 {
-		t.Concurrency = nil
-	}
-	if t.Unsaid&job.FieldRate != 0 {
-		t.Rate = nil
-	}
-	if t.Unsaid&job.FieldFairness != 0 {
-		t.FairnessKey, t.FairnessKeyFrom = "", ""
-	}
-	if defaults != nil {
-		if t.Unsaid&job.FieldConcurrency != 0 {
-			t.Concurrency = only(defaults.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" })
-		}
-		if t.Unsaid&job.FieldRate != 0 {
-			t.Rate = only(defaults.Rate, func(r job.Rate) bool { return r.KeyFrom != "" })
-		}
-		if t.Unsaid&job.FieldFairness != 0 {
-			t.FairnessKeyFrom = defaults.FairnessKeyFrom
+// storeKeys copies the keys that were computed for an admitted job into its template, next to the
+// expressions that produced them. Of the type's default limits, the template keeps only those with
+// an expression. See job.Template.
+func storeKeys(t *job.Template, typ *job.Type, admitted *job.Spec) {
+	spec, fairness := withDefaults(typ, t)
+	t.Concurrency, t.Rate = nil, nil
+	for i, c := range spec.Concurrency {
+		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.Unsaid&job.FieldConcurrency == 0 {
+			t.Concurrency = append(t.Concurrency, c)
 		}
 	}
-	if !hasKeysFrom(&t.Spec, t.FairnessKeyFrom) {
-		return nil
-	}
-	// Over what its jobs are.
-	whole := *t
-	whole.Spec = t.Filled(defaults)
-	whole.Concurrency, whole.Rate = t.Concurrency, t.Rate
-	faults := evaluate(cache, &whole.Spec, keysFrom(&whole.Spec, &t.FairnessKeyFrom))
-	if len(faults) > 0 {
-		return faults
-	}
-	if t.FairnessKeyFrom != "" {
-		t.FairnessKey = whole.FairnessKey
-	}
-	final := t.Job(0, defaults)
-	return final.Check()
-}
-
-// only returns a new list of those that are good, nil when none is.
-func only[T any](list []T, good func(T) bool) (some []T) {
-	for _, x := range list {
-		if good(x) {
-			some = append(some, x)
+	for i, r := range spec.Rate {
+		if r.Key = admitted.Rate[i].Key; r.KeyFrom != "" || t.Unsaid&job.FieldRate == 0 {
+			t.Rate = append(t.Rate, r)
 		}
 	}
-	return some
-}
-
-// checkKeysFrom returns what is wrong with the expressions in the defaults of a type.
-func checkKeysFrom(cache *expression.Cache, d *job.Defaults) (faults []job.FieldError) {
-	if d == nil {
-		return nil
+	t.FairnessKeyFrom, t.FairnessKey = fairness, admitted.FairnessKey
+	if fairness == "" && t.Unsaid&job.FieldFairness != 0 {
+		t.FairnessKey = ""
 	}
-	s := job.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
-	for _, x := range keysFrom(&s, &d.FairnessKeyFrom) {
-		if f := cache.Check(*x.text); f != nil {
-			faults = append(faults, job.FieldError{Pointer: "/defaults" + x.at, Detail: f.Detail, Position: f.Position})
-		}
-	}
-	return faults
 }

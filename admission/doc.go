@@ -1,0 +1,12 @@
+// Package admission is the single path by which new and edited jobs enter the cluster.
+//
+// [Admitter.Job] applies the defaults of the job's type, computes limit keys and the uniqueness
+// digest, validates the result and checks the payload against the type's schema. Templates, edits
+// and calls go through the same function.
+//
+// Admission evaluates schemas, expressions and selectors that users wrote. It runs in request
+// handlers and leader services, never in apply, in the proposer or under the scheduler's lock. It
+// uses the job type as this node knows it at that moment. Stored jobs are not validated again.
+//
+// Load shedding is a separate concern and lives in package cluster.
+package admission

@@ -1,0 +1,78 @@
+package admission
+
+import (
+	"sync"
+
+	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/job"
+)
+
+// maxPayloadFaults bounds the schema violations that are reported for one payload.
+const maxPayloadFaults = 20
+
+// checkPayload validates a job's payload against the schema of its type. A missing payload is
+// validated as null.
+func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldError) {
+	if len(typ.Schema) == 0 {
+		return nil
+	}
+	if len(s.PayloadBytes) > 0 {
+		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "can't be used: the type " + typ.Name + " has a schema, which is for JSON in payload"}}
+	}
+	compiled := a.schemas.of(typ)
+	if compiled == nil {
+		return []job.FieldError{{Pointer: "/payload", Detail: "cannot be validated, because this version of Orrery cannot compile the schema of type " + typ.Name + "; update the type"}}
+	}
+	payload := s.Payload
+	if len(payload) == 0 {
+		payload = job.JSON("null")
+	}
+	for _, f := range compiled.Check(payload) {
+		if faults = append(faults, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(faults) == maxPayloadFaults {
+			break
+		}
+	}
+	return faults
+}
+
+// schemasMost bounds the schemas that are kept compiled, in bytes of their text. Compiled one
+// takes some tens of times as much.
+const schemasMost = 512 << 10
+
+// schemaCache has the schemas of types as they are compiled, each once for all jobs until the
+// type gets another one. The zero value is ready for use, by several goroutines.
+type schemaCache struct {
+	mu    sync.Mutex
+	bytes int
+	ready map[job.Key]*readySchema
+}
+
+type readySchema struct {
+	text   job.JSON
+	once   sync.Once
+	schema *schema.Schema
+}
+
+// of returns the schema of a type that has one; nil for one that this version can't read,
+// which was recorded by another.
+func (c *schemaCache) of(row *job.Type) *schema.Schema {
+	c.mu.Lock()
+	x := c.ready[row.Key()]
+	if x == nil || !sameText(x.text, row.Schema) {
+		if x != nil {
+			c.bytes -= len(x.text)
+		}
+		if c.bytes += len(row.Schema); c.bytes > schemasMost || c.ready == nil {
+			c.ready, c.bytes = make(map[job.Key]*readySchema), len(row.Schema)
+		}
+		x = &readySchema{text: row.Schema}
+		c.ready[row.Key()] = x
+	}
+	c.mu.Unlock()
+	x.once.Do(func() { x.schema, _ = schema.New(x.text) })
+	return x.schema
+}
+
+// sameText reports whether two rows share a text: versions of a row that was not given
+// another one do.
+func sameText(a, b job.JSON) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }

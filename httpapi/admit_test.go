@@ -1,0 +1,132 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/admission"
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/workflow"
+)
+
+type noTypes struct{}
+
+func (noTypes) Type(job.Key) *job.Type { return nil }
+
+// admitUntyped admits a submission whose type has no definition.
+func admitUntyped(s *submission, now job.Time) (*command.Submit, error) {
+	return (&API{admitter: admission.New(noTypes{})}).command(new(response), s, path{}, now)
+}
+
+const (
+	argvType    = `{"schema":{"type":"object","properties":{"argv":{"const":["false"]}}}}`
+	validArgv   = `{"argv":["false"]}`
+	invalidArgv = `{"argv":["echo"]}`
+)
+
+// TestAdmission sends payloads through every route that creates, edits or calls a job.
+func TestAdmission(t *testing.T) {
+	t.Parallel()
+	b := callBundle(t)
+	// Each schedule is saved before the type has a schema.
+	payloads := []string{invalidArgv, validArgv}
+	for i, payload := range payloads {
+		b.send(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).want(201)
+	}
+	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
+	waiting := b.submit()
+
+	for _, tt := range []struct {
+		// In target and body, $P is the payload, $S its schedule, $W a waiting job and $D a dead letter.
+		method, target, body string
+		headers              []string
+	}{
+		{"POST", "/v1/jobs", `{"type":"echo","payload":$P}`, nil},
+		{"POST", "/v1/jobs", `{"type":"echo","payload":$P,"unique":{"by":["type"],"on_conflict":"replace"}}`, nil},
+		{"POST", "/v1/jobs", `{"type":"echo","payload":$P,"debounce":{"wait":"1h"}}`, nil},
+		{"POST", "/v1/jobs", `{"type":"echo","payload":$P,"collect":{"wait":"1h"}}`, nil},
+		{"POST", "/v1/jobs/batch", `[{"type":"echo","payload":$P}]`, nil},
+		{"POST", "/v1/jobs/batch?atomic=true", `[{"type":"echo","payload":$P}]`, nil},
+		{"POST", "/v1/batches", `{"jobs":[{"type":"echo","payload":$P}]}`, nil},
+		{"POST", "/v1/batches", `{"on_complete":{"type":"echo","payload":$P}}`, nil},
+		{"PUT", "/v1/schedules/new", `{"expressions":"@daily","template":{"type":"echo","payload":$P}}`, nil},
+		{"POST", "/v1/schedules/$S/run", ``, nil},
+		{"POST", "/v1/schedules/$S/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-03T00:00:00Z"}`, nil},
+		{"PATCH", "/v1/jobs/$W", `{"payload":$P}`, nil},
+		{"POST", "/v1/dead-letters/redrive", `{"ids":[$D],"payload":$P}`, nil},
+		{"POST", "/v1/dead-letters/redrive", `{"filter":{},"payload":$P}`, nil},
+		{"POST", "/v1/agents/a2/call/echo", `$P`, nil},
+		{"POST", "/v1/call/echo", `$P`, nil},
+		{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", typeNDJSON}},
+	} {
+		dead := b.die()
+		for i, payload := range payloads {
+			expand := strings.NewReplacer("$P", payload, "$S", fmt.Sprint("old", i), "$W", waiting.String(), "$D", dead.String()).Replace
+			before := b.node.proposed()
+			r := b.send(tt.method, expand(tt.target), expand(tt.body), tt.headers...)
+			refused := strings.Contains(string(r.body), "invalid_payload")
+			if payload == validArgv && (refused || r.status >= 300) || payload != validArgv && (!refused || b.node.proposed() != before) {
+				t.Errorf("%s %s %s: %d %s", tt.method, expand(tt.target), expand(tt.body), r.status, r.body)
+			}
+		}
+	}
+
+	b.send(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).problem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", typeBinary).problem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo?input=true", "", payloadHeader, invalidArgv).problem(400, "invalid_payload")
+}
+
+func TestAdmissionOfWorkflowCall(t *testing.T) {
+	t.Parallel()
+	b := callBundle(t)
+	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
+	_, err := b.CallForRun(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgv), Timeout: job.Minute})
+	if err == nil || err.Kind != "invalid_payload" {
+		t.Errorf("got %+v", err)
+	}
+}
+
+func TestAdmissionOfBulkEdit(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
+	b.lead()
+	untyped := func(s *job.Spec) { s.Type = "other" }
+	for _, tt := range []struct {
+		action string
+		create func(...func(*job.Spec)) job.ID
+	}{{"set", b.submit}, {"redrive", b.die}} {
+		checked, free := tt.create(), tt.create(untyped)
+		var o Operation
+		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgv+`}}`).want(202).into(&o)
+		b.get("/v1/operations/" + o.ID.String() + "?wait=1m").want(200).into(&o)
+		if o.State != job.OperationCompleted || o.Done != 1 || o.Failed != 1 || o.Errors[0].Job != checked || !strings.Contains(o.Errors[0].Message, "payload/argv") {
+			t.Errorf("%s: %+v", tt.action, o)
+		}
+		for id, want := range map[job.ID]string{checked: "", free: invalidArgv} {
+			if got := b.get("/v1/jobs/" + id.String()).job().Payload; string(got) != want {
+				t.Errorf("%s: job %d has payload %s, want %s", tt.action, id, got, want)
+			}
+		}
+	}
+}
+
+func TestRejectedRedriveChangesNothing(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
+	// These jobs fill a chunk, so the rejected job is in a later one.
+	var ids []string
+	for size := 0; size < maxPageBytes; size += job.MaxPayload {
+		ids = append(ids, b.die(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayload) }).String())
+	}
+	ids = append(ids, b.die().String())
+	before := b.node.proposed()
+	b.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgv+`}`).problem(400, "invalid_payload")
+	if b.node.proposed() != before {
+		t.Error("some jobs were redriven")
+	}
+}
