@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -25,7 +27,9 @@ type HandlerFunc func(ctx context.Context, j *RawJob) (any, error)
 // []byte takes the raw bytes (or the JSON as it came), job.JSON and
 // json.RawMessage the JSON as it came. An absent payload decodes to the zero In.
 // A payload that doesn't fit In fails the job for good with the kind
-// "bad_payload".
+// "bad_payload". So does a payload with a duplicate key, or with a key that matches
+// a json tag of In only when case is ignored: the handler must decode the same values
+// that the type's schema validated.
 //
 // Like http.Handle it panics on a type that is not a valid name or has a handler
 // already, and after Run has begun.
@@ -72,6 +76,9 @@ func decodePayload(j *RawJob, args any) error {
 		*p = json.RawMessage(j.Payload)
 	default:
 		if len(j.Payload) > 0 {
+			if err := jsonscan.CheckKeys(j.Payload, reflect.TypeOf(args)); err != nil {
+				return err
+			}
 			if err := json.Unmarshal(j.Payload, args); err != nil {
 				return explainJSON(err)
 			}

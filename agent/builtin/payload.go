@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
@@ -20,6 +21,9 @@ import (
 func decode(payload job.JSON, v any) error {
 	if len(payload) == 0 {
 		return nil
+	}
+	if err := jsonscan.CheckKeys(payload, reflect.TypeOf(v)); err != nil {
+		return badPayload("%v", err)
 	}
 	fields := fieldsOf(reflect.TypeOf(v).Elem())
 	dec := json.NewDecoder(bytes.NewReader(payload))

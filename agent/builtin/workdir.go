@@ -34,7 +34,7 @@ func (c *content) UnmarshalJSON(b []byte) error {
 	var raw struct {
 		Base64 *[]byte `json:"base64"`
 	}
-	if err := json.Unmarshal(b, &raw); err != nil || raw.Base64 == nil {
+	if err := decode(b, &raw); err != nil || raw.Base64 == nil {
 		return errors.New(`what a file has in it is a text or {"base64":"…"}`)
 	}
 	*c = *raw.Base64

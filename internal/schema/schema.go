@@ -27,6 +27,8 @@ type Schema struct {
 	mu   sync.Mutex
 	root *jsonschema.Schema
 	left int // steps of the check under way
+	// caseVariant describes an ambiguous key that the current check has found.
+	caseVariant string
 }
 
 // The steps that a check may take: some, and more for each byte of what is checked. A step
@@ -95,8 +97,12 @@ func (s *Schema) Check(value []byte) (faults []Fault) {
 	if len(faults) > 0 {
 		return faults
 	}
+	if faults := duplicateKey(value); len(faults) > 0 {
+		return faults
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.caseVariant = ""
 	s.left = stepsLeast + stepsPerByte*len(value)
 	defer func() {
 		switch x := recover().(type) {
@@ -110,6 +116,9 @@ func (s *Schema) Check(value []byte) (faults []Fault) {
 	err := s.root.Validate(v)
 	if e, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
 		return faultsOf(e)
+	}
+	if s.caseVariant != "" {
+		return []Fault{{"", s.caseVariant}}
 	}
 	return nil
 }

@@ -26,6 +26,8 @@ type part struct {
 	words  map[string]bool
 	others []any
 	chosen bool
+	// properties are the names that keys must not resemble; see caseVariant.
+	properties propertyNames
 }
 
 // count has the steps counted of a schema and of all that it refers to; false means that it
@@ -56,6 +58,7 @@ func (s *Schema) countIn(x *jsonschema.Schema) {
 		owner: s, format: x.Format, unique: x.UniqueItems,
 		each: 1 + len(x.AllOf) + len(x.AnyOf) + len(x.OneOf) + len(x.DependentSchemas) + len(x.Dependencies),
 	}
+	p.properties = propertyNamesOf(x)
 	if re, ok := x.Pattern.(*pattern); ok {
 		p.text = re.steps
 	}
@@ -124,6 +127,8 @@ func (s *Schema) spend(steps int) {
 // check implements jsonschema.Format.
 func (p *part) check(v any) error {
 	p.owner.spend(p.each + p.cost(v))
+	// This is not returned as an error, because "not" and "if" would turn it into a success.
+	p.owner.caseVariant = max(p.owner.caseVariant, p.properties.caseVariant(v))
 	if p.chosen && !p.among(v) {
 		return errNotAmong{p}
 	}

@@ -1,0 +1,148 @@
+package jsonscan
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// CheckKeys rejects JSON that encoding/json would decode into a value of type t differently than a
+// JSON Schema validator reads it. encoding/json matches keys case-insensitively and merges
+// duplicates, so {"argv":["false"],"ARGV":["echo"]} validates one command and decodes another.
+//
+// It is an error if an object has a duplicate key, if two keys select the same struct field, or if
+// a key matches the name in a json tag only when case is ignored. A field without a tag has no
+// declared spelling and matches in any case. Other errors are left to the decoder.
+//
+// The error's text follows a subject, as in "the payload " + err.Error().
+func CheckKeys(data []byte, t reflect.Type) error {
+	err := checkValue(jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true)), t)
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
+	switch {
+	case ok && errors.Is(err, jsontext.ErrDuplicateName):
+		return fmt.Errorf("has the key %.64q twice; remove one of them", syntax.JSONPointer.LastToken())
+	case errors.Is(err, errAmbiguous):
+		return err
+	}
+	return nil
+}
+
+var errAmbiguous = errors.New("has an ambiguous key")
+
+// checkValue consumes one value that will be decoded into t. A nil t means that it is discarded.
+func checkValue(dec *jsontext.Decoder, t reflect.Type) error {
+	for t != nil && t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t == nil || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+		return dec.SkipValue()
+	}
+	switch kind := dec.PeekKind(); {
+	case kind == '{' && (t.Kind() == reflect.Struct || t.Kind() == reflect.Map):
+	case kind == '[' && (t.Kind() == reflect.Slice || t.Kind() == reflect.Array):
+	default:
+		return dec.SkipValue()
+	}
+	if _, err := dec.ReadToken(); err != nil {
+		return err
+	}
+	var seen []*field
+	for kind := dec.PeekKind(); kind != '}' && kind != ']'; kind = dec.PeekKind() {
+		element, err := nextElement(dec, t, &seen)
+		if err == nil {
+			err = checkValue(dec, element)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err := dec.ReadToken()
+	return err
+}
+
+// nextElement returns the type of the next element of the container t, and consumes its key if it
+// has one. seen holds the struct fields that earlier keys selected.
+func nextElement(dec *jsontext.Decoder, t reflect.Type, seen *[]*field) (reflect.Type, error) {
+	if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
+		return t.Elem(), nil
+	}
+	token, err := dec.ReadToken()
+	if err != nil {
+		return nil, err
+	}
+	if t.Kind() == reflect.Map {
+		return t.Elem(), nil
+	}
+	key, fields := token.String(), fieldsOf(t)
+	i := slices.IndexFunc(fields, func(f *field) bool { return f.name == key })
+	if i < 0 {
+		i = slices.IndexFunc(fields, func(f *field) bool { return strings.EqualFold(f.name, key) })
+	}
+	if i < 0 {
+		return nil, nil
+	}
+	f := fields[i]
+	switch {
+	case f.tagged && f.name != key:
+		return nil, fmt.Errorf("%w: %q differs from the field %q only in case; write %[3]q", errAmbiguous, key, f.name)
+	case slices.Contains(*seen, f):
+		return nil, fmt.Errorf("%w: %q sets the field %q a second time; remove it", errAmbiguous, key, f.name)
+	}
+	*seen = append(*seen, f)
+	return f.typ, nil
+}
+
+// field is a struct field as encoding/json sees it.
+type field struct {
+	name   string
+	tagged bool
+	typ    reflect.Type
+}
+
+// fieldCache maps a struct type to its []*field.
+var fieldCache sync.Map
+
+// fieldsOf returns the fields of a struct type, including those of embedded structs, in order of
+// precedence: shallower before deeper, then tagged before untagged.
+func fieldsOf(t reflect.Type) []*field {
+	if cached, ok := fieldCache.Load(t); ok {
+		fields, _ := cached.([]*field)
+		return fields
+	}
+	var fields []*field
+	visited := map[reflect.Type]bool{t: true}
+	for level := []reflect.Type{t}; len(level) > 0; {
+		var embedded []reflect.Type
+		var untagged []*field
+		for _, s := range level {
+			for f := range s.Fields() {
+				name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+				inner := f.Type
+				if inner.Kind() == reflect.Pointer {
+					inner = inner.Elem()
+				}
+				embedsStruct := f.Anonymous && inner.Kind() == reflect.Struct
+				switch {
+				case f.Tag.Get("json") == "-", !f.IsExported() && !embedsStruct:
+				case name != "":
+					fields = append(fields, &field{name: name, tagged: true, typ: f.Type})
+				case !embedsStruct:
+					untagged = append(untagged, &field{name: f.Name, typ: f.Type})
+				case !visited[inner]:
+					visited[inner] = true
+					embedded = append(embedded, inner)
+				}
+			}
+		}
+		fields, level = append(fields, untagged...), embedded
+	}
+	fieldCache.Store(t, fields)
+	return fields
+}

@@ -1,0 +1,62 @@
+package jsonscan
+
+import (
+	"encoding/json"
+	"reflect"
+	"testing"
+)
+
+type keysBase struct {
+	User string `json:"user"`
+}
+
+type keysPayload struct {
+	*keysBase
+	Argv   []string `json:"argv"`
+	Count  int
+	Env    map[string]string      `json:"env"`
+	Nested map[string][]*keysBase `json:"nested"`
+	Raw    json.RawMessage        `json:"raw"`
+}
+
+var keysCases = map[string]bool{
+	`{"argv":["false"],"user":"u","other":1}`: true,
+	`{"count":1}`:                             true,
+	`{"env":{"path":"a","PATH":"b"}}`:         true,
+	`{"raw":{"USER":1}}`:                      true,
+	`{"argv":7}`:                              true,
+	`{"argv":[`:                               true,
+	`{"argv":["false"],"ARGV":["echo"]}`:      false,
+	`{"ARGV":["echo"]}`:                       false,
+	`{"argv":["false"],"\u0061rgv":["echo"]}`: false,
+	`{"u\u017fer":"root"}`:                    false,
+	`{"count":1,"Count":2}`:                   false,
+	`{"env":{"a":"1"},"env":{}}`:              false,
+	`{"nested":{"k":[{},{"User":"root"}]}}`:   false,
+	`{"raw":{"a":1,"a":2}}`:                   false,
+}
+
+func TestCheckKeys(t *testing.T) {
+	for text, valid := range keysCases {
+		if err := CheckKeys([]byte(text), reflect.TypeFor[*keysPayload]()); (err == nil) != valid {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// FuzzCheckKeys checks that accepted JSON decodes to the value that is stored under the exact key.
+func FuzzCheckKeys(f *testing.F) {
+	for text := range keysCases {
+		f.Add([]byte(text))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var typed keysBase
+		var exact map[string]any
+		if CheckKeys(data, reflect.TypeOf(typed)) != nil || json.Unmarshal(data, &typed) != nil || json.Unmarshal(data, &exact) != nil {
+			return
+		}
+		if want, _ := exact["user"].(string); typed.User != want {
+			t.Errorf("%s: decoded %q, want %q", data, typed.User, want)
+		}
+	})
+}
