@@ -39,7 +39,7 @@ var entryPoints = map[string]string{
 	"ticks.giveWay":              "TestRejectedTickIsSkipped",
 	"runs.commands":              "TestRejectedStepFailsAlone",
 
-	"runs.broken":             "ends a run and submits no jobs",
+	"runs.abort":              "ends a run and submits no jobs",
 	"scheduler.ticksReported": "records jobs that an agent has already run",
 	"fsm.live":                "submits a fixed job to a throwaway copy of a backup",
 	"fsm.operate":             "applies the change that operations.change admitted",
