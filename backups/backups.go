@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -168,7 +169,7 @@ func (b *Service) list() ([]backup, error) {
 
 // make makes one backup, and removes those that are too many.
 func (b *Service) make(ctx context.Context) error {
-	if err := os.MkdirAll(b.cfg.Dir, 0o700); err != nil {
+	if err := folder.MkdirAll(b.cfg.Dir); err != nil {
 		return err
 	}
 	if err := b.sweep(); err != nil {

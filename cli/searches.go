@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 	"github.com/spf13/cobra"
@@ -61,13 +62,10 @@ func (a *app) saveSearches(all map[string]string) error {
 	}
 	text, err := yaml.Marshal(all) // in the order of the names
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(file), 0o700)
+		err = folder.MkdirAll(filepath.Dir(file))
 	}
 	if err == nil {
-		err = os.WriteFile(file+".new", text, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(file+".new", file)
+		err = folder.Write(file, text)
 	}
 	if err != nil {
 		return failuref("", "save searches: %s", err)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	durable "github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -36,7 +37,7 @@ func (g generations) path() string { return filepath.Join(g.folder, g.name(), da
 // empty folder.
 func openGenerations(folder string) (generations, error) {
 	g := generations{folder: folder}
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	if err := durable.MkdirAll(folder); err != nil {
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
 			"the folder %s cannot be made (%s); choose a folder that this user may write to", folder, pathReason(err))
 	}
@@ -52,7 +53,7 @@ func openGenerations(folder string) (generations, error) {
 				"the file %s is missing; restore the data folder from a backup, or write the name of the newest gen- folder into it", filepath.Join(folder, currentFile))
 		}
 		g.number, g.fresh = 1, true
-		return g, os.MkdirAll(filepath.Join(folder, g.name()), 0o700)
+		return g, durable.MkdirAll(filepath.Join(folder, g.name()))
 	case err != nil:
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
 			"the file %s cannot be read (%s); make the data folder readable for the user that runs this node", filepath.Join(folder, currentFile), pathReason(err))

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/orrery-io/orrery/internal/folder"
 	"golang.org/x/sys/unix"
 )
 
@@ -54,7 +55,7 @@ func openDataDir(path, version string) (*dataDir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data folder %s: %w", path, err)
 	}
-	if err := os.MkdirAll(abs, 0o700); err != nil {
+	if err := folder.MkdirAll(abs); err != nil {
 		return nil, explainPath(abs, err)
 	}
 	// A folder that is somebody else's gets no file of ours.
@@ -183,31 +184,8 @@ func (d *dataDir) save() error {
 		return fmt.Errorf("encode node.json: %w", err)
 	}
 	file := filepath.Join(d.path, "node.json")
-	f, err := os.OpenFile(file+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
+	if err := folder.Write(file, append(b, '\n')); err != nil {
 		return explainPath(file, err)
-	}
-	_, err = f.Write(append(b, '\n'))
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return explainPath(file, err)
-	}
-	if err := os.Rename(file+".new", file); err != nil {
-		return explainPath(file, err)
-	}
-	return syncDir(d.path)
-}
-
-func syncDir(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return explainPath(path, err)
-	}
-	defer f.Close()
-	if err := f.Sync(); err != nil {
-		return explainPath(path, err)
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/orrery-io/orrery/internal/folder"
 )
 
 // layout is the version of the file.
@@ -81,7 +83,7 @@ func (f file) write(b []byte) error {
 	if err := f.pass("renamed"); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(f.path))
+	return folder.Sync(filepath.Dir(f.path))
 }
 
 func (f file) pass(name string) error {
@@ -89,12 +91,4 @@ func (f file) pass(name string) error {
 		return nil
 	}
 	return f.step(name)
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -1,3 +1,3 @@
-// Package folder keeps an agent's files: one process at a time has the folder, and a file is
-// written whole or not at all, also when the power fails.
+// Package folder creates files and directories so that they survive a power failure, and locks
+// an agent's data directory for one process.
 package folder

@@ -15,7 +15,7 @@ const partial = ".new"
 // Claim makes the folder if need be, and locks it until the result is closed or the process
 // ends. It fails when another process has the folder, or when it was made for another owner.
 func Claim(dir, owner string) (io.Closer, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := MkdirAll(dir); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
@@ -73,5 +73,27 @@ func Write(name string, data []byte) error {
 		_ = os.Remove(name + partial) // the disk may be full
 		return err
 	}
-	return syncNames(filepath.Dir(name))
+	return Sync(filepath.Dir(name))
+}
+
+// MkdirAll creates dir and any missing parents with mode 0700. It syncs the parent of each
+// directory it creates, so that the directories survive a power failure.
+func MkdirAll(dir string) error {
+	var missing []string
+	for d := filepath.Clean(dir); d != filepath.Dir(d); d = filepath.Dir(d) {
+		if _, err := os.Stat(d); !errors.Is(err, os.ErrNotExist) {
+			break
+		}
+		missing = append(missing, d)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	for _, d := range missing {
+		// A parent that is writable but not readable cannot be opened for syncing.
+		if err := Sync(filepath.Dir(d)); err != nil && !errors.Is(err, os.ErrPermission) {
+			return err
+		}
+	}
+	return nil
 }

@@ -2,7 +2,12 @@
 
 package folder
 
-import "testing"
+import (
+	"errors"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
 
 func TestClaim(t *testing.T) {
 	dir := t.TempDir()
@@ -22,4 +27,20 @@ func TestClaim(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = again.Close()
+}
+
+func TestMkdirAll(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a", "b")
+	for range 2 {
+		if err := MkdirAll(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	file := filepath.Join(dir, "file")
+	if err := Write(file, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := MkdirAll(filepath.Join(file, "c")); !errors.Is(err, syscall.ENOTDIR) {
+		t.Errorf("below a file: got %v, want ENOTDIR", err)
+	}
 }

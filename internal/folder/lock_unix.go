@@ -16,7 +16,9 @@ func lock(f *os.File) error {
 	return err
 }
 
-func syncNames(dir string) error {
+// Sync flushes the entries of a directory to disk. Call it after creating or renaming a file:
+// syncing the file does not make its name durable.
+func Sync(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return err

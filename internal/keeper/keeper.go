@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"time"
 )
 
@@ -157,6 +158,7 @@ func restore(path string) error {
 	if err := os.Rename(old(path), path); err != nil {
 		return fmt.Errorf("put the old version back: %w", err)
 	}
+	syncParent(path)
 	return nil
 }
 
@@ -166,10 +168,20 @@ func swap(path string) error {
 	if err := os.Link(path, old(path)); err != nil {
 		return err
 	}
+	syncParent(path) // the rollback copy must be durable before the binary is replaced
 	if err := os.Rename(Next(path), path); err != nil {
 		return errors.Join(err, os.Remove(old(path)))
 	}
+	syncParent(path)
 	return nil
+}
+
+// syncParent flushes the directory that contains path, where the file system supports it.
+func syncParent(path string) {
+	if dir, err := os.Open(filepath.Dir(path)); err == nil {
+		_ = dir.Sync()
+		_ = dir.Close()
+	}
 }
 
 // start starts the program.
