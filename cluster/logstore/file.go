@@ -8,6 +8,7 @@ import (
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"github.com/orrery-io/orrery/internal/folder"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
 )
@@ -21,15 +22,20 @@ const (
 
 // Open opens the log in dir, and creates it when it is missing.
 func Open(dir string) (Backend, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := folder.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
 	path := filepath.Join(dir, File)
-	lost := FileBytes(dir) == 0
+	if FileBytes(dir) == 0 {
+		// A journal only makes sense together with the log that it continues.
+		if err := removeJournal(dir); err != nil {
+			return nil, fmt.Errorf("open the log %s: %w", path, err)
+		}
+	}
 	db, err := openBolt(path)
 	var log Backend
 	if err == nil {
-		if log, err = openJournal(dir, db, lost); err != nil {
+		if log, err = openJournal(dir, db); err != nil {
 			err = errors.Join(err, db.Close())
 		}
 	}

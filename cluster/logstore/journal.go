@@ -1,15 +1,16 @@
 package logstore
 
 import (
-	"encoding/binary"
 	"errors"
-	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/internal/folder"
 )
 
 // A commit of bolt writes the pages on the way to an entry and syncs twice: 0.5 to 1 ms, all
@@ -44,9 +45,9 @@ type journal struct {
 	// moves is held by whoever moves entries or cuts the log, writes by whoever writes to
 	// the files; in this order.
 	moves, writes sync.Mutex
-	at            int    // which file takes records
-	offset        int64  // of the next one
-	seq           uint64 // its number
+	at            int   // which file takes records
+	offset        int64 // of the next one
+	salt          salt  // of the current generation of that file
 	buffer        []byte
 
 	// mu guards what follows. It is held for moments, but for reading where the log begins.
@@ -59,36 +60,38 @@ type journal struct {
 	stop, done chan struct{}
 }
 
-// openJournal opens the journal beside a log, and brings into the log what only the journal
-// has. lost means that the log itself was not there: then the journal counts for nothing.
-func openJournal(dir string, log Backend, lost bool) (_ *journal, err error) {
+// openJournal opens the journal in dir and replays into log the entries that log lacks.
+func openJournal(dir string, log Backend) (_ *journal, err error) {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
-	j := &journal{
-		Backend: log, offset: journalPage, seq: 1,
-		wake: signal(), full: signal(), stop: make(chan struct{}), done: make(chan struct{}),
-	}
+	j := &journal{Backend: log, wake: signal(), full: signal(), stop: make(chan struct{}), done: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, j.closeFiles())
 		}
 	}()
+	var contents [2][]byte
 	for i, name := range journalFiles {
 		if j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 			return nil, err
 		}
+		if contents[i], err = io.ReadAll(j.files[i]); err != nil {
+			return nil, err
+		}
 	}
-	records, floor, err := j.scan()
+	// The log file and the journal files may be new.
+	if err := folder.Sync(dir); err != nil {
+		return nil, err
+	}
+	last, err := log.LastIndex()
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range records {
-		j.seq = max(j.seq, r.seq+1)
+	missing, err := recoverEntries(contents, last)
+	if err == nil && len(missing) > 0 {
+		err = log.StoreLogs(missing)
 	}
-	j.seq = max(j.seq, floor)
-	if lost {
-		err = j.forget()
-	} else {
-		err = j.recover(records, floor)
+	if err == nil {
+		err = j.reset()
 	}
 	if err != nil {
 		return nil, err
@@ -97,31 +100,14 @@ func openJournal(dir string, log Backend, lost bool) (_ *journal, err error) {
 	return j, nil
 }
 
-// recover brings into the log what the records have behind its end.
-func (j *journal) recover(records []journalRecord, floor uint64) error {
-	last, err := j.Backend.LastIndex()
-	if err != nil {
-		return err
-	}
-	var missing []*raft.Log
-	for _, r := range records {
-		if r.seq < floor {
-			continue
-		}
-		for _, l := range r.logs {
-			if l.Index <= last {
-				continue
-			}
-			if last > 0 && l.Index != last+1 {
-				return fmt.Errorf("%w: entry %d of its journal follows entry %d", errDamaged, l.Index, last)
-			}
-			missing, last = append(missing, l), l.Index
+// removeJournal deletes the journal files in dir, if there are any.
+func removeJournal(dir string) error {
+	for _, name := range journalFiles {
+		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
 		}
 	}
-	if len(missing) == 0 {
-		return nil
-	}
-	return j.Backend.StoreLogs(missing)
+	return folder.Sync(dir)
 }
 
 // run moves entries until the journal is closed.
@@ -187,8 +173,10 @@ func (j *journal) StoreLog(l *raft.Log) error { return j.StoreLogs([]*raft.Log{l
 func (j *journal) StoreLogs(logs []*raft.Log) error {
 	j.writes.Lock()
 	defer j.writes.Unlock()
-	j.buffer = appendRecord(j.buffer[:0], j.seq, logs)
-	size := int64(len(j.buffer))
+	// The buffer starts with a header page, which is written with the first record of a generation.
+	j.buffer = appendRecord(append(j.buffer[:0], make([]byte, journalPage)...), logs)
+	header, record := j.buffer[:journalPage], j.buffer[journalPage:]
+	size := int64(len(record))
 	if cap(j.buffer) > journalSize {
 		defer func() { j.buffer = nil }()
 	}
@@ -205,16 +193,25 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 	}
-	f := j.files[j.at]
-	if _, err := f.WriteAt(j.buffer, j.offset); err != nil {
-		return err
+	data, offset := record, j.offset
+	if j.offset == journalPage {
+		j.salt = newSalt()
+		copy(header, j.salt.prefix)
+		data, offset = j.buffer, 0
 	}
-	if err := datasync(f); err != nil {
+	j.salt.seal(record, j.offset)
+	if err := writeSync(j.files[j.at], data, offset); err != nil {
 		return err
 	}
 	j.offset += size
-	j.seq++
 	return j.add(logs)
+}
+
+func writeSync(f *os.File, data []byte, offset int64) error {
+	if _, err := f.WriteAt(data, offset); err != nil {
+		return err
+	}
+	return datasync(f)
 }
 
 // add notes entries that are in the journal.
@@ -276,7 +273,8 @@ func (j *journal) LastIndex() (uint64, error) {
 // back from the journal.
 func (j *journal) DeleteRange(low, high uint64) error {
 	j.mu.RLock()
-	old := len(j.pending) > 0 && high < j.pending[0].Index
+	// Recovery uses the last entry in bolt to skip stale records, so that entry must remain.
+	old := len(j.pending) > 0 && high+1 < j.pending[0].Index
 	j.mu.RUnlock()
 	if old {
 		return j.Backend.DeleteRange(low, high)
@@ -290,7 +288,7 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	}
 	last, err := j.Backend.LastIndex()
 	if err == nil && high >= last {
-		err = j.forget()
+		err = j.reset()
 	}
 	if err != nil {
 		return err
@@ -298,13 +296,17 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	return j.Backend.DeleteRange(low, high)
 }
 
-// forget makes all records count for nothing; nothing is pending, and nobody writes.
-func (j *journal) forget() error {
-	if _, err := j.files[0].WriteAt(appendFloor(nil, j.seq), 0); err != nil {
-		return err
-	}
-	if err := datasync(j.files[0]); err != nil {
-		return err
+// reset invalidates all records by overwriting both copies of each file's salt. The caller
+// ensures that no entries are pending and no write is in progress.
+func (j *journal) reset() error {
+	pages, prefix := make([]byte, 2*journalPage), newSalt().prefix
+	copy(pages, prefix)
+	copy(pages[journalPage:], prefix)
+	// The first file goes last: in the legacy format, its header invalidates records in both.
+	for _, f := range slices.Backward(j.files[:]) {
+		if err := writeSync(f, pages, 0); err != nil {
+			return err
+		}
 	}
 	j.at, j.offset = 0, journalPage
 	return nil
@@ -325,11 +327,3 @@ func (j *journal) closeFiles() (err error) {
 	}
 	return err
 }
-
-// journalRecord is the entries of one write.
-type journalRecord struct {
-	seq  uint64
-	logs []*raft.Log
-}
-
-var order = binary.LittleEndian

@@ -1,0 +1,215 @@
+package logstore
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A journal file is a header page followed by records, each padded to a whole number of pages:
+//
+//	header: magic (4 bytes) | salt (16)
+//	record: magic (4) | salt (16) | body size (4) | entry count (4) | body | checksum (16)
+//
+// Files are overwritten in place, so any page after the first record can hold stale bytes that
+// a client chose. As in SQLite's WAL, each pass over a file (a generation) therefore has a
+// random salt, and a record is valid only if it repeats the salt and its checksum matches.
+//
+// The checksum is GMAC, keyed with the salt, over the record and its offset. A salted CRC is
+// not enough: it is linear, so a client could choose payloads whose torn write has the same CRC
+// as the complete write, whatever the salt.
+const (
+	journalMagic  = "orj2"
+	prefixBytes   = len(journalMagic) + 16
+	headBytes     = prefixBytes + 8
+	checksumBytes = 16
+)
+
+var order = binary.LittleEndian
+
+// salt identifies one generation of a journal file and computes its checksums.
+type salt struct {
+	prefix []byte // the magic and the salt
+	gmac   cipher.AEAD
+}
+
+func newSalt() salt {
+	prefix := make([]byte, prefixBytes)
+	_, _ = rand.Read(prefix) // never fails
+	copy(prefix, journalMagic)
+	return saltOf(prefix)
+}
+
+func saltOf(prefix []byte) salt {
+	block, err := aes.NewCipher(prefix[len(journalMagic):prefixBytes])
+	if err != nil {
+		panic(err) // the key size is constant
+	}
+	gmac, err := cipher.NewGCM(block)
+	if err != nil {
+		panic(err) // the block size is constant
+	}
+	return salt{prefix: prefix[:prefixBytes], gmac: gmac}
+}
+
+func (s salt) checksum(data []byte, offset int64) []byte {
+	nonce := make([]byte, s.gmac.NonceSize())
+	order.PutUint64(nonce, uint64(offset)) //nolint:gosec // not negative
+	return s.gmac.Seal(nil, nonce, nil, data)
+}
+
+// seal writes the salt and the checksum into a record that will be stored at offset.
+func (s salt) seal(record []byte, offset int64) {
+	copy(record, s.prefix)
+	end := headBytes + int(order.Uint32(record[prefixBytes:]))
+	copy(record[end:], s.checksum(record[:end], offset))
+}
+
+// open returns the body and entry count of the record at offset in file. It reports false
+// unless a complete record of this generation starts there.
+func (s salt) open(file []byte, offset int) (body []byte, entries int, ok bool) {
+	b := file[offset:]
+	if len(b) < headBytes+checksumBytes || !bytes.HasPrefix(b, s.prefix) {
+		return nil, 0, false
+	}
+	size := order.Uint32(b[prefixBytes:])
+	if int64(size) > int64(len(b)-headBytes-checksumBytes) {
+		return nil, 0, false
+	}
+	end := headBytes + int(size)
+	ok = bytes.HasPrefix(b[end:], s.checksum(b[:end], int64(offset)))
+	return b[headBytes:end], int(order.Uint32(b[prefixBytes+4:])), ok
+}
+
+// appendRecord appends an unsealed record to b, whose length is a multiple of journalPage.
+func appendRecord(b []byte, logs []*raft.Log) []byte {
+	start := len(b)
+	b = append(b, make([]byte, headBytes)...)
+	for _, l := range logs {
+		at := int64(0)
+		if !l.AppendedAt.IsZero() {
+			at = l.AppendedAt.UnixNano()
+		}
+		b = binary.AppendUvarint(b, l.Index)
+		b = binary.AppendUvarint(b, l.Term)
+		b = append(b, byte(l.Type))
+		b = binary.AppendVarint(b, at)
+		b = binary.AppendUvarint(b, uint64(len(l.Data)))
+		b = append(b, l.Data...)
+		b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
+		b = append(b, l.Extensions...)
+	}
+	order.PutUint32(b[start+prefixBytes:], uint32(len(b)-start-headBytes)) //nolint:gosec // larger records bypass the journal
+	order.PutUint32(b[start+prefixBytes+4:], uint32(len(logs)))            //nolint:gosec // a length
+	padded := (len(b) + checksumBytes + journalPage - 1) / journalPage * journalPage
+	return append(b, make([]byte, padded-len(b))...)
+}
+
+// recoverEntries returns the entries after index last, given the contents of both journal
+// files. It ignores a torn final record, which was never acknowledged. A gap before a valid
+// record means that acknowledged entries were lost, and is an error.
+func recoverEntries(files [2][]byte, last uint64) ([]*raft.Log, error) {
+	if err := checkLegacyJournal(files, last); err != nil {
+		return nil, err
+	}
+	var missing []*raft.Log
+	for _, file := range files {
+		logs, err := scanFile(file)
+		if err != nil {
+			return nil, err
+		}
+		missing = append(missing, slices.DeleteFunc(logs, func(l *raft.Log) bool { return l.Index <= last })...)
+	}
+	slices.SortFunc(missing, func(a, b *raft.Log) int { return cmp.Compare(a.Index, b.Index) })
+	for _, l := range missing {
+		if last > 0 && l.Index != last+1 {
+			return nil, fmt.Errorf("%w: entry %d of its journal follows entry %d", errDamaged, l.Index, last)
+		}
+		last = l.Index
+	}
+	return missing, nil
+}
+
+// scanFile returns the entries of all valid records in a journal file.
+func scanFile(file []byte) ([]*raft.Log, error) {
+	// Only the header and the start of the first record never hold payload bytes. Reading the
+	// salt from both means that damage to one of them cannot hide the other records.
+	var salts []salt
+	for _, offset := range []int{0, journalPage} {
+		if len(file) >= offset+prefixBytes && bytes.HasPrefix(file[offset:], []byte(journalMagic)) {
+			salts = append(salts, saltOf(file[offset:]))
+		}
+	}
+	var all []*raft.Log
+	for offset := journalPage; offset < len(file); offset += journalPage {
+		for _, s := range salts {
+			body, entries, ok := s.open(file, offset)
+			if !ok {
+				continue
+			}
+			logs, err := readLogs(body, entries)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, logs...)
+			break
+		}
+	}
+	return all, nil
+}
+
+// readLogs reads entries whose checksum was right: an error is one of this program.
+func readLogs(b []byte, n int) ([]*raft.Log, error) {
+	var logs []*raft.Log
+	bad := false
+	number := func() uint64 {
+		v, size := binary.Uvarint(b)
+		if size <= 0 {
+			bad = true
+			return 0
+		}
+		b = b[size:]
+		return v
+	}
+	text := func() []byte {
+		size := number()
+		if size == 0 || size > uint64(len(b)) {
+			bad = bad || size > 0
+			return nil
+		}
+		v := slices.Clone(b[:size])
+		b = b[size:]
+		return v
+	}
+	for range n {
+		l := &raft.Log{Index: number(), Term: number()}
+		if bad || len(b) == 0 {
+			return nil, errRecord
+		}
+		l.Type, b = raft.LogType(b[0]), b[1:]
+		at, size := binary.Varint(b)
+		if size <= 0 {
+			return nil, errRecord
+		}
+		if b = b[size:]; at != 0 {
+			l.AppendedAt = time.Unix(0, at)
+		}
+		l.Data, l.Extensions = text(), text()
+		if bad {
+			return nil, errRecord
+		}
+		logs = append(logs, l)
+	}
+	return logs, nil
+}
+
+var errRecord = errors.New("a record of the journal is not as any version writes them")

@@ -1,0 +1,58 @@
+package logstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+)
+
+// The legacy journal format has no salt, so its records cannot be told apart from payload bytes
+// and are never replayed. A record is:
+//
+//	magic (4 bytes) | CRC-32C of the rest (4) | sequence number (8) | body size (8) | entry count (4) | body
+//
+// The first file may start with an empty record that holds the lowest valid sequence number.
+const (
+	legacyHeadBytes   = 28
+	legacyRecordMagic = "orrj"
+	legacyFloorMagic  = "orrf"
+)
+
+var errLegacyJournal = errors.New("the journal was written by an older version that did not shut down cleanly, and it holds entries that are not in the log yet; " +
+	"start that version once, stop it with SIGTERM, then start this version again")
+
+// checkLegacyJournal returns errLegacyJournal if the files hold legacy records after index last.
+func checkLegacyJournal(files [2][]byte, last uint64) error {
+	floor, _, _ := readLegacyRecord(files[0], legacyFloorMagic)
+	for _, file := range files {
+		// The current records are consecutive from the start of the file. The rest is stale.
+		for offset, next := journalPage, uint64(0); offset < len(file); {
+			seq, body, ok := readLegacyRecord(file[offset:], legacyRecordMagic)
+			if !ok || offset > journalPage && seq != next {
+				break
+			}
+			if index, _ := binary.Uvarint(body); seq >= floor && index > last {
+				return errLegacyJournal
+			}
+			offset += (legacyHeadBytes + len(body) + journalPage - 1) / journalPage * journalPage
+			next = seq + 1
+		}
+	}
+	return nil
+}
+
+func readLegacyRecord(b []byte, magic string) (seq uint64, body []byte, ok bool) {
+	if len(b) < legacyHeadBytes || !bytes.HasPrefix(b, []byte(magic)) {
+		return 0, nil, false
+	}
+	size := order.Uint64(b[16:])
+	if size > uint64(len(b)-legacyHeadBytes) {
+		return 0, nil, false
+	}
+	b = b[:legacyHeadBytes+size]
+	if crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)) != order.Uint32(b[4:]) {
+		return 0, nil, false
+	}
+	return order.Uint64(b[8:]), b[legacyHeadBytes:], true
+}

@@ -1,0 +1,255 @@
+package logstore
+
+import (
+	"bytes"
+	"errors"
+	"hash/crc32"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// legacyRecord encodes a record in the unsalted format, padded to a page.
+func legacyRecord(magic string, seq uint64, logs []*raft.Log) []byte {
+	current := appendRecord(nil, logs)
+	body := current[headBytes:][:order.Uint32(current[prefixBytes:])]
+	b := order.AppendUint64(append([]byte(magic), 0, 0, 0, 0), seq)
+	b = order.AppendUint32(order.AppendUint64(b, uint64(len(body))), uint32(len(logs)))
+	b = append(b, body...)
+	order.PutUint32(b[4:], crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)))
+	return append(b, make([]byte, journalPage-len(b)%journalPage)...)
+}
+
+func readJournal(t *testing.T, dir string) (files [2][]byte) {
+	t.Helper()
+	for i, name := range journalFiles {
+		var err error
+		if files[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return files
+}
+
+func writeJournal(t *testing.T, dir string, files [2][]byte) {
+	t.Helper()
+	for i, name := range journalFiles {
+		if err := os.WriteFile(filepath.Join(dir, name), files[i], 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// hostileEntry returns an entry whose payload puts a forged record on each of the next pages of
+// the journal. The forgeries are well formed, carry later log indexes, and use the legacy
+// format, a guessed salt, or the salt of an earlier generation.
+func hostileEntry(r *rand.Rand, j *journal, index, term uint64, staleSalts []salt, filler []byte) *raft.Log {
+	l := &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{0xff}, (2+r.IntN(4))*journalPage)}
+	start := bytes.Index(appendRecord(nil, []*raft.Log{l}), l.Data)
+	for i := range l.Data {
+		l.Data[i] = filler[i%len(filler)]
+	}
+	for page := journalPage; page-start < len(l.Data); page += journalPage {
+		forged := entries(99, index+uint64(r.IntN(8)), index+8, 1)[:1]
+		record := appendRecord(nil, forged)
+		switch kind := r.IntN(3); {
+		case kind == 0:
+			record = legacyRecord(legacyRecordMagic, r.Uint64(), forged)
+		case kind == 1 && len(staleSalts) > 0:
+			staleSalts[r.IntN(len(staleSalts))].seal(record, j.offset+int64(page))
+		default:
+			saltOf(append([]byte(journalMagic), make([]byte, 16)...)).seal(record, j.offset+int64(page))
+		}
+		copy(l.Data[page-start:], record)
+	}
+	return l
+}
+
+// tear returns a file as a power failure could leave it: each sector has its old or new content.
+func tear(r *rand.Rand, before, after []byte) []byte {
+	const sector = 512
+	torn := slices.Clone(after)
+	before = append(slices.Clone(before), make([]byte, len(after)-len(before))...)
+	odds := 1 + r.IntN(16)
+	for at := 0; at < len(torn); at += sector {
+		if r.IntN(odds) == 0 {
+			copy(torn[at:at+sector], before[at:])
+		}
+	}
+	return torn
+}
+
+// FuzzJournalRecovery runs a script of appends, file switches, truncations and crashes. Recovery
+// must return exactly the acknowledged entries, plus at most the one that was being written.
+func FuzzJournalRecovery(f *testing.F) {
+	f.Add(uint64(1), []byte{1, 1, 2, 1, 2, 0, 4, 1, 2, 2, 5}, []byte(legacyRecordMagic))
+	f.Add(uint64(2), []byte{1, 1, 3, 0, 4, 1, 2, 1, 3, 5, 0, 6, 4}, []byte(journalMagic))
+	r := rand.New(rand.NewPCG(1, 2))
+	for seed := range uint64(10) {
+		script := make([]byte, 40)
+		for i := range script {
+			script[i] = byte(r.Uint32())
+		}
+		f.Add(seed, script, []byte{0})
+	}
+	f.Fuzz(func(t *testing.T, seed uint64, script, filler []byte) {
+		r, dir := rand.New(rand.NewPCG(seed, 0)), t.TempDir()
+		filler = append(slices.Clone(filler), 1)
+		log := memoryLog{raft.NewInmemStore()}
+		open := func() *journal {
+			j, err := openJournal(dir, log)
+			if err != nil {
+				t.Fatal(err)
+			}
+			j.stopMoving(t)
+			return j
+		}
+		j := open()
+		defer func() { j.crash(t) }()
+		var want []*raft.Log
+		var salts []salt
+		index, term := uint64(1), uint64(1)
+		appendEntry := func(hostile bool) {
+			l := entries(term, index, index, r.IntN(200))[0]
+			if hostile {
+				// The two newest salts may still be current, and a client cannot know those.
+				l = hostileEntry(r, j, index, term, salts[:max(len(salts)-2, 0)], filler)
+			}
+			first := j.offset == journalPage
+			store(t, j, []*raft.Log{l})
+			if first {
+				salts = append(salts, j.salt)
+			}
+			want, index = append(want, l), index+1
+		}
+		for _, op := range script[:min(len(script), 64)] {
+			var err error
+			switch op % 7 {
+			case 0, 1:
+				appendEntry(op%7 == 1)
+			case 2:
+				err = j.move()
+			case 3: // a new leader replaces a suffix
+				if len(want) > 0 {
+					keep := r.IntN(len(want))
+					err = j.DeleteRange(want[keep].Index, index-1)
+					want, index, term = want[:keep], want[keep].Index, term+1
+				}
+			case 4: // the process is killed
+				j.crash(t)
+				j = open()
+			case 5: // the power fails during an append
+				before := readJournal(t, dir)
+				appendEntry(r.IntN(2) == 0)
+				j.crash(t)
+				after := readJournal(t, dir)
+				writeJournal(t, dir, [2][]byte{tear(r, before[0], after[0]), tear(r, before[1], after[1])})
+				j = open()
+				if last, _ := j.LastIndex(); last != index-1 {
+					want, index = want[:len(want)-1], index-1
+				}
+			case 6: // compaction removes a prefix
+				if len(want) > 1 {
+					drop := 1 + r.IntN(len(want)-1)
+					err = j.DeleteRange(want[0].Index, want[drop-1].Index)
+					want = want[drop:]
+				}
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			j.has(t, want)
+		}
+	})
+}
+
+// memoryLog is a Backend that keeps its entries when it is closed.
+type memoryLog struct{ *raft.InmemStore }
+
+func (memoryLog) Close() error { return nil }
+
+// FuzzJournalDecode checks that neither arbitrary files nor arbitrary record bodies cause a panic.
+func FuzzJournalDecode(f *testing.F) {
+	record := appendRecord(nil, entries(1, 1, 2, 10))
+	newSalt().seal(record, journalPage)
+	f.Add(record[:200], 2)
+	f.Add(record[headBytes:200], 1<<30)
+	f.Add(legacyRecord(legacyRecordMagic, 1, entries(1, 1, 1, 10))[:200], 1)
+	f.Fuzz(func(_ *testing.T, data []byte, count int) {
+		_, _ = recoverEntries([2][]byte{data, append(make([]byte, journalPage), data...)}, 0)
+		_, _ = readLogs(data, count)
+	})
+}
+
+func TestJournalSaltChangesWithEachGeneration(t *testing.T) {
+	dir := t.TempDir()
+	j := openLog(t, dir)
+	j.stopMoving(t)
+	defer j.crash(t)
+	seen := map[string]bool{}
+	for i := range uint64(4) {
+		store(t, j, entries(1, i+1, i+1, 10))
+		seen[string(readJournal(t, dir)[j.at][:prefixBytes])] = true
+		if err := j.move(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(seen) != 4 {
+		t.Errorf("4 generations used %d salts", len(seen))
+	}
+}
+
+func TestJournalSurvivesDamagedHeader(t *testing.T) {
+	dir := t.TempDir()
+	j := openLog(t, dir)
+	j.stopMoving(t)
+	store(t, j, entries(1, 1, 2, 10))
+	store(t, j, entries(1, 3, 4, 10))
+	j.crash(t)
+	wipe(t, j.files[j.at].Name(), 0, journalPage)
+	j = openLog(t, dir)
+	defer j.crash(t)
+	j.has(t, entries(1, 1, 4, 10))
+}
+
+func TestLegacyJournal(t *testing.T) {
+	record := func(seq, index uint64) []byte {
+		return legacyRecord(legacyRecordMagic, seq, entries(1, index, index, 10))
+	}
+	for _, tt := range []struct {
+		name    string
+		floor   uint64
+		records [][]byte
+		want    error
+	}{
+		{"all entries are in the log", 0, [][]byte{record(1, 1), record(2, 2)}, nil},
+		{"an entry is only in the journal", 0, [][]byte{record(1, 2), record(2, 3)}, errLegacyJournal},
+		{"the entry was truncated", 3, [][]byte{record(1, 2), record(2, 3)}, nil},
+		{"a stale payload looks like a record", 0, [][]byte{record(1, 2), record(77, 3)}, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := t.TempDir()
+			j := openLog(t, dir)
+			store(t, j, entries(1, 1, 2, 10))
+			if err := j.Close(); err != nil {
+				t.Fatal(err)
+			}
+			files := [2][]byte{legacyRecord(legacyFloorMagic, tt.floor, nil), append(make([]byte, journalPage), slices.Concat(tt.records...)...)}
+			writeJournal(t, dir, files)
+			log, err := Open(dir)
+			if !errors.Is(err, tt.want) {
+				t.Fatalf("got %v, want %v", err, tt.want)
+			}
+			if err == nil {
+				defer log.Close()
+				log.(*journal).has(t, entries(1, 1, 2, 10))
+			} else if got := readJournal(t, dir); !bytes.Equal(got[0], files[0]) || !bytes.Equal(got[1], files[1]) {
+				t.Error("the rejected journal was modified")
+			}
+		})
+	}
+}
