@@ -112,7 +112,8 @@ type Config struct {
 	// HeartbeatTimeout is how long a follower hears nothing before it asks for an
 	// election; zero means 500ms. A node that is the only voter elects itself at once.
 	HeartbeatTimeout time.Duration
-	// ElectionTimeout is how long an election may take; zero means 500ms.
+	// ElectionTimeout is how long an election may take; zero means 500ms. It is extended
+	// automatically while the disk is too slow to store a vote in that time.
 	ElectionTimeout time.Duration
 	// LeaseTimeout is how long a leader leads without hearing from a majority; zero
 	// means 250ms.

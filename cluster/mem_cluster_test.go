@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -20,8 +21,9 @@ import (
 // memCluster is a cluster whose nodes come, go and move. All of it is in memory, in a bubble
 // of virtual time.
 type memCluster struct {
-	t     *testing.T
-	lines lines // what the nodes have logged
+	t          *testing.T
+	lines      lines         // what the nodes have logged
+	rpcTimeout time.Duration // zero means 200ms
 
 	mu    sync.Mutex
 	nodes map[string]*memNode
@@ -125,7 +127,7 @@ func (w *memCluster) attach(h *memNode) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h.addr = raft.ServerAddress(h.cfg.Address)
-	_, h.trans = raft.NewInmemTransportWithTimeout(h.addr, 200*time.Millisecond)
+	_, h.trans = raft.NewInmemTransportWithTimeout(h.addr, cmp.Or(w.rpcTimeout, 200*time.Millisecond))
 	h.cfg.Transport = &memTransport{InmemTransport: h.trans, cluster: w, from: h.cfg.ID}
 	w.connect()
 }

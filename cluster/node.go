@@ -126,6 +126,7 @@ func (n *Node) logConfig(file logstore.Backend) logstore.Config {
 		Marker:    func() uint64 { return n.snaps.Marker() },
 		TermAt:    func(index uint64) (uint64, bool) { return n.snaps.TermAt(index) },
 		Stored:    n.commits.stored, Fail: n.life.fail, Hang: n.life.hang,
+		StableWritten: (&electionTuner{node: n}).observe,
 	}
 }
 

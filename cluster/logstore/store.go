@@ -41,6 +41,9 @@ type Config struct {
 	// Stored is called after each write, on the goroutine of raft that wrote; nil does
 	// nothing.
 	Stored func(last uint64)
+	// StableWritten is called with the duration of each write to the stable store, which holds
+	// the term and the vote. It may be nil.
+	StableWritten func(time.Duration)
 	// Fail ends the node, Hang ends it without waiting for the disk.
 	Fail, Hang func(error)
 	// WriteSeconds gets how long each write of entries took; nil means nowhere.
@@ -342,11 +345,19 @@ func (s *Store) DeleteAll() error {
 
 // Set implements raft.StableStore. The value is on disk when it returns.
 func (s *Store) Set(key, val []byte) error {
+	return s.writeStable(func() error { return s.bolt.Set(key, val) })
+}
+
+func (s *Store) writeStable(write func() error) error {
+	began := time.Now()
 	stop := s.guard("writing the vote")
-	err := s.bolt.Set(key, val)
+	err := write()
 	stop()
 	if err != nil {
 		return s.broken("write the vote", err)
+	}
+	if s.cfg.StableWritten != nil {
+		s.cfg.StableWritten(time.Since(began))
 	}
 	return nil
 }
@@ -356,13 +367,7 @@ func (s *Store) Get(key []byte) ([]byte, error) { return s.bolt.Get(key) }
 
 // SetUint64 implements raft.StableStore. The value is on disk when it returns.
 func (s *Store) SetUint64(key []byte, val uint64) error {
-	stop := s.guard("writing the vote")
-	err := s.bolt.SetUint64(key, val)
-	stop()
-	if err != nil {
-		return s.broken("write the vote", err)
-	}
-	return nil
+	return s.writeStable(func() error { return s.bolt.SetUint64(key, val) })
 }
 
 // GetUint64 implements raft.StableStore.

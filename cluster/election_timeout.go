@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// electionWrites is the election timeout as a multiple of one write to the stable store. The
+// candidate and then each voter store the term and the vote in three transactions, so an
+// election takes up to six writes in sequence. The rest is a margin against split votes.
+const electionWrites = 10
+
+// electionTuner extends the time that a candidate waits for votes when the disk is slow. With a
+// fixed timeout, every election on such a disk would expire before its votes are stored. The
+// heartbeat timeout, which detects a failed leader, is not changed.
+type electionTuner struct {
+	node *Node
+
+	mu     sync.Mutex
+	recent [3]time.Duration // the latest writes; using the fastest ignores a single stall
+	warned bool
+}
+
+// observe records the duration of a write to the stable store and adjusts the timeout.
+func (e *electionTuner) observe(took time.Duration) {
+	n := e.node
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.recent = [3]time.Duration{took, e.recent[0], e.recent[1]}
+	r := n.raft.Load()
+	if r == nil || n.cfg.Transport == nil {
+		return
+	}
+	write := slices.Min(e.recent[:])
+	timeout := max(n.cfg.ElectionTimeout, electionWrites*write)
+	slow := timeout > n.cfg.ElectionTimeout
+	if slow && !e.warned {
+		n.log.Warn("the disk is too slow for --election-timeout, so this node waits longer for votes; if elections still fail, raise the flag on all nodes or use a faster disk",
+			slog.Duration("vote_write", write), slog.Duration("configured", n.cfg.ElectionTimeout), slog.Duration("suggested", timeout.Round(time.Millisecond)))
+	}
+	e.warned = slow
+	// Node.snapshot also reloads the configuration. If one update overwrites the other, the
+	// previous value stays in effect until the next write or snapshot.
+	if conf := r.ReloadableConfig(); conf.ElectionTimeout != timeout {
+		conf.ElectionTimeout = timeout
+		if err := r.ReloadConfig(conf); err != nil {
+			n.log.Error("cannot change the election timeout", obs.Err(err))
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/logstore"
+)
+
+// slowVotes delays each write to the stable store by the two fsyncs of a bbolt commit.
+type slowVotes struct {
+	logstore.Backend
+	fsync time.Duration
+}
+
+func (s slowVotes) Set(key, value []byte) error {
+	time.Sleep(2 * s.fsync)
+	return s.Backend.Set(key, value)
+}
+
+func (s slowVotes) SetUint64(key []byte, value uint64) error {
+	time.Sleep(2 * s.fsync)
+	return s.Backend.SetUint64(key, value)
+}
+
+func TestElectionOnSlowDisks(t *testing.T) {
+	t.Parallel()
+	for _, fsync := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond} {
+		t.Run(fsync.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newMemCluster(t, 0, nil)
+				w.rpcTimeout = 3 * time.Second
+				founders := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
+				for _, s := range founders {
+					w.build(string(s.ID), func(cfg *Config) {
+						cfg.Founders = founders
+						cfg.logFile = func(b logstore.Backend) logstore.Backend { return slowVotes{b, fsync} }
+					})
+				}
+				for _, s := range founders {
+					w.start(string(s.ID))
+				}
+				first := w.leader().cfg.ID
+				w.record("before the failover")
+				w.cut(first, true)
+				w.leader(first)
+				if warned, want := w.lines.count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
+					t.Errorf("logged a warning that names the flag: %v, want %v", warned, want)
+				}
+				// Let pending RPCs expire: the in-memory transport cannot interrupt them at shutdown.
+				for _, s := range founders {
+					w.cut(string(s.ID), true)
+				}
+				time.Sleep(w.rpcTimeout)
+			})
+		})
+	}
+}
