@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/job"
@@ -248,6 +249,11 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if !a.guard.authenticated(r) {
+		a.serveAnonymous(w, r)
+		return
+	}
+	connlimit.Authenticated(r)
 	a.mux.ServeHTTP(w, r)
 }
 

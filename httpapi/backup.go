@@ -257,7 +257,6 @@ func (a *API) receive(w *response, r *http.Request, want []byte) (_ string, err 
 // copyBody copies the body while the client goes on sending and the disk has room.
 func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, err error) {
 	rc := http.NewResponseController(w.ResponseWriter)
-	defer func() { _ = rc.SetReadDeadline(time.Time{}) }()
 	piece := make([]byte, pieceSize)
 	begun := time.Now()
 	for looked := int64(0); ; {

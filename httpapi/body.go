@@ -28,8 +28,9 @@ const (
 	maxAtomic = 4 << 20
 )
 
-// bodyTime bounds how long a client may take to send its body.
-const bodyTime = time.Minute
+// BodyTimeout is the time a client has to send a request. The server must use it as its
+// ReadTimeout. Routes that stream their request body replace the deadline.
+const BodyTimeout = time.Minute
 
 const (
 	typeJSON   = "application/json"
@@ -81,10 +82,6 @@ func (a *API) read(w *response, r *http.Request, limit int64) (*bytes.Buffer, er
 	if limit > maxSmall && a.full() {
 		return nil, errNoMemory
 	}
-	// The body must arrive in time. The deadline is taken back, because the server
-	// watches the connection while the handler works.
-	rc := http.NewResponseController(w.ResponseWriter)
-	_ = rc.SetReadDeadline(time.Now().Add(bodyTime))
 	b := a.buffers.get()
 	var err error
 	if body := io.LimitReader(r.Body, limit+1); r.ContentLength > 0 && r.ContentLength <= freeBody {
@@ -93,11 +90,14 @@ func (a *API) read(w *response, r *http.Request, limit int64) (*bytes.Buffer, er
 	} else {
 		b, err = w.fill(b, body, r.ContentLength, limit)
 	}
-	_ = rc.SetReadDeadline(time.Time{})
 	switch n := int64(b.Len()); {
 	case errors.Is(err, errNoMemory):
 	case err != nil && errors.Is(err, os.ErrDeadlineExceeded):
-		err = invalid("slow_body", "the body did not arrive within %s", bodyTime)
+		timeout := BodyTimeout
+		if w.anonymous != nil {
+			timeout = anonymousBodyTimeout
+		}
+		err = invalid("slow_body", "the body did not arrive within %s", timeout)
 	case err != nil:
 		err = invalid("broken_body", "the body ended early")
 	case n > limit:

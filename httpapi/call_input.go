@@ -49,7 +49,8 @@ func (c *calling) send(ctx context.Context, w *response, r *http.Request) (_ con
 		return ctx, func() {}
 	}
 	rc := http.NewResponseController(w.ResponseWriter)
-	_ = rc.EnableFullDuplex() // HTTP/2 always is
+	_ = rc.EnableFullDuplex()           // HTTP/2 always is
+	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
 	if r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close") // what is left of the body is no request
 	}

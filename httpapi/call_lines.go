@@ -87,7 +87,8 @@ func (a *API) callLines(w *response, r *http.Request, _ *query) error {
 	}
 	defer stop()
 	rc := http.NewResponseController(w.ResponseWriter)
-	_ = rc.EnableFullDuplex() // HTTP/2 always is
+	_ = rc.EnableFullDuplex()           // HTTP/2 always is
+	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
 	s := newStream(w, r, typeNDJSON)
 	if s == nil {
 		return nil

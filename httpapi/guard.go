@@ -58,6 +58,16 @@ func (g *guard) admit(w *response, r *http.Request, need access.Permission) erro
 	return &fault{public: job.Errorf(job.Forbidden, "not_permitted", "this needs the permission %q", need)}
 }
 
+// authenticated reports whether a request has a valid token or, on a node without tokens, comes
+// from a local client. Unlike admit, it does not depend on the route.
+func (g *guard) authenticated(r *http.Request) bool {
+	if g.tokens == nil {
+		return g.ours(r.Host) && g.sameOrigin(r) == nil
+	}
+	_, err := g.identify(r)
+	return err == nil
+}
+
 // sameOrigin refuses what a page of another origin makes a browser send, also as a GET:
 // an upgrade changes things, and lists, waits and streams cost. A link that somebody
 // follows is fine.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 )
@@ -59,6 +60,8 @@ func (a *API) full() bool { return a.memory.Full != nil && a.memory.Full() }
 type holds struct {
 	room         *Room
 	body, answer int64
+	// anonymous is set for an unauthenticated request, whose body is charged to it instead of room.
+	anonymous *connlimit.Request
 }
 
 // growBody makes what the request holds for its body so many bytes.
@@ -66,7 +69,11 @@ func (h *holds) growBody(n int64) bool {
 	if h.room == nil || n <= h.body {
 		return true
 	}
-	if !h.room.Bodies.Take(n - h.body) {
+	take := h.room.Bodies.Take
+	if h.anonymous != nil {
+		take = h.anonymous.Grow
+	}
+	if !take(n - h.body) {
 		return false
 	}
 	h.body = n
@@ -75,7 +82,7 @@ func (h *holds) growBody(n int64) bool {
 
 // endBody gives back what was for the body.
 func (h *holds) endBody() {
-	if h.room != nil {
+	if h.room != nil && h.anonymous == nil {
 		h.room.Bodies.Give(h.body)
 	}
 	h.body = 0

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
-	"sync/atomic"
+	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -26,48 +27,17 @@ const refusedRead = 16 << 20
 // refusedBody is what a connection too many is told.
 const refusedBody = `{"type":"urn:orrery:problem:too_many_connections","title":"Service Unavailable","status":503,"detail":"this node has as many connections as it takes","code":"too_many_connections","hint":"try again in a second, or use another node; --max-connections is how many it takes"}` + "\n"
 
-// connections caps how many connections are open, those of agents included.
-type connections struct {
-	net.Listener
-	most    int64
-	open    atomic.Int64
-	refused atomic.Int64
-	telling chan struct{} // capacity refusing
-	// tls is what the refused are told with; nil means plain HTTP.
-	tls *tls.Config
-}
-
-func newConnections(l net.Listener, most int, secure *tls.Config, r prometheus.Registerer) *connections {
-	c := &connections{Listener: l, most: int64(most), telling: make(chan struct{}, refusing), tls: secure}
-	r.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "orrery_server_connections", Help: "Open connections of clients and agents.",
-		}, func() float64 { return float64(c.open.Load()) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "orrery_server_connections_refused_total", Help: "Connections refused because there were too many.",
-		}, func() float64 { return float64(c.refused.Load()) }),
-	)
-	return c
-}
-
-// Accept implements net.Listener.
-func (c *connections) Accept() (net.Conn, error) {
-	for {
-		conn, err := c.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		if c.open.Add(1) <= c.most {
-			return &counted{Conn: conn, of: c}, nil
-		}
-		c.open.Add(-1)
-		c.refused.Add(1)
+// limitConnections applies the limits on all connections, including those of agents, and on
+// unauthenticated traffic. secure is used to send rejections; nil means plain HTTP.
+func limitConnections(inner net.Listener, cfg connlimit.Config, secure *tls.Config, r prometheus.Registerer) *connlimit.Listener {
+	rejecting := make(chan struct{}, refusing)
+	cfg.Reject = func(conn net.Conn) {
 		select {
-		case c.telling <- struct{}{}:
+		case rejecting <- struct{}{}:
 			go func() {
-				defer func() { <-c.telling }()
-				if c.tls != nil {
-					conn = tls.Server(conn, c.tls)
+				defer func() { <-rejecting }()
+				if secure != nil {
+					conn = tls.Server(conn, secure)
 				}
 				refuseConnection(conn)
 			}()
@@ -75,6 +45,37 @@ func (c *connections) Accept() (net.Conn, error) {
 			_ = conn.Close()
 		}
 	}
+	l := connlimit.NewListener(inner, cfg)
+	r.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "orrery_server_connections", Help: "Open connections of clients and agents.",
+		}, func() float64 { return float64(l.Stats().Open) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "orrery_server_connections_refused_total", Help: "Connections refused because there were too many.",
+		}, func() float64 { return float64(l.Stats().Rejected) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "orrery_server_unauthenticated_connections", Help: "Open connections that have not authenticated.",
+		}, func() float64 { return float64(l.Stats().Anonymous) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "orrery_server_unauthenticated_bytes", Help: "Estimated memory held by unauthenticated input and requests.",
+		}, func() float64 { return float64(l.Stats().Bytes) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "orrery_server_connections_evicted_total", Help: "Unauthenticated connections closed to make room for others.",
+		}, func() float64 { return float64(l.Stats().Evicted) }),
+	)
+	return l
+}
+
+// newHTTPServer returns a server for a connlimit.Listener, with a read deadline on every request.
+func newHTTPServer(handler http.Handler) *http.Server {
+	srv := &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: 10 * time.Second,
+		ReadTimeout:       httpapi.BodyTimeout,
+		IdleTimeout:       2 * time.Minute,
+	}
+	connlimit.Configure(srv)
+	return srv
 }
 
 // refuseConnection answers whatever comes first, and closes.
@@ -98,22 +99,3 @@ func closeWrite(conn net.Conn) error {
 	}
 	return errors.ErrUnsupported
 }
-
-// counted is a connection that counts until it is closed.
-type counted struct {
-	net.Conn
-	of   *connections
-	once sync.Once
-}
-
-// Close implements net.Conn.
-func (c *counted) Close() error {
-	c.once.Do(func() { c.of.open.Add(-1) })
-	return c.Conn.Close()
-}
-
-// CloseWrite lets the HTTP server end its side first.
-func (c *counted) CloseWrite() error { return closeWrite(c.Conn) }
-
-// NetConn returns the connection below, for its options.
-func (c *counted) NetConn() net.Conn { return c.Conn }

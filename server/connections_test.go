@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -19,15 +20,16 @@ func TestConnections_too_many_are_refused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := newConnections(inner, 2, nil, prometheus.NewRegistry())
+	l := limitConnections(inner, connlimit.Config{MaxConns: 2, MaxAnonymous: 2, MaxBytes: mib}, nil, prometheus.NewRegistry())
 	closed := make(chan struct{}, 16)
-	srv := &http.Server{
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }),
-		ConnState: func(_ net.Conn, s http.ConnState) {
-			if s == http.StateClosed {
-				closed <- struct{}{}
-			}
-		},
+	srv := newHTTPServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		connlimit.Authenticated(r)
+		w.WriteHeader(http.StatusNoContent)
+	}))
+	srv.ConnState = func(_ net.Conn, s http.ConnState) {
+		if s == http.StateClosed {
+			closed <- struct{}{}
+		}
 	}
 	go func() { _ = srv.Serve(l) }()
 	t.Cleanup(func() { _ = srv.Close() })
@@ -62,8 +64,8 @@ func TestConnections_too_many_are_refused(t *testing.T) {
 	first.CloseIdleConnections()
 	<-closed
 	get(204)
-	if l.refused.Load() != 2 || l.open.Load() != 2 {
-		t.Errorf("%d refused, %d open", l.refused.Load(), l.open.Load())
+	if s := l.Stats(); s.Rejected != 2 || s.Open != 2 {
+		t.Errorf("%d refused, %d open", s.Rejected, s.Open)
 	}
 }
 

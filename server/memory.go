@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/link"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -74,6 +75,14 @@ func agentMemory(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
 // connectionsFor is how many connections there is memory for.
 func connectionsFor(b *memory.Budget) int {
 	return int(min(max(b.Limit()/16/connectionRoom, 256), 1<<16))
+}
+
+// anonymousConnections is how many unauthenticated connections each port may have.
+func anonymousConnections(b *memory.Budget) int { return share(b, 32, 8, 64) / connlimit.ConnBytes }
+
+// connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
+func connectionLimits(b *memory.Budget, maxConns int) connlimit.Config {
+	return connlimit.Config{MaxConns: maxConns, MaxAnonymous: anonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
 }
 
 // linkMemory bounds what nodes say to each other.

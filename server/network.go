@@ -46,14 +46,15 @@ func (s *Server) joinNetwork() (err error) {
 	s.onReload("cluster key", n.ring.Reload)
 	id := s.data.id.Node
 	if n.port, err = port.Listen(port.Config{
-		Listen:     cfg.Cluster,
-		Advertise:  cfg.Advertise,
-		Node:       id,
-		Version:    cfg.Version,
-		Cluster:    s.clusterID,
-		Ring:       n.ring,
-		Log:        cfg.Log,
-		Registerer: s.metrics,
+		Listen:        cfg.Cluster,
+		Advertise:     cfg.Advertise,
+		Node:          id,
+		Version:       cfg.Version,
+		Cluster:       s.clusterID,
+		Ring:          n.ring,
+		MaxHandshakes: anonymousConnections(s.budget),
+		Log:           cfg.Log,
+		Registerer:    s.metrics,
 	}); err != nil {
 		return err
 	}

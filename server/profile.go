@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"runtime"
-	"time"
 
+	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/trust"
 )
 
@@ -18,6 +18,9 @@ const (
 	mutexFraction = 50
 	blockRate     = 100_000
 )
+
+// profileConnections is the connection limit of the profiling port, where no client authenticates.
+const profileConnections = 16
 
 // listenProfile opens the address of the profiles. They show what is in memory and
 // need no token, so others can't reach them.
@@ -30,7 +33,7 @@ func listenProfile(ctx context.Context, addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--profile %s: %w", addr, err)
 	}
-	return l, nil
+	return connlimit.NewListener(l, connlimit.Config{MaxConns: profileConnections, MaxAnonymous: profileConnections, MaxBytes: 2 * mib}), nil
 }
 
 // serveProfile answers /debug/pprof until ctx ends.
@@ -41,7 +44,7 @@ func (s *Server) serveProfile(ctx context.Context) error {
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	srv := newHTTPServer(mux)
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
 	err := srv.Serve(s.profile)
 	if ctx.Err() != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"time"
 
@@ -140,13 +139,8 @@ func (s *Server) serve(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	srv := &http.Server{
-		Handler:           s.api,
-		ReadHeaderTimeout: 10 * time.Second,
-		IdleTimeout:       2 * time.Minute,
-		MaxHeaderBytes:    64 << 10,
-		ErrorLog:          slog.NewLogLogger(s.log.With(obs.Part("http")).Handler(), slog.LevelDebug),
-	}
+	srv := newHTTPServer(s.api)
+	srv.ErrorLog = slog.NewLogLogger(s.log.With(obs.Part("http")).Handler(), slog.LevelDebug)
 	failed := make(chan error, 1)
 	go func() {
 		if s.certs == nil {

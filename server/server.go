@@ -103,7 +103,7 @@ func (s *Server) openHTTP(ctx context.Context) (err error) {
 		}
 	}
 	s.cfg.MaxConnections = cmp.Or(s.cfg.MaxConnections, connectionsFor(s.budget))
-	s.listener = newConnections(s.listener, s.cfg.MaxConnections, s.certs.overHTTP1(), s.metrics)
+	s.listener = limitConnections(s.listener, connectionLimits(s.budget, s.cfg.MaxConnections), s.certs.overHTTP1(), s.metrics)
 	return nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 )
 
-// The legacy journal format has no salt, so its records cannot be told apart from payload bytes
+// The legacy journal format has no salt, so its records are indistinguishable from payload bytes
 // and are never replayed. A record is:
 //
 //	magic (4 bytes) | CRC-32C of the rest (4) | sequence number (8) | body size (8) | entry count (4) | body

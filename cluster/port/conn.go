@@ -2,6 +2,7 @@ package port
 
 import (
 	"crypto/tls"
+	"errors"
 	"net"
 	"sync/atomic"
 	"time"
@@ -52,6 +53,31 @@ func (c *Conn) cut() {
 type wire struct {
 	*net.TCPConn
 	closing atomic.Bool
+}
+
+// maxHandshakeBytes limits the input from a peer until it proves that it has the cluster key. A
+// real handshake takes about 3 KiB, but crypto/tls would buffer messages of up to 256 KiB.
+const maxHandshakeBytes = 16 << 10
+
+var errHandshakeTooLarge = errors.New("the TLS handshake is larger than 16 KiB")
+
+// handshakeLimiter applies maxHandshakeBytes to an inbound connection.
+type handshakeLimiter struct {
+	net.Conn
+	read int
+	done bool // set after the handshake, before the connection is shared
+}
+
+func (h *handshakeLimiter) Read(b []byte) (int, error) {
+	if h.done {
+		return h.Conn.Read(b)
+	}
+	if h.read >= maxHandshakeBytes {
+		return 0, errHandshakeTooLarge
+	}
+	n, err := h.Conn.Read(b[:min(len(b), maxHandshakeBytes-h.read)])
+	h.read += n
+	return n, err
 }
 
 const farewell = 200 * time.Millisecond

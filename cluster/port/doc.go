@@ -16,7 +16,7 @@
 //
 // Until the handshake is done, nothing is known about the other side, and nothing that
 // it sends is interpreted but the handshake itself. Such connections have five seconds
-// and are bounded in number; when there are too many, the oldest one of the host with
+// and 16 KiB of input, and are bounded in number; when there are too many, the oldest one of the host with
 // the most of them goes, so that a flood from one host keeps nobody else out. Refused
 // ones are counted by reason.
 //

@@ -35,7 +35,8 @@ func (p *Port) receive(c *net.TCPConn) {
 // welcome takes a connection from its first byte to its listener. It waits for the
 // other side at most until the deadline of the connection.
 func (p *Port) welcome(s *stranger) {
-	conn := tls.Server(s.wire, p.tls)
+	limiter := &handshakeLimiter{Conn: s.wire}
+	conn := tls.Server(limiter, p.tls)
 	refuse := func(reason string, err error) {
 		if p.gate.leave(s) {
 			reason, err = reasonCrowded, nil
@@ -49,6 +50,7 @@ func (p *Port) welcome(s *stranger) {
 		refuse(handshakeReason(err), err)
 		return
 	}
+	limiter.done = true
 	who, err := p.cfg.Ring.Peer(conn.ConnectionState())
 	if err != nil { // dropped at this very moment
 		refuse(reasonKey, err)

@@ -46,6 +46,12 @@ func frame(body string) []byte {
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(body))), body...)
 }
 
+// oversizedHandshake returns the first 32 KiB of a 256 KiB TLS certificate message.
+func oversizedHandshake() []byte {
+	record := append([]byte{22, 3, 1, 0x40, 0, 11, 4, 0, 0}, make([]byte, 16<<10-4)...)
+	return bytes.Repeat(record, 2)
+}
+
 // TestStrangers sends what doesn't belong to the real port.
 func TestStrangers(t *testing.T) {
 	key := keyring.Generate()
@@ -85,6 +91,7 @@ func TestStrangers(t *testing.T) {
 		{"a large HTTP request", send([]byte("POST /v1/jobs HTTP/1.1\r\nHost: x\r\n\r\n" + strings.Repeat("x", 200<<10))), reasonNoTLS, ""},
 		{"SSH", send([]byte("SSH-2.0-OpenSSH_9.9\r\n")), reasonNoTLS, ""},
 		{"a TLS record that is too long", send([]byte{22, 3, 1, 0xff, 0xff, 1}), reasonNoTLS, ""},
+		{"an oversized handshake message", send(oversizedHandshake()), reasonNoTLS, ""},
 		{"a broken client hello", send(append(recorded[:len(recorded)/2:len(recorded)/2], bytes.Repeat([]byte{0xff}, len(recorded)-len(recorded)/2)...)), reasonNoTLS, ""},
 		{"wrong key", shake(wrong, func(c *tls.Config) { c.VerifyConnection = nil }), reasonKey, ""},
 		{"wrong key, and it refuses ours", shake(wrong, nil), reasonKey, ""},

@@ -77,7 +77,7 @@ var sdkUsers = []string{"cli", "internal/bench", "examples/embedded", "examples/
 
 // helpers are leaves: they import nothing of ours, and everything may import
 // them but the packages in pure.
-var helpers = []string{"internal/obs", "internal/config", "internal/spelling", "internal/schema", "internal/expression", "internal/supervise", "internal/keeper", "internal/wallclock", "internal/memory", "internal/disk", "internal/until"}
+var helpers = []string{"internal/obs", "internal/config", "internal/spelling", "internal/schema", "internal/expression", "internal/supervise", "internal/keeper", "internal/wallclock", "internal/memory", "internal/disk", "internal/connlimit", "internal/until"}
 
 // pure packages know neither logging nor configuration: they are vocabulary,
 // or they end up in programs of others.

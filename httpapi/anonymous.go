@@ -1,0 +1,54 @@
+package httpapi
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/job"
+)
+
+// anonymousBodyTimeout replaces BodyTimeout for requests without valid credentials.
+const anonymousBodyTimeout = 10 * time.Second
+
+var errAnonymousBudget = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
+	WithHint("retry in a second, or send a token")
+
+// serveAnonymous serves a request without valid credentials, within the budget that all such
+// requests share and with deadlines in both directions.
+func (a *API) serveAnonymous(w *response, r *http.Request) {
+	share, ok := connlimit.Begin(r)
+	defer share.End()
+	w.anonymous = share
+	rc := http.NewResponseController(w.ResponseWriter)
+	if r.ProtoMajor == 1 {
+		_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
+	} else {
+		// A future deadline on a stream that was already reset would keep it in memory until then.
+		expired := make(chan struct{})
+		timer := time.AfterFunc(answerTime, func() {
+			defer close(expired)
+			_ = rc.SetWriteDeadline(time.Unix(1, 0))
+		})
+		defer func() {
+			if !timer.Stop() {
+				<-expired
+			}
+		}()
+	}
+	// Without a body, an HTTP/1 server is already reading to detect a disconnect, and a
+	// deadline would cancel the request.
+	if r.ContentLength != 0 || r.ProtoMajor > 1 {
+		_ = rc.SetReadDeadline(time.Now().Add(anonymousBodyTimeout))
+	}
+	if !ok {
+		w.bodyRead = true // do not drain the body, since that would hold memory outside the budget
+		a.refuse(w, r, errAnonymousBudget)
+		return
+	}
+	a.mux.ServeHTTP(w, r)
+	if r.ProtoMajor > 1 {
+		// The client can stall the response with flow control. Keep the request charged until then.
+		_ = rc.Flush()
+	}
+}

@@ -1,0 +1,95 @@
+package httpapi
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/token"
+)
+
+// pipeListener is a net.Listener for virtual time.
+type pipeListener chan net.Conn
+
+func (p pipeListener) Accept() (net.Conn, error) {
+	if c, ok := <-p; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+func (p pipeListener) Close() error { close(p); return nil }
+func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
+
+// servePipes serves an API that requires a token and returns a function that sends it raw input.
+func servePipes(t *testing.T, room Room) (send func(input string) net.Conn) {
+	t.Helper()
+	api := New(Config{Tokens: token.NewSet(), Room: room})
+	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
+		if _, err := api.read(rw.(*response), r, maxSubmission); err != nil {
+			api.refuse(rw.(*response), r, err)
+		}
+	})
+	srv, pipes := &http.Server{Handler: api}, make(pipeListener)
+	connlimit.Configure(srv)
+	go srv.Serve(connlimit.NewListener(pipes, connlimit.Config{MaxConns: 10, MaxAnonymous: 10, MaxBytes: 1 << 20}))
+	t.Cleanup(func() { srv.Close(); api.Close(); time.Sleep(time.Minute) })
+	return func(input string) net.Conn {
+		client, server := net.Pipe()
+		t.Cleanup(func() { client.Close() })
+		pipes <- server
+		go io.WriteString(client, input)
+		return client
+	}
+}
+
+func TestAnonymousRequestsHaveDeadlines(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		send := servePipes(t, Room{})
+		for _, line := range []string{"GET /healthz", "GET /", "GET //redirected", "OPTIONS *", "PUT /dashboard/session", "POST /webhook", "POST /v1/jobs"} {
+			for _, body := range []string{"Content-Length: 1", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue"} {
+				conn := send(line + " HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n" + body + "\r\n\r\n")
+				conn.SetDeadline(time.Now().Add(anonymousBodyTimeout + drainTime + time.Second))
+				if _, err := io.Copy(io.Discard, conn); err != nil {
+					t.Errorf("%s with %q and no body: the connection stayed open: %v", line, body, err)
+				}
+			}
+		}
+		conn := send("GET /docs HTTP/1.1\r\nHost: x\r\n\r\n")
+		time.Sleep(answerTime + time.Second)
+		if n, _ := conn.Read(make([]byte, 1)); n > 0 {
+			t.Error("the server kept waiting for a client that does not read")
+		}
+	})
+}
+
+func TestAnonymousBodiesUseTheirOwnBudget(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bodies := memory.NewPool("bodies", 64<<20)
+		send := servePipes(t, Room{Bodies: bodies})
+		upload := func(size, sent int) net.Conn {
+			return send(fmt.Sprintf("POST /webhook HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat(" ", sent)))
+		}
+		stalled := upload(300<<10, 299<<10)
+		synctest.Wait()
+		if n := bodies.Used(); n != 0 {
+			t.Errorf("an unauthenticated body holds %d bytes of the pool for authenticated ones", n)
+		}
+		resp, err := http.ReadResponse(bufio.NewReader(upload(200<<10, 200<<10)), nil)
+		if err != nil || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%v, %v", resp, err)
+		}
+		if n, _ := stalled.Read(make([]byte, 1)); n > 0 {
+			t.Error("the stalled upload was not evicted")
+		}
+	})
+}

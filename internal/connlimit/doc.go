@@ -1,0 +1,13 @@
+// Package connlimit limits the connections of an HTTP server and gives all unauthenticated
+// traffic one small budget, so that it can neither exhaust memory nor lock out other clients.
+//
+// A connection is anonymous from the moment it is accepted until the handler calls
+// [Authenticated] for one of its requests. The handler calls [Begin] for every other request.
+// Two limits apply: the number of anonymous connections, and the estimated memory held by their
+// input, their HTTP/2 streams and all unauthenticated requests. When a limit is reached, an
+// anonymous connection is closed to make room. Authenticated connections are never evicted.
+//
+// A legitimate connection is also anonymous until its first request arrives. New connections
+// therefore get a short grace period, during which the listener and the readers wait instead
+// of evicting them. A reconnect storm is slowed down, not dropped.
+package connlimit

@@ -1,0 +1,184 @@
+package connlimit
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"time"
+)
+
+const (
+	// maxStreams is the number of concurrent requests on one HTTP/2 connection.
+	maxStreams = 128
+	// streamsCharge is charged while an anonymous HTTP/2 connection has any open stream. It
+	// assumes that all streams are in use, because net/http responds to malformed requests
+	// without calling the handler, and the client can stall those responses.
+	streamsCharge = maxStreams * 12 << 10
+	// requestCharge covers a handler's stack and buffers, and a body of up to 32 KiB.
+	requestCharge = 48 << 10
+	// headerCharge is the overhead of one parsed header value.
+	headerCharge = 64
+)
+
+type connKey struct{}
+
+// Configure prepares srv to serve a Listener, with or without TLS. It sets the connection hooks
+// and the limits that the memory estimates depend on.
+func Configure(srv *http.Server) {
+	srv.MaxHeaderBytes = 64 << 10
+	srv.DisableGeneralOptionsHandler = true // it would read a body without calling the handler
+	srv.HTTP2 = &http.HTTP2Config{
+		MaxConcurrentStreams:          maxStreams,
+		MaxReadFrameSize:              16 << 10, // a frame's buffer is allocated before its payload arrives
+		MaxReceiveBufferPerConnection: 1 << 20,
+	}
+	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, unwrap(c))
+	}
+	srv.ConnState = stateChanged
+}
+
+func unwrap(nc net.Conn) *conn {
+	if secure, ok := nc.(*tls.Conn); ok {
+		nc = secure.NetConn()
+	}
+	c, _ := nc.(*conn)
+	return c
+}
+
+func stateChanged(nc net.Conn, state http.ConnState) {
+	c := unwrap(nc)
+	if c != nil && (state == http.StateClosed || state == http.StateHijacked) {
+		c.finish()
+		return
+	}
+	if c == nil || c.authenticated.Load() {
+		return
+	}
+	secure, _ := nc.(*tls.Conn)
+	streams := state == http.StateActive && secure != nil && secure.ConnectionState().NegotiatedProtocol == "h2"
+	c.listener.mu.Lock()
+	defer c.listener.mu.Unlock()
+	switch {
+	case streams && !c.streamsCharged:
+		c.chargeBuffers(streamsCharge)
+		if c.closed {
+			// Stop the server from opening the streams that it has already buffered. net/http
+			// recovers this panic on the connection's goroutine.
+			panic(http.ErrAbortHandler)
+		}
+		c.streamsCharged = !c.authenticated.Load()
+		if time.Since(c.accepted) < 2*maxGrace {
+			c.streamOpened = time.Now()
+		}
+	case state == http.StateIdle && c.writers.Load() == 0:
+		// While a write is blocked, HTTP/2 frames can still be queued behind it.
+		c.servingHTTP1 = false
+		c.releaseBuffers()
+	}
+}
+
+// Authenticated reports that r has valid credentials, which exempts its connection from the
+// budget and from eviction. It does nothing if r did not arrive through a Listener.
+func Authenticated(r *http.Request) {
+	c, _ := r.Context().Value(connKey{}).(*conn)
+	if c == nil || c.authenticated.Load() {
+		return
+	}
+	l := c.listener
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.authenticated.Store(true)
+	c.releaseBuffers()
+	delete(l.anonymous, c)
+	l.lastAuthenticated = time.Now()
+	l.wake()
+}
+
+// Request is an unauthenticated request's share of the budget. It belongs to the handler's goroutine.
+type Request struct {
+	conn    *conn // nil if the request did not arrive through a Listener
+	charged int64
+}
+
+// Begin charges an unauthenticated request to the budget and reports whether it fits. If it does
+// not, the handler should return without waiting for the client. Call End in either case.
+func Begin(r *http.Request) (_ *Request, ok bool) {
+	c, _ := r.Context().Value(connKey{}).(*conn)
+	req := &Request{conn: c}
+	if c != nil && r.ProtoMajor == 1 {
+		// A proxy reuses connections for different clients. An HTTP/1 connection serves one
+		// request at a time, so it is anonymous again until its next authenticated request.
+		c.listener.mu.Lock()
+		if !c.closed {
+			c.authenticated.Store(false)
+			c.listener.anonymous[c] = struct{}{}
+			c.servingHTTP1 = true
+			c.releaseBuffers()
+		}
+		c.listener.mu.Unlock()
+	}
+	size := requestCharge + 2*len(r.RequestURI) + len(r.Host) + len(r.Method)
+	for name, values := range r.Header {
+		for _, value := range values {
+			size += headerCharge + len(name) + len(value)
+		}
+	}
+	size += headerCharge * len(r.Trailer)
+	return req, req.Grow(int64(size))
+}
+
+// Grow charges n more bytes and reports whether they fit. It never waits: it evicts the
+// anonymous connections that use the most memory, which may include the request's own.
+func (r *Request) Grow(n int64) bool {
+	c := r.conn
+	if c == nil {
+		return true
+	}
+	l := c.listener
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for !c.closed {
+		if l.stats.Bytes+n <= l.cfg.MaxBytes {
+			r.charged += n
+			c.requestCharge += n
+			l.stats.Bytes += n
+			return true
+		}
+		victim := l.victim(func(other *conn) int64 {
+			// Every HTTP/2 client pays streamsCharge until it authenticates, so it is no sign of abuse.
+			if other.streamsCharged {
+				return other.charged() - streamsCharge
+			}
+			return other.charged()
+		})
+		if victim == nil {
+			break
+		}
+		l.evict(victim)
+	}
+	return false
+}
+
+// End releases the request's share of the budget. Call it once.
+func (r *Request) End() {
+	c := r.conn
+	if c == nil {
+		return
+	}
+	l := c.listener
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.closed {
+		return
+	}
+	c.requestCharge -= r.charged
+	if c.servingHTTP1 {
+		// An HTTP/1 server keeps the request until it has discarded the body and sent the response.
+		c.bufferCharge += r.charged
+		return
+	}
+	l.stats.Bytes -= r.charged
+	l.wake()
+}

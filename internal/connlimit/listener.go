@@ -1,0 +1,326 @@
+package connlimit
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A connection is protected from eviction for minGrace after it is accepted. While other
+// connections keep authenticating, the protection is extended up to maxGrace. An HTTP/2
+// connection that opens a stream within 2*maxGrace is not evicted for memory for streamGrace,
+// so that its first request can reach the handler.
+const (
+	minGrace    = 250 * time.Millisecond
+	maxGrace    = 2 * time.Second
+	streamGrace = 100 * time.Millisecond
+)
+
+// ConnBytes estimates the memory of one anonymous connection: goroutines, buffers, TLS state and
+// its first freeInput bytes of input. Config.MaxAnonymous bounds it; Config.MaxBytes does not.
+const ConnBytes = 64 << 10
+
+// Input beyond freeInput is charged at inputFactor times its size until the connection is idle,
+// because parsed headers and queued HTTP/2 frames are much larger than their encoding. The
+// limits on header size and HTTP/2 flow control keep the real cost below maxInputCharge.
+const (
+	freeInput      = 4 << 10
+	inputFactor    = 16
+	maxInputCharge = 2 << 20
+)
+
+// Config holds the limits of a Listener. All limits must be positive.
+type Config struct {
+	// MaxConns is the maximum number of open connections, including hijacked ones.
+	MaxConns int
+	// MaxAnonymous is the maximum number of connections that have not authenticated.
+	MaxAnonymous int
+	// MaxBytes is the memory budget for unauthenticated input and requests. An HTTP/2 server
+	// needs at least 8 MiB.
+	MaxBytes int64
+	// Reject receives a new connection when MaxConns authenticated connections are open. It must
+	// close the connection and must not block. If it is nil, the connection is closed.
+	Reject func(net.Conn)
+}
+
+// Stats is a snapshot of a Listener's usage.
+type Stats struct {
+	// Open and Anonymous count connections. Bytes is the used part of Config.MaxBytes.
+	Open, Anonymous int
+	Bytes           int64
+	// Rejected and Evicted count connections since the Listener was created.
+	Rejected, Evicted int64
+}
+
+// Listener is a net.Listener that enforces a Config. Call Configure on the server that uses it.
+// It is safe for concurrent use.
+type Listener struct {
+	net.Listener
+	cfg Config
+
+	mu                sync.Mutex
+	stats             Stats
+	anonymous         map[*conn]struct{}
+	lastAuthenticated time.Time
+	closingBytes      int64         // held by closed connections that the server is still processing
+	released          chan struct{} // closed when capacity is released; nil if there is no waiter
+}
+
+// NewListener wraps inner.
+func NewListener(inner net.Listener, cfg Config) *Listener {
+	if cfg.Reject == nil {
+		cfg.Reject = func(c net.Conn) { _ = c.Close() }
+	}
+	return &Listener{Listener: inner, cfg: cfg, anonymous: map[*conn]struct{}{}}
+}
+
+// Stats returns the current usage.
+func (l *Listener) Stats() Stats {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.stats
+	s.Anonymous = len(l.anonymous)
+	return s
+}
+
+// Accept implements net.Listener.
+func (l *Listener) Accept() (net.Conn, error) {
+	for {
+		inner, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		if c := l.admit(inner); c != nil {
+			return c, nil
+		}
+		l.cfg.Reject(inner)
+	}
+}
+
+// admit makes room for a new connection. It returns nil if no connection can be evicted.
+func (l *Listener) admit(inner net.Conn) *conn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.stats.Open >= l.cfg.MaxConns || len(l.anonymous) >= l.cfg.MaxAnonymous {
+		victim := l.victim(func(*conn) int64 { return 1 })
+		if victim == nil {
+			l.stats.Rejected++
+			return nil
+		}
+		l.evictOrWait(victim, time.Time{})
+	}
+	c := &conn{Conn: inner, listener: l, source: sourceOf(inner.RemoteAddr()), accepted: time.Now()}
+	l.stats.Open++
+	l.anonymous[c] = struct{}{}
+	return c
+}
+
+// sourceOf identifies a client by its IPv4 address or its IPv6 /64 prefix.
+func sourceOf(addr net.Addr) netip.Addr {
+	tcp, ok := addr.(*net.TCPAddr)
+	if !ok {
+		return netip.Addr{}
+	}
+	ip := tcp.AddrPort().Addr().Unmap()
+	if ip.Is6() {
+		return netip.PrefixFrom(ip, 64).Masked().Addr()
+	}
+	return ip
+}
+
+// victim returns the anonymous connection with the highest usage, or the oldest among equals.
+// If one source accounts for more than half of the usage, only its connections are considered.
+// It returns nil if there is no usage. The caller holds mu.
+func (l *Listener) victim(usage func(*conn) int64) *conn {
+	var total, highest int64
+	var heaviest netip.Addr
+	bySource := map[netip.Addr]int64{}
+	for c := range l.anonymous {
+		total += usage(c)
+		if bySource[c.source] += usage(c); bySource[c.source] > highest {
+			heaviest, highest = c.source, bySource[c.source]
+		}
+	}
+	var victim *conn
+	for c := range l.anonymous {
+		if usage(c) == 0 || 2*highest > total && c.source != heaviest {
+			continue
+		}
+		if victim == nil || usage(c) > usage(victim) || usage(c) == usage(victim) && c.accepted.Before(victim.accepted) {
+			victim = c
+		}
+	}
+	return victim
+}
+
+// evictOrWait evicts victim if its grace period is over and notBefore has passed. Otherwise it
+// waits until then, or until capacity is released. The caller holds mu.
+func (l *Listener) evictOrWait(victim *conn, notBefore time.Time) {
+	grace := min(minGrace+max(l.lastAuthenticated.Sub(victim.accepted), 0), maxGrace)
+	remaining := grace - time.Since(victim.accepted)
+	if remaining = max(remaining, time.Until(notBefore)); remaining > 0 {
+		l.wait(time.After(remaining))
+		return
+	}
+	l.evict(victim)
+}
+
+// wait releases mu until capacity is released or timeout fires. The caller holds mu.
+func (l *Listener) wait(timeout <-chan time.Time) {
+	if l.released == nil {
+		l.released = make(chan struct{})
+	}
+	released := l.released
+	l.mu.Unlock()
+	defer l.mu.Lock()
+	select {
+	case <-released:
+	case <-timeout:
+	}
+}
+
+// evict closes an anonymous connection. The caller holds mu.
+func (l *Listener) evict(c *conn) {
+	l.stats.Evicted++
+	c.remove()
+	_ = c.Conn.Close()
+}
+
+// wake wakes the callers of wait. The caller holds mu.
+func (l *Listener) wake() {
+	if l.released != nil {
+		close(l.released)
+		l.released = nil
+	}
+}
+
+// conn is an accepted connection.
+type conn struct {
+	net.Conn
+	listener *Listener
+	source   netip.Addr
+	accepted time.Time
+
+	authenticated atomic.Bool  // changed only under listener.mu
+	writers       atomic.Int32 // calls of Write in progress while anonymous
+
+	// The remaining fields are guarded by listener.mu.
+	closed         bool
+	input          int64     // bytes read since the connection was last idle
+	servingHTTP1   bool      // an HTTP/1 request is in progress, and its handler accounts for the input
+	streamsCharged bool      // bufferCharge includes streamsCharge
+	bufferCharge   int64     // for input and HTTP/2 streams
+	requestCharge  int64     // for unauthenticated requests
+	closingCharge  int64     // this connection's part of closingBytes
+	streamOpened   time.Time // the start of streamGrace
+}
+
+func (c *conn) charged() int64 { return c.bufferCharge + c.requestCharge }
+
+func inputCharge(input int64) int64 { return min(inputFactor*max(input-freeInput, 0), maxInputCharge) }
+
+// Read implements net.Conn. Input of an anonymous connection is returned only once it fits the budget.
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n == 0 || c.authenticated.Load() {
+		return n, err
+	}
+	c.listener.mu.Lock()
+	defer c.listener.mu.Unlock()
+	if !c.servingHTTP1 {
+		before := inputCharge(c.input)
+		c.input += int64(n)
+		c.chargeBuffers(inputCharge(c.input) - before)
+	}
+	if c.closed {
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+// chargeBuffers waits until n more bytes fit the budget, or c is authenticated or closed. A
+// quarter of the budget is reserved for requests, which cannot wait. The caller holds mu.
+func (c *conn) chargeBuffers(n int64) {
+	l := c.listener
+	for n > 0 && !c.closed && !c.authenticated.Load() {
+		switch free := l.cfg.MaxBytes/4*3 - l.stats.Bytes; {
+		case n > free:
+			victim := cmp.Or(l.victim((*conn).charged), c)
+			l.evictOrWait(victim, victim.streamOpened.Add(streamGrace))
+		case n > free-l.closingBytes:
+			l.wait(nil)
+		default:
+			c.bufferCharge += n
+			l.stats.Bytes += n
+			return
+		}
+	}
+}
+
+// releaseBuffers returns the charge for input and streams. The caller holds mu.
+func (c *conn) releaseBuffers() {
+	if c.bufferCharge > 0 {
+		c.listener.wake()
+	}
+	c.listener.stats.Bytes -= c.bufferCharge
+	c.bufferCharge, c.input, c.streamsCharged = 0, 0, false
+}
+
+// Write implements net.Conn.
+func (c *conn) Write(b []byte) (int, error) {
+	if !c.authenticated.Load() {
+		c.writers.Add(1)
+		defer c.writers.Add(-1)
+	}
+	return c.Conn.Write(b)
+}
+
+// Close implements net.Conn.
+func (c *conn) Close() error {
+	c.listener.mu.Lock()
+	c.remove()
+	c.listener.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// remove marks c as closed and releases its slot and its charges. It is idempotent. The caller holds mu.
+func (c *conn) remove() {
+	if c.closed {
+		return
+	}
+	l := c.listener
+	c.closed = true
+	// The server can continue to parse buffered input after the socket is closed.
+	c.closingCharge = c.bufferCharge
+	l.closingBytes += c.closingCharge
+	c.releaseBuffers()
+	l.stats.Bytes -= c.requestCharge
+	l.stats.Open--
+	delete(l.anonymous, c)
+	l.wake()
+}
+
+// finish is called when the server has stopped serving c.
+func (c *conn) finish() {
+	l := c.listener
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closingBytes -= c.closingCharge
+	c.closingCharge = 0
+	l.wake()
+}
+
+// CloseWrite lets the HTTP server half-close the connection.
+func (c *conn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+// NetConn returns the underlying connection, for setting socket options.
+func (c *conn) NetConn() net.Conn { return c.Conn }
