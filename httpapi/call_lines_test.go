@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestCallLines makes many calls in one request.
@@ -98,4 +100,24 @@ func TestCallLines_over_one_connection(t *testing.T) {
 		t.Errorf("another answer: %s", answers.Text())
 	}
 	b.waitClosed()
+}
+
+func TestCallLinesOutlastTheReadTimeout(t *testing.T) {
+	t.Parallel()
+	srv := httptest.NewUnstartedServer(callBundle(t).API)
+	srv.Config.ReadHeaderTimeout, srv.Config.ReadTimeout = time.Minute, 200*time.Millisecond
+	srv.Start()
+	defer srv.Close()
+	in, out := io.Pipe()
+	defer out.Close()
+	resp, err := srv.Client().Post(srv.URL+"/v1/calls", typeNDJSON, in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	time.Sleep(2 * srv.Config.ReadTimeout)
+	fmt.Fprintln(out, `{"id":1,"agent":"a1","type":"echo","payload":1}`)
+	if line, err := bufio.NewReader(resp.Body).ReadString('\n'); !strings.Contains(line, `"outcome":"completed"`) {
+		t.Errorf("got %q, %v", line, err)
+	}
 }
