@@ -63,7 +63,10 @@ type journal struct {
 // openJournal opens the journal in dir and replays into log the entries that log lacks.
 func openJournal(dir string, log Backend) (_ *journal, err error) {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
-	j := &journal{Backend: log, wake: signal(), full: signal(), stop: make(chan struct{}), done: make(chan struct{})}
+	j := &journal{
+		Backend: log, offset: journalPage,
+		wake: signal(), full: signal(), stop: make(chan struct{}), done: make(chan struct{}),
+	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, j.closeFiles())
@@ -90,7 +93,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	if err == nil && len(missing) > 0 {
 		err = log.StoreLogs(missing)
 	}
-	if err == nil {
+	if err == nil && len(contents[0])+len(contents[1]) > 0 {
 		err = j.reset()
 	}
 	if err != nil {
@@ -103,11 +106,15 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 // removeJournal deletes the journal files in dir, if there are any.
 func removeJournal(dir string) error {
 	for _, name := range journalFiles {
-		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		err := os.Remove(filepath.Join(dir, name))
+		if err == nil {
+			err = folder.Sync(dir)
+		}
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
-	return folder.Sync(dir)
+	return nil
 }
 
 // run moves entries until the journal is closed.
