@@ -2,7 +2,7 @@ package job
 
 import (
 	"bytes"
-	"iter"
+	"slices"
 	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -14,30 +14,18 @@ const mergeDepth = 100
 // Patch returns what becomes of j by a merge patch (RFC 7396): fields that the patch names are
 // changed, null takes one away, lists are replaced as a whole. Both are valid JSON; j may be
 // empty. Values that stay keep their text, and fields their place.
-func (j JSON) Patch(patch JSON) JSON { return appendPatched(nil, j, patch, 0) }
+func (j JSON) Patch(patch JSON) JSON {
+	return appendPatched(nil, parseTree(j, false), parseTree(patch, false))
+}
 
-func appendPatched(to, target, patch JSON, depth int) JSON {
-	patch, target = bytes.TrimSpace(patch), bytes.TrimSpace(target)
-	if !patch.isObject() || depth > mergeDepth {
-		return append(to, patch...)
+func appendPatched(to JSON, target, patch *tree) JSON {
+	if !patch.object {
+		return append(to, patch.text...)
 	}
-	if !target.isObject() {
-		target = JSON("{}")
+	if target == nil || !target.object {
+		target = &tree{}
 	}
-	type change struct {
-		field
-		used bool
-	}
-	var changes []change
-	byName := map[string]int{}
-	for f := range patch.fields() {
-		if i, twice := byName[f.name]; twice {
-			changes[i].value = f.value // the last one counts
-			continue
-		}
-		byName[f.name] = len(changes)
-		changes = append(changes, change{field: f})
-	}
+	used := make(map[string]bool, len(patch.children))
 	to = append(to, '{')
 	empty := len(to)
 	begin := func(key JSON) {
@@ -46,23 +34,24 @@ func appendPatched(to, target, patch JSON, depth int) JSON {
 		}
 		to = append(append(to, key...), ':')
 	}
-	for f := range target.fields() {
-		i, found := byName[f.name]
+	for _, f := range target.children {
+		change := patch.field(f.name)
 		switch {
-		case !found:
+		case change == nil:
 			begin(f.key)
-			to = append(to, f.value...)
+			to = append(to, f.text...)
 			continue
-		case !changes[i].used && !changes[i].value.isNull():
+		case !used[f.name] && !change.text.isNull():
 			begin(f.key)
-			to = appendPatched(to, f.value, changes[i].value, depth+1)
+			to = appendPatched(to, f, change)
 		}
-		changes[i].used = true
+		used[f.name] = true
 	}
-	for _, c := range changes {
-		if !c.used && !c.value.isNull() {
-			begin(c.key)
-			to = appendPatched(to, nil, c.value, depth+1)
+	for _, f := range patch.children {
+		if change := patch.field(f.name); !used[f.name] && !change.text.isNull() {
+			used[f.name] = true
+			begin(f.key)
+			to = appendPatched(to, nil, change)
 		}
 	}
 	return append(to, '}')
@@ -70,26 +59,25 @@ func appendPatched(to, target, patch JSON, depth int) JSON {
 
 // Difference returns the merge patch that gives j what it lacks of want, or has otherwise; nil
 // when that is nothing. What only j has is no difference.
-func (j JSON) Difference(want JSON) JSON { return difference(j, want, 0) }
+func (j JSON) Difference(want JSON) JSON {
+	return difference(parseTree(j, true), parseTree(want, true))
+}
 
-func difference(have, want JSON, depth int) JSON {
-	have, want = bytes.TrimSpace(have), bytes.TrimSpace(want)
-	if !want.isObject() || !have.isObject() || depth > mergeDepth {
-		if len(want) == 0 || same(have, want) {
+func difference(have, want *tree) JSON {
+	if !want.object || !have.object {
+		if len(want.text) == 0 || same(have, want) {
 			return nil
 		}
-		return want
-	}
-	fields := map[string]JSON{}
-	for f := range have.fields() {
-		fields[f.name] = f.value
+		return want.text
 	}
 	var to JSON
-	for f := range want.fields() {
-		value, there := fields[f.name]
-		part := f.value
-		if there {
-			part = difference(value, f.value, depth+1)
+	for _, f := range want.children {
+		if want.field(f.name) != f {
+			continue // the last one counts
+		}
+		part := f.text
+		if value := have.field(f.name); value != nil {
+			part = difference(value, f)
 		}
 		if part == nil {
 			continue
@@ -108,7 +96,8 @@ func difference(have, want JSON, depth int) JSON {
 }
 
 // same reports whether two texts are the same value.
-func same(a, b JSON) bool {
+func same(first, second *tree) bool {
+	a, b := first.text, second.text
 	if bytes.Equal(a, b) {
 		return true
 	}
@@ -125,9 +114,9 @@ func same(a, b JSON) bool {
 	}
 	switch a[0] {
 	case '{':
-		return difference(a, b, 0) == nil && difference(b, a, 0) == nil
+		return first.object && second.object && sameFields(first, second)
 	case '[':
-		return sameList(a, b)
+		return first.list && second.list && slices.EqualFunc(first.children, second.children, same)
 	case '"':
 		x, errA := jsontext.AppendUnquote(nil, a)
 		y, errB := jsontext.AppendUnquote(nil, b)
@@ -136,16 +125,15 @@ func same(a, b JSON) bool {
 	return false
 }
 
-func sameList(a, b JSON) bool {
-	next, stop := iter.Pull(b.elements())
-	defer stop()
-	for x := range a.elements() {
-		if y, ok := next(); !ok || !same(x, y) {
+// sameFields compares each value once. Comparing in both directions would double the work with
+// every level of nesting.
+func sameFields(a, b *tree) bool {
+	for _, f := range a.children {
+		if other := b.field(f.name); other == nil || a.field(f.name) == f && !same(f, other) {
 			return false
 		}
 	}
-	_, more := next()
-	return !more
+	return !slices.ContainsFunc(b.children, func(f *tree) bool { return a.field(f.name) == nil })
 }
 
 func (j JSON) isObject() bool { return len(j) > 0 && j[0] == '{' }
@@ -160,48 +148,74 @@ func (j JSON) number() (float64, bool) {
 	return x, err == nil
 }
 
-// field is one of an object: its name, and key and value as they stand in the text.
-type field struct {
-	name       string
-	key, value JSON
+// tree is a JSON value that is parsed in one pass. Patches are applied and compared on serial paths,
+// so the time must not grow with the depth of a value.
+type tree struct {
+	text JSON
+	// name and key are the name of a field and its text, with quotes.
+	name string
+	key  JSON
+	// object or list is set if children has the value's fields or elements.
+	object, list bool
+	children     []*tree
+	byName       map[string]*tree
 }
 
-// fields goes through an object.
-func (j JSON) fields() iter.Seq[field] {
-	return func(yield func(field) bool) {
-		next := j.values()
-		for key := next(); key != nil; key = next() {
-			name, _ := jsontext.AppendUnquote(nil, key)
-			if !yield(field{string(name), key, next()}) {
-				return
+// parseTree parses the objects in a value down to mergeDepth, and its arrays too if lists is set.
+func parseTree(j JSON, lists bool) *tree {
+	d := jsontext.NewDecoder(bytes.NewBuffer(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	var err error
+	var parse func(depth int) *tree
+	value := func() JSON {
+		var v jsontext.Value
+		v, err = d.ReadValue()
+		end := int(d.InputOffset())
+		return j[end-len(v) : end : end]
+	}
+	parse = func(depth int) *tree {
+		kind := d.PeekKind()
+		if depth > mergeDepth || kind != '{' && (kind != '[' || !lists) {
+			return &tree{text: value()}
+		}
+		t := &tree{object: kind == '{', list: kind == '['}
+		_, err = d.ReadToken()
+		start := d.InputOffset() - 1
+		for err == nil && d.PeekKind() != '}' && d.PeekKind() != ']' {
+			var key JSON
+			if t.object {
+				key = value()
+			}
+			child := parse(depth + 1)
+			if t.object {
+				name, _ := jsontext.AppendUnquote(nil, key)
+				child.name, child.key = string(name), key
+			}
+			t.children = append(t.children, child)
+		}
+		_, err = d.ReadToken()
+		end := d.InputOffset()
+		t.text = j[start:end:end]
+		return t
+	}
+	return parse(0)
+}
+
+// field returns the last field with a name, or nil.
+func (t *tree) field(name string) *tree {
+	const small = 8
+	if len(t.children) <= small {
+		for _, f := range slices.Backward(t.children) {
+			if f.name == name {
+				return f
 			}
 		}
+		return nil
 	}
-}
-
-// elements goes through an array.
-func (j JSON) elements() iter.Seq[JSON] {
-	return func(yield func(JSON) bool) {
-		next := j.values()
-		for value := next(); value != nil && yield(value); value = next() {
+	if t.byName == nil {
+		t.byName = make(map[string]*tree, len(t.children))
+		for _, f := range t.children {
+			t.byName[f.name] = f
 		}
 	}
-}
-
-// values returns a function that reads one after the other what is in an array, and in an
-// object: a key, its value, the next key. It returns nil at the end.
-func (j JSON) values() func() JSON {
-	d := jsontext.NewDecoder(bytes.NewBuffer(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	_, err := d.ReadToken()
-	return func() JSON {
-		if kind := d.PeekKind(); err != nil || kind == '}' || kind == ']' {
-			return nil
-		}
-		var value jsontext.Value
-		if value, err = d.ReadValue(); err != nil {
-			return nil
-		}
-		end := int(d.InputOffset())
-		return j[end-len(value) : end : end]
-	}
+	return t.byName[name]
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -71,24 +72,24 @@ func unmarshal(t *testing.T, text string, to *any) {
 
 // twice reports whether an object somewhere has a name twice.
 func twice(j JSON) bool {
-	j = bytes.TrimSpace(j)
-	switch j[0] {
-	case '{':
-		seen := map[string]bool{}
-		for f := range j.fields() {
-			if seen[f.name] || twice(f.value) {
-				return true
-			}
-			seen[f.name] = true
-		}
-	case '[':
-		for value := range j.elements() {
-			if twice(value) {
-				return true
-			}
-		}
+	var duplicates func(t *tree) bool
+	duplicates = func(t *tree) bool {
+		return slices.ContainsFunc(t.children, func(f *tree) bool { return t.object && t.field(f.name) != f || duplicates(f) })
 	}
-	return false
+	return duplicates(parseTree(j, true))
+}
+
+// Equal values with different texts once took time exponential in their depth.
+func TestDifferenceOfDeepValues(t *testing.T) {
+	nest := func(leaf string) JSON {
+		return JSON(`{"a":[` + strings.Repeat(`{"a":`, 60) + leaf + strings.Repeat(`}`, 60) + `]}`)
+	}
+	if d := nest("1").Difference(nest("1.0")); d != nil {
+		t.Errorf("equal values differ by %s", d)
+	}
+	if d := nest("1").Difference(nest("2")); !bytes.Equal(d, nest("2")) {
+		t.Errorf("got %s", d)
+	}
 }
 
 // merged7396 is the algorithm as the RFC has it.
