@@ -1,6 +1,9 @@
 package cron
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
 // interval is "@every": anchor, anchor+every, anchor+2*every and so on.
 type interval struct {
@@ -10,6 +13,15 @@ type interval struct {
 
 	zone       zone
 	exclusions *exclusions
+	last       *lastSearch
+}
+
+// lastSearch caches the last search of an interval that has exclusions. A search may skip up to
+// patience ticks, and a rule asks each of its terms again for every tick of any other term.
+type lastSearch struct {
+	mu                   sync.Mutex
+	after, tick, planned int64
+	done, ok             bool
 }
 
 // longestEvery bounds the seconds between two ticks to a hundred years.
@@ -20,10 +32,23 @@ const longestEvery = 36525 * day
 const patience = 100_000
 
 func (i *interval) next(after int64) (tick, planned int64, ok bool) {
-	t := i.from(after + 1)
 	if i.exclusions.empty() {
+		t := i.from(after + 1)
 		return t, t, t <= latest
 	}
+	l := i.last
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.done || after < l.after || l.ok && after >= l.tick {
+		l.tick, l.planned, l.ok = i.search(after)
+		l.after, l.done = after, true
+	}
+	return l.tick, l.planned, l.ok
+}
+
+// search returns the first tick later than after that is not excluded.
+func (i *interval) search(after int64) (tick, planned int64, ok bool) {
+	t := i.from(after + 1)
 	s := i.zone.at(t)
 	for range patience {
 		if t > latest {

@@ -182,7 +182,7 @@ func (p *parser) every(rest []token) term {
 		p.fail(len(p.text), `a duration is missing: write "@every 90s", "@every 1h30m" or "@every 7d"`)
 		return nil
 	}
-	i := &interval{anchor: p.anchor, every: p.duration(rest[0]), zone: p.zone, exclusions: p.exclusions}
+	i := &interval{anchor: p.anchor, every: p.duration(rest[0]), zone: p.zone, exclusions: p.exclusions, last: new(lastSearch)}
 	if rest = rest[1:]; len(rest) > 0 {
 		if !strings.EqualFold(rest[0].text, "from") {
 			p.fail(rest[0].offset, `%s can't follow the duration: write "from" and a time, or nothing`, quote(rest[0].text))

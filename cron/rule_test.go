@@ -124,3 +124,19 @@ func manyDates(n int) (list []string) {
 	}
 	return list
 }
+
+// An interval whose ticks are all excluded must not repeat its search for every tick of the rule.
+func TestExcludedIntervalIsSearchedOnce(t *testing.T) {
+	r, err := New(Config{Expressions: []string{"* * * * *", "@every 24h"}, Exclude: []string{"* 00:00-01:00"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := time.Date(2027, 1, 1, 2, 0, 0, 0, time.UTC)
+	at := start
+	for range 100 {
+		at, _ = r.Next(at)
+	}
+	if last := r.terms[1].(*interval).last; at != start.Add(100*time.Minute) || last.ok || last.after != start.Unix() {
+		t.Errorf("reached %v; the last search started at %d and found a tick: %t", at, last.after, last.ok)
+	}
+}

@@ -69,7 +69,7 @@ func without(t term, x *exclusions) term {
 		return &c
 	case *interval:
 		i := *t
-		i.exclusions = x
+		i.exclusions, i.last = x, new(lastSearch)
 		return &i
 	case *once:
 		o := *t
