@@ -77,7 +77,15 @@ var sdkUsers = []string{"cli", "internal/bench", "examples/embedded", "examples/
 
 // helpers are leaves: they import nothing of ours, and everything may import
 // them but the packages in pure.
-var helpers = []string{"internal/obs", "internal/config", "internal/spelling", "internal/schema", "internal/expression", "internal/supervise", "internal/keeper", "internal/wallclock", "internal/memory", "internal/disk", "internal/connlimit", "internal/until"}
+var helpers = []string{"internal/obs", "internal/config", "internal/spelling", "internal/schema", "internal/expression", "internal/supervise", "internal/keeper", "internal/wallclock", "internal/memory", "internal/disk", "internal/connlimit", "internal/until", "internal/budget", "internal/pattern", "internal/yamldoc"}
+
+// helperImports lists the few helpers that a helper may import.
+var helperImports = map[string][]string{
+	"internal/config":     {"internal/yamldoc"},
+	"internal/expression": {"internal/budget", "internal/pattern"},
+	"internal/pattern":    {"internal/budget"},
+	"internal/schema":     {"internal/budget", "internal/pattern"},
+}
 
 // pure packages know neither logging nor configuration: they are vocabulary,
 // or they end up in programs of others.
@@ -85,7 +93,7 @@ var pure = []string{"access", "job", "wire", "cron", "command", "client", "agent
 
 // testOnly packages are imported by tests alone. They may import what the
 // layer "server" may, and server itself.
-var testOnly = []string{"internal/clustertest", "internal/logtest", "internal/testenv", "cluster/transport/transporttest", "cluster/machinetest", "chaos", "client/clienttest"}
+var testOnly = []string{"internal/clustertest", "internal/logtest", "internal/testenv", "cluster/transport/transporttest", "cluster/machinetest", "chaos", "internal/inputfuzz", "client/clienttest"}
 
 // standalone are packages that are no part of the product: they import nothing of
 // ours and nobody imports them.
@@ -169,6 +177,8 @@ func refuse(from, to string) string {
 		return "this package stands alone: it imports nothing and nobody imports it"
 	case slices.Contains(testOnly, to):
 		return "this package is for tests only"
+	case slices.Contains(helperImports[from], to):
+		return ""
 	case slices.Contains(helpers, from):
 		return "a helper is a leaf and imports nothing of ours"
 	case slices.Contains(helpers, to):

@@ -13,7 +13,10 @@ func Nearest(word string, known []string) string {
 	best, least := "", 1+max(1, len(word)/3)
 	for _, k := range known {
 		p := plain(k)
-		d := distance(word, p)
+		d := max(len(word)-len(p), len(p)-len(word)) // a lower bound of the distance
+		if d < least {
+			d = distance(word, p)
+		}
 		// A beginning of the word counts as close: "prio", "meta", "idempotency".
 		if len(word) >= 3 && (strings.HasPrefix(p, word) || strings.HasPrefix(word, p) && len(p) >= 3) {
 			d = min(d, 1)
@@ -27,9 +30,9 @@ func Nearest(word string, known []string) string {
 
 // plain drops what spelling conventions differ in: maxAttempts, max-attempts and
 // max_attempts are the same.
-func plain(s string) string {
-	return strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(s))
-}
+func plain(s string) string { return separators.Replace(strings.ToLower(s)) }
+
+var separators = strings.NewReplacer("_", "", "-", "", " ", "")
 
 // distance is Levenshtein's, with the swap of two neighbours as one step.
 func distance(a, b string) int {

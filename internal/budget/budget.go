@@ -1,0 +1,88 @@
+package budget
+
+import (
+	"context"
+	"errors"
+)
+
+// ErrExceeded is the error of a budget that has run out of steps.
+var ErrExceeded = errors.New("work limit exceeded")
+
+// pollInterval is the number of steps between two checks for cancellation.
+const pollInterval = 1000
+
+// Budget is a number of steps that may be spent. It is not safe for concurrent use. A nil Budget is
+// unlimited.
+type Budget struct {
+	limit, used int
+	parent      *Budget
+	canceled    func() error
+	nextPoll    int
+	err         error
+}
+
+// New returns a budget of the given number of steps that also ends when ctx is canceled.
+func New(ctx context.Context, steps int) *Budget { return &Budget{limit: steps, canceled: ctx.Err} }
+
+// Of returns a budget of the given number of steps, for work that is too short to be canceled.
+func Of(steps int) *Budget { return &Budget{limit: steps} }
+
+// Sub returns a budget with a limit of its own whose steps are also spent from b.
+func (b *Budget) Sub(steps int) *Budget { return &Budget{limit: steps, parent: b} }
+
+// Spend takes steps from the budget and reports whether the work may be done. After it has returned
+// false once, it always does.
+func (b *Budget) Spend(steps int) bool {
+	switch {
+	case b == nil:
+		return true
+	case b.err != nil:
+		return false
+	case steps > b.limit-b.used:
+		// The caller may have used all remaining steps to find out how large the work is.
+		b.parent.Spend(b.limit - b.used)
+		b.used, b.err = b.limit, ErrExceeded
+		return false
+	case !b.parent.Spend(steps):
+		b.err = b.parent.err
+		return false
+	}
+	b.used += steps
+	if b.canceled != nil && b.used >= b.nextPoll {
+		b.nextPoll = b.used + pollInterval
+		b.err = b.canceled()
+	}
+	return b.err == nil
+}
+
+// Discount takes steps from b but not from its parent, and reports whether b had them. It is for
+// cached work, so that whether b suffices does not depend on the state of the cache.
+func (b *Budget) Discount(steps int) bool {
+	b.limit = max(b.limit-steps, b.used-1)
+	if b.limit < b.used && b.err == nil {
+		b.err = ErrExceeded
+	}
+	return b.err == nil
+}
+
+// Left returns the number of steps that can still be spent. b must not be nil.
+func (b *Budget) Left() int {
+	switch {
+	case b.err != nil:
+		return 0
+	case b.parent != nil:
+		return min(b.limit-b.used, b.parent.Left())
+	}
+	return b.limit - b.used
+}
+
+// Used returns the number of steps spent so far. b must not be nil.
+func (b *Budget) Used() int { return b.used }
+
+// Err returns ErrExceeded or the context's error if Spend has returned false, and nil otherwise.
+func (b *Budget) Err() error {
+	if b == nil {
+		return nil
+	}
+	return b.err
+}

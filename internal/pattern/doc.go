@@ -1,0 +1,3 @@
+// Package pattern compiles user-supplied regular expressions within a budget, and reports the cost
+// of a match before it is attempted.
+package pattern

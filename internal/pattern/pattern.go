@@ -1,0 +1,90 @@
+package pattern
+
+import (
+	"errors"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/internal/budget"
+)
+
+// MaxSize is the maximum number of instructions in a compiled pattern.
+const MaxSize = 5000
+
+// ErrTooLarge is returned for a pattern that exceeds MaxSize or the budget.
+var ErrTooLarge = errors.New("it is too large; use smaller repetition counts and fewer Unicode classes")
+
+// Pattern is a compiled regular expression. It is safe for concurrent use.
+type Pattern struct {
+	*regexp.Regexp
+	size int
+}
+
+// Compile compiles a pattern in RE2 syntax. It returns a syntax error or ErrTooLarge.
+func Compile(text string, b *budget.Budget) (*Pattern, error) {
+	if !b.Spend(parseCost(text)) {
+		return nil, ErrTooLarge
+	}
+	parsed, err := syntax.Parse(text, syntax.Perl)
+	if err != nil {
+		return nil, err
+	}
+	size, ranges := measure(parsed)
+	if size > MaxSize || !b.Spend(10*size+ranges) {
+		return nil, ErrTooLarge
+	}
+	re, err := regexp.Compile(text)
+	if err != nil {
+		return nil, err
+	}
+	return &Pattern{re, size + 2}, nil
+}
+
+// MatchCost returns the worst-case number of steps needed to match a string of n bytes.
+func (p *Pattern) MatchCost(n int) int { return 1 + (n+1)*p.size/6 }
+
+// parseCost estimates the cost of parsing from the text alone. Each Unicode class copies and sorts
+// a table, and a case-insensitive range is folded one code point at a time.
+func parseCost(text string) int {
+	cost := 50 + 10*len(text) + 3000*(strings.Count(text, `\p`)+strings.Count(text, `\P`))
+	if !caseInsensitive.MatchString(text) {
+		return cost
+	}
+	for rest, ok := text, true; ok; {
+		_, rest, ok = strings.Cut(rest, "-")
+		switch last, _ := utf8.DecodeRuneInString(rest); {
+		case rest == "":
+		case strings.HasPrefix(rest, `\x{`):
+			cost += 130_000 // the highest code point that has another case
+		default:
+			cost += min(max(int(last), 512), 130_000)
+		}
+	}
+	return cost
+}
+
+var caseInsensitive = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
+
+// measure returns an upper bound of the number of instructions, and of the character ranges in
+// them, after repetitions are expanded. The parser limits the product of nested counts to 1000.
+func measure(re *syntax.Regexp) (size, ranges int) {
+	for _, sub := range re.Sub {
+		s, r := measure(sub)
+		size, ranges = size+s, ranges+r
+	}
+	switch re.Op {
+	case syntax.OpLiteral:
+		return len(re.Rune), 0
+	case syntax.OpCharClass:
+		return 1, len(re.Rune) / 2
+	case syntax.OpRepeat:
+		n := max(re.Min, re.Max, 1)
+		return n*size + n - re.Min + 2, n * ranges
+	case syntax.OpConcat:
+		return size, ranges
+	default:
+		return size + len(re.Sub) + 1, ranges
+	}
+}
