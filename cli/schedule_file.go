@@ -3,12 +3,12 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
 // namedDefinition is one schedule, or one type, of a file; body is its definition in JSON.
@@ -35,16 +35,12 @@ func (d *namedDefinition) preview() json.RawMessage {
 func definitions(text []byte, what string) ([]namedDefinition, error) {
 	var list []namedDefinition
 	lines := map[string]int{}
-	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
-		var doc yaml.Node
-		err := dec.Decode(&doc)
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return nil, usagef("the file cannot be read: %s", err)
-		}
-		if empty(&doc) {
+	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: maxDefinitions})
+	if err != nil {
+		return nil, usagef("the file cannot be read: %s", err)
+	}
+	for _, doc := range docs {
+		if empty(doc) {
 			continue
 		}
 		d, err := definition(doc.Content[0])
@@ -75,7 +71,7 @@ func definition(n *yaml.Node) (d namedDefinition, err error) {
 	if n.Kind != yaml.MappingNode {
 		return d, fmt.Errorf("line %d: it is no mapping of names to values", n.Line)
 	}
-	w := yamlWriter{left: maxDefinitions}
+	var w yamlWriter
 	if err := w.mapping(n, &d.name); err != nil {
 		return d, err
 	}
@@ -86,26 +82,10 @@ func definition(n *yaml.Node) (d namedDefinition, err error) {
 // yamlWriter writes YAML as JSON. Scalars stay as they are written: what would be a
 // number in JSON is one, with all its digits; a date, a version or a number in
 // another notation is text.
-type yamlWriter struct {
-	bytes.Buffer
-	// left bounds the output in bytes, because aliases can make little text very
-	// large.
-	left int
-	// depth is how many values stand around this one.
-	depth int
-}
-
-// maxYAMLDepth also ends an alias of something that contains it.
-const maxYAMLDepth = 100
+// The nodes must come from yamldoc.Read, which limits the expansion of aliases.
+type yamlWriter struct{ bytes.Buffer }
 
 func (w *yamlWriter) value(n *yaml.Node) error {
-	if w.depth++; w.depth > maxYAMLDepth {
-		return fmt.Errorf("line %d: it is nested more than %d deep", n.Line, maxYAMLDepth)
-	}
-	defer func() { w.depth-- }()
-	if w.Len() > w.left {
-		return fmt.Errorf("line %d: with its aliases it comes to more than %d MiB", n.Line, maxDefinitions>>20)
-	}
 	switch n.Kind {
 	case yaml.AliasNode:
 		return w.value(n.Alias)
@@ -174,13 +154,9 @@ func (w *yamlWriter) mapping(n *yaml.Node, name *string) error {
 				if source.Kind != yaml.MappingNode {
 					return fmt.Errorf("line %d: << takes a mapping, or a list of them", m.Line)
 				}
-				if w.depth++; w.depth > maxYAMLDepth {
-					return fmt.Errorf("line %d: << goes more than %d deep", m.Line, maxYAMLDepth)
-				}
 				if err := pairs(source, true); err != nil {
 					return err
 				}
-				w.depth--
 			}
 		}
 		return nil

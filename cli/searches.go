@@ -17,6 +17,8 @@ import (
 	"github.com/orrery-io/orrery/job"
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
 // Saved searches are filters by name, in a file of the user: a YAML mapping of names to the
@@ -48,8 +50,8 @@ func (a *app) searches() (map[string]string, error) {
 		return nil, failuref("", "%s", err)
 	}
 	all := map[string]string{}
-	if err := yaml.Unmarshal(text, &all); err != nil {
-		return nil, failuref("it has lines such as stuck: state=pending&created_before=1h", "%s: %s", file, strings.TrimPrefix(err.Error(), "yaml: "))
+	if err := yamldoc.Unmarshal(text, &all); err != nil {
+		return nil, failuref("it has lines such as stuck: state=pending&created_before=1h", "%s: %s", file, err)
 	}
 	return all, nil
 }

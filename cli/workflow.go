@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/orrery-io/orrery/job"
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
@@ -61,16 +63,26 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 			return nil, err
 		}
 		f := workflowFile{path: path, source: source}
-		var said struct {
-			Workflow string `yaml:"workflow"`
-		}
-		_ = yaml.Unmarshal(source, &said) // the node says what is wrong
-		if f.name = said.Workflow; f.name == "" && path != "-" {
+		if f.name = declaredName(source); f.name == "" && path != "-" {
 			f.name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 		}
 		list = append(list, f)
 	}
 	return list, nil
+}
+
+// declaredName returns the name in a definition, or "" if there is none. The server reports errors.
+func declaredName(source []byte) string {
+	docs, _ := yamldoc.Read(source, yamldoc.DefaultLimits())
+	if len(docs) == 0 || docs[0].Content[0].Kind != yaml.MappingNode {
+		return ""
+	}
+	for pair := range slices.Chunk(docs[0].Content[0].Content, 2) {
+		if pair[0].Value == "workflow" {
+			return cmp.Or(pair[1].Alias, pair[1]).Value
+		}
+	}
+	return ""
 }
 
 // checkWorkflow says what is wrong with a definition.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
 // maxFile bounds a file, in bytes.
@@ -52,18 +54,16 @@ func read(path string, names []string, nearest func(string, []string) string) (m
 	case len(text) > maxFile:
 		return nil, fmt.Errorf("%s: the file is longer than %d bytes, the limit", path, maxFile)
 	}
-	dec := yaml.NewDecoder(strings.NewReader(string(text)))
-	var doc, next yaml.Node
-	switch err := dec.Decode(&doc); {
-	case errors.Is(err, io.EOF):
-		return nil, nil // empty, or only comments
+	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
+	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%s: %s", path, strings.TrimPrefix(err.Error(), "yaml: "))
-	}
-	if err := dec.Decode(&next); !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	case len(docs) == 0:
+		return nil, nil // empty, or only comments
+	case len(docs) > 1:
 		return nil, fmt.Errorf("%s: holds more than one document", path)
 	}
-	top := doc.Content[0]
+	top := docs[0].Content[0]
 	if top.Kind == yaml.ScalarNode && top.Tag == "!!null" {
 		return nil, nil
 	}

@@ -1,17 +1,16 @@
 package workflowtest
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
@@ -127,10 +126,8 @@ func Load(path string, o Options) (f *File, d *workflow.Definition, others map[s
 		return nil, nil, nil, err
 	}
 	f = new(File)
-	dec := yaml.NewDecoder(bytes.NewReader(text))
-	dec.KnownFields(true)
-	if err := dec.Decode(f); err != nil && !errors.Is(err, io.EOF) {
-		return nil, nil, nil, fmt.Errorf("%s: %s", path, strings.TrimPrefix(err.Error(), "yaml: "))
+	if err := yamldoc.Unmarshal(text, f); err != nil {
+		return nil, nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if f.Workflow == "" {
 		f.Workflow = strings.Replace(filepath.Base(path), ".test.", ".", 1)

@@ -1,0 +1,3 @@
+// Package yamldoc is the only YAML reader in Orrery. It rejects documents that would take too much
+// time or memory to parse, or to process once their aliases are expanded.
+package yamldoc

@@ -1,0 +1,153 @@
+package yamldoc
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// MaxDepth is the maximum nesting depth of a document.
+	MaxDepth = 100
+	// maxKeys limits the mappings that Unmarshal accepts. The decoder compares every pair of keys.
+	maxKeys = 1000
+)
+
+// Limits applies to all documents of a file together. A value counts again each time an alias
+// repeats it.
+type Limits struct {
+	// Values is the maximum number of scalars, sequences and mappings, including keys.
+	Values int
+	// Bytes is the maximum size of the file, and of all scalars together.
+	Bytes int
+}
+
+// DefaultLimits returns the limits for workflow definitions and configuration files.
+func DefaultLimits() Limits { return Limits{Values: 200_000, Bytes: 4 << 20} }
+
+// tagDirective matches %TAG. The parser copies the directive's prefix into every node that uses it.
+var tagDirective = regexp.MustCompile(`%TAG[ \t]+!`)
+
+// Read parses all documents in text and returns their document nodes. Aliases are left in place,
+// but callers may follow them freely: they have no cycles and expand to no more than the limits.
+// An error starts with "line N: " if its position is known.
+func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
+	switch {
+	case len(text) > limits.Bytes:
+		return nil, fmt.Errorf("it has %d bytes; the limit is %d", len(text), limits.Bytes)
+	case !utf8.Valid(text):
+		return nil, errors.New("it is not valid UTF-8")
+	case tagDirective.Match(text):
+		return nil, errors.New("%TAG directives are not supported")
+	case maxNodes(text) > limits.Values*3/2:
+		return nil, fmt.Errorf("it has too many values or separators; the limit is %d values", limits.Values)
+	}
+	var docs []*yaml.Node
+	m := meter{limits: limits}
+	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		doc := new(yaml.Node)
+		if err := d.Decode(doc); errors.Is(err, io.EOF) {
+			return docs, nil
+		} else if err != nil {
+			return nil, trimPrefix(err)
+		}
+		if err := m.count(doc, 0); err != nil {
+			return nil, err
+		}
+		docs = append(docs, doc)
+	}
+}
+
+// Unmarshal decodes the first document in text into v, within the default limits. It rejects
+// unknown fields and duplicate keys, and leaves v unchanged if there is no document.
+func Unmarshal(text []byte, v any) error {
+	docs, err := Read(text, DefaultLimits())
+	if err != nil || len(docs) == 0 {
+		return err
+	}
+	if err := checkKeys(docs[0]); err != nil {
+		return err
+	}
+	d := yaml.NewDecoder(bytes.NewReader(text))
+	d.KnownFields(true)
+	if err := d.Decode(v); err != nil {
+		return trimPrefix(err)
+	}
+	return nil
+}
+
+func trimPrefix(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
+
+// maxNodes returns an upper bound of the number of nodes that the parser would allocate. It does
+// not know whether a character is inside a string.
+func maxNodes(text []byte) int {
+	n := 1
+	for _, c := range text {
+		switch c {
+		case ',', ':', '?', '{':
+			n += 2
+		case '-', '[':
+			n++
+		}
+	}
+	return n
+}
+
+// meter measures documents with their aliases expanded.
+type meter struct {
+	limits        Limits
+	values, bytes int
+}
+
+func (m *meter) count(n *yaml.Node, depth int) error {
+	line := n.Line
+	if n.Kind == yaml.AliasNode {
+		n = n.Alias
+	}
+	m.values++
+	m.bytes += len(n.Value)
+	switch {
+	case depth > MaxDepth:
+		return fmt.Errorf("line %d: it is nested more than %d deep", line, MaxDepth)
+	case m.values > m.limits.Values:
+		return fmt.Errorf("line %d: it has more than %d values with its aliases expanded", line, m.limits.Values)
+	case m.bytes > m.limits.Bytes:
+		return fmt.Errorf("line %d: it has more than %d MiB with its aliases expanded", line, m.limits.Bytes>>20)
+	}
+	for _, child := range n.Content {
+		if err := m.count(child, depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkKeys rejects large mappings and duplicate keys. The decoder would report every pair of
+// duplicates.
+func checkKeys(n *yaml.Node) error {
+	if n.Kind == yaml.MappingNode {
+		if len(n.Content) > 2*maxKeys {
+			return fmt.Errorf("line %d: the mapping has more than %d keys", n.Line, maxKeys)
+		}
+		lines := make(map[string]int)
+		for i := 0; i < len(n.Content); i += 2 {
+			key := n.Content[i]
+			if first, ok := lines[key.Value]; ok {
+				return fmt.Errorf("line %d: the key %.100q is already defined in line %d", key.Line, key.Value, first)
+			}
+			lines[key.Value] = key.Line
+		}
+	}
+	for _, child := range n.Content {
+		if err := checkKeys(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}

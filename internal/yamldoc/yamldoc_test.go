@@ -1,0 +1,51 @@
+package yamldoc
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// aliases returns a document in which each level repeats the previous one ten times.
+func aliases(leaf string, levels int) string {
+	text := "a0: &a0 " + leaf + "\n"
+	for i := range levels {
+		text += fmt.Sprintf("a%d: &a%[1]d [%s]\n", i+1, strings.Repeat(fmt.Sprintf("*a%d,", i), 10))
+	}
+	return text
+}
+
+func TestReadEnforcesLimits(t *testing.T) {
+	for name, tt := range map[string]struct{ text, want string }{
+		"small aliases":      {aliases("x", 3), ""},
+		"many values":        {aliases("x", 9), "more than 200000 values"},
+		"large scalar":       {aliases(strings.Repeat("x", 20_000), 5), "more than 4 MiB"},
+		"across documents":   {strings.Repeat("---\n"+aliases("x", 4), 20), "more than 200000 values"},
+		"alias cycle":        {"a: &a [*a]", "nested more than 100 deep"},
+		"deep nesting":       {strings.Repeat("[", 200) + strings.Repeat("]", 200), "nested more than 100 deep"},
+		"dense flow mapping": {"{" + strings.Repeat("a,", 250_000) + "}", "too many values or separators"},
+		"tag directive":      {"%TAG ! tag:x\n--- !a 1", "%TAG directives"},
+		"UTF-16":             {"\xff\xfea\x00", "not valid UTF-8"},
+	} {
+		_, err := Read([]byte(tt.text), DefaultLimits())
+		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: got %v, want %q", name, err, tt.want)
+		}
+	}
+}
+
+func TestUnmarshal(t *testing.T) {
+	var v struct{ A []int }
+	if err := Unmarshal([]byte("a: [&x 1, *x]"), &v); err != nil || len(v.A) != 2 {
+		t.Errorf("got %v, %v", v, err)
+	}
+	for text, want := range map[string]string{
+		"b: 1":                               "field b not found",
+		strings.Repeat("a: []\n", maxKeys):   `line 2: the key "a" is already defined in line 1`,
+		strings.Repeat("a: []\n", maxKeys+1): "more than 1000 keys",
+	} {
+		if err := Unmarshal([]byte(text), &v); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.20q: got %.200v, want %q", text, err, want)
+		}
+	}
+}
