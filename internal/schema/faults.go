@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math/big"
 	"slices"
 	"strings"
@@ -16,6 +15,9 @@ import (
 // faultsOf says in sentences what the validator has found, in the order of the places.
 func faultsOf(e *jsonschema.ValidationError) []Fault {
 	list := gather(nil, e)
+	if len(list) == 0 {
+		return []Fault{{"", "does not fit its schema"}}
+	}
 	slices.SortStableFunc(list, func(a, b Fault) int {
 		return cmp.Or(strings.Compare(a.Pointer, b.Pointer), strings.Compare(a.Detail, b.Detail))
 	})
@@ -23,6 +25,9 @@ func faultsOf(e *jsonschema.ValidationError) []Fault {
 }
 
 func gather(list []Fault, e *jsonschema.ValidationError) []Fault {
+	if e == errOmitted || len(list) >= maxErrors { //nolint:errorlint // never wrapped
+		return list
+	}
 	var place strings.Builder
 	for _, name := range e.InstanceLocation {
 		place.WriteString("/" + escape(name))
@@ -30,7 +35,7 @@ func gather(list []Fault, e *jsonschema.ValidationError) []Fault {
 	at := place.String()
 	say := func(format string, args ...any) { list = append(list, Fault{at, fmt.Sprintf(format, args...)}) }
 	fields := func(names []string, detail string) {
-		for _, name := range names {
+		for _, name := range names[:min(len(names), maxErrors/(1+len(at)/maxQuoted))] {
 			list = append(list, Fault{at + "/" + escape(name), detail})
 		}
 	}
@@ -51,19 +56,19 @@ func gather(list []Fault, e *jsonschema.ValidationError) []Fault {
 	case *kind.Required:
 		fields(k.Missing, "is required")
 	case *kind.Dependency:
-		fields(k.Missing, "is required beside "+k.Prop)
+		fields(k.Missing, "is required beside "+clip(k.Prop))
 	case *kind.DependentRequired:
-		fields(k.Missing, "is required beside "+k.Prop)
+		fields(k.Missing, "is required beside "+clip(k.Prop))
 	case *kind.AdditionalProperties:
 		fields(k.Properties, "is not a field here")
 	case *kind.FalseSchema:
 		say("must not be there")
 	case *kind.PropertyNames:
-		say("has the field %q, whose name is not allowed", k.Property)
+		say("has the field %q, whose name is not allowed", clip(k.Property))
 	case *kind.Format:
 		say("%s", unfitValue(k))
 	case *kind.Pattern:
-		say("must match the pattern %s", k.Want)
+		say("must match the pattern %s", clip(k.Want))
 	default:
 		if text := bound(e.ErrorKind); text != "" {
 			say("%s", text)
@@ -115,7 +120,7 @@ func bound(e jsonschema.ErrorKind) string {
 // nearest are the faults of the form that has the fewest of them.
 func nearest(forms []*jsonschema.ValidationError) (best []Fault) {
 	for i, form := range forms {
-		if list := gather(nil, form); i == 0 || len(list) < len(best) {
+		if list := gather(nil, form); i == 0 || len(list) > 0 && len(list) < len(best) {
 			best = list
 		}
 	}
@@ -144,15 +149,11 @@ func article(types ...string) string {
 const mostWords = 10
 
 func unfitValue(k *kind.Format) string {
-	switch err := k.Err.(type) { //nolint:errorlint // made by part.check, never wrapped
+	switch err := k.Err.(type) { //nolint:errorlint // made by part.checkValue, never wrapped
 	case errFormat:
 		return "must have the format " + err.name
 	case errNotAmong:
-		var words []any
-		for _, word := range slices.Sorted(maps.Keys(err.part.words)) {
-			words = append(words, word)
-		}
-		return oneOf(append(words, err.part.others...))
+		return err.part.allowed()
 	}
 	return "must have the format " + k.Want
 }

@@ -5,12 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
-	"regexp/syntax"
 	"strings"
 	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/pattern"
 )
 
 // Fault is one thing that is wrong.
@@ -26,7 +27,15 @@ type Fault struct {
 type Schema struct {
 	mu   sync.Mutex
 	root *jsonschema.Schema
-	left int // steps of the check under way
+	// tracksEvaluated is set if the schema uses unevaluatedItems or unevaluatedProperties.
+	tracksEvaluated bool
+
+	// The state of the check in progress.
+	budget *budget.Budget
+	// nesting is the number of subschemas that are being applied.
+	nesting int
+	// errors is the weight of the validation errors that are held in memory.
+	errors int
 	// caseVariant describes an ambiguous key that the current check has found.
 	caseVariant string
 }
@@ -34,7 +43,7 @@ type Schema struct {
 // The steps that a check may take: some, and more for each byte of what is checked. A step
 // takes about 100 ns.
 const (
-	stepsLeast   = 100_000
+	stepsLeast   = 20_000
 	stepsPerByte = 4
 )
 
@@ -51,15 +60,25 @@ type alone struct{}
 func (alone) Load(string) (any, error) { return nil, errors.New("nothing is loaded") }
 
 // New compiles a schema, which must be valid JSON. Faults are what is wrong with it.
-func New(text []byte) (*Schema, []Fault) {
+func New(text []byte) (*Schema, []Fault) { return NewWithin(text, nil) }
+
+// NewWithin is like New and spends the work from b, which may be nil.
+func NewWithin(text []byte, b *budget.Budget) (*Schema, []Fault) {
 	doc, faults := decode(text)
 	if len(faults) > 0 {
 		return nil, faults
 	}
+	cost, fault := compileCost(doc)
+	if fault != nil {
+		return nil, []Fault{*fault}
+	}
+	if !b.Spend(cost) {
+		return nil, []Fault{{"", "is too complex together with the rest of the definition"}}
+	}
 	c := jsonschema.NewCompiler()
 	c.UseLoader(alone{})
 	c.AssertFormat()
-	patterns := patterns{ready: make(map[string]*pattern), left: patternsMost}
+	patterns := patterns{ready: make(map[string]*pattern.Pattern), budget: b.Sub(maxPatternSteps)}
 	c.UseRegexpEngine(patterns.compile)
 	if err := c.AddResource(base, doc); err != nil {
 		return nil, []Fault{{"", "is no JSON Schema: " + err.Error()}}
@@ -72,8 +91,8 @@ func New(text []byte) (*Schema, []Fault) {
 		return nil, unfit(err)
 	}
 	s := &Schema{root: root}
-	if !s.count(root) {
-		return nil, []Fault{{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}}
+	if fault := s.instrument(); fault != nil {
+		return nil, []Fault{*fault}
 	}
 	return s, nil
 }
@@ -92,7 +111,14 @@ func unfit(err error) []Fault {
 }
 
 // Check returns what is wrong with a value, which must be valid JSON.
-func (s *Schema) Check(value []byte) (faults []Fault) {
+func (s *Schema) Check(value []byte) []Fault { return s.CheckWithin(value, nil) }
+
+// CheckWithin is like Check and spends the work from b, which may be nil. With a budget, it does
+// not wait for another check with the same schema, but exhausts the budget.
+func (s *Schema) CheckWithin(value []byte, b *budget.Budget) (faults []Fault) {
+	if !b.Spend(len(value) / 4) {
+		return tooLong()
+	}
 	v, faults := decode(value)
 	if len(faults) > 0 {
 		return faults
@@ -100,15 +126,20 @@ func (s *Schema) Check(value []byte) (faults []Fault) {
 	if faults := duplicateKey(value); len(faults) > 0 {
 		return faults
 	}
-	s.mu.Lock()
+	if b == nil {
+		s.mu.Lock()
+	} else if !s.mu.TryLock() {
+		b.Spend(b.Left() + 1)
+		return tooLong()
+	}
 	defer s.mu.Unlock()
 	s.caseVariant = ""
-	s.left = stepsLeast + stepsPerByte*len(value)
+	s.budget, s.nesting, s.errors = b.Sub(stepsLeast+stepsPerByte*len(value)), 0, 0
 	defer func() {
 		switch x := recover().(type) {
 		case nil:
 		case tired:
-			faults = []Fault{{"", "takes too long to be checked against its schema; schemas with alternatives that contain themselves do"}}
+			faults = tooLong()
 		default:
 			panic(x)
 		}
@@ -121,6 +152,10 @@ func (s *Schema) Check(value []byte) (faults []Fault) {
 		return []Fault{{"", s.caseVariant}}
 	}
 	return nil
+}
+
+func tooLong() []Fault {
+	return []Fault{{"", "takes too long to be checked against its schema; schemas with alternatives that contain themselves do"}}
 }
 
 // maxNumber bounds the text of a number, and maxExponent what stands behind its e: the
@@ -169,28 +204,29 @@ func hugeNumber(v any, at string) (string, bool) {
 	return at, false
 }
 
+// maxQuoted limits a name or pattern in a fault, in bytes.
+const maxQuoted = 256
+
+func clip(s string) string {
+	if len(s) <= maxQuoted {
+		return s
+	}
+	return strings.ToValidUTF8(s[:maxQuoted], "") + "…"
+}
+
 func escape(key string) string {
+	key = clip(key)
 	return strings.ReplaceAll(strings.ReplaceAll(key, "~", "~0"), "/", "~1")
 }
 
-// pattern is a regular expression that knows how much it does for each byte.
-type pattern struct {
-	*regexp.Regexp
-	steps int
-}
-
-// patternMost bounds a pattern, and patternsMost those of a schema together, in the steps that
-// they take for a byte: each step is kept as some hundred bytes.
-const (
-	patternMost  = 5000
-	patternsMost = 20_000
-)
+// maxPatternSteps limits compiling all patterns of a schema.
+const maxPatternSteps = 500_000
 
 // patterns are those of a schema that is being compiled.
 type patterns struct {
-	ready map[string]*pattern
-	left  int
-	fault *Fault // the first that can't be used
+	ready  map[string]*pattern.Pattern
+	budget *budget.Budget
+	fault  *Fault // the first that can't be used
 }
 
 // compile implements jsonschema.RegexpEngine.
@@ -198,37 +234,13 @@ func (p *patterns) compile(text string) (jsonschema.Regexp, error) {
 	if re := p.ready[text]; re != nil {
 		return re, nil
 	}
-	re, err := compilePattern(text)
-	if err == nil {
-		if p.left -= re.steps; p.left < 0 {
-			err = errors.New("with it the patterns are too large together")
-		}
-	}
+	re, err := pattern.Compile(text, p.budget)
 	if err != nil {
 		if p.fault == nil {
-			p.fault = &Fault{"", fmt.Sprintf("has the pattern %q, which can't be used: %v", text, err)}
+			p.fault = &Fault{"", fmt.Sprintf("has the pattern %q, which can't be used: %s", clip(text), clip(err.Error()))}
 		}
 		return nil, err
 	}
 	p.ready[text] = re
 	return re, nil
-}
-
-func compilePattern(text string) (*pattern, error) {
-	parsed, err := syntax.Parse(text, syntax.Perl)
-	if err != nil {
-		return nil, err
-	}
-	program, err := syntax.Compile(parsed.Simplify())
-	if err != nil {
-		return nil, err
-	}
-	if len(program.Inst) > patternMost {
-		return nil, errors.New("it is too large; repetitions of repetitions are")
-	}
-	re, err := regexp.Compile(text)
-	if err != nil {
-		return nil, err
-	}
-	return &pattern{re, len(program.Inst)}, nil
 }

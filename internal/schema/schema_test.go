@@ -66,9 +66,12 @@ func TestNew(t *testing.T) {
 		`{"$ref": "other.json"}`:                                            " refers to other.json; it can only refer to itself, such as #/$defs/name",
 		`{"$schema": "https://example.com/my-schema"}`:                      " refers to https://example.com/my-schema; it can only refer to itself, such as #/$defs/name",
 		`{"pattern": "("}`:                                                  " has the pattern \"(\", which can't be used: error parsing regexp: missing closing ): `(`",
-		`{"pattern": "(a{1,30}b{1,30}c{1,30}d{1,30}e{1,30}f{1,30}){1,30}"}`: " has the pattern \"(a{1,30}b{1,30}c{1,30}d{1,30}e{1,30}f{1,30}){1,30}\", which can't be used: it is too large; repetitions of repetitions are",
+		`{"pattern": "(a{1,30}b{1,30}c{1,30}d{1,30}e{1,30}f{1,30}){1,30}"}`: " has the pattern \"(a{1,30}b{1,30}c{1,30}d{1,30}e{1,30}f{1,30}){1,30}\", which can't be used: it is too large; use smaller repetition counts and fewer Unicode classes",
 		`{"minimum": 1e99999}`:                                              "/minimum has too many digits, or an exponent of more than three, to be checked",
 		`{"$dynamicRef": "#a", "$defs": {"a": {"$dynamicAnchor": "a"}}}`:    " uses $dynamicRef or $recursiveRef, which is not supported; use $ref",
+		`{"anyOf": [{"type": "string"}, {"$ref": "#"}]}`:                    " has a $ref cycle that never descends into a property or an item",
+		`{"$ref": "http://json-schema.org/draft-07/schema"}`:                " refers to http://json-schema.org/draft-07/schema#; it can only refer to itself, such as #/$defs/name",
+		`{"allOf": [` + strings.Repeat("{},", 20_000) + `{}]}`:              " has 20002 objects and booleans; the limit is 2000",
 		`7`: " must be a boolean or an object, not a number",
 	} {
 		if _, faults := New([]byte(text)); len(faults) == 0 || texts(faults)[0] != want {
@@ -118,6 +121,38 @@ func TestStops(t *testing.T) {
 	}
 	if faults := s.Check([]byte(`[1, ` + strings.Repeat("9", 1000) + `]`)); len(faults) != 1 || !strings.Contains(faults[0].Detail, "too many digits") {
 		t.Errorf("a long number: %q", texts(faults))
+	}
+}
+
+// The limits replace parts of the validator, so these keywords must keep their meaning.
+func TestInstrumentedKeywords(t *testing.T) {
+	const unevaluated = `{"allOf": [{"properties": {"a": true}}], "unevaluatedProperties": false}`
+	manyInts := "[" + strings.Repeat("1,", 3*maxErrors) + "1]"
+	for _, tt := range []struct {
+		schema, value string
+		valid         bool
+	}{
+		{`{"uniqueItems": true}`, `[1, 1.0]`, false},
+		{`{"uniqueItems": true}`, `[0, -0]`, false},
+		{`{"uniqueItems": true}`, `[{"a": 1, "b": 2}, {"b": 2, "a": 1}]`, false},
+		{`{"uniqueItems": true}`, `[1, -1, "1", [[], []], [[[]]], null, [null], [], {}]`, true},
+		{`{"type": "integer"}`, `1e2`, true},
+		{`{"type": "integer"}`, `"1"`, false},
+		{`{"not": {"type": "integer"}}`, `1.5`, true},
+		{`{"items": false}`, `[1]`, false},
+		{`{"format": "regex"}`, `"a+"`, true},
+		{`{"format": "regex"}`, `"("`, false},
+		{`{"propertyNames": {"maxLength": 1}}`, `{"ab": 1}`, false},
+		{unevaluated, `{"a": 1}`, true},
+		{unevaluated, `{"a": 1, "b": 2}`, false},
+		{`{"allOf": [{"items": {"type": "integer"}}], "unevaluatedItems": false}`, `[1]`, true},
+		{`{"anyOf": [{"items": {"type": "string"}}, {"items": {"type": "integer"}}]}`, manyInts, true},
+		{`{"anyOf": [{"items": {"type": "string"}}, {"items": {"type": "null"}}]}`, manyInts, false},
+	} {
+		faults := compiled(t, tt.schema).Check([]byte(tt.value))
+		if (len(faults) == 0) != tt.valid || len(faults) > 2*maxErrors {
+			t.Errorf("%s with %.50s: %d faults: %.200q", tt.schema, tt.value, len(faults), strings.Join(texts(faults), "; "))
+		}
 	}
 }
 

@@ -3,68 +3,102 @@ package schema
 import (
 	"encoding/json"
 	"errors"
+	"maps"
 	"math/big"
 	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/orrery-io/orrery/internal/pattern"
 )
 
-// The validator has no limit of its own. But it asks each part of a schema whether a value
-// has its format, before it looks at anything that takes long: there the steps are counted.
-// What it would look at before that (const and enum) is looked at there, too.
+// The validator has no limits of its own. So every compiled subschema is replaced by an empty one
+// with an extension, a part, that spends the cost of the original before it applies it. The part
+// also implements the keywords whose cost the library does not bound: const, enum and uniqueItems.
 
-// part is a part of a schema as far as it is counted.
+const (
+	// maxNesting limits the subschemas that are being applied at the same time.
+	maxNesting = 1000
+	// maxErrors limits the weight of the errors that a check keeps. Further errors are not described.
+	maxErrors = 1000
+)
+
+// errOmitted replaces an error beyond maxErrors.
+var errOmitted = &jsonschema.ValidationError{}
+
+// part applies a subschema within the budget.
 type part struct {
-	owner  *Schema
+	owner *Schema
+	// rest has the keywords that the library checks. It is nil if there are none.
+	rest   *jsonschema.Schema
+	types  []string
 	format *jsonschema.Format
-	// each is what every value costs: the other parts that are asked about the same value.
-	each int
-	// text is what each byte of a text costs, in 1/16; names the same for names of fields.
-	text, names int
-	unique      bool
+	// names is the number of property names that rest lists as required or as dependencies.
+	names int
+	// number is the cost of the numbers that rest compares a number with.
+	number int
+	unique bool
 	// words and others are the values that there may be; nil for all.
 	words  map[string]bool
 	others []any
 	chosen bool
+	// allowed returns the fault for a value that is not one of them.
+	allowed func() string
 	// properties are the names that keys must not resemble; see caseVariant.
 	properties propertyNames
 }
 
-// count has the steps counted of a schema and of all that it refers to; false means that it
-// can't be.
-func (s *Schema) count(root *jsonschema.Schema) bool {
-	seen := map[*jsonschema.Schema]bool{root: true}
-	for open := []*jsonschema.Schema{root}; len(open) > 0; {
-		x := open[len(open)-1]
-		open = open[:len(open)-1]
+// instrument replaces all subschemas by parts.
+func (s *Schema) instrument() *Fault {
+	seen := map[*jsonschema.Schema]bool{s.root: true}
+	all := []*jsonschema.Schema{s.root}
+	for i := 0; i < len(all); i++ {
+		x := all[i]
 		if x.DynamicRef != nil || x.RecursiveRef != nil {
-			return false
+			return &Fault{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
 		}
+		if !strings.HasPrefix(x.Location, base+"#") { // the library shares its metaschemas between schemas
+			return &Fault{"", "refers to " + clip(x.Location) + "; it can only refer to itself, such as #/$defs/name"}
+		}
+		s.tracksEvaluated = s.tracksEvaluated || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
 		for _, below := range parts(reflect.ValueOf(x).Elem()) {
 			if !seen[below] {
 				seen[below] = true
-				open = append(open, below)
+				all = append(all, below)
 			}
 		}
-		if x.Bool == nil {
-			s.countIn(x)
-		}
 	}
-	return true
+	if hasCycle(all) {
+		return &Fault{"", "has a $ref cycle that never descends into a property or an item"}
+	}
+	for _, x := range all {
+		*x = jsonschema.Schema{DraftVersion: x.DraftVersion, Location: x.Location, Extensions: []jsonschema.SchemaExt{s.newPart(*x)}}
+	}
+	return nil
 }
 
-func (s *Schema) countIn(x *jsonschema.Schema) {
-	p := &part{
-		owner: s, format: x.Format, unique: x.UniqueItems,
-		each: 1 + len(x.AllOf) + len(x.AnyOf) + len(x.OneOf) + len(x.DependentSchemas) + len(x.Dependencies),
+func (s *Schema) newPart(x jsonschema.Schema) *part {
+	p := &part{owner: s, format: x.Format, unique: x.UniqueItems, words: map[string]bool{}}
+	p.properties = propertyNamesOf(&x)
+	if x.Types != nil {
+		p.types = x.Types.ToStrings()
 	}
-	p.properties = propertyNamesOf(x)
-	if re, ok := x.Pattern.(*pattern); ok {
-		p.text = re.steps
+	p.names = len(x.DependentSchemas) + nameCost(x.Required)
+	for name, names := range x.DependentRequired {
+		p.names += nameCost(names) + nameCost([]string{name})
 	}
-	for re := range x.PatternProperties {
-		if re, ok := re.(*pattern); ok {
-			p.names += re.steps
+	for name, names := range x.Dependencies {
+		names, _ := names.([]string)
+		p.names += nameCost(names) + nameCost([]string{name})
+	}
+	for _, n := range []*big.Rat{x.Minimum, x.Maximum, x.ExclusiveMinimum, x.ExclusiveMaximum, x.MultipleOf} {
+		if n != nil {
+			p.number += 1 + (n.Num().BitLen()+n.Denom().BitLen())/16
 		}
 	}
 	var values []any
@@ -74,8 +108,6 @@ func (s *Schema) countIn(x *jsonschema.Schema) {
 	if x.Const != nil {
 		p.chosen, values = true, []any{*x.Const}
 	}
-	x.Enum, x.Const = nil, nil
-	p.words = map[string]bool{}
 	for _, v := range values {
 		if text, ok := v.(string); ok {
 			p.words[text] = true
@@ -83,7 +115,28 @@ func (s *Schema) countIn(x *jsonschema.Schema) {
 			p.others = append(p.others, v)
 		}
 	}
-	x.Format = &jsonschema.Format{Name: "value", Validate: p.check}
+	p.allowed = sync.OnceValue(func() string {
+		var words []any
+		for _, word := range slices.Sorted(maps.Keys(p.words)) {
+			words = append(words, word)
+		}
+		return oneOf(append(words, p.others...))
+	})
+	x.Types, x.Enum, x.Const, x.Format, x.UniqueItems = nil, nil, nil, nil, false
+	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
+	for field, v := range reflect.ValueOf(x).Fields() {
+		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
+			p.rest = &x
+		}
+	}
+	return p
+}
+
+func nameCost(names []string) (steps int) {
+	for _, name := range names {
+		steps += 1 + len(name)/256
+	}
+	return steps
 }
 
 // parts are the schemas that the fields of a schema hold.
@@ -119,62 +172,205 @@ func parts(v reflect.Value) (list []*jsonschema.Schema) {
 }
 
 func (s *Schema) spend(steps int) {
-	if s.left -= steps; s.left < 0 {
+	if !s.budget.Spend(steps) {
 		panic(tired{})
 	}
 }
 
-// check implements jsonschema.Format.
-func (p *part) check(v any) error {
-	p.owner.spend(p.each + p.cost(v))
-	// This is not returned as an error, because "not" and "if" would turn it into a success.
-	p.owner.caseVariant = max(p.owner.caseVariant, p.properties.caseVariant(v))
-	if p.chosen && !p.among(v) {
-		return errNotAmong{p}
+// Validate implements jsonschema.SchemaExt.
+func (p *part) Validate(ctx *jsonschema.ValidatorContext, v any) {
+	s := p.owner
+	s.spend(1 + s.nesting/16)
+	if s.tracksEvaluated { // the library builds a set of the properties or items, twice
+		s.spend(8 * length(v))
 	}
-	if p.format != nil {
-		if err := p.format.Validate(v); err != nil {
-			return errFormat{p.format.Name}
+	if k := p.checkValue(v); k != nil {
+		p.report(ctx, k)
+		return
+	}
+	if items, ok := v.([]any); ok && p.unique {
+		if k := p.duplicates(items); k != nil {
+			p.report(ctx, k)
 		}
+	}
+	if p.rest == nil {
+		return
+	}
+	if s.nesting++; s.nesting > maxNesting {
+		panic(tired{})
+	}
+	cost, before := p.cost(v), s.errors
+	s.spend(cost)
+	// This is not reported as an error, because "not" and "if" would turn it into a success.
+	s.caseVariant = max(s.caseVariant, p.properties.caseVariant(v))
+	err := ctx.Validate(p.rest, v, nil)
+	s.nesting--
+	if err != nil {
+		s.spend(2 + len(ctx.ValueLocation())/8)
+	}
+	switch {
+	case err == nil:
+		s.errors = before // the errors of failed alternatives are garbage now
+	case before >= maxErrors:
+		ctx.AddErr(errOmitted)
+	default:
+		s.errors += 1 + cost/100 // an error may list many names
+		ctx.AddErr(err)
+	}
+}
+
+func (p *part) report(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) {
+	p.owner.spend(1 + len(ctx.ValueLocation())/8)
+	if p.owner.errors >= maxErrors {
+		ctx.AddErr(errOmitted)
+		return
+	}
+	p.owner.errors++
+	ctx.AddError(k)
+}
+
+// checkValue checks type, const, enum and format.
+func (p *part) checkValue(v any) jsonschema.ErrorKind {
+	if got := typeName(v); len(p.types) > 0 && !slices.Contains(p.types, got) && !(slices.Contains(p.types, "integer") && p.isInteger(v)) {
+		return &kind.Type{Got: got, Want: p.types}
+	}
+	text, isText := v.(string)
+	if p.chosen {
+		if p.owner.spend(len(text) / 256); !p.among(v) {
+			return &kind.Format{Err: errNotAmong{p}}
+		}
+	}
+	if p.format == nil || !isText {
+		return nil
+	}
+	var err error
+	if p.format.Name == "regex" {
+		_, err = pattern.Compile(text, p.owner.budget)
+		p.owner.spend(0)
+	} else {
+		p.owner.spend(5 + len(text)/2)
+		err = p.format.Validate(v)
+	}
+	if err != nil {
+		return &kind.Format{Err: errFormat{p.format.Name}}
 	}
 	return nil
 }
 
-func (p *part) cost(v any) int {
-	switch v := v.(type) {
+func typeName(v any) string {
+	switch v.(type) {
+	case bool:
+		return "boolean"
+	case json.Number:
+		return "number"
 	case string:
-		return len(v)/64 + len(v)*p.text/16
+		return "string"
 	case []any:
-		if p.unique {
-			return 10 * size(v)
-		}
+		return "array"
+	case map[string]any:
+		return "object"
+	}
+	return "null"
+}
+
+func (p *part) isInteger(v any) bool {
+	n, ok := v.(json.Number)
+	return ok && !strings.Contains(p.canonical(n), "/")
+}
+
+// canonical returns a text that is the same for equal numbers: an integer or a fraction.
+func (p *part) canonical(n json.Number) string {
+	if n != "-0" && !strings.ContainsAny(string(n), ".eE") {
+		p.owner.spend(len(n) / 64)
+		return string(n)
+	}
+	p.owner.spend(numberCost(n))
+	r, _ := new(big.Rat).SetString(string(n)) // decode has checked it
+	return r.RatString()
+}
+
+func length(v any) int {
+	switch v := v.(type) {
+	case []any:
 		return len(v)
 	case map[string]any:
-		n := len(v)
-		if p.names > 0 {
-			for key := range v {
-				n += len(key) * p.names / 16
-			}
-		}
-		return n
+		return len(v)
 	}
 	return 0
 }
 
-// size is how many values there are in a value.
-func size(v any) int {
-	n := 1
+// cost returns the cost of applying rest to v, without that of its subschemas.
+func (p *part) cost(v any) int {
+	x, steps := p.rest, 2
 	switch v := v.(type) {
-	case []any:
-		for _, x := range v {
-			n += size(x)
+	case json.Number:
+		if p.number > 0 {
+			steps += (p.number + 1) * numberCost(v) / 8
 		}
+	case string:
+		steps += len(v) / 32 // the library copies it
+		if re, ok := x.Pattern.(*pattern.Pattern); ok {
+			steps += re.MatchCost(len(v))
+		}
+	case []any:
+		steps += len(v) / 2
 	case map[string]any:
-		for _, x := range v {
-			n += size(x)
+		size := 0
+		for key := range v {
+			size += len(key) + 1
+			if len(p.properties.exact) > 0 && !p.properties.exact[key] { // caseVariant folds it
+				steps += 4 + min(len(key), 3*p.properties.longest)/3
+			}
+		}
+		steps += p.names + len(v) + size/256
+		for re := range x.PatternProperties {
+			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
 		}
 	}
-	return n
+	return steps
+}
+
+// duplicates returns the error for the first two equal items, or nil.
+func (p *part) duplicates(items []any) jsonschema.ErrorKind {
+	seen := make(map[string]int)
+	var key []byte
+	for i, item := range items {
+		p.owner.spend(4)
+		key = p.appendKey(key[:0], item)
+		if first, ok := seen[string(key)]; ok {
+			return &kind.UniqueItems{Duplicates: [2]int{first, i}}
+		}
+		seen[string(key)] = i
+	}
+	return nil
+}
+
+// appendKey appends an encoding that is the same for two values only if they are equal.
+func (p *part) appendKey(key []byte, v any) []byte {
+	p.owner.spend(2)
+	switch v := v.(type) {
+	case bool:
+		key = strconv.AppendBool(key, v)
+	case json.Number:
+		key = append(key, p.canonical(v)...)
+	case string:
+		p.owner.spend(len(v) / 32)
+		key = append(append(strconv.AppendInt(append(key, '"'), int64(len(v)), 10), ':'), v...)
+	case []any:
+		key = append(key, '[')
+		for _, x := range v {
+			key = p.appendKey(key, x)
+		}
+		key = append(key, ']')
+	case map[string]any:
+		p.owner.spend(5 + 3*len(v))
+		key = append(key, '{')
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			key = p.appendKey(p.appendKey(key, name), v[name])
+		}
+		key = append(key, '}')
+	}
+	return append(key, ',')
 }
 
 // among reports whether a value is one of those that there may be.
@@ -196,7 +392,7 @@ func (p *part) equal(a, b any) bool {
 	switch a := a.(type) {
 	case json.Number:
 		b, ok := b.(json.Number)
-		return ok && (a == b || sameNumber(string(a), string(b)))
+		return ok && (a == b || p.canonical(a) == p.canonical(b))
 	case []any:
 		b, ok := b.([]any)
 		if !ok || len(a) != len(b) {
@@ -213,21 +409,17 @@ func (p *part) equal(a, b any) bool {
 		if !ok || len(a) != len(b) {
 			return false
 		}
-		for key, x := range a {
-			if y, ok := b[key]; !ok || !p.equal(x, y) {
-				return false
-			}
+		// Compare all properties, so that the cost does not depend on the order of the map.
+		equal := true
+		for key, y := range b {
+			p.owner.spend(1 + len(key)/256)
+			x, ok := a[key]
+			equal = ok && p.equal(x, y) && equal
 		}
-		return true
+		return equal
 	default: // a text, true, false or null
 		return a == b
 	}
-}
-
-func sameNumber(a, b string) bool {
-	x, ok1 := new(big.Rat).SetString(a)
-	y, ok2 := new(big.Rat).SetString(b)
-	return ok1 && ok2 && x.Cmp(y) == 0
 }
 
 // errNotAmong is a value that is none of those that there may be, errFormat one that has not

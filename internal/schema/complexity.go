@@ -1,0 +1,123 @@
+package schema
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// Limits of a schema. The compiler cannot be interrupted, and its time grows quadratically with the
+// number of subschemas, so a schema is measured first.
+const (
+	maxSubschemas   = 2000
+	maxDepth        = 64
+	maxCompileSteps = 3_000_000
+)
+
+// complexity measures a schema document.
+type complexity struct {
+	// subschemas counts objects and booleans, refs the $ref keywords.
+	subschemas, refs int
+	depth, steps     int
+}
+
+// compileCost returns the number of steps that compiling a schema document takes, or the limit that
+// it exceeds.
+func compileCost(doc any) (int, *Fault) {
+	var c complexity
+	c.measure(doc, "", 0, 0)
+	steps := 500 + c.steps + c.subschemas*(c.subschemas/8+c.refs)
+	switch {
+	case c.depth > maxDepth:
+		return 0, &Fault{"", fmt.Sprintf("is nested more than %d levels deep", maxDepth)}
+	case c.subschemas > maxSubschemas:
+		return 0, &Fault{"", fmt.Sprintf("has %d objects and booleans; the limit is %d", c.subschemas, maxSubschemas)}
+	case steps > maxCompileSteps:
+		return 0, &Fault{"", "is too complex; use fewer or shallower subschemas, or shorter enums"}
+	}
+	return steps, nil
+}
+
+// measure adds the value of a key whose JSON pointer has the given length.
+func (c *complexity) measure(v any, key string, depth, pointer int) {
+	if c.depth = max(c.depth, depth); depth > maxDepth {
+		return
+	}
+	c.steps += 20 + 2*depth + pointer/8
+	// The compiler and the metaschema build the pointer of a subschema many times, piece by piece.
+	subschemaCost := 250 + (4+depth)*(10+pointer/8)
+	switch v := v.(type) {
+	case bool:
+		c.subschemas++
+		c.steps += subschemaCost
+	case string:
+		c.steps += len(v) / 4
+		if key == "$ref" {
+			c.refs++
+			c.steps += 50 + len(v)
+		}
+	case json.Number:
+		c.steps += numberCost(v)
+	case map[string]any:
+		c.subschemas++
+		c.steps += subschemaCost
+		for name, x := range v {
+			c.measure(x, name, depth+1, pointer+1+len(name))
+		}
+	case []any:
+		before, containers := c.steps, 0
+		for _, x := range v {
+			c.measure(x, "", depth+1, pointer+4)
+			switch x.(type) {
+			case []any, map[string]any:
+				containers++
+			}
+		}
+		// The metaschema requires unique items in most arrays, and the hashes that the library uses
+		// for that collide easily for arrays and objects.
+		if c.steps <= maxCompileSteps && !slices.Contains([]string{"allOf", "anyOf", "oneOf", "prefixItems", "items", "examples", "default"}, key) {
+			c.steps += containers * (c.steps - before) / 2
+		}
+	}
+}
+
+// numberCost is the cost of exact arithmetic with a number.
+func numberCost(n json.Number) int {
+	digits := len(n)
+	if i := strings.IndexAny(string(n), "eE"); i >= 0 {
+		exponent, _ := strconv.Atoi(string(n[i+1:])) // decode has limited it
+		digits += max(exponent, -exponent)
+	}
+	return 8 + digits/2
+}
+
+// hasCycle reports whether a subschema applies itself to the same value again. The specification
+// leaves that undefined.
+func hasCycle(all []*jsonschema.Schema) bool {
+	const visiting, done = 1, 2
+	state := make(map[*jsonschema.Schema]int)
+	var visit func(x *jsonschema.Schema) bool
+	visit = func(x *jsonschema.Schema) bool {
+		if x == nil || state[x] != 0 {
+			return state[x] == visiting
+		}
+		state[x] = visiting
+		next := slices.Concat([]*jsonschema.Schema{x.Ref, x.Not, x.If, x.Then, x.Else}, x.AllOf, x.AnyOf, x.OneOf)
+		for _, y := range x.DependentSchemas {
+			next = append(next, y)
+		}
+		for _, y := range x.Dependencies {
+			if y, ok := y.(*jsonschema.Schema); ok {
+				next = append(next, y)
+			}
+		}
+		cycle := slices.ContainsFunc(next, visit)
+		state[x] = done
+		return cycle
+	}
+	return slices.ContainsFunc(all, visit)
+}
