@@ -237,9 +237,13 @@ func (a *API) instructAgents(read instructions) handler {
 		if err := a.caughtUp(r.Context()); err != nil {
 			return err
 		}
+		agents, err := a.selected(r.Context(), s, a.agentsIn(w.namespace))
+		if err != nil {
+			return err
+		}
 		said := &InstructedAgents{Agents: []string{}, DryRun: dry}
 		var keys []string
-		for _, x := range a.selected(s, a.agentsIn(w.namespace)) {
+		for _, x := range agents {
 			said.Agents = append(said.Agents, x.ID)
 			keys = append(keys, string(x.Key()))
 		}

@@ -68,7 +68,11 @@ func (a *API) groupAgents(w *response, r *http.Request, q *query) error {
 	if err := a.fresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, a.groupsOf(a.selected(s, a.agentsIn(w.namespace)), cmp.Or(by, "group"), gauge))
+	agents, err := a.selected(r.Context(), s, a.agentsIn(w.namespace))
+	if err != nil {
+		return err
+	}
+	return a.reply(w, http.StatusOK, a.groupsOf(agents, cmp.Or(by, "group"), gauge))
 }
 
 // groupsOf returns the groups of agents, which are sorted by id.

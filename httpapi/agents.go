@@ -163,8 +163,12 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 	}
 	list, all := AgentList{Agents: []AgentInfo{}}, a.agentsIn(w.namespace)
 	newest := newestVersions(all)
-	for _, agent := range all {
-		if agent.ID <= after || !s.Fits(a.known(s, agent)) {
+	selected, err := a.selected(r.Context(), s, all)
+	if err != nil {
+		return err
+	}
+	for _, agent := range selected {
+		if agent.ID <= after {
 			continue
 		}
 		if limit > 0 && len(list.Agents) == limit {

@@ -246,16 +246,19 @@ func (a *API) callAgents(w *response, r *http.Request, q *query) error {
 	c.enough = int(q.number("enough", 0, 1, 1<<20))
 	target, _ := q.text("target")
 	all := a.agentsIn(w.namespace)
-	fit := a.selected(s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+	fit, err := a.selected(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
 		handles := slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == c.call.Type })
 		return x.Status != job.AgentReady || !handles
 	}))
+	if err != nil {
+		return err
+	}
 	n := q.target(target, len(fit))
 	if err := q.err(); err != nil {
 		return err
 	}
 	if len(fit) == 0 {
-		return a.noAgent(c.call.Type, s, all)
+		return a.noAgent(r.Context(), c.call.Type, s, all)
 	}
 	if n < len(fit) {
 		rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })

@@ -20,8 +20,10 @@ func (a *API) NamedAgents(namespace, text string) []string {
 	if err != nil {
 		return nil // it was good when the definition was set
 	}
+	// A selector that is too expensive matches no agent, which fails the step.
+	agents, _ := a.selected(context.Background(), s, a.agentsIn(namespace))
 	var ids []string
-	for _, x := range a.selected(s, a.agentsIn(namespace)) {
+	for _, x := range agents {
 		if x.Status == job.AgentReady {
 			ids = append(ids, x.ID)
 		}
@@ -41,11 +43,14 @@ func (a *API) CallForRun(ctx context.Context, namespace string, of *workflow.Cal
 		return nil, runError(err)
 	}
 	all := a.agentsIn(namespace)
-	fit := a.selected(s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+	fit, err := a.selected(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
 		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == of.Type })
 	}))
+	if err != nil {
+		return nil, runError(err)
+	}
 	if len(fit) == 0 {
-		return nil, runError(a.noAgent(of.Type, s, all))
+		return nil, runError(a.noAgent(ctx, of.Type, s, all))
 	}
 	rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })
 	c := &calling{

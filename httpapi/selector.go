@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"slices"
 
 	"github.com/orrery-io/orrery/internal/spelling"
@@ -35,18 +36,26 @@ func (a *API) known(s *selector.Selector, agent *job.Agent) selector.Agent {
 }
 
 // selected returns those of the agents that a selector takes.
-func (a *API) selected(s *selector.Selector, agents []*job.Agent) []*job.Agent {
+func (a *API) selected(ctx context.Context, s *selector.Selector, agents []*job.Agent) ([]*job.Agent, error) {
 	if s == nil {
-		return agents
+		return agents, nil
 	}
-	return slices.DeleteFunc(slices.Clone(agents), func(x *job.Agent) bool { return !s.Fits(a.known(s, x)) })
+	known := make([]selector.Agent, len(agents))
+	for i, x := range agents {
+		known[i] = a.known(s, x)
+	}
+	matches, err := s.Select(ctx, known)
+	selected := make([]*job.Agent, len(matches))
+	for i, x := range matches {
+		selected[i] = x.Agent
+	}
+	return selected, err
 }
 
 // noAgent says why nobody answers calls of a type.
-func (a *API) noAgent(typ string, s *selector.Selector, agents []*job.Agent) error {
+func (a *API) noAgent(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
 	var types []string
 	var there []selector.Agent
-	fits := 0
 	for _, x := range agents {
 		if x.Status != job.AgentReady {
 			continue
@@ -54,17 +63,16 @@ func (a *API) noAgent(typ string, s *selector.Selector, agents []*job.Agent) err
 		for _, c := range x.Capabilities {
 			types = append(types, c.Type)
 		}
-		k := a.known(s, x)
-		there = append(there, k)
-		if s.Fits(k) {
-			fits++
-		}
+		there = append(there, a.known(s, x))
 	}
+	fits, err := s.Select(ctx, there)
 	switch {
+	case err != nil:
+		return err
 	case !slices.Contains(types, typ):
 		return job.Errorf(job.NotFound, "no_agent", "no agent is connected that handles the type %q%s", typ, spelling.DidYouMean(typ, types)).
 			WithHint("GET /v1/agents lists who is there, and with which types")
-	case fits == 0:
+	case len(fits) == 0:
 		why := s.Unknown(there)
 		if why != "" {
 			why = ": " + why

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/orrery-io/orrery/access"
@@ -58,11 +59,11 @@ func (a *API) planRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, &WorkflowPlan{Version: c.Spec.Version, Input: rawSchema(c.Spec.Input), Steps: planOf(d, c.Spec.Input)})
+	return a.reply(w, http.StatusOK, &WorkflowPlan{Version: c.Spec.Version, Input: rawSchema(c.Spec.Input), Steps: planOf(r.Context(), d, c.Spec.Input)})
 }
 
 // dryRun checks an input, and returns what a run of d would do with it.
-func dryRun(d *workflow.Definition, given []byte) ([]PlannedStep, error) {
+func dryRun(ctx context.Context, d *workflow.Definition, given []byte) ([]PlannedStep, error) {
 	if f := checkJSON("the input", given); f != nil {
 		return nil, f
 	}
@@ -70,12 +71,12 @@ func dryRun(d *workflow.Definition, given []byte) ([]PlannedStep, error) {
 	if len(faults) > 0 {
 		return nil, invalidFields("invalid_input", below(path{"", "input"}, faults))
 	}
-	return planOf(d, input), nil
+	return planOf(ctx, d, input), nil
 }
 
-func planOf(d *workflow.Definition, input job.JSON) []PlannedStep {
+func planOf(ctx context.Context, d *workflow.Definition, input job.JSON) []PlannedStep {
 	steps := []PlannedStep{}
-	for _, s := range d.Plan(input) {
+	for _, s := range d.Plan(ctx, input) {
 		steps = append(steps, PlannedStep(s))
 	}
 	return steps

@@ -338,13 +338,13 @@ func (a *API) validateWorkflow(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	d, problems := a.definitions.Parse(source)
+	d, problems := a.definitions.Parse(r.Context(), source)
 	check := WorkflowCheck{Valid: d != nil, Problems: problemsOf(problems)}
 	if d != nil {
 		check.Steps, check.Input = graphOf(d), rawSchema(d.InputSchema())
 	}
 	if d != nil && dry {
-		if check.Plan, err = dryRun(d, []byte(input)); err != nil {
+		if check.Plan, err = dryRun(r.Context(), d, []byte(input)); err != nil {
 			return err
 		}
 	}
@@ -382,7 +382,7 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	d, problems := a.definitions.Parse(source)
+	d, problems := a.definitions.Parse(r.Context(), source)
 	if d == nil {
 		return errDefinition(problems)
 	}

@@ -39,6 +39,8 @@ type definition struct {
 	source []byte
 	// named means that it may ask for the id of its run.
 	named bool
+	// err is set instead of Definition if the stored source is invalid, for example under newer limits.
+	err error
 }
 
 // asksID finds expressions that may have the id of their run. What it finds besides does no harm.
@@ -55,8 +57,8 @@ func NewDefinitions(machine *fsm.Machine, options workflow.Options) *Definitions
 }
 
 // Parse reads a definition that need not be recorded.
-func (d *Definitions) Parse(source []byte) (*workflow.Definition, []workflow.Problem) {
-	return workflow.Parse(source, d.options)
+func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Definition, []workflow.Problem) {
+	return workflow.ParseContext(ctx, source, d.options)
 }
 
 // Of returns a version of a workflow.
@@ -71,19 +73,19 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 	}
 	key := versionKey{name, version}
 	if known, ok := d.cached(key, row); ok {
-		return known.Definition, nil
+		return known.Definition, known.err
 	}
 	read, problems := workflow.Parse(row.Source, d.options)
 	if read == nil {
-		return nil, job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
+		err = job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.ready) >= mostDefinitions {
 		clear(d.ready)
 	}
-	d.ready[key] = definition{read, row.Source, asksID.Match(row.Source)}
-	return read, nil
+	d.ready[key] = definition{read, row.Source, asksID.Match(row.Source), err}
+	return read, err
 }
 
 // cached returns the parsed form of a stored version, if the cache has it.
@@ -92,6 +94,16 @@ func (d *Definitions) cached(key versionKey, row *job.WorkflowVersion) (definiti
 	known, ok := d.ready[key]
 	d.mu.Unlock()
 	return known, ok && bytes.Equal(known.source, row.Source)
+}
+
+// parsed reports whether Of would return a version without parsing it.
+func (d *Definitions) parsed(name job.Key, version int) bool {
+	row := d.machine.DefinitionInMemory(name, version)
+	if row == nil {
+		return false
+	}
+	_, ok := d.cached(versionKey{name, version}, row)
+	return ok
 }
 
 // named reports whether a definition may ask for the id of its run, or isn't known yet.

@@ -6,12 +6,20 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
 
 // errLater says that a turn needs more than what is in memory.
 var errLater = errors.New("more than memory")
+
+// Prepare runs on the proposer's serial path, so all transitions of an entry share a small budget:
+// about 1 ms, and 20 µs per item. A transition that exceeds it is left to the run's shard.
+const (
+	prepareSteps        = 10_000
+	prepareStepsPerItem = 200
+)
 
 // prepared is a turn that is recorded together with what the run is told.
 type prepared struct {
@@ -30,15 +38,16 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 		return func([]command.Result, error) {}
 	}
 	var made []prepared
+	b := budget.Of(prepareSteps + prepareStepsPerItem*len(items))
 	for i := range items {
 		var x *turn
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
-			if x, c.First = t.first(items[i].Namespace, &c.Spec), nil; x != nil {
+			if x, c.First = t.first(items[i].Namespace, &c.Spec, b), nil; x != nil {
 				c.First = x.command
 			}
 		case *command.Finish:
-			if x, c.Then = t.then(c, made), nil; x != nil {
+			if x, c.Then = t.then(c, made, b), nil; x != nil {
 				c.Then = x.command
 			}
 		}
@@ -59,7 +68,7 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 }
 
 // first is the first turn of a run that is begun, nil when that has to wait.
-func (t *term) first(namespace string, spec *job.RunSpec) *turn {
+func (t *term) first(namespace string, spec *job.RunSpec, b *budget.Budget) *turn {
 	if spec.Key != "" {
 		return nil
 	}
@@ -67,11 +76,11 @@ func (t *term) first(namespace string, spec *job.RunSpec) *turn {
 	if t.Definitions.named(job.KeyOf(namespace, spec.Workflow), spec.Version) {
 		return nil // nobody knows its id yet
 	}
-	return t.quickly(r)
+	return t.quickly(r, b)
 }
 
 // then is the turn that follows from the end of a job, nil when there is none, or when it has to wait.
-func (t *term) then(c *command.Finish, made []prepared) *turn {
+func (t *term) then(c *command.Finish, made []prepared, b *budget.Budget) *turn {
 	if !c.Next.Terminal() {
 		return nil
 	}
@@ -94,18 +103,21 @@ func (t *term) then(c *command.Finish, made []prepared) *turn {
 	m := fsm.StepEnded(ended)
 	m.At = t.wall()
 	r.Inbox = []job.RunMessage{*m}
-	return t.quickly(r)
+	return t.quickly(r, b)
 }
 
 // quickly decides a turn from what is in memory, nil when that is not enough.
-func (t *term) quickly(r *job.Run) *turn {
+func (t *term) quickly(r *job.Run, b *budget.Budget) *turn {
+	if b.Err() != nil || !t.Definitions.parsed(job.KeyOf(r.Namespace, r.Workflow), r.Version) {
+		return nil
+	}
 	ctx := context.Background()
-	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: t.wall(), quick: true})
-	if err != nil {
+	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: t.wall(), quick: true, inline: b})
+	if err != nil || b.Err() != nil {
 		return nil
 	}
 	return x
 }
 
 // compile-time proof that a world is one.
-var _ workflow.World = (*world)(nil)
+var _ workflow.InlineWorld = (*world)(nil)

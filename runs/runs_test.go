@@ -56,7 +56,7 @@ func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
 	t.Helper()
 	logtest.Play(t, func(t *testing.T, l *logtest.Log) {
 		b := &bundle{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{Submission: submission})}
-		d, problems := b.defs.Parse([]byte(source))
+		d, problems := b.defs.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
 		}

@@ -274,6 +274,9 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 	}
 	for i := range what.Runs {
 		child := &what.Runs[i]
+		if w.quick && child.Body == "" {
+			return errLater // it parses another definition and evaluates its schema and key
+		}
 		spec, e := t.child(ctx, r, child)
 		if e != nil {
 			fail(child.Step, child.Item, e)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
@@ -19,12 +20,17 @@ type world struct {
 	flushed bool
 	// quick means that nothing may be read but what is in memory.
 	quick bool
+	// inline is the budget of a quick world.
+	inline *budget.Budget
 	// child is the world that has asked for this one as its parent, and shares its faults; nil for none.
 	child *world
 }
 
 // Now implements workflow.World.
 func (w *world) Now() job.Time { return w.now }
+
+// InlineBudget implements workflow.InlineWorld.
+func (w *world) InlineBudget() *budget.Budget { return w.inline }
 
 // Memory implements workflow.World.
 func (w *world) Memory() *workflow.Memory { return w.memory }
@@ -143,6 +149,10 @@ func (w *world) Outputs(step string) (job.JSON, *job.RunError) {
 
 // Agents implements workflow.World.
 func (w *world) Agents(selector string) []string {
+	if w.quick {
+		w.failed(errLater) // it evaluates the selector for every agent
+		return nil
+	}
 	if w.term.Agents == nil {
 		return nil
 	}

@@ -6,51 +6,37 @@ import (
 	"strings"
 	"sync"
 
-	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
-	"cel.dev/cel-go/common/cost"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
-	"cel.dev/cel-go/common/types/ref"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/spelling"
-	"github.com/orrery-io/orrery/job"
 )
 
-// costMost bounds the work that an expression may make with one agent, in the units of CEL: about
-// one for each step, and for each ten characters that are looked at. It is reckoned when the
-// expression is read, for an agent that says of itself as much as it may.
-const costMost = 20_000
-
-// program is an expression that is compiled.
-type program struct{ run cel.Program }
+// assumedLength is the number of labels, gauges, queues or capabilities that estimate assumes.
+const assumedLength = 100
 
 // variables are what an expression may name.
 var variables = []string{"id", "name", "group", "node", "version", "labels", "gauges", "queues", "capabilities"}
 
 // environment knows the variables. There is one for all expressions.
-var environment = sync.OnceValues(func() (*cel.Env, error) {
-	texts := cel.MapType(cel.StringType, cel.StringType)
-	return cel.NewEnv(
-		cel.Variable("id", cel.StringType),
-		cel.Variable("name", cel.StringType),
-		cel.Variable("group", cel.StringType),
-		cel.Variable("node", cel.StringType),
-		cel.Variable("version", cel.StringType),
-		cel.Variable("labels", texts),
-		cel.Variable("gauges", cel.MapType(cel.StringType, cel.DoubleType)),
-		cel.Variable("queues", cel.ListType(cel.StringType)),
-		cel.Variable("capabilities", texts),
-		cel.Function("atLeast", cel.MemberOverload("version_at_least", []*cel.Type{cel.StringType, cel.StringType}, cel.BoolType,
-			cel.BinaryBinding(func(a, b ref.Val) ref.Val {
-				x, y := string(a.(types.String)), string(b.(types.String))
-				return types.Bool(x != "" && CompareVersions(x, y) >= 0)
-			}))),
-		cel.CrossTypeNumericComparisons(true),
-		cel.ParserRecursionLimit(expression.Nested),
-	)
+var environment = sync.OnceValues(func() (*expression.Env, error) {
+	text := types.StringType
+	return expression.NewEnv(expression.Language{
+		Variables: map[string]*types.Type{
+			"id": text, "name": text, "group": text, "node": text, "version": text,
+			"labels":       types.NewMapType(text, text),
+			"gauges":       types.NewMapType(text, types.DoubleType),
+			"queues":       types.NewListType(text),
+			"capabilities": types.NewMapType(text, text),
+		},
+		Predicates: map[string]func(string, string) bool{
+			"atLeast": func(a, b string) bool { return a != "" && CompareVersions(a, b) >= 0 },
+		},
+	})
 })
 
 // isCEL reports whether a text is no short form: that has no parentheses, no && and no "in".
@@ -77,29 +63,61 @@ func (s *Selector) compile() error {
 	if err != nil {
 		return fault(0, "can't be used: %v", err) // a test would see it
 	}
-	read, wrong := expression.Read(env, s.text, explain)
-	if wrong != nil {
-		return wrong
+	tree, invalid := env.Parse(s.text, nil)
+	if invalid == nil {
+		invalid = restrict(tree)
 	}
-	if t := read.OutputType(); !t.IsExactType(cel.BoolType) {
+	if invalid == nil {
+		invalid = env.Check(tree)
+	}
+	if invalid != nil {
+		invalid.Message = explain(invalid.Message)
+		return invalid.Fault(s.text, "can't be read")
+	}
+	if t := tree.Type(); !t.IsExactType(types.BoolType) {
 		return fault(0, "gives a value of type %s, and must be true or false for an agent", t)
 	}
-	if err := s.look(read); err != nil {
+	if err := s.look(tree.AST); err != nil {
 		return err
 	}
-	work, err := env.EstimateCost(read, largest{})
-	if err != nil {
-		return fault(0, "can't be used: %v", err)
-	}
-	if work.Max > costMost {
+	if estimate(ast.NavigateAST(tree.AST)) > maxSteps {
 		return fault(0, "would make too much work with each agent; look at fewer things, or go through labels only once")
 	}
-	run, err := env.Program(read, cel.EvalOptions(cel.OptOptimize))
-	if err != nil {
-		return fault(0, "can't be used: %v", err)
+	s.facts = factsIn(tree.Expr())
+	if s.cel, invalid = env.Plan(tree); invalid != nil {
+		return invalid.Fault(s.text, "can't be used")
 	}
-	s.cel, s.facts = &program{run}, factsIn(read.NativeRep().Expr())
 	return nil
+}
+
+// restrict rejects expressions that build maps, or lists of anything but literals. That includes
+// the macros map and filter.
+func restrict(tree *expression.Tree) (err *expression.Error) {
+	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
+	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if err == nil && (e.Kind() == ast.MapKind || e.Kind() == ast.ListKind && slices.ContainsFunc(e.AsList().Elements(), computed)) {
+			err = tree.ErrorAt(e, `a selector can't build lists or maps; use all, exists, or a list of literals such as ["a", "b"]`)
+		}
+	}))
+	return err
+}
+
+// estimate returns about how many nodes are evaluated for a large agent, up to just above maxSteps.
+// It lets Parse reject nested loops with a clear error. The evaluator enforces the actual limit.
+func estimate(e ast.NavigableExpr) int {
+	n, children := 1, e.Children()
+	iterations := 1
+	if e.Kind() == ast.ComprehensionKind {
+		iterations = assumedLength
+		if children[0].Kind() == ast.ListKind {
+			iterations = children[0].AsList().Size()
+		}
+		n, children = estimate(children[0]), children[1:]
+	}
+	for _, child := range children {
+		n += iterations * estimate(child)
+	}
+	return min(n, maxSteps+1)
 }
 
 // undeclared is what CEL says of a name that it doesn't know.
@@ -112,7 +130,7 @@ func explain(message string) string {
 		return "there is no \"" + m[1] + "\"; a label is labels." + m[1] + ", a gauge gauges." + m[1]
 	case m != nil:
 		return "there is no \"" + m[1] + "\"" + spelling.DidYouMean(m[1], variables)
-	case strings.Contains(message, "token recognition error at: '="):
+	case message == expression.SingleEquals:
 		return "a single = is for the short form, as in env=prod,group=web; write == here"
 	case strings.Contains(message, "(double, int)"), strings.Contains(message, "(int, double)"):
 		return "a gauge is equal to a number with a point only; write 50.0"
@@ -121,8 +139,7 @@ func explain(message string) string {
 }
 
 // look finds the names of labels and gauges, and what would not do what was meant.
-func (s *Selector) look(read *cel.Ast) (err error) {
-	whole := read.NativeRep()
+func (s *Selector) look(whole *ast.AST) (err error) {
 	ast.PreOrderVisit(whole.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if group, name := member(e); group == "labels" {
 			s.labels = append(s.labels, name)
@@ -171,68 +188,37 @@ func literal(e ast.Expr) (string, bool) {
 	return string(s), ok
 }
 
-// largest is an agent that says as much of itself as it may.
-type largest struct{}
-
-// EstimateCallCost implements cost.Estimator.
-func (largest) EstimateCallCost(function, _ string, _ *cost.AstNode, _ []cost.AstNode) *cost.CallEstimate {
-	if function == "atLeast" {
-		return &cost.CallEstimate{CostEstimate: cost.FixedCostEstimate(job.MaxName / 10)}
-	}
-	return nil
-}
-
-// EstimateSize implements cost.Estimator.
-func (largest) EstimateSize(n cost.AstNode) *cost.SizeEstimate {
-	path := n.Path()
-	if len(path) == 0 {
-		return nil
-	}
-	size := cost.RangedSizeEstimate(0, job.MaxName)
-	switch {
-	case len(path) == 1 && slices.Contains([]string{"labels", "gauges", "queues", "capabilities"}, path[0]):
-		size.Max = 100
-	case path[0] == "labels":
-		size.Max = job.MaxLabelValue
-	}
-	return &size
-}
-
-// fits reports whether the expression is true for an agent. What the agent doesn't have is no
-// value, and neither true nor false.
-func (p *program) fits(a Agent) bool {
-	out, _, err := p.run.Eval(&knowledge{a})
+// evaluate reports whether the expression is true for an agent. An error, such as a missing label,
+// counts as false.
+func (s *Selector) evaluate(a Agent, b *budget.Budget) bool {
+	out, err := s.cel.Eval(b, func(name string) (any, bool) { return a.variable(name, b) })
 	return err == nil && out == types.True
 }
 
-// knowledge has the variables of an agent.
-type knowledge struct{ a Agent }
-
-// Parent implements cel.Activation.
-func (*knowledge) Parent() cel.Activation { return nil }
-
-// ResolveName implements cel.Activation.
-func (k *knowledge) ResolveName(name string) (any, bool) {
+// variable returns the value of a CEL variable.
+func (a Agent) variable(name string, b *budget.Budget) (any, bool) {
 	switch name {
 	case "id":
-		return k.a.ID, true
+		return a.ID, true
 	case "name":
-		return k.a.Name, true
+		return a.Name, true
 	case "group":
-		return k.a.Group, true
+		return a.Group, true
 	case "node":
-		return k.a.Node, true
+		return a.Node, true
 	case "version":
-		return k.a.Version, true
+		return a.Version, true
 	case "queues":
-		return k.a.Queues, true
+		return a.Queues, true
 	case "labels":
-		return k.a.AllLabels().Map(), true
+		b.Spend(len(a.Labels) + len(a.ServerLabels))
+		return a.AllLabels().Map(), true
 	case "gauges":
-		return k.a.Gauges, true
+		return a.Gauges, true
 	case "capabilities":
-		m := make(map[string]string, len(k.a.Capabilities))
-		for _, c := range k.a.Capabilities {
+		b.Spend(len(a.Capabilities))
+		m := make(map[string]string, len(a.Capabilities))
+		for _, c := range a.Capabilities {
 			m[c.Type] = c.Version
 		}
 		return m, true

@@ -1,16 +1,33 @@
 package selector
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"sync"
 	"unicode/utf8"
 
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
 
 // MaxText is how long a selector may be, in bytes.
 const MaxText = 2000
+
+const (
+	// maxSteps limits the evaluation of a selector for one agent. An agent for which the selector
+	// needs more does not match.
+	maxSteps = 20_000
+	// maxSelectSteps limits the evaluation of a selector for all agents in one call of Select.
+	maxSelectSteps = 4_000_000
+	// maxSimpleText is the maximum length of a simple selector, in bytes.
+	maxSimpleText = 256
+)
+
+// Simple reports whether text is a small selector in the short form. Parsing one takes microseconds.
+func Simple(text string) bool { return len(text) <= maxSimpleText && !isCEL(text) }
 
 // Agent is what is known of an agent.
 type Agent struct {
@@ -23,7 +40,7 @@ type Agent struct {
 type Selector struct {
 	text  string
 	terms []term
-	cel   *program // nil for the short form
+	cel   *expression.Program // nil for the short form
 	// labels and gauges are the names that it looks at.
 	labels, gauges []string
 	facts          []Fact
@@ -68,19 +85,43 @@ func (s *Selector) String() string {
 func (s *Selector) NeedsGauges() bool { return s != nil && (len(s.gauges) > 0 || s.allGauges) }
 
 // Fits reports whether an agent is chosen.
-func (s *Selector) Fits(a Agent) bool {
+func (s *Selector) Fits(a Agent) bool { return s.FitsWithin(a, nil) }
+
+// FitsWithin is like Fits and spends the work from b, which may be nil. The result is meaningless if
+// b.Err() is not nil afterwards.
+func (s *Selector) FitsWithin(a Agent, b *budget.Budget) bool {
 	if s == nil {
 		return true
 	}
 	if s.cel != nil {
-		return s.cel.fits(a)
+		return s.evaluate(a, b.Sub(maxSteps))
 	}
+	own := b.Sub(maxSteps)
 	for i := range s.terms {
-		if !s.terms[i].fits(a) {
+		if t := &s.terms[i]; !own.Spend(t.cost(a)) || !t.fits(a) {
 			return false
 		}
 	}
 	return true
+}
+
+// Select returns the agents that match, in their order. It returns ctx.Err(), or a *job.Error if the
+// selector is too expensive for this many agents.
+func (s *Selector) Select(ctx context.Context, agents []Agent) ([]Agent, error) {
+	var matches []Agent
+	b := budget.New(ctx, maxSelectSteps)
+	for _, a := range agents {
+		if s.FitsWithin(a, b) {
+			matches = append(matches, a)
+		}
+		if errors.Is(b.Err(), budget.ErrExceeded) {
+			return nil, job.Errorf(job.Invalid, "invalid_selector", "the selector is too expensive to evaluate for %d agents", len(agents)).
+				WithHint("start it with a comparison that excludes most agents, or use fewer loops")
+		} else if b.Err() != nil {
+			return nil, b.Err()
+		}
+	}
+	return matches, nil
 }
 
 // Unknown says in a sentence which label or gauge of the selector none of the agents has, with
@@ -123,10 +164,15 @@ func (s *Selector) Unknown(agents []Agent) string {
 type Cache struct {
 	mu    sync.Mutex
 	ready map[string]*Selector
+	bytes int
 }
 
 // most bounds the selectors that a cache keeps: each takes some kilobytes.
 const most = 1000
+
+// maxCachedBytes limits the total length of the cached selectors. A compiled expression takes up to
+// a few hundred times its length.
+const maxCachedBytes = 64 << 10
 
 // Parse is the function Parse for texts that come again and again.
 func (c *Cache) Parse(text string) (*Selector, error) {
@@ -145,8 +191,8 @@ func (c *Cache) Parse(text string) (*Selector, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ready == nil || len(c.ready) >= most {
-		c.ready = make(map[string]*Selector)
+	if c.bytes += len(text); c.ready == nil || len(c.ready) >= most || c.bytes > maxCachedBytes {
+		c.ready, c.bytes = make(map[string]*Selector), len(text)
 	}
 	c.ready[text] = s
 	return s, nil

@@ -1,8 +1,11 @@
 package selector
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -107,6 +110,8 @@ func TestFits(t *testing.T) {
 		{`labels.exists(k, k.startsWith("k8s"))`, true},
 		{`gauges.exists(g, gauges[g] == 2.0)`, true},
 		{`"gpu" in queues`, false},
+		{`labels.env in ["dev", "prod"]`, true},
+		{`["ma", "de"].all(p, queues.exists(q, q.startsWith(p)))`, true},
 		{`(1 / 0 == 1)`, false},
 	} {
 		s, err := Parse(tt.text)
@@ -121,30 +126,32 @@ func TestFits(t *testing.T) {
 func TestParse_says_what_is_wrong(t *testing.T) {
 	deep := strings.Repeat("labels.exists(a, ", 4) + "true" + strings.Repeat(")", 4)
 	for text, want := range map[string]string{
-		",":                            "can't be read: character 1: expected a name; write it as in env=prod,group!=web",
-		"env=prod,":                    "can't be read: character 10: expected a name",
-		"=prod":                        "character 1: expected a name",
-		"env=prod,é x=1":               `character 10: "é x" is no name`,
-		"é=1,é x=1":                    `character 5: "é x" is no name`,
-		"!env=prod":                    "character 1: a term with a value has no ! in front; write env!=…",
-		"env!":                         "character 4: expected != after \"env\"",
-		`env="prod`:                    "character 5: the quotation mark has no second one",
-		`env="prod"x`:                  `character 11: expected a comma before "x"`,
-		"label.env=prod":               `character 1: "label" is neither labels nor gauges; did you mean "labels"?`,
-		"queues=mail":                  `character 1: "queues" is a list; did you mean "queue"?`,
-		"queue":                        "queue needs a value, as in queue=mail",
-		"queue>a":                      "queue is compared with = and != only",
-		"gauges.gpus=many":             `a gauge is compared with one number, not with "many"`,
-		"gpus<1|2":                     "gpus is compared with one number or version",
-		"gpus<":                        "gpus is compared with one number or version",
-		"env=prod && group=web":        "can't be read: line 1, column 4: a single = is for the short form, as in env=prod,group=web; write == here",
-		`label.env == "a" && true`:     `can't be read: line 1, column 1: there is no "label"; did you mean "labels"?`,
-		`env == "prod" && true`:        `there is no "env"; a label is labels.env, a gauge gauges.env`,
-		`(gauges.gpus == 2)`:           "a gauge is equal to a number with a point only; write 50.0",
-		`(version > "1.9")`:            `character 10: texts would be compared letter by letter; write version.atLeast("1.10")`,
-		`(labels.env)`:                 "gives a value of type string, and must be true or false for an agent",
-		`(labels.env == `:              "can't be read: line 1, column 16: ",
-		`name.matches("(a+)+b")`:       "matches would make one request keep a node busy",
+		",":                        "can't be read: character 1: expected a name; write it as in env=prod,group!=web",
+		"env=prod,":                "can't be read: character 10: expected a name",
+		"=prod":                    "character 1: expected a name",
+		"env=prod,é x=1":           `character 10: "é x" is no name`,
+		"é=1,é x=1":                `character 5: "é x" is no name`,
+		"!env=prod":                "character 1: a term with a value has no ! in front; write env!=…",
+		"env!":                     "character 4: expected != after \"env\"",
+		`env="prod`:                "character 5: the quotation mark has no second one",
+		`env="prod"x`:              `character 11: expected a comma before "x"`,
+		"label.env=prod":           `character 1: "label" is neither labels nor gauges; did you mean "labels"?`,
+		"queues=mail":              `character 1: "queues" is a list; did you mean "queue"?`,
+		"queue":                    "queue needs a value, as in queue=mail",
+		"queue>a":                  "queue is compared with = and != only",
+		"gauges.gpus=many":         `a gauge is compared with one number, not with "many"`,
+		"gpus<1|2":                 "gpus is compared with one number or version",
+		"gpus<":                    "gpus is compared with one number or version",
+		"env=prod && group=web":    "can't be read: line 1, column 4: a single = is for the short form, as in env=prod,group=web; write == here",
+		`label.env == "a" && true`: `can't be read: line 1, column 1: there is no "label"; did you mean "labels"?`,
+		`env == "prod" && true`:    `there is no "env"; a label is labels.env, a gauge gauges.env`,
+		`(gauges.gpus == 2)`:       "a gauge is equal to a number with a point only; write 50.0",
+		`(version > "1.9")`:        `character 10: texts would be compared letter by letter; write version.atLeast("1.10")`,
+		`(labels.env)`:             "gives a value of type string, and must be true or false for an agent",
+		`(labels.env == `:          "can't be read: line 1, column 16: ",
+		`name.matches("(a+)+b")`:   "matches is not available here",
+		"[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)": "a selector can't build lists or maps",
+		`{"a": 1}.a == 1`:              "a selector can't build lists or maps",
 		deep:                           "would make too much work with each agent",
 		strings.Repeat("(", 50) + "a":  "can't be read: ",
 		strings.Repeat("a", MaxText+1): "is 2001 bytes long; the limit is 2000",
@@ -153,6 +160,27 @@ func TestParse_says_what_is_wrong(t *testing.T) {
 		if s, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: %v, %v, want %q", text, s, err, want)
 		}
+	}
+}
+
+func TestSelectIsBounded(t *testing.T) {
+	a := web()
+	a.Capabilities = slices.Repeat(a.Capabilities, 500)
+	s, err := Parse("type!=a*|b*|c*|d*|f*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.Select(t.Context(), []Agent{a, a}); len(got) != 2 || err != nil {
+		t.Errorf("two agents: got %d, %v", len(got), err)
+	}
+	many := slices.Repeat([]Agent{a}, 10_000)
+	if _, err := s.Select(t.Context(), many); job.KindOf(err) != job.Invalid {
+		t.Errorf("10,000 agents: got %v", err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := s.Select(ctx, many); !errors.Is(err, context.Canceled) {
+		t.Errorf("canceled context: got %v", err)
 	}
 }
 

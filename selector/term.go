@@ -94,6 +94,38 @@ func (v value) is(s string) bool {
 	return false
 }
 
+// cost returns the number of steps that fits needs at most.
+func (t *term) cost(a Agent) int {
+	const bytesPerStep = 32
+	strs, size := 1, 0
+	switch t.source {
+	case aQueue:
+		strs = len(a.Queues)
+		for _, q := range a.Queues {
+			size += len(q)
+		}
+	case aType:
+		strs = len(a.Capabilities)
+		for _, c := range a.Capabilities {
+			size += len(c.Type)
+		}
+	case aCapability:
+		strs += len(a.Capabilities) / 10
+		fallthrough
+	default:
+		text, _ := t.textOf(a.Agent)
+		size = len(text)
+	}
+	steps := 1
+	for _, v := range t.values {
+		if t.op >= less { // versions are compared part by part
+			steps += (size + len(v.text)) / 4
+		}
+		steps += strs*(1+len(v.text)/bytesPerStep) + size/bytesPerStep
+	}
+	return max(steps, strs)
+}
+
 // fits reports whether an agent has what the term asks for.
 func (t *term) fits(a Agent) bool {
 	switch t.source {

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -15,6 +16,9 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 		view: viewOf(d, r, w), clock: w.Now(), own: make([]bool, len(d.steps)), closed: make([]bool, len(d.steps)),
 		bytes: turnBytes, left: starts,
 		out: &Turn{RunTurn: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}},
+	}
+	if t.total == nil {
+		t.total = budget.Of(maxTransitionSteps)
 	}
 	t.head = &t.out.Head
 	before := r.RunHead.State

@@ -31,6 +31,8 @@ type Definition struct {
 	undoes bool
 	// acts means that the engine does something for it, or waits for an event.
 	acts bool
+	// actTemplates is the number of templates with expressions in call and notify steps.
+	actTemplates int
 }
 
 // Concurrency bounds runs. Their key comes from Definition.Key.

@@ -31,6 +31,10 @@ func (a *submits) begin(t *turn, s *step, sc *scope, st *job.RunStep) *fault {
 		if wrong != nil {
 			return wrong
 		}
+		t.total.Spend(submissionCost(raw))
+		if inlineBudget(t.w).Err() != nil {
+			return faultf("the job exceeds the work limit")
+		}
 		var faults []job.FieldError
 		if made, faults = a.read(raw); len(faults) > 0 {
 			return faultf("the job can't be submitted: %s %s", strings.TrimPrefix(faults[0].Pointer, "/"), faults[0].Detail)
@@ -145,6 +149,7 @@ func (p *parser) checkSubmission(n *yaml.Node, path string, a *submits) {
 	if !ok {
 		return
 	}
+	p.spend(submissionCost(raw))
 	made, faults := a.read(raw)
 	for _, f := range faults {
 		name := strings.TrimPrefix(f.Pointer, "/")
@@ -203,6 +208,7 @@ func (p *parser) selector(n *yaml.Node, at place, path string) *template {
 	t := p.template(n, at, path)
 	if raw, ok := t.static(); ok {
 		text, isText := textOf(raw)
+		p.spend(selectorCost(text))
 		if !isText {
 			p.bad(n, path, "%s must be a selector such as env=prod", path)
 		} else if _, err := selector.Parse(text); err != nil {

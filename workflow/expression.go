@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -12,7 +11,9 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+	"go.yaml.in/yaml/v3"
 
+	expr "github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
@@ -30,18 +31,18 @@ type expression struct {
 
 // code is a CEL expression. Those with the same text share it: reading one takes longer than all else of a step.
 type code struct {
-	parsed *cel.Ast
+	// tree is nil once the expression is compiled, or if it has a syntax error.
+	tree *expr.Tree
 	// vars are what it names.
-	vars    []named
-	checked *cel.Ast
-	env     *cel.Env
+	vars []named
 	// wrong says that it can't be used, and that this has been told.
-	wrong bool
-	// It is compiled when it is first used.
-	once    sync.Once
-	program cel.Program
-	broken  error
+	wrong   bool
+	typ     *cel.Type
+	program *expr.Program
 }
+
+// environment has all functions and no variables.
+var environment = sync.OnceValues(func() (*expr.Env, error) { return expr.NewEnv(expr.Language{Library: true}) })
 
 // segment is a field, or a place in a list when name is "" and index counts.
 type segment struct {
@@ -55,13 +56,6 @@ type named struct {
 	variable *variable
 }
 
-// costMost bounds the work of one expression, in the units of CEL: about one for each step, and for each ten
-// characters that are looked at. Nested bounds how deep one is.
-const (
-	costMost = 200_000
-	nested   = 32
-)
-
 // fault is why an expression gave nothing, in a sentence.
 type fault struct{ text string }
 
@@ -70,10 +64,11 @@ func faultf(format string, args ...any) *fault { return &fault{fmt.Sprintf(forma
 // pending is an expression that is compiled when all steps are known.
 type pending struct {
 	*expression
-	at    place
-	line  int
-	col   int
-	where string
+	at place
+	// node is the scalar that contains the expression, starting at offset bytes.
+	node   *yaml.Node
+	offset int
+	where  string
 	// want is what it must give; nil is anything. in says so: "if".
 	want *cel.Type
 	in   string
@@ -122,6 +117,7 @@ func segments(text string) []segment {
 
 // compile reads an expression as far as its own text goes, and finds its variables.
 func (p *parser) compile(e *pending) {
+	p.spend(20 + len(e.text))
 	if path := segments(e.text); path != nil {
 		var names []string
 		for _, s := range path {
@@ -132,14 +128,14 @@ func (p *parser) compile(e *pending) {
 		}
 		v, own, wrong := p.named(e.at, names, "")
 		if wrong != "" {
-			p.add(e.line, e.col, e.where, "%s", wrong)
+			p.at(e, 0, 0, "%s", wrong)
 			return
 		}
 		e.variable, e.path, e.typ = v, path[own:], v.typ
 		if len(e.path) > 0 {
 			e.typ = inner(v.typ, e.path)
 			if e.typ == nil {
-				p.add(e.line, e.col, e.where, "%s is %s and has no parts", strings.Join(names[:own], "."), typeWord(v.typ))
+				p.at(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:own], "."), typeWord(v.typ))
 				return
 			}
 		}
@@ -149,22 +145,18 @@ func (p *parser) compile(e *pending) {
 	if e.code = p.codes[e.text]; e.code == nil {
 		e.code = new(code)
 		p.codes[e.text] = e.code
-		parsed, issues := p.base.Parse(e.text)
-		if issues.Err() != nil {
-			first := issues.Errors()[0]
-			p.at(e, first.Location.Line(), first.Location.Column(), "%s", said(first.Message))
-			e.code.wrong = true
-			return
+		var err *expr.Error
+		if e.code.tree, err = p.base.Parse(e.text, p.budget); err != nil {
+			p.invalid(e, err)
 		}
-		e.code.parsed = parsed
 	}
-	if e.code.parsed == nil {
+	if e.code.tree == nil {
 		return
 	}
 	// What it may name is another matter at each place.
-	whole := e.code.parsed.NativeRep()
-	w := walker{p: p, e: e, info: whole.SourceInfo()}
-	w.walk(whole.Expr())
+	p.spend(3 * e.code.tree.Nodes)
+	w := walker{p: p, e: e, info: e.code.tree.SourceInfo()}
+	w.walk(e.code.tree.Expr())
 	e.code.wrong = e.code.wrong || w.bad
 }
 
@@ -187,27 +179,36 @@ func inner(t *cel.Type, path []segment) *cel.Type {
 
 // at adds a problem at a place within an expression.
 func (p *parser) at(e *pending, line, column int, format string, args ...any) {
+	startLine, startColumn := p.place(e.node, e.text, e.offset)
 	if line <= 1 {
-		p.add(e.line, e.col+max(column, 0), e.where, format, args...)
+		p.add(startLine, startColumn+max(column, 0), e.where, format, args...)
 		return
 	}
-	p.add(e.line+line-1, column+1, e.where, format, args...)
+	p.add(startLine+line-1, column+1, e.where, format, args...)
+}
+
+// invalid reports a compilation error.
+func (p *parser) invalid(e *pending, err *expr.Error) {
+	p.spend(0) // an exhausted budget is a problem of the whole definition
+	p.at(e, err.Line, err.Column-1, "%s", said(err.Message))
+	e.code.wrong = true
 }
 
 // check finds what doesn't fit together in an expression, once the variables of all are known.
-func (p *parser) check(env *cel.Env, e *pending) {
+func (p *parser) check(env *expr.Env, e *pending) {
 	c := e.code
-	if c.checked == nil {
-		checked, issues := env.Check(c.parsed)
-		if issues.Err() != nil {
-			first := issues.Errors()[0]
-			p.at(e, first.Location.Line(), first.Location.Column(), "%s", said(first.Message))
-			c.wrong = true
+	if c.program == nil {
+		err := env.Check(c.tree)
+		if err == nil {
+			c.typ = c.tree.Type()
+			c.program, err = env.Plan(c.tree)
+		}
+		if c.tree = nil; err != nil {
+			p.invalid(e, err)
 			return
 		}
-		c.checked, c.env = checked, env
 	}
-	e.typ = c.checked.OutputType()
+	e.typ = c.typ
 	p.fits(e)
 }
 
@@ -219,7 +220,7 @@ func (p *parser) fits(e *pending) {
 	if e.want.Kind() == types.DoubleKind && e.typ.Kind() == types.IntKind {
 		return
 	}
-	p.add(e.line, e.col, e.where, "%s must be %s, and this is %s", e.in, typeWord(e.want), typeWord(e.typ))
+	p.at(e, 0, 0, "%s must be %s, and this is %s", e.in, typeWord(e.want), typeWord(e.typ))
 }
 
 func typeWord(t *cel.Type) string {
@@ -273,44 +274,50 @@ func said(message string) string {
 		}
 		return "\"" + operator + "\" can't be used with " + m[2]
 	}
-	if strings.Contains(message, "token recognition error at: '=") {
+	if message == expr.SingleEquals {
 		return "a single = means nothing here; write =="
 	}
-	message, _, _ = strings.Cut(message, ", expecting")
+	if strings.HasPrefix(message, "the ") { // already a sentence
+		return message
+	}
 	return "can't be read: " + message
-}
-
-// compiled returns the program of a CEL expression.
-func (c *code) compiled() (cel.Program, error) {
-	c.once.Do(func() {
-		c.program, c.broken = c.env.Program(c.checked, cel.EvalOptions(cel.OptOptimize), cel.CostTracking(sizes{}), cel.CostLimit(costMost))
-	})
-	return c.program, c.broken
 }
 
 // value returns what an expression gives, as JSON.
 func (e *expression) value(sc *scope) (job.JSON, *fault) {
+	if sc.budget == nil {
+		sc = sc.metered(maxValueSteps)
+	}
+	if !sc.budget.Spend(1) {
+		return nil, e.overBudget(sc)
+	}
 	if e.variable != nil {
 		raw, wrong := sc.raw(e.variable)
 		if wrong != nil {
 			return nil, wrong
 		}
-		return e.follow(raw)
+		return e.follow(sc, raw)
 	}
 	v, wrong := e.eval(sc)
 	if wrong != nil {
 		return nil, wrong
 	}
-	out, wrong := appendValue(nil, v, 0)
-	if wrong != nil {
-		return nil, faultf("%s: %s", e.short(), wrong.text)
+	out, err := expr.JSON(v, sc.budget)
+	if sc.budget.Err() != nil {
+		return nil, e.overBudget(sc)
+	}
+	if err != nil {
+		return nil, faultf("%s: %v", e.short(), err)
 	}
 	return out, nil
 }
 
 // follow goes down the path.
-func (e *expression) follow(raw job.JSON) (job.JSON, *fault) {
+func (e *expression) follow(sc *scope, raw job.JSON) (job.JSON, *fault) {
 	for i, s := range e.path {
+		if !sc.budget.Spend(1 + len(raw)/scannedBytesPerStep) {
+			return nil, e.overBudget(sc)
+		}
 		if s.index >= 0 {
 			l, ok := listOf(raw)
 			if !ok {
@@ -327,10 +334,13 @@ func (e *expression) follow(raw job.JSON) (job.JSON, *fault) {
 			if kindOf(raw) != '{' {
 				return nil, faultf("%s: %s is no object but %s", e.short(), e.upTo(i), wordOf(raw))
 			}
-			names := namesOf(raw)
-			hint := spelling.DidYouMean(s.name, names)
+			var names []string
+			if sc.budget.Spend(len(raw) / 2) {
+				names = namesOf(raw)
+			}
+			hint := spelling.DidYouMean(s.name, names[:min(len(names), 1000)])
 			if hint == "" && len(names) > 0 && len(names) <= 10 {
-				hint = "; it has " + strings.Join(names, ", ")
+				hint = "; it has " + clipped(strings.Join(names, ", "))
 			}
 			return nil, faultf("%s: there is no %q in %s%s", e.short(), s.name, e.upTo(i), hint)
 		}
@@ -360,14 +370,23 @@ func (e *expression) short() string {
 
 // eval computes a CEL expression.
 func (e *expression) eval(sc *scope) (ref.Val, *fault) {
-	program, err := e.code.compiled()
-	if err != nil {
-		return nil, faultf("%s: can't be used: %v", e.short(), err)
+	var missing *fault
+	v, err := e.code.program.Eval(sc.budget, func(name string) (any, bool) {
+		i := slices.IndexFunc(e.code.vars, func(n named) bool { return n.name == name })
+		if !sc.budget.Spend(len(e.code.vars)/10) || i < 0 {
+			return nil, false
+		}
+		v, wrong := sc.native(e.code.vars[i].variable)
+		if missing == nil {
+			missing = wrong
+		}
+		return v, wrong == nil
+	})
+	if sc.budget.Err() != nil {
+		return nil, e.overBudget(sc)
 	}
-	a := &activation{sc: sc, e: e}
-	v, _, err := program.Eval(a)
-	if err != nil && a.wrong != nil { // otherwise it didn't matter, as in a || b
-		return nil, faultf("%s: %s", e.short(), a.wrong.text)
+	if err != nil && missing != nil { // otherwise it didn't matter, as in a || b
+		return nil, faultf("%s: %s", e.short(), missing.text)
 	}
 	if err != nil {
 		return nil, faultf("%s: %s", e.short(), failed(err))
@@ -378,12 +397,7 @@ func (e *expression) eval(sc *scope) (ref.Val, *fault) {
 // failed says why an expression gave nothing.
 func failed(err error) string {
 	message := err.Error()
-	if e, ok := errors.AsType[*types.Err](err); ok {
-		message = e.String()
-	}
 	switch {
-	case strings.Contains(message, "actual cost limit exceeded"):
-		return "it would make too much work; look at fewer things, or do it in a job"
 	case strings.Contains(message, "no such overload"):
 		return "its parts don't fit together; string(x) makes text of a number, double(x) a broken number of a whole one"
 	case strings.Contains(message, "no such key: "):
@@ -393,35 +407,13 @@ func failed(err error) string {
 	return message
 }
 
-// activation gives CEL the variables as it asks for them.
-type activation struct {
-	sc    *scope
-	e     *expression
-	wrong *fault
-}
-
-// Parent implements cel.Activation.
-func (*activation) Parent() cel.Activation { return nil }
-
-// ResolveName implements cel.Activation.
-func (a *activation) ResolveName(name string) (any, bool) {
-	for i := range a.e.code.vars {
-		if a.e.code.vars[i].name == name {
-			v, wrong := a.sc.native(a.e.code.vars[i].variable)
-			if wrong != nil {
-				if a.wrong == nil {
-					a.wrong = wrong
-				}
-				return nil, false
-			}
-			return v, true
-		}
-	}
-	return nil, false
-}
-
 // yes returns what a condition says.
 func (e *expression) yes(sc *scope) (bool, *fault) {
+	if sc.view == nil { // a trigger
+		sc = sc.metered(maxTriggerSteps)
+	} else {
+		sc = sc.metered(maxValueSteps)
+	}
 	if e.variable == nil {
 		v, wrong := e.eval(sc)
 		if wrong != nil {

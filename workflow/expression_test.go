@@ -50,10 +50,10 @@ func TestExpressions(t *testing.T) {
 		"input.deep.zzz":                           `input.deep.zzz: there is no "zzz" in input.deep; it has a`,
 		"input.list[7]":                            "input.list[7]: the list has only 3 entries",
 		"input.n * 1.5":                            "input.n * 1.5: its parts don't fit together; string(x) makes text of a number, double(x) a broken number of a whole one",
-		"input.text.matches(input.text)":           "the pattern of matches must be written here as text; use startsWith, endsWith or contains for one that is computed",
+		"input.text.matches(input.text)":           "the pattern of matches must be a string literal; use startsWith, endsWith or contains for a computed one",
 		"'a'.matches('((a{100}){100}){100}')":      "the pattern can't be read: error parsing regexp: invalid repeat count: `{100}`",
 		"sise(input.list)":                         `there is no "sise"; did you mean "size"?`,
-		"range(9).map(a, range(100000).map(b, a))": "range(9).map(a, range(100000).map(b, a)): it would make too much work; look at fewer things, or do it in a job",
+		"range(9).map(a, range(100000).map(b, a))": "range(9).map(a, range(100000).map(b, a)): it exceeds the work limit; use fewer loops or smaller values, or move the work to a job",
 	} {
 		if got := compute(t, text, input); got != want {
 			t.Errorf("%s gives %s, want %s", text, got, want)
@@ -64,9 +64,23 @@ func TestExpressions(t *testing.T) {
 // TestExpressions_hideWork looks at work that CEL doesn't count by itself.
 func TestExpressions_hideWork(t *testing.T) {
 	long := strings.Repeat("a", 100_000)
+	shared := "[1]" + strings.Repeat(".map(a, [a, a, a, a])", 20)
 	input := fmt.Sprintf(`{"a":[["%s"]],"b":[["%[1]s"]],"x":"%[1]s","y":"%[1]s"}`, long)
 	for _, text := range []string{
 		"range(10000).all(i, input.a == input.b)",
+		shared + ".all(a, a == a)",
+		shared + ".all(a, a == a) || true",
+		shared + ".all(a, a in [a])",
+		shared + ".unique()",
+		"json(" + shared + ")",
+		shared,
+		"[1]" + strings.Repeat(".map(a, {'x': a, 'y': a})", 25),
+		"[[1]]" + strings.Repeat(".map(a, a + a + a + a)", 20) + ".size()",
+		"['x']" + strings.Repeat(".map(a, a + a + a + a)", 20) + ".size()",
+		"input.x.matches('(a{0,30}b?){0,30}c')",
+		"input.x.replace('a', input.y)",
+		"range(10000).all(i, {input.x: 1}.size() == 1)",
+		"range(10000).all(i, timestamp(0).getHours('Europe/Berlin') == 1)",
 		"range(10000).all(i, input.a[0] in input.b)",
 		"range(100).all(i, size(input.x) > 0)",
 		"range(100).all(i, bytes(input.x) != b'a')",
@@ -76,7 +90,7 @@ func TestExpressions_hideWork(t *testing.T) {
 		"size(range(20000).map(i, i % 2 == 0 ? input.x : input.y).sort())",
 		"size(range(20000).map(i, i % 2 == 0 ? input.x : input.y).unique())",
 	} {
-		if got := compute(t, text, input); !strings.Contains(got, "too much work") && !strings.Contains(got, "too large") {
+		if got := compute(t, text, input); !strings.Contains(got, "exceeds the work limit") {
 			t.Errorf("%s gives %s", text, got)
 		}
 	}

@@ -18,20 +18,29 @@ import (
 type input struct {
 	text   job.JSON
 	schema *schema.Schema
+	typ    *cel.Type
 	// names are those of its fields, types and defaults stand beside them. No default is nil.
 	names    []string
 	types    []*cel.Type
 	defaults []job.JSON
+	// index has the position of each name.
+	index map[string]int
 	// closed means that there are no other fields.
 	closed bool
 }
 
-func (in *input) has(name string) bool { return in != nil && slices.Contains(in.names, name) }
+func (in *input) has(name string) bool {
+	if in == nil {
+		return false
+	}
+	_, ok := in.index[name]
+	return ok
+}
 
 // typeOf is what a field is, as far as that is declared.
 func (in *input) typeOf(name string) *cel.Type {
 	if in != nil {
-		if i := slices.Index(in.names, name); i >= 0 {
+		if i, ok := in.index[name]; ok {
 			return in.types[i]
 		}
 	}
@@ -45,7 +54,7 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
 		p.bad(n, path, "%s must be an object with a field for each thing, as in version: {type: string}", path)
 		return nil
 	}
-	in := &input{}
+	in := &input{index: make(map[string]int)}
 	whole := false
 	for _, word := range []string{"type", "properties", "$schema", "$ref", "additionalProperties"} {
 		if v := lookup(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && lookup(v, "type") == nil) {
@@ -59,7 +68,7 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
 	if !whole {
 		text = p.shortInput(n, path, open)
 	}
-	s, faults := schema.New(text)
+	s, faults := p.schema(text)
 	for _, f := range faults {
 		pointer := f.Pointer
 		if !whole {
@@ -70,9 +79,12 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
 	if len(faults) > 0 {
 		return nil
 	}
-	in.text, in.schema = text, s
+	in.text, in.schema, in.typ = text, s, celType(text)
 	properties, _ := fieldOf(text, "properties")
+	var schemas []job.JSON
 	eachField(properties, func(name []byte, value job.JSON) {
+		in.index[unquoted(name)], schemas = len(in.names), append(schemas, value)
+		p.names++
 		def, _ := fieldOf(value, "default")
 		in.names, in.types, in.defaults = append(in.names, unquoted(name)), append(in.types, celType(value)), append(in.defaults, def)
 	})
@@ -80,23 +92,34 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
 	in.closed = there && string(other) == "false" || open && !whole
 	for i, def := range in.defaults {
 		if def != nil {
-			p.checkDefault(n, path, in.names[i], properties, def)
+			p.checkDefault(n, path, in.names[i], schemas[i], def)
 		}
 	}
 	return in
 }
 
+// schema compiles a schema, once for all steps that have the same one.
+func (p *parser) schema(text job.JSON) (*schema.Schema, []schema.Fault) {
+	if s := p.schemas[string(text)]; s != nil {
+		return s, nil
+	}
+	p.spend(len(text))
+	s, faults := schema.NewWithin(text, p.budget)
+	p.spend(0) // an exhausted budget is a problem of the whole definition
+	p.schemas[string(text)] = s
+	return s, faults
+}
+
 // checkDefault finds defaults that don't fit.
-func (p *parser) checkDefault(n *yaml.Node, path, name string, properties, def job.JSON) {
-	own, _ := fieldOf(properties, name)
+func (p *parser) checkDefault(n *yaml.Node, path, name string, own, def job.JSON) {
 	if bytes.Contains(own, []byte(`"$ref"`)) {
 		return // it is seen when a run begins
 	}
-	s, faults := schema.New(own)
+	s, faults := p.schema(own)
 	if len(faults) > 0 {
 		return
 	}
-	for _, f := range s.Check(def) {
+	for _, f := range s.CheckWithin(def, p.budget) {
 		p.bad(n, join(path, name), "the default of %s %s", name, f.Detail)
 	}
 }
@@ -163,6 +186,9 @@ func celType(s job.JSON) *cel.Type {
 	return cel.DynType
 }
 
+// maxSuggestions is the number of unknown fields of an input for which a similar name is looked up.
+const maxSuggestions = 10
+
 // Input returns the input of a run with its defaults, and what is wrong with it. The pointers are
 // those within the input.
 func (d *Definition) Input(given job.JSON) (job.JSON, []job.FieldError) {
@@ -181,9 +207,9 @@ func (d *Definition) Input(given job.JSON) (job.JSON, []job.FieldError) {
 	}
 	filled := in.fill(given)
 	var faults []job.FieldError
-	for _, f := range in.schema.Check(filled) {
+	for i, f := range in.schema.Check(filled) {
 		detail := f.Detail
-		if detail == "is not a field here" {
+		if detail == "is not a field here" && i < maxSuggestions {
 			detail += spelling.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.names)
 		}
 		faults = append(faults, job.FieldError{Pointer: f.Pointer, Detail: detail})
@@ -199,12 +225,15 @@ func (in *input) fill(given job.JSON) job.JSON {
 	if kindOf(given) != '{' {
 		return given
 	}
+	present := make([]bool, len(in.names))
+	eachField(given, func(name []byte, _ job.JSON) {
+		if i, ok := in.index[unquoted(name)]; ok {
+			present[i] = true
+		}
+	})
 	var more []byte
 	for i, def := range in.defaults {
-		if def == nil {
-			continue
-		}
-		if _, there := fieldOf(given, in.names[i]); !there {
+		if def != nil && !present[i] {
 			more = append(append(append(quoted(more, in.names[i]), ':'), def...), ',')
 		}
 	}

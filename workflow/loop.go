@@ -388,7 +388,7 @@ func (t *turn) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
 	case m.State == job.StepTimedOut:
 		done.State = job.StepFailed
 	case m.State == job.StepCompleted:
-		if wrong := s.unlike(m.Payload); wrong != "" {
+		if wrong := t.unlike(s, m.Payload); wrong != "" {
 			done.State, done.Error = job.StepFailed, &job.RunError{Kind: "output", Message: wrong}
 		}
 	}

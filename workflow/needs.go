@@ -6,6 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/spelling"
 )
 
@@ -23,6 +24,7 @@ func (p *parser) needs(b *branch, s *step, byID map[string]*step, n *yaml.Node) 
 		named = v.Content
 	}
 	for _, x := range named {
+		p.spend(1 + len(s.needs)/100)
 		id := x.Value
 		need := byID[id]
 		switch {
@@ -126,13 +128,15 @@ func (p *parser) unreachable(b *branch, n *yaml.Node) {
 }
 
 // reaches reports whether a step waits, by way of others, for one of the same list.
-func (s *step) reaches(other *step) bool {
+func (s *step) reaches(other *step, b *budget.Budget) bool {
 	if s.in.straight {
 		return other.place < s.place
 	}
+	b.Spend(len(s.in.steps) / 500)
 	seen := make([]bool, len(s.in.steps))
 	var look func(s *step) bool
 	look = func(s *step) bool {
+		b.Spend(1 + len(s.needs)/16)
 		return slices.ContainsFunc(s.needs, func(need *step) bool {
 			if need == other {
 				return true
@@ -148,7 +152,7 @@ func (s *step) reaches(other *step) bool {
 }
 
 // seen says why what a step has given can't be known at a place; "" when it can.
-func seen(at place, s *step) string {
+func seen(at place, s *step, b *budget.Budget) string {
 	switch {
 	case at.begin:
 		return "the run has not begun here: only input is known"
@@ -176,9 +180,9 @@ func seen(at place, s *step) string {
 			case own == other:
 				return "the step \"" + s.id + "\" is a part of this one, and has not begun then"
 			case own.in == nil || own.in != other.in:
-			case own.reaches(other):
+			case own.reaches(other, b):
 				return ""
-			case other.reaches(own):
+			case other.reaches(own, b):
 				return "the step \"" + s.id + "\" comes later"
 			default:
 				return "the step \"" + s.id + "\" may not have ended then; add needs: [" + other.id + "]"

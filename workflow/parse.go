@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,6 +9,9 @@ import (
 	"cel.dev/cel-go/cel"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/internal/budget"
+	expr "github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
@@ -16,7 +20,7 @@ import (
 type parser struct {
 	*source
 	o    Options
-	base *cel.Env
+	base *expr.Env
 	// top is the whole workflow, d the part at hand.
 	top, d    *Definition
 	input     *input
@@ -25,6 +29,8 @@ type parser struct {
 	variables map[string]*variable
 	pending   []*pending
 	codes     map[string]*code
+	// schemas has the compiled schemas by their text.
+	schemas map[string]*schema.Schema
 	// defaults are the fields that all jobs have unless they say otherwise.
 	defaults *yaml.Node
 	nesting  int
@@ -42,6 +48,11 @@ var topFields = []string{
 
 // Parse reads a definition in YAML or JSON. One with problems is nil.
 func Parse(text []byte, o Options) (*Definition, []Problem) {
+	return ParseContext(context.Background(), text, o)
+}
+
+// ParseContext is like Parse, but stops with a problem when ctx is canceled.
+func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, problems []Problem) {
 	if o.Submission == nil {
 		o.Submission = Submission
 	}
@@ -54,7 +65,20 @@ func Parse(text []byte, o Options) (*Definition, []Problem) {
 		src.add(1, 1, "", "expressions can't be used: %v", err) // a test would see it
 		return nil, src.found()
 	}
-	p := &parser{source: src, o: o, base: base, steps: make(map[string]*step), variables: make(map[string]*variable), codes: make(map[string]*code)}
+	src.budget = budget.New(ctx, maxParseSteps)
+	defer func() {
+		switch x := recover().(type) {
+		case nil:
+		case parseAborted:
+			problems = src.aborted()
+		default:
+			panic(x)
+		}
+	}()
+	p := &parser{
+		source: src, o: o, base: base, steps: make(map[string]*step), variables: make(map[string]*variable),
+		codes: make(map[string]*code), schemas: make(map[string]*schema.Schema),
+	}
 	d := &Definition{ids: p.steps}
 	p.top, p.d = d, d
 	p.definition(top)
@@ -157,19 +181,19 @@ func (p *parser) finish() {
 	for _, e := range p.pending {
 		p.compile(e)
 	}
-	options := make([]cel.EnvOption, 0, len(p.variables))
+	variables := make(map[string]*cel.Type, len(p.variables))
 	for name, v := range p.variables {
-		options = append(options, cel.Variable(name, v.typ))
+		variables[name] = v.typ
 	}
-	var env *cel.Env
+	var env *expr.Env
 	for _, e := range p.pending {
 		if e.code == nil || e.code.wrong {
 			continue
 		}
 		if env == nil {
 			var err error
-			if env, err = p.base.Extend(options...); err != nil {
-				p.add(e.line, e.col, e.where, "expressions can't be used: %v", err)
+			if env, err = p.base.With(variables); err != nil {
+				p.at(e, 0, 0, "expressions can't be used: %v", err)
 				return
 			}
 		}
@@ -203,7 +227,7 @@ func (s *source) duration(n *yaml.Node, path string) job.Duration {
 
 func (s *source) yes(n *yaml.Node, path string) bool {
 	var yes bool
-	if n.Tag != "!!bool" || n.Decode(&yes) != nil {
+	if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" || n.Decode(&yes) != nil {
 		s.bad(n, path, "%s must be true or false", path)
 	}
 	return yes

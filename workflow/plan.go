@@ -1,6 +1,9 @@
 package workflow
 
 import (
+	"context"
+
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -24,9 +27,11 @@ const (
 )
 
 // Plan says which steps a run with an input would do, if all of them succeed. The input must have been checked.
-func (d *Definition) Plan(input job.JSON) []Planned {
+// The result is incomplete if ctx is canceled.
+func (d *Definition) Plan(ctx context.Context, input job.JSON) []Planned {
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	p := planner{sc: &scope{view: viewOf(d, r, nil)}}
+	p.sc.total = budget.New(ctx, maxTransitionSteps)
 	p.list(&d.first, willRun, "")
 	p.list(&d.last, willRun, "")
 	return p.all
@@ -48,7 +53,7 @@ func (p *planner) list(b *branch, will, why string) {
 		}
 		if s.loop != nil && s.loop.items != nil && x.Will == willRun && s.loop.items.early() {
 			if raw, wrong := s.loop.items.render(p.sc); wrong != nil {
-				x.Will, x.Reason = willFail, wrong.text
+				x.Will, x.Reason = p.failure(wrong)
 			} else if l, ok := listOf(raw); ok {
 				x.Items = int64(len(l.at))
 			}
@@ -96,11 +101,19 @@ func (p *planner) holds(e *expression) (will, why string) {
 	yes, wrong := e.yes(p.sc)
 	switch {
 	case wrong != nil:
-		return willFail, wrong.text
+		return p.failure(wrong)
 	case !yes:
 		return willSkip, "its condition does not hold: " + e.short()
 	}
 	return willRun, ""
+}
+
+// failure returns the verdict for an expression that failed. A run has more budget than its plan.
+func (p *planner) failure(wrong *fault) (will, why string) {
+	if p.sc.total.Err() != nil {
+		return willMaybe, "the plan has reached its work limit"
+	}
+	return willFail, wrong.text
 }
 
 // early reports whether an expression only names the input.

@@ -34,7 +34,7 @@ finally: [{id: last, job: x}]
 		t.Fatal(faults)
 	}
 	var got []string
-	for _, p := range d.Plan(in) {
+	for _, p := range d.Plan(t.Context(), in) {
 		got = append(got, fmt.Sprintf("%s %s %d", p.ID, p.Will, p.Items))
 		if (p.Will == "run") != (p.Reason == "") {
 			t.Errorf("%+v", p)

@@ -140,6 +140,7 @@ func (p *parser) step(n *yaml.Node, path, auto string) *step {
 		p.bad(n, path, "a step must be an object, not %s", wordOfNode(n))
 		return nil
 	}
+	p.spend(50 + len(n.Content))
 	k := p.kindOfStep(n, path)
 	if k == nil {
 		return nil
@@ -154,6 +155,7 @@ func (p *parser) step(n *yaml.Node, path, auto string) *step {
 	s := &step{kind: k.word, scope: p.d, index: len(p.d.steps), last: p.last}
 	s.id = p.id(n, path, k.word+"_"+auto)
 	p.steps[s.id] = s
+	p.names++
 	p.all = append(p.all, s)
 	p.d.steps = append(p.d.steps, s)
 	at := place{step: s}
@@ -279,7 +281,7 @@ func (p *parser) loopOf(s *step, n *yaml.Node, path string) {
 			l.items = p.template(each, at, join(path, "foreach"))
 		default:
 			if e := p.condition(each, at, join(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
-				l.items = &template{[]part{{e: e}}}
+				l.items = &template{parts: []part{{e: e}}}
 			}
 		}
 		if v := lookup(n, "limit"); v != nil {
@@ -314,6 +316,6 @@ func (p *parser) loopOf(s *step, n *yaml.Node, path string) {
 		return true
 	})
 	if l.agents == nil {
-		l.agents = &template{[]part{{text: []byte(`""`)}}}
+		l.agents = &template{parts: []part{{text: []byte(`""`)}}}
 	}
 }

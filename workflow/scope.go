@@ -7,6 +7,8 @@ import (
 
 	"cel.dev/cel-go/cel"
 
+	"github.com/orrery-io/orrery/internal/budget"
+	expr "github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -22,12 +24,29 @@ type view struct {
 	stands []*job.RunStep
 	above  *view
 	// values are what expressions have named, for the turn.
-	values map[*variable]any
+	values map[*variable]decoded
+	// valuesCost is the cost of decoding all of them, which also measures their memory.
+	valuesCost int
+	// inputFields has the fields of indexed, a large input.
+	inputFields map[string]job.JSON
+	indexed     job.JSON
+	// outputs is the last result of World.Outputs, which was for outputsOf.
+	outputs   job.JSON
+	outputsOf *step
+	// total is the budget of all expressions together. It is nil if only each has its limit.
+	total *budget.Budget
+}
+
+// decoded is the value of a variable and the cost of decoding it.
+type decoded struct {
+	value any
+	cost  int
 }
 
 // viewOf is a run as it was recorded.
 func viewOf(d *Definition, r *job.Run, w World) *view {
-	v := &view{d: d, r: r, w: w, head: &r.RunHead, stands: make([]*job.RunStep, len(d.steps))}
+	v := &view{d: d, r: r, w: w, head: &r.RunHead, stands: make([]*job.RunStep, len(d.steps)), total: inlineBudget(w)}
+	v.total.Spend(len(d.steps))
 	for i := range r.Steps {
 		if s := d.own(r.Steps[i].ID); s != nil {
 			v.stands[s.index] = &r.Steps[i]
@@ -41,6 +60,7 @@ func (v *view) outer() *view {
 	if v.above == nil && v.d.owner != nil && v.w != nil {
 		if d, r, w := v.w.Parent(); d != nil && r != nil {
 			v.above = viewOf(d, r, w)
+			v.above.total = v.total
 		}
 	}
 	return v.above
@@ -70,6 +90,10 @@ type scope struct {
 	// output is that of the step itself, cause the event or the body that has begun the run.
 	output job.JSON
 	cause  job.JSON
+	// budget is that of the condition or template being evaluated; see metered.
+	budget *budget.Budget
+	// decoded has the variables that it has paid for.
+	decoded map[*variable]any
 }
 
 // raw returns a variable as JSON.
@@ -83,7 +107,7 @@ func (sc *scope) raw(v *variable) (job.JSON, *fault) {
 			}
 			return in, nil
 		}
-		raw, ok := fieldOf(in, v.name)
+		raw, ok := sc.top().inputField(v.name)
 		if !ok {
 			return nil, faultf("input.%s was not given; ask has(input.%[1]s) before", v.name)
 		}
@@ -97,6 +121,7 @@ func (sc *scope) raw(v *variable) (job.JSON, *fault) {
 			return nil, faultf("the run to which step %q belongs is gone", v.step.id)
 		}
 		raw, wrong := at.ofStep(v.step, v.field)
+		sc.budget.Spend(len(raw) / scannedBytesPerStep)
 		if wrong != nil || v.name == "" {
 			return raw, wrong
 		}
@@ -137,6 +162,24 @@ func (sc *scope) raw(v *variable) (job.JSON, *fault) {
 	return nil, faultf("there is no item here")
 }
 
+// inputField returns a field of the input without scanning a large input more than once.
+func (v *view) inputField(name string) (job.JSON, bool) {
+	const large = 2048
+	in := v.given()
+	if len(in) < large {
+		return fieldOf(in, name)
+	}
+	if v.inputFields == nil || &v.indexed[0] != &in[0] { // a retry may replace the input
+		if !v.total.Spend(len(in) / copiedBytesPerStep) {
+			return fieldOf(in, name)
+		}
+		v.indexed, v.inputFields = in, make(map[string]job.JSON)
+		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unquoted(name)] = value })
+	}
+	raw, ok := v.inputFields[name]
+	return raw, ok
+}
+
 func orNull(raw job.JSON) job.JSON {
 	if len(raw) == 0 {
 		return job.JSON("null")
@@ -146,27 +189,36 @@ func orNull(raw job.JSON) job.JSON {
 
 // native returns a variable as CEL wants it. What stays the same for a turn is read once.
 func (sc *scope) native(v *variable) (any, *fault) {
-	lasting := v.root == inputRoot || v.root == stepRoot && v.field == "output"
-	if lasting {
-		if known, ok := sc.values[v]; ok {
-			return known, nil
-		}
+	if x, ok := sc.decoded[v]; ok {
+		return x, nil
 	}
 	raw, wrong := sc.raw(v)
 	if wrong != nil {
 		return nil, wrong
 	}
-	x := decode(raw, v.typ)
 	if v.typ.Kind() == cel.TimestampType.Kind() {
 		return sc.top().r.StartedAt.Time(), nil
 	}
+	lasting := v.root == inputRoot || v.root == stepRoot && v.field == "output"
+	var x decoded
 	if lasting {
-		if sc.values == nil {
-			sc.values = make(map[*variable]any)
-		}
-		sc.values[v] = x
+		x = sc.values[v]
 	}
-	return x, nil
+	if x.cost > 0 {
+		sc.budget.Discount(x.cost)
+	} else if x.cost = expr.DecodeCost(raw); sc.budget.Spend(x.cost) {
+		if lasting && (sc.values == nil || sc.valuesCost+x.cost > maxValueSteps) {
+			sc.values, sc.valuesCost = make(map[*variable]decoded), 0
+		}
+		if x.value = expr.Decode(raw, v.typ); lasting {
+			sc.values[v], sc.valuesCost = x, sc.valuesCost+x.cost
+		}
+	}
+	if sc.decoded == nil {
+		sc.decoded = make(map[*variable]any)
+	}
+	sc.decoded[v] = x.value
+	return x.value, nil
 }
 
 // ofRun returns a field of the run as the user knows it: of the whole workflow, also within a step.
@@ -231,11 +283,15 @@ func (v *view) ofStep(s *step, field string) (job.JSON, *fault) {
 	case state == job.StepSkipped:
 		return nil, faultf("step %q was skipped and gave nothing; ask has(steps.%[1]s.%s) before", s.id, field)
 	case field == "outputs" && st.Loop != nil:
-		raw, wrong := v.w.Outputs(s.id)
-		if wrong != nil {
-			return nil, faultf("%s", wrong.Message)
+		if v.outputsOf != s {
+			raw, wrong := v.w.Outputs(s.id)
+			if wrong != nil {
+				return nil, faultf("%s", wrong.Message)
+			}
+			v.total.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
+			v.outputs, v.outputsOf = raw, s
 		}
-		return raw, nil
+		return v.outputs, nil
 	case state != job.StepCompleted:
 		return nil, faultf("step %q has not completed and gave nothing; its state is %s", s.id, state)
 	}

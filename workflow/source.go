@@ -3,9 +3,7 @@ package workflow
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,7 +13,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -25,8 +25,6 @@ const (
 	MaxSteps = 5000
 	// MaxNesting bounds how deep steps are within others.
 	MaxNesting = 16
-	// maxNodes bounds its values, counted again wherever an alias repeats them.
-	maxNodes = 200_000
 	// maxProblems is how many are told at once.
 	maxProblems = 50
 )
@@ -36,6 +34,10 @@ type source struct {
 	raw      []byte
 	lines    []int // where each begins, in bytes
 	problems []Problem
+	// budget limits the work of Parse. It is nil while the YAML is read.
+	budget *budget.Budget
+	// names is the number of declared steps and fields, which a suggestion in a problem may search.
+	names int
 }
 
 // readSource parses YAML, of which JSON is a part. Nil means that there are problems.
@@ -58,27 +60,18 @@ func readSource(text []byte) (*source, *yaml.Node) {
 			s.lines = append(s.lines, i+1)
 		}
 	}
-	d := yaml.NewDecoder(bytes.NewReader(text))
-	var doc, next yaml.Node
-	err := d.Decode(&doc)
+	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
 	switch {
-	case errors.Is(err, io.EOF):
-		s.add(1, 1, "", "the definition is empty")
-		return s, nil
 	case err != nil:
 		s.unreadable(err)
-		return s, nil
+	case len(docs) == 0:
+		s.add(1, 1, "", "the definition is empty")
+	case len(docs) > 1:
+		s.add(max(docs[1].Line, 1), 1, "", "there is more than one document; a workflow has a file of its own")
+	default:
+		return s, plain(docs[0].Content[0])
 	}
-	if err = d.Decode(&next); !errors.Is(err, io.EOF) {
-		s.add(max(next.Line, 1), 1, "", "there is more than one document; a workflow has a file of its own")
-		return s, nil
-	}
-	left := maxNodes
-	top := plain(doc.Content[0], &left, 0)
-	if top == nil {
-		s.add(1, 1, "", "the definition is too large, or nested too deep, with its aliases")
-	}
-	return s, top
+	return s, nil
 }
 
 // pairs writes the halves of characters that some programs put into JSON as one character, which YAML wants.
@@ -96,7 +89,7 @@ var surrogates = regexp.MustCompile(`\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F
 var atLine = regexp.MustCompile(`^line (\d+): `)
 
 func (s *source) unreadable(err error) {
-	message, line := strings.TrimPrefix(err.Error(), "yaml: "), 1
+	message, line := err.Error(), 1
 	if m := atLine.FindStringSubmatch(message); m != nil {
 		line, _ = strconv.Atoi(m[1])
 		message = message[len(m[0]):]
@@ -104,46 +97,36 @@ func (s *source) unreadable(err error) {
 	s.add(line, 1, "", "the definition can't be read: %s", message)
 }
 
-// plain puts what aliases stand for in their place, and merges what "<<" names. It returns nil when there
-// is too much.
-func plain(n *yaml.Node, left *int, depth int) *yaml.Node {
-	for n.Kind == yaml.AliasNode {
-		n = n.Alias
+// plain resolves aliases and merge keys ("<<") in place. Afterwards a node may have several parents.
+func plain(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias // an anchor precedes its aliases, so it is already resolved
 	}
-	if *left--; *left < 0 || depth > 100 {
-		return nil
-	}
-	if n.Kind == yaml.ScalarNode {
-		return n
-	}
-	c := *n
-	c.Content = make([]*yaml.Node, 0, len(n.Content))
+	content := n.Content
+	n.Content = n.Content[:0]
 	var merged []*yaml.Node
-	for i, x := range n.Content {
-		p := plain(x, left, depth+1)
-		if p == nil {
-			return nil
-		}
-		if n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[i-1].Tag == "!!merge" {
-			c.Content = c.Content[:len(c.Content)-1]
+	for i, x := range content {
+		p := plain(x)
+		if last := len(n.Content) - 1; n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[last].Tag == "!!merge" {
+			n.Content = n.Content[:last]
 			merged = append(merged, merges(p)...)
 			continue
 		}
-		c.Content = append(c.Content, p)
+		n.Content = append(n.Content, p)
 	}
 	if len(merged) > 0 {
 		has := make(map[string]bool)
-		for i := 0; i+1 < len(c.Content); i += 2 {
-			has[c.Content[i].Value] = true
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			has[n.Content[i].Value] = true
 		}
 		for i := 0; i+1 < len(merged); i += 2 {
 			if name := merged[i].Value; !has[name] {
 				has[name] = true
-				c.Content = append(c.Content, merged[i], merged[i+1])
+				n.Content = append(n.Content, merged[i], merged[i+1])
 			}
 		}
 	}
-	return &c
+	return n
 }
 
 // merges returns the names and values of what "<<" names: an object, or several.
@@ -172,7 +155,10 @@ func lookup(n *yaml.Node, name string) *yaml.Node {
 }
 
 func (s *source) add(line, column int, path, format string, args ...any) {
-	s.problems = append(s.problems, Problem{Line: line, Column: column, Path: path, Message: fmt.Sprintf(format, args...)})
+	message := fmt.Sprintf(format, args...)
+	s.problems = append(s.problems, Problem{Line: line, Column: column, Path: path, Message: message})
+	// Finding the position and a suggestion has read the text and all names.
+	s.spend(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.names)
 }
 
 // bad adds a problem with a value.

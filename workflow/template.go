@@ -9,11 +9,16 @@ import (
 	"cel.dev/cel-go/cel"
 	"go.yaml.in/yaml/v3"
 
+	expr "github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/job"
 )
 
 // template is a JSON value with expressions in it. One without any is written once.
-type template struct{ parts []part }
+type template struct {
+	parts []part
+	// actsOf is the definition whose maxActSteps the template shares, or nil.
+	actsOf *Definition
+}
 
 // part is JSON text, or an expression behind it.
 type part struct {
@@ -39,6 +44,11 @@ func (t *template) render(sc *scope) (job.JSON, *fault) {
 	if raw, ok := t.static(); ok {
 		return raw, nil
 	}
+	limit := maxValueSteps
+	if t.actsOf != nil {
+		limit = min(limit, maxActSteps/t.actsOf.actTemplates)
+	}
+	sc = sc.metered(limit)
 	var out []byte
 	for _, p := range t.parts {
 		out = append(out, p.text...)
@@ -49,7 +59,10 @@ func (t *template) render(sc *scope) (job.JSON, *fault) {
 		if wrong != nil {
 			return nil, wrong
 		}
-		if len(out)+len(v) > valueMost {
+		if !sc.budget.Spend((len(p.text) + len(v)) / copiedBytesPerStep) {
+			return nil, p.e.overBudget(sc)
+		}
+		if len(out)+len(v) > expr.MaxJSON {
 			return nil, faultf("%s: with it the value has more than 1 MiB", p.e.short())
 		}
 		if !p.within {
@@ -89,7 +102,12 @@ func (p *parser) template(n *yaml.Node, at place, path string) *template {
 	b := builder{p: p, at: at}
 	b.value(n, path)
 	b.flush()
-	return &template{b.parts}
+	t := &template{parts: b.parts}
+	if _, static := t.static(); !static && at.step != nil && (at.step.kind == "call" || at.step.kind == "notify") {
+		t.actsOf = p.top
+		p.top.actTemplates++
+	}
+	return t
 }
 
 // builder gathers the parts of a template.
@@ -113,6 +131,7 @@ func (b *builder) expression(e *expression, within bool) {
 }
 
 func (b *builder) value(n *yaml.Node, path string) {
+	b.p.spend(5 + (len(path)+len(n.Value))/4)
 	switch n.Kind {
 	case yaml.MappingNode:
 		b.text = append(b.text, '{')
@@ -276,13 +295,14 @@ func closing(text string, i int) int {
 
 // expression reads one that must give what want says; nil is anything.
 func (p *parser) expression(n *yaml.Node, x piece, at place, path string, want *cel.Type, in string) *expression {
-	line, column := p.place(n, x.text, x.at)
+	p.spend(20 + len(x.text)/4)
 	if strings.TrimSpace(x.text) == "" {
+		line, column := p.place(n, x.text, x.at)
 		p.add(line, column, path, "the expression is empty")
 		return nil
 	}
 	e := &expression{text: x.text}
-	p.pending = append(p.pending, &pending{expression: e, at: at, line: line, col: column, where: path, want: want, in: in})
+	p.pending = append(p.pending, &pending{expression: e, at: at, node: n, offset: x.at, where: path, want: want, in: in})
 	return e
 }
 

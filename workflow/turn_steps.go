@@ -57,7 +57,7 @@ func (t *turn) edit(s *step) *job.RunStep {
 
 // full reports whether the turn has begun as much as it may; then another one follows at once.
 func (t *turn) full() bool {
-	if t.bytes > 0 && t.left > 0 {
+	if t.bytes > 0 && t.left > 0 && t.total.Used() < yieldSteps && t.total.Err() == nil {
 		return false
 	}
 	t.again = true
@@ -95,6 +95,9 @@ func (t *turn) start(s *step) {
 	}
 	if s.loop != nil {
 		t.startLoop(s, st)
+		if s.loop.agents != nil {
+			t.total.Spend(yieldSteps / 4) // World.Agents has evaluated a selector for every agent
+		}
 		return
 	}
 	sc := &scope{view: t.view}
@@ -162,7 +165,7 @@ func (t *turn) completed(s *step, st *job.RunStep, output job.JSON) {
 		t.end(s, st, job.StepFailed, why)
 		return
 	}
-	if wrong := s.unlike(output); wrong != "" {
+	if wrong := t.unlike(s, output); wrong != "" {
 		t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "output", Message: wrong})
 		return
 	}
@@ -203,11 +206,11 @@ func (v *view) tooLarge(s *step, output job.JSON, growth int) *job.RunError {
 }
 
 // unlike says what is wrong with an output, as far as that is declared; "" is nothing.
-func (s *step) unlike(output job.JSON) string {
+func (t *turn) unlike(s *step, output job.JSON) string {
 	if s.returns == nil {
 		return ""
 	}
-	faults := s.returns.schema.Check(orNull(output))
+	faults := s.returns.schema.CheckWithin(orNull(output), inlineBudget(t.w))
 	if len(faults) == 0 {
 		return ""
 	}

@@ -160,7 +160,8 @@ func (p *parser) stepNamed(at place, names []string, test string) (*variable, in
 		}
 		return nil, 0, "there is no step \"" + id + "\"" + spelling.DidYouMean(id, known)
 	}
-	if wrong := seen(at, s); wrong != "" {
+	p.spend(10)
+	if wrong := seen(at, s, p.budget); wrong != "" {
 		return nil, 0, wrong
 	}
 	field := test
@@ -184,7 +185,7 @@ func (p *parser) stepNamed(at place, names []string, test string) (*variable, in
 	if s.returns == nil || field != "output" && field != "outputs" {
 		return p.variable("steps."+id+"."+field, v), 3, ""
 	}
-	v.typ = celType(s.returns.text)
+	v.typ = s.returns.typ
 	if field == "outputs" {
 		v.typ = cel.ListType(v.typ)
 	} else if len(names) > 3 {

@@ -1,13 +1,10 @@
 package workflow
 
 import (
-	"regexp/syntax"
 	"slices"
 	"strings"
 
 	"cel.dev/cel-go/common/ast"
-	"cel.dev/cel-go/common/overloads"
-	"cel.dev/cel-go/common/types"
 )
 
 // walker finds the variables of a CEL expression, and what it may not do.
@@ -32,9 +29,6 @@ func (w *walker) walk(e ast.Expr) {
 		w.chain(e)
 	case ast.CallKind:
 		call := e.AsCall()
-		if call.FunctionName() == overloads.Matches {
-			w.pattern(e, call)
-		}
 		if call.IsMemberFunction() {
 			w.walk(call.Target())
 		}
@@ -50,8 +44,6 @@ func (w *walker) walk(e ast.Expr) {
 			w.walk(x.AsMapEntry().Key())
 			w.walk(x.AsMapEntry().Value())
 		}
-	case ast.StructKind:
-		w.wrong(e, "there are no types with fields here; write an object as {\"name\": value}")
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
 		w.walk(c.IterRange())
@@ -68,7 +60,7 @@ func (w *walker) walk(e ast.Expr) {
 		w.walk(c.LoopStep())
 		w.walk(c.Result())
 		w.bound = w.bound[:n]
-	case ast.LiteralKind, ast.UnspecifiedExprKind:
+	case ast.LiteralKind, ast.StructKind, ast.UnspecifiedExprKind:
 	}
 }
 
@@ -104,27 +96,9 @@ func (w *walker) chain(e ast.Expr) {
 		w.wrong(x, "%s", wrong)
 		return
 	}
+	w.p.spend(len(w.e.code.vars) / 10)
 	name := strings.Join(names[:own], ".")
 	if !slices.ContainsFunc(w.e.code.vars, func(n named) bool { return n.name == name }) {
 		w.e.code.vars = append(w.e.code.vars, named{name, v})
 	}
-}
-
-// pattern refuses regular expressions whose work can't be told from their length.
-func (w *walker) pattern(e ast.Expr, call ast.CallExpr) {
-	arg := call.Args()[len(call.Args())-1]
-	if arg.Kind() == ast.LiteralKind {
-		if text, ok := arg.AsLiteral().(types.String); ok {
-			parsed, err := syntax.Parse(string(text), syntax.Perl)
-			if err != nil {
-				w.wrong(arg, "the pattern can't be read: %v", err)
-				return
-			}
-			if program, err := syntax.Compile(parsed.Simplify()); err != nil || len(program.Inst) > 2*len(text)+10 {
-				w.wrong(arg, "the pattern makes too much work; write it without large numbers in braces")
-			}
-			return
-		}
-	}
-	w.wrong(e, "the pattern of matches must be written here as text; use startsWith, endsWith or contains for one that is computed")
 }

@@ -1,8 +1,14 @@
-// Package expression computes texts from jobs, such as the key of a limit from the payload:
+// Package expression compiles and evaluates every CEL expression (https://cel.dev) in Orrery: agent
+// selectors, limit keys and workflow expressions. No other package creates a CEL program.
 //
-//	"tenant:" + payload.tenant
+// CEL's own cost limit is not used, because it is charged after an operation and counts a list that
+// is shared eight times only once. Instead, Env.Plan inserts a meter around the arguments of every
+// operation whose cost depends on their size, and into every loop. A meter measures the expanded
+// size of the values and spends that from a budget.Budget before the operation runs. An exhausted
+// budget aborts the evaluation; || and && cannot absorb that error.
 //
-// The language is CEL (https://cel.dev): it has no loops without an end and no side effects,
-// and the work that an expression may do is bounded. Each is compiled once, and kept while
-// there is room.
+// Compilation is bounded too: by the length, depth and node count of an expression, and by erasing
+// the static types that could make the type checker take exponential time.
+//
+// Evaluation is deterministic. Loops visit the keys of a map in sorted order.
 package expression

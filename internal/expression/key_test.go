@@ -51,11 +51,11 @@ func TestFaults(t *testing.T) {
 		{`priority`, "gives a value of type int, and must give text; string(x) makes text of a number", 0, true},
 		{`priority + "x"`, "can't be read: line 1, column 10: ", 10, true},
 		{strings.Repeat("(", 50) + "queue" + strings.Repeat(")", 50), "can't be read: expression recursion limit exceeded", 0, true},
-		{`payload.tenant.matches(payload.shop) ? "a" : "b"`, "can't be used: line 1, column 23: matches would make one request keep a node busy", 23, true},
+		{`payload.tenant.matches(payload.shop) ? "a" : "b"`, "can't be read: line 1, column 23: matches is not available here", 23, true},
 		{`payload.shop`, "can't be computed: line 1, column 8: no such key: shop", 8, false},
 		{`"x" + payload.id`, "its parts don't fit together; string(x) makes text of a number", 5, false},
 		{`payload.id`, "gives a value of type int, and must give text; string(x) makes text of a number", 0, false},
-		{`tags.map(a, tags.map(b, tags.map(c, tags.map(d, tags.map(e, tags.map(f, tags.map(g, ` + long + `))))))).size() == 1 ? "a" : "b"`, "operation cancelled: actual cost limit exceeded", 0, false},
+		{`tags.map(a, tags.map(b, tags.map(c, tags.map(d, tags.map(e, tags.map(f, tags.map(g, ` + long + ` + ` + long + ` + g + f + e + d + c + b + a))))))).size() == 1 ? "a" : "b"`, "exceeds the limit of 5000 work units", 0, false},
 	} {
 		if early := c.Check(tt.text); (early != nil) != tt.early {
 			t.Errorf("%s: without a job %v", tt.text, early)
@@ -69,11 +69,13 @@ func TestFaults(t *testing.T) {
 
 func TestCache_is_bounded(t *testing.T) {
 	var c Cache
-	for i := range most + 10 {
-		if got, fault := c.Text(fmt.Sprintf(`"%d"`, i), vars()); got != fmt.Sprint(i) || fault != nil {
+	const length = 400
+	for i := range maxCachedBytes/length + 10 {
+		want := fmt.Sprintf("%0*d", length, i)
+		if got, fault := c.Text(`"`+want+`"`, vars()); got != want || fault != nil {
 			t.Fatalf("%q, %v", got, fault)
 		}
-		if len(c.ready) > most {
+		if len(c.ready) > maxCachedBytes/length {
 			t.Fatalf("%d are kept", len(c.ready))
 		}
 	}

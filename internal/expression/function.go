@@ -1,11 +1,10 @@
-package workflow
+package expression
 
 import (
 	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
-	"sync"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
@@ -13,23 +12,17 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// listMost bounds the lists that functions make.
-const listMost = 100_000
+// maxListLength limits the lists that split, range and flatten return.
+const maxListLength = 100_000
 
-// ours are the functions that expressions have beside those of CEL: what they cost is told by their sizes.
-var ours = map[string]bool{
-	"split": true, "join": true, "replace": true, "lower": true, "upper": true, "trim": true, "json": true, "parse": true, "range": true,
-	"flatten": true, "unique": true, "sort": true, "sum": true, "merge": true, "chunks": true, "keys": true,
-}
-
-// environment has all functions and no variables.
-var environment = sync.OnceValues(func() (*cel.Env, error) {
+// library declares the functions of Language.Library. callCost has their costs.
+func library() []cel.EnvOption {
 	text, dyn := cel.StringType, cel.DynType
 	texts, values, object := cel.ListType(text), cel.ListType(dyn), cel.MapType(text, dyn)
+	// CEL checks the key type of an argument on one random entry, so parameters accept any keys.
+	anyMap := cel.MapType(dyn, dyn)
 	a, b := cel.TypeParamType("A"), cel.ListType(cel.TypeParamType("A"))
-	return cel.NewEnv(
-		cel.CrossTypeNumericComparisons(true),
-		cel.ParserRecursionLimit(nested),
+	return []cel.EnvOption{
 		cel.Function("split", cel.MemberOverload("text_split", []*cel.Type{text, text}, texts, cel.BinaryBinding(split))),
 		cel.Function("join", cel.MemberOverload("list_join", []*cel.Type{values, text}, text, cel.BinaryBinding(joined))),
 		cel.Function("replace", cel.MemberOverload("text_replace", []*cel.Type{text, text, text}, text, cel.FunctionBinding(replace))),
@@ -43,11 +36,11 @@ var environment = sync.OnceValues(func() (*cel.Env, error) {
 		cel.Function("unique", cel.MemberOverload("list_unique", []*cel.Type{b}, b, cel.UnaryBinding(unique))),
 		cel.Function("sort", cel.MemberOverload("list_sort", []*cel.Type{b}, b, cel.UnaryBinding(sorted))),
 		cel.Function("sum", cel.MemberOverload("list_sum", []*cel.Type{b}, a, cel.UnaryBinding(sum))),
-		cel.Function("merge", cel.MemberOverload("object_merge", []*cel.Type{object, object}, object, cel.BinaryBinding(merge))),
-		cel.Function("chunks", cel.MemberOverload("list_chunks", []*cel.Type{b, cel.IntType}, cel.ListType(b), cel.BinaryBinding(chunks))),
-		cel.Function("keys", cel.MemberOverload("object_keys", []*cel.Type{object}, texts, cel.UnaryBinding(keys))),
-	)
-})
+		cel.Function("merge", cel.MemberOverload("object_merge", []*cel.Type{anyMap, anyMap}, object, cel.BinaryBinding(merge))),
+		cel.Function("chunks", cel.MemberOverload("list_chunks", []*cel.Type{values, cel.IntType}, cel.ListType(values), cel.BinaryBinding(chunks))),
+		cel.Function("keys", cel.MemberOverload("object_keys", []*cel.Type{anyMap}, texts, cel.UnaryBinding(keys))),
+	}
+}
 
 func onText(f func(string) string) cel.OverloadOpt {
 	return cel.UnaryBinding(func(v ref.Val) ref.Val { return types.String(f(string(v.(types.String)))) })
@@ -55,9 +48,10 @@ func onText(f func(string) string) cel.OverloadOpt {
 
 func listed[T any](all []T) ref.Val { return types.DefaultTypeAdapter.NativeToValue(all) }
 
-// elements returns the values of a list; they are many but once in memory.
-func elements(v ref.Val) (all []ref.Val) {
-	for it := v.(traits.Lister).Iterator(); it.HasNext() == types.True; {
+// elements returns the elements of a list or the keys of a map.
+func elements(v ref.Val) []ref.Val {
+	all := make([]ref.Val, 0, length(v))
+	for it := v.(traits.Iterable).Iterator(); it.HasNext() == types.True; {
 		all = append(all, it.Next())
 	}
 	return all
@@ -65,8 +59,8 @@ func elements(v ref.Val) (all []ref.Val) {
 
 func split(v, by ref.Val) ref.Val {
 	text, sep := string(v.(types.String)), string(by.(types.String))
-	if strings.Count(text, sep) > listMost {
-		return types.NewErr("split gives more than %d parts", listMost)
+	if strings.Count(text, sep) > maxListLength {
+		return types.NewErr("split gives more than %d parts", maxListLength)
 	}
 	return listed(strings.Split(text, sep))
 }
@@ -82,7 +76,7 @@ func joined(v, by ref.Val) ref.Val {
 		if !ok {
 			return types.NewErr("join needs a list of texts or numbers; write json(x) for what is neither")
 		}
-		if b.Len()+len(text) > valueMost {
+		if b.Len()+len(text) > MaxJSON {
 			return types.NewErr("join gives more than 1 MiB")
 		}
 		b.WriteString(string(text))
@@ -92,16 +86,16 @@ func joined(v, by ref.Val) ref.Val {
 
 func replace(args ...ref.Val) ref.Val {
 	text, from, to := string(args[0].(types.String)), string(args[1].(types.String)), string(args[2].(types.String))
-	if len(text)+strings.Count(text, from)*len(to) > valueMost {
+	if len(text)+strings.Count(text, from)*len(to) > MaxJSON {
 		return types.NewErr("replace gives more than 1 MiB")
 	}
 	return types.String(strings.ReplaceAll(text, from, to))
 }
 
 func jsonOf(v ref.Val) ref.Val {
-	b, wrong := appendValue(nil, v, 0)
-	if wrong != nil {
-		return types.NewErr("json %s", wrong.text)
+	b, err := appendValue(nil, v, 0)
+	if err != nil {
+		return types.NewErr("json %v", err)
 	}
 	return types.String(b)
 }
@@ -111,13 +105,13 @@ func parseText(v ref.Val) ref.Val {
 	if !json.Valid([]byte(text)) {
 		return types.NewErr("parse: the text is no JSON")
 	}
-	return types.DefaultTypeAdapter.NativeToValue(decode([]byte(text), cel.DynType))
+	return types.DefaultTypeAdapter.NativeToValue(Decode([]byte(text), cel.DynType))
 }
 
 func rangeTo(v ref.Val) ref.Val {
 	n := int64(v.(types.Int))
-	if n < 0 || n > listMost {
-		return types.NewErr("range(%d): it must be 0 to %d", n, listMost)
+	if n < 0 || n > maxListLength {
+		return types.NewErr("range(%d): it must be 0 to %d", n, maxListLength)
 	}
 	all := make([]int64, n)
 	for i := range all {
@@ -134,23 +128,20 @@ func flatten(v ref.Val) ref.Val {
 		} else {
 			all = append(all, x)
 		}
-		if len(all) > listMost {
-			return types.NewErr("flatten gives more than %d values", listMost)
+		if len(all) > maxListLength {
+			return types.NewErr("flatten gives more than %d values", maxListLength)
 		}
 	}
 	return listed(all)
 }
 
 func unique(v ref.Val) ref.Val {
-	if weight(v, costMost) >= costMost {
-		return types.NewErr("unique: the list is too large")
-	}
 	var all []ref.Val
 	seen := make(map[string]bool)
 	for _, x := range elements(v) {
-		key, wrong := appendValue(nil, x, 0)
-		if wrong != nil {
-			return types.NewErr("unique: a value %s", wrong.text)
+		key, err := appendValue(nil, x, 0)
+		if err != nil {
+			return types.NewErr("unique: a value %v", err)
 		}
 		if !seen[string(key)] {
 			seen[string(key)] = true
@@ -161,9 +152,6 @@ func unique(v ref.Val) ref.Val {
 }
 
 func sorted(v ref.Val) ref.Val {
-	if weight(v, costMost) >= costMost {
-		return types.NewErr("sort: the list is too large")
-	}
 	all := elements(v)
 	var wrong ref.Val
 	slices.SortStableFunc(all, func(a, b ref.Val) int {
@@ -195,7 +183,9 @@ func sum(v ref.Val) ref.Val {
 		if x.Type() != total.Type() {
 			total, x = total.ConvertToType(types.DoubleType), x.ConvertToType(types.DoubleType)
 		}
-		total = total.(traits.Adder).Add(x)
+		if total = total.(traits.Adder).Add(x); types.IsError(total) {
+			return total
+		}
 	}
 	return total
 }

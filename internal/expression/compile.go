@@ -1,0 +1,344 @@
+package expression
+
+import (
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/checker"
+	"cel.dev/cel-go/common"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/decls"
+	"cel.dev/cel-go/common/overloads"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/parser"
+
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/pattern"
+)
+
+// Limits of a single expression.
+const (
+	// MaxLength is the maximum length in bytes.
+	MaxLength = 16 << 10
+	// MaxNodes is the maximum number of literals, names and operations after macros are expanded.
+	MaxNodes = 4000
+	// MaxDepth is the maximum nesting depth.
+	MaxDepth = 32
+)
+
+// Compilation costs in steps.
+const (
+	expressionCost = 150
+	nodeCost       = 60
+)
+
+// maxTypeDepth limits how deep the declared type of a variable is nested. Deeper parts are dyn.
+const maxTypeDepth = 3
+
+// Language selects the variables and functions that expressions may use besides standard CEL.
+type Language struct {
+	Variables map[string]*types.Type
+	// Abbreviations are qualified variable names that may be written without their prefix.
+	Abbreviations []string
+	// Predicates are methods of strings that take a string. They must run in linear time.
+	Predicates map[string]func(receiver, argument string) bool
+	// Library enables the list, string and JSON functions, and matches with a literal pattern.
+	Library bool
+}
+
+// Env compiles the expressions of one Language. It is safe for concurrent use.
+type Env struct {
+	parser  *parser.Parser
+	checker *checker.Env
+	runtime *cel.Env
+	library bool
+}
+
+// NewEnv returns the environment for a language.
+func NewEnv(l Language) (*Env, error) {
+	options := []cel.EnvOption{cel.Abbrevs(l.Abbreviations...)}
+	if l.Library {
+		options = append(options, library()...)
+	}
+	for name, f := range l.Predicates {
+		options = append(options, cel.Function(name, cel.MemberOverload("string_"+name, []*cel.Type{cel.StringType, cel.StringType}, cel.BoolType,
+			cel.BinaryBinding(func(a, b ref.Val) ref.Val {
+				return types.Bool(f(string(a.(types.String)), string(b.(types.String))))
+			}))))
+	}
+	runtime, err := cel.NewEnv(options...)
+	if err != nil {
+		return nil, err
+	}
+	e := &Env{runtime: runtime, library: l.Library}
+	// Unlike the default ANTLR parser, the Pratt parser runs in linear time and has no global cache.
+	e.parser, err = parser.NewParser(parser.EnablePrattParser(true), parser.Macros(parser.AllMacros...),
+		parser.MaxRecursionDepth(MaxDepth), parser.MaxExpressionNodeCount(MaxNodes))
+	if err != nil {
+		return nil, err
+	}
+	if e.checker, err = checker.NewEnv(runtime.Container, runtime.CELTypeProvider(), checker.CrossTypeNumericComparisons(true)); err != nil {
+		return nil, err
+	}
+	if err := e.checker.AddIdents(runtime.Variables()...); err != nil {
+		return nil, err
+	}
+	for _, f := range runtime.Functions() {
+		if f.IsDeclarationDisabled() {
+			continue
+		}
+		if err := e.checker.AddFunctions(f); err != nil {
+			return nil, err
+		}
+	}
+	return e.With(l.Variables)
+}
+
+// With returns an environment that has additional variables.
+func (e *Env) With(variables map[string]*types.Type) (*Env, error) {
+	c, err := checker.NewEnv(e.runtime.Container, e.runtime.CELTypeProvider(), checker.CrossTypeNumericComparisons(true), checker.ValidatedDeclarations(e.checker))
+	if err != nil {
+		return nil, err
+	}
+	for name, t := range variables {
+		if err := c.AddIdents(decls.NewVariable(name, truncateType(t, maxTypeDepth))); err != nil {
+			return nil, err
+		}
+	}
+	extended := *e
+	extended.checker = c
+	return &extended, nil
+}
+
+func truncateType(t *types.Type, depth int) *types.Type {
+	switch {
+	case depth == 0:
+		return types.DynType
+	case t.Kind() == types.ListKind:
+		return types.NewListType(truncateType(t.Parameters()[0], depth-1))
+	}
+	return t
+}
+
+// Error is a compilation or evaluation error.
+type Error struct {
+	// Line and Column count from 1. They are zero if the position is unknown.
+	Line, Column int
+	Message      string
+}
+
+// Error returns the message.
+func (e *Error) Error() string { return e.Message }
+
+// maxMessage limits error messages, which may quote a value.
+const maxMessage = 500
+
+func errorAt(l common.Location, message string) *Error {
+	if len(message) > maxMessage {
+		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
+	}
+	if l.Line() < 1 {
+		return &Error{Message: message}
+	}
+	return &Error{Line: l.Line(), Column: max(l.Column(), 0) + 1, Message: message}
+}
+
+// Tree is a parsed expression. Callers may inspect its AST before and after Env.Check.
+type Tree struct {
+	*ast.AST
+	// Nodes is the number of nodes as parsed.
+	Nodes int
+
+	source   common.Source
+	patterns map[int64]*pattern.Pattern // by the ID of the call of matches
+	lastID   int64
+}
+
+// ErrorAt returns an error at the position of a node.
+func (t *Tree) ErrorAt(e ast.Expr, message string) *Error {
+	return errorAt(t.SourceInfo().GetStartLocation(e.ID()), message)
+}
+
+// Type returns the result type of a checked expression.
+func (t *Tree) Type() *types.Type { return t.GetType(t.Expr().ID()) }
+
+var factory = ast.NewExprFactory()
+
+// wrap returns a call of function with e as its argument.
+func (t *Tree) wrap(function string, e ast.Expr) ast.Expr {
+	t.lastID++
+	return factory.NewCall(t.lastID, function, e)
+}
+
+// Parse parses an expression. It spends the whole cost of Parse, Check and Plan from b, which may
+// be nil.
+func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
+	const exhausted = "there are too many expressions, or they are too large together"
+	if len(text) > MaxLength {
+		return nil, &Error{Message: fmt.Sprintf("the expression has %d bytes; the limit is %d", len(text), MaxLength)}
+	}
+	if !b.Spend(expressionCost + 2*len(text)) {
+		return nil, &Error{Message: exhausted}
+	}
+	source := common.NewTextSource(text)
+	parsed, issues := e.parser.Parse(source)
+	if all := issues.GetErrors(); len(all) > 0 {
+		err := errorAt(all[0].Location, all[0].Message)
+		if rest := text[offset(text, err):]; strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
+			err.Message = SingleEquals
+		}
+		return nil, err
+	}
+	t := &Tree{AST: parsed, source: source, lastID: ast.MaxID(parsed)}
+	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(ast.Expr) { t.Nodes++ }))
+	if t.Nodes > MaxNodes {
+		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", t.Nodes, MaxNodes)}
+	}
+	if !b.Spend(t.Nodes * nodeCost) {
+		return nil, &Error{Message: exhausted}
+	}
+	var err *Error
+	patterns := b.Sub(patternBudget)
+	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		switch {
+		case err != nil:
+		case x.Kind() == ast.StructKind:
+			err = t.ErrorAt(x, `message literals are not supported; write an object as {"name": value}`)
+		case x.Kind() == ast.CallKind && x.AsCall().FunctionName() == overloads.Matches:
+			err = e.compilePattern(t, x, patterns)
+		}
+	}))
+	if err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// SingleEquals is the message of the syntax error for = in place of ==.
+const SingleEquals = "a single = is not an operator; write =="
+
+// patternBudget is the number of steps for compiling the patterns of one expression.
+const patternBudget = 300_000
+
+// offset returns the position of an error in text, in bytes.
+func offset(text string, err *Error) int {
+	at := 0
+	for range err.Line - 1 {
+		at += strings.IndexByte(text[at:], '\n') + 1
+	}
+	for range err.Column - 1 {
+		_, size := utf8.DecodeRuneInString(text[at:])
+		at += size
+	}
+	return at
+}
+
+func (e *Env) compilePattern(t *Tree, call ast.Expr, b *budget.Budget) *Error {
+	if !e.library {
+		return t.ErrorAt(call, "matches is not available here; use startsWith, endsWith or contains")
+	}
+	args := call.AsCall().Args()
+	if len(args) == 0 {
+		return nil // the type checker reports it
+	}
+	arg := args[len(args)-1]
+	text, ok := arg.AsLiteral().(types.String)
+	if !ok {
+		return t.ErrorAt(call, "the pattern of matches must be a string literal; use startsWith, endsWith or contains for a computed one")
+	}
+	p, err := pattern.Compile(string(text), b)
+	if err != nil {
+		return t.ErrorAt(arg, "the pattern can't be read: "+err.Error())
+	}
+	if t.patterns == nil {
+		t.patterns = make(map[int64]*pattern.Pattern)
+	}
+	t.patterns[call.ID()] = p
+	return nil
+}
+
+// Check type-checks a tree in place. Call it once per tree.
+func (e *Env) Check(t *Tree) *Error {
+	t.eraseTypes()
+	checked, issues := checker.Check(t.AST, t.source, e.checker)
+	if all := issues.GetErrors(); len(all) > 0 {
+		return errorAt(all[0].Location, all[0].Message)
+	}
+	t.AST = checked
+	return nil
+}
+
+// eraseTypes keeps static types small by wrapping in dyn() everything that would nest one computed
+// type inside another. Otherwise each .map(a, {a: a}) doubles the size of the type, and the checker
+// can neither be interrupted nor limited. Empty literals are wrapped too, because their type
+// variables can be bound to each other with the same effect.
+func (t *Tree) eraseTypes() {
+	erase := func(e ast.Expr) ast.Expr {
+		if e.Kind() == ast.LiteralKind {
+			return e
+		}
+		return t.wrap(overloads.TypeConvertDyn, e)
+	}
+	accumulators := make(map[int64]bool)
+	var nodes []ast.Expr
+	ast.PreOrderVisit(t.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if nodes = append(nodes, e); e.Kind() == ast.ComprehensionKind {
+			accumulators[e.AsComprehension().AccuInit().ID()] = true
+		}
+	}))
+	for _, e := range nodes {
+		switch kind := e.Kind(); {
+		case accumulators[e.ID()]:
+		case kind == ast.ListKind && e.AsList().Size() == 0:
+			t.lastID++
+			e.SetKindCase(erase(factory.NewList(t.lastID, nil, nil)))
+		case kind == ast.MapKind && e.AsMap().Size() == 0:
+			t.lastID++
+			e.SetKindCase(erase(factory.NewMap(t.lastID, nil)))
+		case kind == ast.ListKind:
+			replaceEach(e.AsList().Elements(), erase)
+		case kind == ast.MapKind:
+			replaceEntries(e, erase, erase)
+		case kind == ast.CallKind && e.AsCall().FunctionName() == overloads.TypeConvertType:
+			replaceEach(e.AsCall().Args(), erase)
+		}
+	}
+}
+
+func replaceEach(list []ast.Expr, f func(ast.Expr) ast.Expr) {
+	for i, e := range list {
+		list[i] = f(e)
+	}
+}
+
+func replaceEntries(m ast.Expr, key, value func(ast.Expr) ast.Expr) {
+	entries := m.AsMap().Entries()
+	for i, e := range entries {
+		entries[i] = factory.NewMapEntry(e.ID(), key(e.AsMapEntry().Key()), value(e.AsMapEntry().Value()), false)
+	}
+}
+
+// Fault is an error in the form in which the API reports it for a field.
+type Fault struct {
+	// Detail follows the name of the field: "can't be read: …".
+	Detail string
+	// Position is the position in the expression, in characters counted from 1. Zero is unknown.
+	Position int
+}
+
+// Error returns the detail.
+func (f *Fault) Error() string { return f.Detail }
+
+// Fault converts an error in the expression text. The detail starts with prefix.
+func (e *Error) Fault(text, prefix string) *Fault {
+	if e.Line < 1 {
+		return &Fault{Detail: prefix + ": " + e.Message}
+	}
+	return &Fault{
+		Detail:   fmt.Sprintf("%s: line %d, column %d: %s", prefix, e.Line, e.Column, e.Message),
+		Position: utf8.RuneCountInString(text[:offset(text, e)]) + 1,
+	}
+}

@@ -1,0 +1,222 @@
+package expression
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/overloads"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+)
+
+// Evaluation costs in steps. Every node of an expression costs one more.
+const (
+	bytesPerStep       = 10
+	hashedBytesPerStep = 100
+	listCost           = 2
+	mapCost            = 10
+	entryCost          = 2
+	errorCost          = 4
+	// timeZoneCost covers reading the time zone database, which CEL does for every call.
+	timeZoneCost = 1000
+)
+
+// constantTime lists the functions whose cost does not depend on their arguments. All other calls
+// are metered.
+var constantTime = map[string]bool{
+	operators.LogicalAnd: true, operators.LogicalOr: true, operators.LogicalNot: true, operators.NotStrictlyFalse: true,
+	operators.Conditional: true, operators.Negate: true, operators.Subtract: true, operators.Multiply: true,
+	operators.Divide: true, operators.Modulo: true, overloads.TypeConvertDyn: true, overloads.TypeConvertType: true,
+}
+
+// callCost returns the cost of a call, including the memory of its result. It does no more than
+// about limit steps of work to find that out. A function that is not listed pays for the expanded
+// size of all its arguments.
+func callCost(function string, args []ref.Val, limit int) int {
+	first, last := args[0], args[len(args)-1]
+	switch function {
+	case overloads.Size, operators.Add: // copyList has paid for lists
+		cost := 0
+		for _, arg := range args {
+			cost += byteLength(arg) / bytesPerStep
+		}
+		return cost
+	case operators.Equals, operators.NotEquals:
+		// A comparison with a scalar ends no later than the scalar does.
+		if !isContainer(first) || !isContainer(last) {
+			return min(byteLength(first), byteLength(last)) / bytesPerStep
+		}
+	case operators.In:
+		if _, ok := last.(traits.Mapper); ok {
+			return byteLength(first) / hashedBytesPerStep
+		}
+		if isContainer(first) { // each comparison of two maps looks up the keys of first
+			return expandedSize(last, limit) + expandedSize(first, limit)*(1+length(last))
+		}
+	case overloads.StartsWith, overloads.EndsWith:
+		return byteLength(last) / bytesPerStep
+	case overloads.Contains:
+		return searchCost(first, last)
+	case "split", "replace":
+		return splitCost(function, args, limit)
+	case "join":
+		return expandedSize(first, limit) + length(first)*(2+byteLength(last)/bytesPerStep)
+	case "range":
+		n, _ := first.(types.Int)
+		return int(min(max(n, 0), maxListLength))
+	case "parse":
+		text, _ := first.(types.String)
+		return len(text)/bytesPerStep + DecodeCost([]byte(text[:min(len(text), (limit+1)*bytesPerStep)]))
+	case "chunks":
+		return (2 + listCost) * length(first)
+	case "sort":
+		return sortCost(expandedSize(first, limit), length(first))
+	case "keys", "merge":
+		return keysCost(first, limit) + keysCost(last, limit)
+	case "json", "unique":
+		return jsonCost(first, limit)
+	}
+	cost := 0
+	if strings.HasPrefix(function, "get") && len(args) == 2 {
+		cost = timeZoneCost
+	}
+	for _, arg := range args {
+		cost += expandedSize(arg, limit)
+	}
+	return cost
+}
+
+// searchCost is the cost of a substring search. Rabin-Karp, which Go uses for long needles, is
+// quadratic when the hashes are made to collide.
+func searchCost(text, needle ref.Val) int {
+	n := byteLength(text)
+	return n / bytesPerStep * (1 + min(n, byteLength(needle))/200)
+}
+
+func splitCost(function string, args []ref.Val, limit int) int {
+	cost := 3 * searchCost(args[0], args[1]) / 2
+	if cost > limit {
+		return cost
+	}
+	text, _ := args[0].(types.String)
+	separator, _ := args[1].(types.String)
+	parts := strings.Count(string(text), string(separator))
+	if function == "replace" {
+		return cost + parts/2 + parts*byteLength(args[2])/bytesPerStep
+	}
+	return cost + parts
+}
+
+func sortCost(size, n int) int { return size * (1 + bits.Len(uint(n))/3) }
+
+// jsonCost is the cost of encoding a value, which includes escaping strings and sorting keys.
+func jsonCost(v ref.Val, limit int) int { return 2 * expandedSize(v, limit) }
+
+// keysCost is the cost of copying and sorting the keys of a map.
+func keysCost(v ref.Val, limit int) int {
+	m, ok := v.(traits.Mapper)
+	if !ok {
+		return 0
+	}
+	n := length(m)
+	size := entryCost * n
+	if size > limit {
+		return size
+	}
+	for it := m.Iterator(); it.HasNext() == types.True; {
+		size += byteLength(it.Next()) / hashedBytesPerStep
+	}
+	return mapCost + sortCost(size, n)
+}
+
+// expandedSize returns the size of a value in steps, counting a shared value each time it occurs.
+// It stops counting once the size exceeds limit.
+func expandedSize(v ref.Val, limit int) int {
+	switch x := v.(type) {
+	case traits.Mapper:
+		size := (1 + entryCost) * (1 + length(x))
+		if size > limit {
+			return size
+		}
+		for it := x.Iterator(); size <= limit && it.HasNext() == types.True; {
+			key := it.Next()
+			size += byteLength(key)/bytesPerStep + expandedSize(x.Get(key), limit-size)
+		}
+		return size
+	case traits.Lister:
+		size := listCost + length(x)
+		for it := x.Iterator(); size <= limit && it.HasNext() == types.True; {
+			size += expandedSize(it.Next(), limit-size)
+		}
+		return size
+	}
+	return byteLength(v) / bytesPerStep
+}
+
+func byteLength(v ref.Val) int {
+	switch x := v.(type) {
+	case types.String:
+		return len(x)
+	case types.Bytes:
+		return len(x)
+	}
+	return 0
+}
+
+func isContainer(v ref.Val) bool {
+	_, ok := v.(traits.Iterable)
+	return ok
+}
+
+// length returns the number of elements of a list or map, and zero for other values.
+func length(v ref.Val) int {
+	if !isContainer(v) {
+		return 0
+	}
+	return int(v.(traits.Sizer).Size().(types.Int))
+}
+
+// copyList flattens an operand of +. CEL concatenates lists lazily, so each concatenation would
+// otherwise slow down every later access to an element.
+func copyList(s *state, v ref.Val) ref.Val {
+	if _, ok := v.(traits.Lister); !ok {
+		return v
+	}
+	s.spend(listCost + length(v))
+	return listed(elements(v))
+}
+
+// checkKey is the hook for the keys of a map literal. It admits only keys that can be sorted.
+func checkKey(s *state, key ref.Val) ref.Val {
+	switch key.(type) {
+	case types.String, types.Int, types.Uint, types.Bool:
+		s.spend(byteLength(key) / hashedBytesPerStep)
+		return key
+	}
+	return types.NewErr("a map key must be a string, an integer or a boolean, not %s", key.Type().TypeName())
+}
+
+// sortKeys is the hook for the range of a loop. It replaces a map with the sorted list of its keys.
+func sortKeys(s *state, v ref.Val) ref.Val {
+	if _, ok := v.(traits.Mapper); !ok {
+		return v
+	}
+	s.spend(keysCost(v, s.budget.Left()))
+	keys := elements(v)
+	slices.SortFunc(keys, func(a, b ref.Val) int {
+		if x, ok := a.(types.String); ok {
+			if y, ok := b.(types.String); ok {
+				return cmp.Compare(x, y)
+			}
+		}
+		if a.Type() != b.Type() {
+			return cmp.Compare(a.Type().TypeName(), b.Type().TypeName())
+		}
+		return int(a.(traits.Comparer).Compare(b).(types.Int))
+	})
+	return listed(keys)
+}

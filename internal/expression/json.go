@@ -1,0 +1,188 @@
+package expression
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/orrery-io/orrery/internal/budget"
+)
+
+// Limits of the JSON that an expression produces. They equal those of a job's payload.
+const (
+	// MaxJSON is the maximum size in bytes.
+	MaxJSON      = 1 << 20
+	maxJSONDepth = 64
+)
+
+// DecodeCost returns the number of steps to spend before calling Decode.
+func DecodeCost(raw []byte) int {
+	count := func(c byte) int { return bytes.Count(raw, []byte{c}) }
+	return 5 + len(raw)/16 + count(',')/2 + count('[') + count(':') + 6*count('{')
+}
+
+// Decode converts valid JSON to the value of a variable of type t. A number without a fraction
+// becomes an integer unless t declares a double.
+func Decode(raw []byte, t *types.Type) any {
+	if len(raw) == 0 {
+		return nil
+	}
+	d := json.NewDecoder(bytes.NewReader(raw))
+	d.UseNumber()
+	var v any
+	if d.Decode(&v) != nil {
+		return nil // it was valid
+	}
+	return coerce(v, t)
+}
+
+func coerce(v any, t *cel.Type) any {
+	switch x := v.(type) {
+	case json.Number:
+		if t.Kind() != types.DoubleKind {
+			if n, err := strconv.ParseInt(string(x), 10, 64); err == nil {
+				return n
+			}
+		}
+		f, _ := x.Float64() // infinite when it is too large
+		if t.Kind() == types.IntKind && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
+			return int64(f)
+		}
+		return f
+	case []any:
+		of := cel.DynType
+		if t.Kind() == types.ListKind {
+			of = t.Parameters()[0]
+		}
+		for i := range x {
+			x[i] = coerce(x[i], of)
+		}
+	case map[string]any:
+		for key := range x {
+			x[key] = coerce(x[key], cel.DynType)
+		}
+	}
+	return v
+}
+
+var errTooLarge = errors.New("gives more than 1 MiB")
+
+// JSON encodes the result of an expression within b, which must not be nil. Keys are sorted.
+func JSON(v ref.Val, b *budget.Budget) ([]byte, error) {
+	if !b.Spend(expandedSize(v, b.Left())) {
+		return nil, b.Err()
+	}
+	return appendValue(nil, v, 0)
+}
+
+// appendValue writes what CEL gives as JSON. Objects have their fields in order.
+func appendValue(b []byte, v ref.Val, depth int) ([]byte, error) {
+	if depth > maxJSONDepth {
+		return nil, errors.New("gives a value that is nested too deep")
+	}
+	if len(b) > MaxJSON {
+		return nil, errTooLarge
+	}
+	switch x := v.(type) {
+	case types.Null:
+		return append(b, "null"...), nil
+	case types.Bool:
+		return strconv.AppendBool(b, bool(x)), nil
+	case types.Int:
+		return strconv.AppendInt(b, int64(x), 10), nil
+	case types.Uint:
+		return strconv.AppendUint(b, uint64(x), 10), nil
+	case types.Double:
+		return appendNumber(b, float64(x))
+	case types.String:
+		return appendString(b, string(x))
+	case types.Bytes:
+		return appendString(b, base64.StdEncoding.EncodeToString(x))
+	case types.Timestamp:
+		return appendString(b, x.UTC().Format(time.RFC3339Nano))
+	case types.Duration:
+		return appendString(b, x.Duration.String())
+	case traits.Mapper:
+		return appendObject(b, x, depth)
+	case traits.Lister:
+		b = append(b, '[')
+		for i, it := 0, x.Iterator(); it.HasNext() == types.True; i++ {
+			if i > 0 {
+				b = append(b, ',')
+			}
+			var err error
+			if b, err = appendValue(b, it.Next(), depth+1); err != nil {
+				return nil, err
+			}
+		}
+		return append(b, ']'), nil
+	}
+	return nil, fmt.Errorf("gives a value of type %s, which JSON doesn't have", v.Type().TypeName())
+}
+
+// appendNumber writes a number as people do, and a whole one without a point.
+func appendNumber(b []byte, f float64) ([]byte, error) {
+	if math.IsNaN(f) || math.IsInf(f, 0) {
+		return nil, fmt.Errorf("gives no number that can be written: %v", f)
+	}
+	text, err := json.Marshal(f)
+	if err != nil {
+		return nil, fmt.Errorf("gives no number that can be written: %w", err)
+	}
+	return append(b, text...), nil
+}
+
+func appendObject(b []byte, m traits.Mapper, depth int) ([]byte, error) {
+	type entry struct {
+		name  string
+		value ref.Val
+	}
+	var all []entry
+	for it := m.Iterator(); it.HasNext() == types.True; {
+		key := it.Next()
+		name, ok := key.(types.String)
+		if !ok {
+			return nil, errors.New("gives an object with a name that is no text; write string(x)")
+		}
+		all = append(all, entry{string(name), m.Get(key)})
+	}
+	slices.SortFunc(all, func(a, b entry) int { return strings.Compare(a.name, b.name) })
+	b = append(b, '{')
+	for i, x := range all {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		var err error
+		if b, err = appendString(b, x.name); err != nil {
+			return nil, err
+		}
+		if b, err = appendValue(append(b, ':'), x.value, depth+1); err != nil {
+			return nil, err
+		}
+	}
+	return append(b, '}'), nil
+}
+
+// appendString writes a JSON string.
+func appendString(b []byte, s string) ([]byte, error) {
+	if len(b)+len(s) > MaxJSON {
+		return nil, errTooLarge
+	}
+	if !strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c == '"' || c == '\\' || c >= 0x80 }) {
+		return append(append(append(b, '"'), s...), '"'), nil
+	}
+	text, err := json.Marshal(s)
+	return append(b, text...), err
+}

@@ -1,0 +1,146 @@
+package expression
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"cel.dev/cel-go/common/types"
+
+	"github.com/orrery-io/orrery/internal/budget"
+)
+
+// Vars is what an expression may name.
+type Vars struct {
+	Type, Queue string
+	Priority    int
+	// Payload is valid JSON, or nothing.
+	Payload  []byte
+	Tags     []string
+	Metadata map[string]string
+	// values are all of them once the first expression has asked.
+	values map[string]any
+}
+
+const (
+	// maxCachedBytes limits the total length of the cached expressions. A compiled expression takes
+	// up to a few hundred times its length.
+	maxCachedBytes = 64 << 10
+	// maxKeySteps limits the evaluation of one key.
+	maxKeySteps = 5000
+)
+
+// Cache has expressions as they are compiled. The zero value is ready for use, by several
+// goroutines.
+type Cache struct {
+	mu    sync.Mutex
+	ready map[string]*program
+	bytes int
+}
+
+// program is an expression that is compiled, or what is wrong with it.
+type program struct {
+	once  sync.Once
+	run   *Program
+	fault *Fault
+}
+
+// environment knows the variables. There is one for all expressions.
+var environment = sync.OnceValues(func() (*Env, error) {
+	return NewEnv(Language{
+		// CEL reserves the name type, so the variable is declared with a prefix.
+		Abbreviations: []string{"job.type"},
+		Variables: map[string]*types.Type{
+			"job.type": types.StringType,
+			"queue":    types.StringType,
+			"priority": types.IntType,
+			"payload":  types.DynType,
+			"tags":     types.NewListType(types.StringType),
+			"metadata": types.NewMapType(types.StringType, types.StringType),
+		},
+	})
+})
+
+// Check returns what is wrong with an expression, as far as that can be told without a job.
+func (c *Cache) Check(text string) *Fault { return c.of(text).fault }
+
+// Text returns the text that an expression gives for a job. It reads the payload of v once for
+// all expressions.
+func (c *Cache) Text(text string, v *Vars) (string, *Fault) {
+	p := c.of(text)
+	if p.fault != nil {
+		return "", p.fault
+	}
+	out, err := p.run.Eval(budget.Of(maxKeySteps), v.lookup)
+	if err != nil {
+		return "", evaluationFault(text, err)
+	}
+	s, ok := out.(types.String)
+	if !ok {
+		return "", &Fault{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", out.Type().TypeName())}
+	}
+	return string(s), nil
+}
+
+func (c *Cache) of(text string) *program {
+	c.mu.Lock()
+	p := c.ready[text]
+	if p == nil {
+		if c.bytes += len(text); c.bytes > maxCachedBytes || c.ready == nil {
+			c.ready, c.bytes = make(map[string]*program), len(text)
+		}
+		p = new(program)
+		c.ready[text] = p
+	}
+	c.mu.Unlock()
+	p.once.Do(func() { p.compile(text) })
+	return p
+}
+
+func (p *program) compile(text string) {
+	env, err := environment()
+	if err != nil {
+		p.fault = &Fault{Detail: "can't be used: " + err.Error()} // a test would see it
+		return
+	}
+	tree, invalid := env.Parse(text, nil)
+	if invalid == nil {
+		invalid = env.Check(tree)
+	}
+	if invalid != nil {
+		p.fault = invalid.Fault(text, "can't be read")
+		return
+	}
+	// What a payload gives is seen when there is one: the compiler only guesses.
+	if t := tree.Type(); !t.IsExactType(types.StringType) && !t.IsExactType(types.DynType) && !strings.Contains(text, "payload") {
+		p.fault = &Fault{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", t)}
+		return
+	}
+	if p.run, invalid = env.Plan(tree); invalid != nil {
+		p.fault = invalid.Fault(text, "can't be used")
+	}
+}
+
+func evaluationFault(text string, err error) *Fault {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		e = &Error{Message: fmt.Sprintf("it exceeds the limit of %d work units; use fewer loops or smaller values", maxKeySteps)}
+	}
+	if strings.Contains(e.Message, "no such overload") {
+		e.Message = "its parts don't fit together; string(x) makes text of a number"
+	}
+	return e.Fault(text, "can't be computed")
+}
+
+// lookup implements Variables. Decoding the payload is not charged: it happens once per job and
+// takes linear time.
+func (v *Vars) lookup(name string) (any, bool) {
+	if v.values == nil {
+		v.values = map[string]any{
+			"job.type": v.Type, "queue": v.Queue, "priority": v.Priority, "payload": Decode(v.Payload, types.DynType), "tags": v.Tags, "metadata": v.Metadata,
+		}
+	}
+	value, ok := v.values[name]
+	return value, ok
+}

@@ -1,0 +1,260 @@
+package expression
+
+import (
+	"errors"
+	"slices"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/overloads"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/interpreter"
+
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/pattern"
+)
+
+// Internal names. The parser does not accept @ in an identifier.
+const (
+	meterFunction = "@meter"
+	stateVariable = "@state"
+)
+
+// Program is a compiled expression. It is safe for concurrent use.
+type Program struct {
+	program   cel.Program
+	positions *ast.SourceInfo
+	// steps is the cost of the nodes outside of loops.
+	steps int
+	// slots is the number of arguments that an evaluation holds at the same time.
+	slots int
+}
+
+// Plan turns a checked tree into a program. The tree must not be used afterwards.
+func (e *Env) Plan(t *Tree) (*Program, *Error) {
+	p := &planner{tree: t, hooks: make(map[int64]hook)}
+	steps := p.instrument(t.Expr(), 0)
+	program, err := e.runtime.PlanProgram(t.AST, cel.CustomDecoratorV2(p.decorate))
+	if err != nil {
+		return nil, &Error{Message: err.Error()}
+	}
+	return &Program{program: program, positions: t.SourceInfo(), steps: steps, slots: p.slots}, nil
+}
+
+// Variables returns the value of a variable as a Go or CEL value, or false if it has none. It is
+// called at most once per variable and evaluation. If producing the value takes more than constant
+// time, it must spend that from the evaluation's budget.
+type Variables func(name string) (any, bool)
+
+// Eval evaluates the program within b, which must not be nil. The error is b.Err() or an *Error.
+//
+// The result may share memory and so be far larger than the budget. Use JSON to traverse it.
+func (p *Program) Eval(b *budget.Budget, variables Variables) (ref.Val, error) {
+	if !b.Spend(p.steps) {
+		return nil, b.Err()
+	}
+	v, _, err := p.program.Eval(&state{budget: b, variables: variables, slots: make([]ref.Val, p.slots)})
+	if b.Err() != nil {
+		return nil, b.Err()
+	}
+	if err == nil {
+		return v, nil
+	}
+	id := int64(0)
+	if e, ok := errors.AsType[*types.Err](err); ok {
+		id = e.NodeID()
+	}
+	return nil, errorAt(p.positions.GetStartLocation(id), err.Error())
+}
+
+// state is the state of one evaluation.
+type state struct {
+	budget    *budget.Budget
+	variables Variables
+	resolved  map[string]ref.Val // nil for a variable without a value
+	slots     []ref.Val
+}
+
+// Parent implements cel.Activation.
+func (*state) Parent() cel.Activation { return nil }
+
+// ResolveName implements cel.Activation.
+func (s *state) ResolveName(name string) (any, bool) {
+	if name == stateVariable {
+		return s, true
+	}
+	v, ok := s.resolved[name]
+	if !ok {
+		if native, found := s.variables(name); found {
+			v = types.DefaultTypeAdapter.NativeToValue(native)
+		}
+		s.spend(1)
+		if s.resolved == nil {
+			s.resolved = make(map[string]ref.Val)
+		}
+		s.resolved[name] = v
+	}
+	return v, v != nil
+}
+
+// spend aborts the evaluation if the budget is exhausted. cel.Program.Eval recovers the panic.
+func (s *state) spend(steps int) {
+	if !s.budget.Spend(steps) {
+		panic(interpreter.EvalCancelledError{Cause: interpreter.CostLimitExceeded})
+	}
+}
+
+// A hook receives a value before the operation that uses it runs. It spends the cost of that
+// operation and returns the value to use.
+type hook func(s *state, v ref.Val) ref.Val
+
+// meter is the node that runs a hook.
+type meter struct {
+	id   int64
+	arg  interpreter.InterpretableV2
+	hook hook
+}
+
+// ID implements interpreter.Interpretable.
+func (m *meter) ID() int64 { return m.id }
+
+// Eval implements interpreter.Interpretable.
+func (m *meter) Eval(a interpreter.Activation) ref.Val { return interpreter.EvalActivation(a, m.Exec) }
+
+// Exec implements interpreter.InterpretableV2.
+func (m *meter) Exec(frame *interpreter.ExecutionFrame) ref.Val {
+	v := m.arg.Exec(frame)
+	s, _ := frame.ResolveName(stateVariable)
+	if types.IsError(v) {
+		s.(*state).spend(errorCost)
+		return v
+	}
+	return m.hook(s.(*state), v)
+}
+
+// planner inserts meters into a tree.
+type planner struct {
+	tree  *Tree
+	hooks map[int64]hook
+	slots int
+}
+
+func (p *planner) meter(e ast.Expr, h hook) ast.Expr {
+	call := p.tree.wrap(meterFunction, e)
+	p.hooks[call.ID()] = h
+	return call
+}
+
+// decorate replaces the placeholder calls, and the calls of matches, with meters.
+func (p *planner) decorate(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
+	if call, ok := node.(interpreter.InterpretableCall); ok && p.hooks[call.ID()] != nil {
+		return &meter{id: call.ID(), arg: call.Args()[0], hook: p.hooks[call.ID()]}, nil
+	}
+	return node, nil
+}
+
+// instrument inserts meters below e and returns the fixed cost of evaluating e once, without the
+// iterations of its loops. The slots below the given one hold arguments of enclosing calls.
+func (p *planner) instrument(e ast.Expr, slot int) int {
+	steps := 1
+	switch e.Kind() {
+	case ast.IdentKind:
+		steps += len(e.AsIdent()) / hashedBytesPerStep
+	case ast.SelectKind:
+		steps += 1 + len(e.AsSelect().FieldName())/hashedBytesPerStep + p.instrument(e.AsSelect().Operand(), slot)
+	case ast.ListKind:
+		steps += listCost
+		for _, x := range e.AsList().Elements() {
+			steps += p.instrument(x, slot)
+		}
+	case ast.MapKind:
+		steps += mapCost
+		replaceEntries(e, func(key ast.Expr) ast.Expr {
+			steps += entryCost + p.instrument(key, slot)
+			return p.meter(key, checkKey)
+		}, func(value ast.Expr) ast.Expr {
+			steps += p.instrument(value, slot)
+			return value
+		})
+	case ast.CallKind:
+		steps += p.instrumentCall(e, slot)
+	case ast.ComprehensionKind:
+		c := e.AsComprehension()
+		steps += listCost + p.instrument(c.IterRange(), slot) + p.instrument(c.AccuInit(), slot) + p.instrument(c.Result(), slot)
+		iteration := p.instrument(c.LoopCondition(), slot) + p.instrument(c.LoopStep(), slot)
+		condition := p.meter(c.LoopCondition(), func(s *state, v ref.Val) ref.Val {
+			s.spend(iteration)
+			return v
+		})
+		e.SetKindCase(factory.NewComprehension(e.ID(), p.meter(c.IterRange(), sortKeys), c.IterVar(), c.AccuVar(), c.AccuInit(), condition, c.LoopStep(), c.Result()))
+	default:
+	}
+	return steps
+}
+
+func (p *planner) instrumentCall(e ast.Expr, slot int) (steps int) {
+	call := e.AsCall()
+	name, args := call.FunctionName(), slices.Clone(call.Args())
+	if call.IsMemberFunction() {
+		args = slices.Insert(args, 0, call.Target())
+	}
+	for i, arg := range args {
+		steps += p.instrument(arg, slot+i)
+	}
+	switch {
+	case constantTime[name], name == operators.Add && isAccumulator(args[0]):
+		return steps
+	case name == overloads.Matches:
+		p.hooks[e.ID()] = match(p.tree.patterns[e.ID()])
+		return steps
+	case name == operators.Index:
+		args[1] = p.meter(args[1], func(s *state, key ref.Val) ref.Val {
+			s.spend(1 + byteLength(key)/hashedBytesPerStep)
+			return key
+		})
+	default:
+		p.slots = max(p.slots, slot+len(args))
+		for i := range args {
+			args[i] = p.meter(args[i], argument(name, slot, i, len(args)))
+		}
+	}
+	if call.IsMemberFunction() {
+		e.SetKindCase(factory.NewMemberCall(e.ID(), name, args[0], args[1:]...))
+	} else {
+		e.SetKindCase(factory.NewCall(e.ID(), name, args...))
+	}
+	return steps + 1
+}
+
+// isAccumulator reports whether e is the hidden result of a macro, which is appended to in place.
+func isAccumulator(e ast.Expr) bool {
+	return e.Kind() == ast.IdentKind && e.AsIdent() == factory.AccuIdentName()
+}
+
+// argument returns the hook for argument i of n. The last one spends the cost of the call.
+func argument(function string, slot, i, n int) hook {
+	return func(s *state, v ref.Val) ref.Val {
+		if function == operators.Add {
+			v = copyList(s, v)
+		}
+		s.slots[slot+i] = v
+		if i == n-1 {
+			s.spend(callCost(function, s.slots[slot:slot+n], s.budget.Left()))
+		}
+		return v
+	}
+}
+
+// match returns the hook that implements matches with a pattern that is already compiled.
+func match(p *pattern.Pattern) hook {
+	return func(s *state, v ref.Val) ref.Val {
+		text, ok := v.(types.String)
+		if !ok {
+			return types.NewErr("no such overload: matches")
+		}
+		s.spend(p.MatchCost(len(text)))
+		return types.Bool(p.MatchString(string(text)))
+	}
+}

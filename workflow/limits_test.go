@@ -1,0 +1,87 @@
+package workflow_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/workflow/workflowtest"
+)
+
+func TestLoopsVisitMapKeysInOrder(t *testing.T) {
+	const input = `{"hosts":{"f":true,"c":true,"a":true,"e":false,"b":true,"d":true}}`
+	for text, want := range map[string]string{
+		"input.hosts.filter(h, input.hosts[h])":                       `["a","b","c","d","f"]`,
+		"{'z': 1, 'm': 2, 'b': 3, 'q': 4, 'a': 5}.map(k, k)":          `["a","b","m","q","z"]`,
+		"{10: 0, 9: 0, 'x': 0, true: 0, false: 0}.map(k, k)":          `[false,true,9,10,"x"]`,
+		"{1: 0, 'b': 0, 2: 0, 'a': 0}.keys()":                         `["a","b"]`,
+		"parse(json(input)).hosts.merge({'g': 1}).map(k, k).join('')": `"abcdefg"`,
+	} {
+		for range 10 {
+			if got := compute(t, text, input); got != want {
+				t.Fatalf("%s returned %s, want %s", text, got, want)
+			}
+		}
+	}
+}
+
+// costly is a condition that takes most of the budget of one condition.
+const costly = `"${{ range(45).all(i, size(input.s) > 0) }}"`
+
+func costlyInput() job.JSON { return job.JSON(`{"s":"` + strings.Repeat("a", 100_000) + `"}`) }
+
+func mustParse(t *testing.T, source string) *workflow.Definition {
+	t.Helper()
+	d, problems := workflow.Parse([]byte(source), workflow.Options{})
+	if d == nil {
+		t.Fatal(problems)
+	}
+	return d
+}
+
+func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
+	d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {if: "+costly+", set: 1}\n", 12))
+	m := &workflowtest.Machine{}
+	id := m.Start(d, costlyInput())
+	m.Steps(100)
+	if r := m.Run(id); r.State != job.RunCompleted || r.Turn < 4 {
+		t.Errorf("the run is %s after %d transitions: %+v", r.State, r.Turn, r.Error)
+	}
+	plan := d.Plan(t.Context(), costlyInput())
+	if plan[0].Will != "run" || plan[11].Will != "maybe" {
+		t.Errorf("plan: %+v", plan)
+	}
+}
+
+func TestExpressionsOfOneValueShareABudget(t *testing.T) {
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, "workflow: w\nsteps: [{set: ["+costly+", "+costly+"]}]"), costlyInput())
+	m.Steps(100)
+	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "exceeds the work limit") {
+		t.Errorf("the run is %s: %+v", r.State, r.Error)
+	}
+}
+
+func TestParseAndPlanStopWhenCanceled(t *testing.T) {
+	source := "workflow: w\nsteps: [{if: " + costly + ", set: 1}]"
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if d, problems := workflow.ParseContext(ctx, []byte(source), workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, "canceled") {
+		t.Errorf("parse: %v", problems)
+	}
+	if plan := mustParse(t, source).Plan(ctx, costlyInput()); plan[0].Will != "maybe" {
+		t.Errorf("plan: %+v", plan)
+	}
+}
+
+func TestLargestOrdinaryDefinitionIsWithinTheLimits(t *testing.T) {
+	var b strings.Builder
+	b.WriteString("workflow: w\nsteps:\n- {id: s0, job: j}\n")
+	for i := 1; i < workflow.MaxSteps; i++ {
+		fmt.Fprintf(&b, "- {id: s%d, job: j, if: 'input.n > %[1]d', with: {a: '${{ steps.s%d.output.a }}'}}\n", i, i-1)
+	}
+	mustParse(t, b.String())
+}
