@@ -45,6 +45,8 @@ type agent struct {
 	home  post
 	pools []*post
 	facts []selector.Fact
+	// profile is an immutable copy of row as of the last enlistment, for use without the mutex.
+	profile *job.Agent
 	// turn is when it got its last job, in decisions: the longest idle of the
 	// equally loaded goes first.
 	turn uint64

@@ -19,7 +19,8 @@
 // bounded window in memory on the jobs that come first, and the rest of it stays in the
 // database (window.go). Agents that serve the same queues and types form a class, which
 // knows its agents with credit and its groups with work (match.go). Jobs may require more of an
-// agent: those that are it form a pool, which is a class beside their own (pool.go). Whatever changes
+// agent: those that are it form a pool, which is a class beside their own (pool.go); their
+// selectors are evaluated outside the mutex unless they are trivial (selection.go). Whatever changes
 // either of the two wakes the class, and the dispatch loop decides all that can be
 // decided, in one proposal (dispatch.go). A submission for which an agent is free is
 // dispatched by the very entry that records it (prepare.go).

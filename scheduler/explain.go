@@ -87,12 +87,16 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 	if err != nil || row.State != job.Pending {
 		return nil, err
 	}
+	matches, err := t.matchSelector(ctx, row)
+	if err != nil {
+		return nil, err
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.explain(row), nil
+	return t.explain(row, matches), nil
 }
 
-func (t *term) explain(row *job.Job) []Reason {
+func (t *term) explain(row *job.Job, matches selectorMatches) []Reason {
 	var reasons []Reason
 	if g := t.groups[demandOf(row)]; g != nil {
 		reasons = t.whyGates(g)
@@ -106,7 +110,7 @@ func (t *term) explain(row *job.Job) []Reason {
 			}
 		}
 	}
-	about, _ := t.whyAgents(row)
+	about, _ := t.whyAgents(row, matches)
 	return append(reasons, about...)
 }
 
@@ -122,7 +126,7 @@ func (t *term) whyGates(g *group) (reasons []Reason) {
 
 // whyAgents says for each of the agents that could have a job why it does not get it; or
 // which one is free for it, the least loaded first.
-func (t *term) whyAgents(row *job.Job) (about []Reason, free *agent) {
+func (t *term) whyAgents(row *job.Job, matches selectorMatches) (about []Reason, free *agent) {
 	var able []*agent
 	for _, a := range t.agents {
 		if a.connected && a.row.Namespace == row.Namespace && offers(&a.row, row.Spec) {
@@ -131,8 +135,12 @@ func (t *term) whyAgents(row *job.Job) (about []Reason, free *agent) {
 	}
 	holder := t.holder(row)
 	if len(able) > 0 && row.Requires != "" {
-		if able = t.fitting(able, row); len(able) == 0 && holder == "" {
-			return []Reason{{Kind: NoAgent, Text: t.unfit(row)}}, nil
+		if fits, evaluated := matches.fits[holder]; evaluated && !fits {
+			holder = ""
+		}
+		able = slices.DeleteFunc(able, func(a *agent) bool { return !matches.fits[a.id] })
+		if len(able) == 0 && holder == "" && matches.why != "" {
+			return []Reason{{Kind: NoAgent, Text: matches.why}}, nil
 		}
 	}
 	if len(able) == 0 && holder == "" {
@@ -265,25 +273,45 @@ func Unhandled(agents []*job.Agent, namespace string, s *job.Spec) string {
 	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, spelling.DidYouMean(s.Type, types))
 }
 
-// fitting returns the agents that are what a job requires.
-func (t *term) fitting(able []*agent, row *job.Job) []*agent {
-	s, err := t.pools.cache.Parse(row.Requires)
-	return slices.DeleteFunc(able, func(a *agent) bool { return err != nil || !s.Fits(a.known()) })
+// selectorMatches is the result of a job's selector for the agents that offer its type and queue.
+type selectorMatches struct {
+	fits map[string]bool // by agent ID
+	// why is the explanation if there are such agents and none matches.
+	why string
 }
 
-// unfit says why none of the agents that offer a job's type is what it requires.
-func (t *term) unfit(row *job.Job) string {
-	s, err := t.pools.cache.Parse(row.Requires)
-	if err != nil {
-		return "what it requires " + err.Error()
+// matchSelector evaluates a job's selector. It holds the mutex only to copy the agents.
+func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches, error) {
+	if row.Requires == "" {
+		return selectorMatches{}, nil
+	}
+	s, invalid := t.pools.cache.Parse(row.Requires)
+	if invalid != nil {
+		return selectorMatches{why: "what it requires " + invalid.Error()}, nil //nolint:nilerr // it is the explanation
 	}
 	var able []selector.Agent
+	t.mu.Lock()
 	for _, a := range t.agents {
 		if a.connected && a.row.Namespace == row.Namespace && offers(&a.row, row.Spec) {
-			able = append(able, a.known())
+			able = append(able, selector.Agent{Agent: new(a.row), Gauges: a.gauges})
 		}
 	}
-	return Misfits(s, able)
+	t.mu.Unlock()
+	selected, err := s.Select(ctx, able)
+	if err != nil {
+		return selectorMatches{}, err
+	}
+	m := selectorMatches{fits: make(map[string]bool, len(able))}
+	for _, a := range able {
+		m.fits[a.ID] = false
+	}
+	for _, a := range selected {
+		m.fits[a.ID] = true
+	}
+	if len(selected) == 0 && len(able) > 0 {
+		m.why = Misfits(s, able)
+	}
+	return m, nil
 }
 
 // Misfits says that a selector takes none of the agents that are able to execute a job, and why.

@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/orrery-io/orrery/job"
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/job"
+)
 
 // Outlook is what would become of a job that is not there.
 type Outlook struct {
@@ -16,18 +20,22 @@ type Outlook struct {
 // changed by it.
 //
 // Errors: job.ErrNotLeader on a node that does not lead.
-func (s *Scheduler) Foresee(namespace string, spec *job.Spec) (Outlook, error) {
+func (s *Scheduler) Foresee(ctx context.Context, namespace string, spec *job.Spec) (Outlook, error) {
 	t := s.leading()
 	if t == nil {
 		return Outlook{}, job.ErrNotLeader
 	}
 	row := &job.Job{Namespace: namespace, Spec: spec}
+	matches, err := t.matchSelector(ctx, row)
+	if err != nil {
+		return Outlook{}, err
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.foresee(row), nil
+	return t.foresee(row, matches), nil
 }
 
-func (t *term) foresee(row *job.Job) (x Outlook) {
+func (t *term) foresee(row *job.Job, matches selectorMatches) (x Outlook) {
 	d := demandOf(row)
 	// It would be behind all that waits: that is where a group without any jobs stands.
 	g := &group{key: d, win: window{complete: true}, shares: t.shared.of(d)}
@@ -45,7 +53,7 @@ func (t *term) foresee(row *job.Job) (x Outlook) {
 			break
 		}
 	}
-	about, free := t.whyAgents(row)
+	about, free := t.whyAgents(row, matches)
 	if x.Reasons = append(x.Reasons, about...); len(x.Reasons) == 0 && free != nil {
 		x.Agent, x.Placed = free.id, t.whyPlaced(row, free)
 	}

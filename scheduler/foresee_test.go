@@ -17,7 +17,7 @@ func TestForesee(t *testing.T) {
 			t.Helper()
 			s.Type = "work"
 			s.Normalize()
-			x, err := b.s.Foresee("", &s)
+			x, err := b.s.Foresee(t.Context(), "", &s)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -56,7 +56,7 @@ func TestForesee(t *testing.T) {
 			t.Errorf("%v, and the key is counted now", why)
 		}
 		b.stop()
-		if _, err := b.s.Foresee("", &job.Spec{}); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := b.s.Foresee(t.Context(), "", &job.Spec{}); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})

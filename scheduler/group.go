@@ -106,6 +106,7 @@ type class struct {
 	fits   *selector.Selector
 	fact   selector.Fact
 	nobody bool
+	selection
 	// hot means that the class is in the term's list of those to be matched.
 	hot bool
 }

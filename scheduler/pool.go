@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/selector"
 )
@@ -33,7 +34,11 @@ type pools struct {
 	agents map[selector.Fact]map[*agent]struct{}
 	// gauged are those whose agents change with what heartbeats say.
 	gauged map[*class]struct{}
-	cache  selector.Cache
+	// cache is also used without the mutex.
+	cache selector.Cache
+	// waiting has the pools that wait for selectionLoop, by namespace.
+	waiting map[string][]*class
+	kick    chan struct{}
 	// sweepAt is how many pools there must be to look for idle ones.
 	sweepAt int
 }
@@ -41,6 +46,7 @@ type pools struct {
 func newPools() pools {
 	return pools{
 		all: make(map[offer]*class), gauged: make(map[*class]struct{}),
+		waiting: make(map[string][]*class), kick: make(chan struct{}, 1),
 		byFact: make(map[selector.Fact]map[*class]struct{}), agents: make(map[selector.Fact]map[*agent]struct{}),
 	}
 }
@@ -71,21 +77,31 @@ func drop[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
 	}
 }
 
-// poolOf returns the pool for an offer, with the agents that fit.
+// poolOf returns the pool for an offer. A new pool may be empty until selectionLoop has filled it.
 func (t *term) poolOf(o offer) *class {
 	p := &t.pools
 	if c := p.all[o]; c != nil {
 		return c
 	}
 	t.sweep()
-	s, err := p.cache.Parse(o.requires)
-	c := &class{pool: &o, fits: s, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
-	if err != nil {
-		c.nobody = true // a node of another version has taken it
-	}
+	c := &class{pool: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
 	way, _ := job.PlacementOf(o.placement)
 	c.free.order, c.zones = orderOf(way), zonesFor(c, way)
 	p.all[o] = c
+	if c.simple = selector.Simple(o.requires); c.simple {
+		s, err := p.cache.Parse(o.requires)
+		t.openPool(c, s, err)
+	} else {
+		p.enqueue(c)
+	}
+	return c
+}
+
+// openPool indexes a pool whose selector has been parsed, and finds its members.
+func (t *term) openPool(c *class, s *selector.Selector, err error) {
+	p, o := &t.pools, c.pool
+	// A stored selector may exceed limits that were introduced later. Explain reports that.
+	c.fits, c.nobody, c.compiled = s, err != nil, true
 	if s.NeedsGauges() || c.free.order.gauged() {
 		p.gauged[c] = struct{}{}
 	}
@@ -100,14 +116,27 @@ func (t *term) poolOf(o offer) *class {
 		}
 	}
 	add(p.byFact, c.fact, c)
+	var members []*agent
+	b := budget.Of(inlineSteps)
 	for a := range some {
-		t.enter(a, c)
+		member, decided := c.decide(a, b)
+		if !decided {
+			c.allPending = true
+			p.enqueue(c)
+			return
+		}
+		if member {
+			members = append(members, a)
+		}
 	}
-	return c
+	for _, a := range members {
+		t.setMember(a, c, true)
+	}
 }
 
 // index keeps an agent by its facts.
 func (t *term) index(a *agent) {
+	a.profile = new(a.row)
 	a.facts = append(a.facts[:0], selector.Fact{})
 	selector.EachFact(&a.row, func(f selector.Fact) { a.facts = append(a.facts, f) })
 	for _, f := range a.facts {
@@ -118,18 +147,20 @@ func (t *term) index(a *agent) {
 // enterPools makes an agent that has just got its class a member of the pools that it fits.
 func (t *term) enterPools(a *agent) {
 	t.index(a)
+	b := budget.Of(inlineSteps)
 	for _, f := range a.facts {
 		for c := range t.pools.byFact[f] {
-			t.enter(a, c)
+			c.rejected = c.nobody
+			t.reconsider(a, c, b)
 		}
 	}
 }
 
-// suits reports whether an agent belongs to a pool.
-func (c *class) suits(a *agent) bool {
+// offeredBy reports whether an agent belongs to a pool, apart from the selector.
+func (c *class) offeredBy(a *agent) bool {
 	_, queue := a.class.queues[c.pool.queue]
 	_, typ := a.class.types[c.pool.typ]
-	return queue && typ && !c.nobody && (c.pool.agent == "" || c.pool.agent == a.id) && c.fits.Fits(a.known())
+	return queue && typ && !c.nobody && (c.pool.agent == "" || c.pool.agent == a.id)
 }
 
 // factOf is the fact that only one agent has.
@@ -138,11 +169,22 @@ func factOf(id string) selector.Fact { return selector.Fact{Of: "id", Is: id} }
 // known is what selectors look at.
 func (a *agent) known() selector.Agent { return selector.Agent{Agent: &a.row, Gauges: a.gauges} }
 
-func (t *term) enter(a *agent, c *class) {
-	if !c.suits(a) {
-		return
+// setMember adds an agent to a pool or removes it.
+func (t *term) setMember(a *agent, c *class, member bool) {
+	switch p := c.members[a]; {
+	case member && p == nil:
+		t.enter(a, c)
+	case !member && p != nil:
+		t.exit(a, slices.Index(a.pools, p))
 	}
+}
+
+func (t *term) enter(a *agent, c *class) {
 	p := &post{agent: a, class: c}
+	if c.members == nil {
+		c.members = make(map[*agent]*post)
+	}
+	c.members[a] = p
 	if c.zones != nil {
 		p.zone = c.zones.at(a)
 	}
@@ -156,6 +198,7 @@ func (t *term) enter(a *agent, c *class) {
 func (t *term) exit(a *agent, i int) {
 	p := a.pools[i]
 	p.class.unready(p)
+	delete(p.class.members, a)
 	a.pools = slices.Delete(a.pools, i, i+1)
 	t.leave(p.class)
 }
@@ -176,31 +219,11 @@ func (t *term) gauged(a *agent) {
 	if a.class == nil || len(t.pools.gauged) == 0 {
 		return
 	}
+	b := budget.Of(inlineSteps)
 	for c := range t.pools.gauged {
-		i := slices.IndexFunc(a.pools, func(p *post) bool { return p.class == c })
-		switch suits := c.suits(a); {
-		case suits && i < 0:
-			t.enter(a, c)
-		case !suits && i >= 0:
-			t.exit(a, i)
-		}
+		t.reconsider(a, c, b)
 	}
 	t.update(a)
-}
-
-// closePool forgets a pool for which no jobs wait any more.
-func (mt *matching) closePool(o offer) {
-	p := &mt.pools
-	c := p.all[o]
-	if c == nil {
-		return
-	}
-	delete(p.all, o)
-	delete(p.gauged, c)
-	drop(p.byFact, c.fact, c)
-	for a := range p.agents[c.fact] {
-		a.pools = slices.DeleteFunc(a.pools, func(x *post) bool { return x.class == c })
-	}
 }
 
 // idlePools is how many pools without jobs may stay, so that the next job finds its own.
@@ -212,10 +235,21 @@ func (mt *matching) sweep() {
 	if len(p.all) < max(idlePools, p.sweepAt) {
 		return
 	}
+	members := make(map[*agent]struct{})
 	for o, c := range p.all {
-		if len(mt.offers[o]) == 0 && (c.zones == nil || c.zones.refs == 0) {
-			mt.closePool(o)
+		if len(mt.offers[o]) > 0 || c.zones != nil && c.zones.refs > 0 {
+			continue
 		}
+		c.closed = true
+		delete(p.all, o)
+		delete(p.gauged, c)
+		drop(p.byFact, c.fact, c)
+		for a := range c.members {
+			members[a] = struct{}{}
+		}
+	}
+	for a := range members {
+		a.pools = slices.DeleteFunc(a.pools, func(x *post) bool { return x.class.closed })
 	}
 	p.sweepAt = 2 * len(p.all)
 }

@@ -175,7 +175,7 @@ func (b *bundle) checkPlaces() {
 			for _, p := range a.pools {
 				in = in || p.class == c
 			}
-			if should := a.class != nil && c.suits(a); in != should {
+			if should := a.class != nil && c.offeredBy(a) && c.fits.Fits(a.known()); in != should {
 				b.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.requires, in)
 			}
 			if in {

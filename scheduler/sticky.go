@@ -3,7 +3,9 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/selector"
 )
 
 // Jobs with a sticky key go to the agent that had the one before, for as long as it is there:
@@ -39,8 +41,20 @@ func (t *term) there(s *stick, o offer) bool {
 		return false
 	}
 	_, queue := o.queue.Split()
-	fits, err := t.pools.cache.Parse(o.requires)
-	return err == nil && offers(&a.row, &job.Spec{Type: o.typ, Queue: queue}) && fits.Fits(a.known())
+	if !offers(&a.row, &job.Spec{Type: o.typ, Queue: queue}) {
+		return false
+	}
+	if selector.Simple(o.requires) {
+		b := budget.Of(inlineSteps)
+		fits, err := t.pools.cache.Parse(o.requires)
+		if matches := err == nil && fits.FitsWithin(a.known(), b); b.Err() == nil {
+			return matches
+		}
+	}
+	// The jobs wait for the agent until selectionLoop finds that it does not match.
+	o.agent = s.holder
+	c := t.pools.all[o]
+	return c == nil || !c.rejected
 }
 
 // offerFor is what an agent must offer for a group, or which agent it must be.

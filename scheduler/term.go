@@ -102,6 +102,7 @@ func (t *term) run(ctx context.Context) error {
 		// Two, so that decisions need not wait for the entry before theirs.
 		t.dispatchLoop, t.dispatchLoop,
 		t.timerLoop, t.refillLoop, t.overflowLoop, t.rateLoop, t.agenda.dueLoop, t.agenda.expiryLoop, t.auditLoop,
+		t.selectionLoop,
 	} {
 		wg.Go(func() {
 			if err := loop(ctx); err != nil {

@@ -65,7 +65,7 @@ type relayScheduler interface {
 	AgentLoad(key job.Key) (scheduler.AgentLoad, bool)
 	AgentLoads() (map[job.Key]scheduler.AgentLoad, bool)
 	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
-	Foresee(namespace string, s *job.Spec) (scheduler.Outlook, error)
+	Foresee(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
 	KeyUses(namespace, prefix string, most int) (uses []scheduler.KeyUse, all int, err error)
 	Turns(queue job.Key, most int) (turns []scheduler.Turn, all int, err error)
 }

@@ -29,6 +29,6 @@ func (r *relay) Foresee(ctx context.Context, namespace string, s *job.Spec) (sch
 	return ask(ctx, r, methodForesee, q, r.foresee)
 }
 
-func (r *relay) foresee(_ context.Context, q foreseeQuestion) (scheduler.Outlook, error) {
-	return r.sched.Foresee(q.Namespace, &q.Spec)
+func (r *relay) foresee(ctx context.Context, q foreseeQuestion) (scheduler.Outlook, error) {
+	return r.sched.Foresee(ctx, q.Namespace, &q.Spec)
 }

@@ -1,0 +1,192 @@
+package scheduler
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/selector"
+)
+
+// Selectors are user input, and their cost multiplies with the number of agents and pools. So an
+// operation under the mutex evaluates only simple selectors, and only for inlineSteps. Everything
+// else, including the compilation of CEL, is left to selectionLoop, which works on snapshots
+// without the mutex. An agent joins or leaves such a pool a moment later.
+
+const (
+	// inlineSteps is the budget for selectors when a pool is created, an agent is enlisted or a
+	// heartbeat arrives.
+	inlineSteps = 2000
+	// sliceSteps is the work that selectionLoop does for one namespace before it turns to the next.
+	sliceSteps = 50_000
+)
+
+// selection is the state of a pool's membership.
+type selection struct {
+	members map[*agent]*post
+	// pending has the agents that wait for selectionLoop; allPending means all candidates.
+	pending    map[*agent]struct{}
+	allPending bool
+	// simple is set if the selector may be evaluated under the mutex.
+	simple bool
+	// compiled is set once the selector is parsed and the pool is indexed by its fact.
+	compiled bool
+	// queued is set while the pool waits for selectionLoop or is being evaluated by it.
+	queued bool
+	closed bool
+	// rejected is set in a pool for a single agent if selectionLoop found that it does not match.
+	rejected bool
+}
+
+// decide reports whether an agent belongs to a pool, if that can be decided within b.
+func (c *class) decide(a *agent, b *budget.Budget) (member, decided bool) {
+	switch {
+	case !c.offeredBy(a):
+		return false, true
+	case c.pool.requires == "":
+		return true, true
+	case !c.simple || c.queued || b.Err() != nil:
+		return false, false
+	}
+	member = c.fits.FitsWithin(a.known(), b)
+	return member, b.Err() == nil
+}
+
+// reconsider updates an agent's membership of a pool, now or by way of selectionLoop.
+func (t *term) reconsider(a *agent, c *class, b *budget.Budget) {
+	if member, decided := c.decide(a, b); decided {
+		t.setMember(a, c, member)
+		return
+	}
+	if !c.allPending {
+		if c.pending == nil {
+			c.pending = make(map[*agent]struct{})
+		}
+		c.pending[a] = struct{}{}
+	}
+	t.pools.enqueue(c)
+}
+
+// enqueue hands a pool to selectionLoop.
+func (p *pools) enqueue(c *class) {
+	if c.queued {
+		return
+	}
+	c.queued = true
+	namespace, _ := c.pool.queue.Split()
+	p.waiting[namespace] = append(p.waiting[namespace], c)
+	kick(p.kick)
+}
+
+// round is the work of selectionLoop for one pool: compiling its selector, or evaluating it for
+// some agents. Its results take effect together, so placement never chooses from part of a new pool.
+type round struct {
+	pool    *class
+	compile bool
+	fits    *selector.Selector
+	err     error
+
+	agents    []*agent
+	snapshots []selector.Agent
+	results   []bool
+}
+
+// selectionLoop runs one round per namespace at a time, in slices, so that expensive selectors
+// delay only the other selectors of their own namespace.
+func (t *term) selectionLoop(ctx context.Context) error {
+	rounds := make(map[string]*round)
+	for ctx.Err() == nil {
+		t.mu.Lock()
+		t.startRounds(rounds)
+		t.mu.Unlock()
+		if len(rounds) == 0 {
+			select {
+			case <-ctx.Done():
+			case <-t.pools.kick:
+			}
+		}
+		for namespace, r := range rounds {
+			if r.work(&t.pools.cache) {
+				delete(rounds, namespace)
+				t.mu.Lock()
+				t.finishRound(r)
+				t.mu.Unlock()
+			}
+		}
+	}
+	return nil
+}
+
+// startRounds starts a round for each namespace that has a waiting pool and no round.
+func (t *term) startRounds(rounds map[string]*round) {
+	p := &t.pools
+	for namespace, queue := range p.waiting {
+		for len(queue) > 0 && rounds[namespace] == nil {
+			if !queue[0].closed {
+				rounds[namespace] = p.newRound(queue[0])
+			}
+			queue[0], queue = nil, queue[1:]
+		}
+		if p.waiting[namespace] = queue; len(queue) == 0 {
+			delete(p.waiting, namespace)
+		}
+	}
+}
+
+func (p *pools) newRound(c *class) *round {
+	r := &round{pool: c, compile: !c.compiled, fits: c.fits}
+	candidates := c.pending
+	if c.allPending {
+		candidates = p.agents[c.fact]
+	}
+	c.pending, c.allPending = nil, false
+	for a := range candidates {
+		if a.class != nil && c.offeredBy(a) {
+			r.agents = append(r.agents, a)
+			r.snapshots = append(r.snapshots, selector.Agent{Agent: a.profile, Gauges: a.gauges})
+		}
+	}
+	return r
+}
+
+// work does one slice of a round, without the mutex, and reports whether the round is complete.
+func (r *round) work(cache *selector.Cache) bool {
+	if r.compile {
+		r.fits, r.err = cache.Parse(r.pool.pool.requires)
+		return true
+	}
+	// The selector's own limit ends each evaluation long before this budget does.
+	b := budget.Of(2 * sliceSteps)
+	for len(r.results) < len(r.agents) && b.Used() < sliceSteps {
+		r.results = append(r.results, r.fits.FitsWithin(r.snapshots[len(r.results)], b))
+	}
+	return len(r.results) == len(r.agents)
+}
+
+// finishRound applies the results of a round.
+func (t *term) finishRound(r *round) {
+	c := r.pool
+	if c.queued = false; c.closed {
+		return
+	}
+	if r.compile {
+		t.openPool(c, r.fits, r.err)
+		c.rejected = c.nobody
+	}
+	for i, a := range r.agents {
+		// An agent that was enlisted again in the meantime has a new profile, and is pending again.
+		if a.class != nil && a.profile == r.snapshots[i].Agent {
+			t.setMember(a, c, r.results[i])
+			c.rejected = !r.results[i]
+		}
+	}
+	t.wake(c)
+	if len(c.pending) > 0 {
+		t.pools.enqueue(c)
+	}
+	if c.pool.agent != "" && c.rejected {
+		for _, g := range slices.Clone(t.offers[*c.pool]) {
+			t.reseat(g)
+		}
+	}
+}
