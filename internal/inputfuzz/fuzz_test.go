@@ -1,0 +1,238 @@
+//go:build unix && !race
+
+package inputfuzz
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/workflow/workflowtest"
+)
+
+// checker measures operations and keeps statistics.
+type checker struct {
+	t *testing.T
+	// subject is the current input, for failure messages.
+	subject  string
+	outcomes map[string]int
+	worst    usage
+}
+
+// run fails the test if f exceeds the limits. f returns an error message, or "".
+func (c *checker) run(operation string, f func() string) (ok bool) {
+	c.t.Helper()
+	var message string
+	u := measure(func() { message = f() })
+	if u.exceeded() || strings.Contains(message, "internal error") {
+		c.t.Errorf("%s took %v and %d MB: %.200s\n%s", operation, u.cpu, u.memory>>20, message, c.subject)
+	}
+	c.worst = usage{max(c.worst.cpu, u.cpu), max(c.worst.memory, u.memory)}
+	switch {
+	case message == "":
+		c.outcomes[operation+": ok"]++
+	case strings.Contains(message, "limit"), strings.Contains(message, "takes too long"), strings.Contains(message, "too complex"):
+		c.outcomes[operation+": limit"]++
+	default:
+		c.outcomes[operation+": error"]++
+	}
+	return message == ""
+}
+
+func abbreviate(s string) string {
+	if len(s) <= 700 {
+		return s
+	}
+	return fmt.Sprintf("%s … (%d bytes) … %s", s[:500], len(s), s[len(s)-150:])
+}
+
+func (c *checker) workflow(source, input string) {
+	c.subject = abbreviate(source) + "\ninput: " + abbreviate(input)
+	var d *workflow.Definition
+	if !c.run("parse workflow", func() string {
+		var problems []workflow.Problem
+		if d, problems = workflow.Parse([]byte(source), workflow.Options{}); d == nil {
+			return problems[0].Message
+		}
+		return ""
+	}) {
+		return
+	}
+	c.run("plan", func() string {
+		d.Input(job.JSON(input))
+		d.Plan(c.t.Context(), job.JSON(input))
+		return ""
+	})
+	c.run("transition", func() string {
+		m := &workflowtest.Machine{}
+		id := m.Start(d, job.JSON(input))
+		if m.Run(id).Turn == 0 {
+			m.Steps(1)
+		}
+		if err := m.Run(id).Error; err != nil {
+			return err.Message
+		}
+		return ""
+	})
+}
+
+func (c *checker) key(text, payload string) {
+	c.run("key", func() string {
+		if _, fault := new(expression.Cache).Text(text, &expression.Vars{Payload: []byte(payload)}); fault != nil {
+			return fault.Detail
+		}
+		return ""
+	})
+}
+
+func (c *checker) schema(text, value string) {
+	c.subject = abbreviate(text) + "\nvalue: " + abbreviate(value)
+	first := func(faults []schema.Fault) string {
+		if len(faults) == 0 {
+			return ""
+		}
+		return faults[0].Detail
+	}
+	var s *schema.Schema
+	if c.run("compile schema", func() string {
+		var faults []schema.Fault
+		s, faults = schema.New([]byte(text))
+		return first(faults)
+	}) {
+		c.run("validate", func() string { return first(s.Check([]byte(value))) })
+	}
+}
+
+// selector evaluates a selector for 10,000 agents of the maximum size.
+func (c *checker) selector(text string) {
+	c.subject = text
+	a := &job.Agent{ID: "a"}
+	labels := make(map[string]string)
+	for i := range 1000 {
+		labels[fmt.Sprint("l", i%job.MaxLabels)] = strings.Repeat("1.", job.MaxLabelValue/2)
+		a.Capabilities = append(a.Capabilities, job.Capability{Type: fmt.Sprint("t", i), Version: "1"})
+		a.Queues = append(a.Queues[:min(i, 99)], fmt.Sprint("q", i))
+	}
+	a.Labels = job.LabelsOf(labels)
+	c.run("select", func() string {
+		s, err := selector.Parse(text)
+		if err == nil {
+			_, err = s.Select(c.t.Context(), slices.Repeat([]selector.Agent{{Agent: a}}, 10_000))
+		}
+		if err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+}
+
+func setStep(text string) string {
+	return "workflow: w\nsteps: [{set: " + strconv.Quote("${{ "+text+" }}") + "}]"
+}
+
+// generated checks one generated input of a kind.
+func (c *checker) generated(kind int, g generator) {
+	switch kind % 6 {
+	case 0, 1:
+		text, input := g.expression(), g.input()
+		c.workflow(setStep(text), input)
+		c.key("string(dyn("+strings.ReplaceAll(text, "input", "payload")+"))", input)
+	case 2, 3:
+		c.schema(g.schema(), g.value(job.MaxPayload-1000))
+	case 4:
+		c.workflow(g.definition(), g.input())
+	default:
+		c.selector(g.expand(selectorRules, "‹selector›", 2+g.IntN(3)))
+	}
+}
+
+func TestGeneratedInputsStayWithinLimits(t *testing.T) {
+	c := &checker{outcomes: make(map[string]int)}
+	seeds := testenv.Size(24, 1500)
+	for seed := range seeds {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			c.t = t
+			c.generated(seed, generator{rand.New(rand.NewPCG(uint64(seed), 0))}) //nolint:gosec // reproducible on purpose
+		})
+	}
+	t.Logf("worst: %v of CPU time, %d MB", c.worst.cpu, c.worst.memory>>20)
+	for _, outcome := range slices.Sorted(maps.Keys(c.outcomes)) {
+		t.Logf("%s: %d", outcome, c.outcomes[outcome])
+	}
+	if ran := c.outcomes["parse workflow: ok"] + c.outcomes["compile schema: ok"]; ran > 100 {
+		for _, outcome := range []string{"transition: ok", "transition: limit", "validate: ok", "validate: limit", "parse workflow: limit", "select: ok"} {
+			if c.outcomes[outcome] == 0 {
+				t.Errorf("the grammars never produced the outcome %q", outcome)
+			}
+		}
+	}
+}
+
+// TestKnownAttacksStayWithinLimits has one input for each amplification that was once possible.
+func TestKnownAttacksStayWithinLimits(t *testing.T) {
+	aliases := "[&v0 " + strings.Repeat("x", 20_000)
+	for i := range 5 {
+		aliases += fmt.Sprintf(", &v%d [%s]", i+1, strings.Repeat(fmt.Sprintf("*v%d,", i), 10))
+	}
+	definitions := map[string]string{
+		"shared sublists":     setStep("[1]" + strings.Repeat(".map(a,[a,a,a,a])", 20) + ".all(a,a==a)"),
+		"exponential type":    setStep("[1]" + strings.Repeat(".map(a,{a:a})", 28)),
+		"folded class":        setStep("'a'.matches('(?i)" + strings.Repeat(`[B-\\x{1e942}]`, 1000) + "')"),
+		"aliased scalar":      "workflow: w\nsteps: [{set: " + aliases + "]}]",
+		"repeated defaults":   "workflow: w\nsteps: [" + fill("{job: j}", ",", 40_000) + "]\ndefaults: {metadata: {a: " + strings.Repeat("x", 400_000) + "}}",
+		"long path":           "workflow: w\nsteps: [{set: {? " + strings.Repeat("k", 200_000) + " : [" + fill("1", ",", 100_000) + "]}}]",
+		"errors in one line":  `{"workflow": "w", "steps": [{"set": "` + fill("${{x}}", "", 400_000) + `"}]}`,
+		"mapping tagged bool": "workflow: w\nsteps: [{workflow: w, wait: !!bool {" + fill("a", ",", 40_000) + "}}]",
+	}
+	schemas := map[string][2]string{
+		"errors for every item": {`{"items": {"required": [` + fill(`"n§"`, ",", 50_000) + `]}}`, "[" + fill("{}", ",", 100_000) + "]"},
+		"long name in pointers": {`{"additionalProperties": {"items": false}}`, `{"` + strings.Repeat("k", 500_000) + `": [` + fill("1", ",", 20_000) + "]}"},
+		"payload is a pattern":  {`{"format": "regex"}`, `"` + fill("a{999}", "", 18_000) + `"`},
+		"large numbers":         {`{"items": {"multipleOf": 1e-999}}`, "[" + fill("1e999", ",", 200_000) + "]"},
+	}
+	c := &checker{outcomes: make(map[string]int)}
+	for name, source := range definitions {
+		t.Run(name, func(t *testing.T) {
+			c.t = t
+			c.workflow(source, "{}")
+		})
+	}
+	for name, x := range schemas {
+		t.Run(name, func(t *testing.T) {
+			c.t = t
+			c.schema(x[0], x[1])
+		})
+	}
+}
+
+// choices is a random source in which each byte of a fuzzer's input determines one choice.
+type choices struct {
+	data []byte
+	next uint64
+}
+
+func (c *choices) Uint64() uint64 {
+	c.next++
+	if c.next > uint64(len(c.data)) {
+		return rand.NewPCG(c.next, 0).Uint64()
+	}
+	return rand.NewPCG(c.next, uint64(c.data[c.next-1])).Uint64()
+}
+
+func FuzzGrammar(f *testing.F) {
+	f.Add(uint8(0), []byte("choices"))
+	f.Fuzz(func(t *testing.T, kind uint8, data []byte) {
+		c := &checker{t: t, outcomes: make(map[string]int)}
+		c.generated(int(kind), generator{rand.New(&choices{data: data})}) //nolint:gosec // reproducible on purpose
+	})
+}

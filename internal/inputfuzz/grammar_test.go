@@ -1,0 +1,218 @@
+//go:build unix && !race
+
+package inputfuzz
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+// generator produces inputs that are mostly valid and favor constructs that multiply work.
+type generator struct{ *rand.Rand }
+
+func (g generator) pick(options ...string) string { return options[g.IntN(len(options))] }
+
+// size returns a number up to limit. Small numbers and the limit itself are the most likely.
+func (g generator) size(limit int) int {
+	if g.IntN(4) == 0 {
+		return max(limit, 1)
+	}
+	return max(limit>>g.IntN(12), 1)
+}
+
+// fill repeats an item, with § replaced by its index, up to about the given number of bytes.
+func fill(item, separator string, bytes int) string {
+	var b strings.Builder
+	for i := 0; i == 0 || b.Len()+len(item)+8 < bytes; i++ {
+		if i > 0 {
+			b.WriteString(separator)
+		}
+		b.WriteString(strings.ReplaceAll(item, "§", strconv.Itoa(i)))
+	}
+	return b.String()
+}
+
+// A grammar has the productions of each nonterminal, which is written as ‹name›. The first
+// production must not be recursive.
+type grammar map[string][]string
+
+func (g generator) expand(rules grammar, text string, depth int) string {
+	var b strings.Builder
+	for {
+		before, rest, found := strings.Cut(text, "‹")
+		if b.WriteString(before); !found {
+			return b.String()
+		}
+		var name string
+		name, text, _ = strings.Cut(rest, "›")
+		switch symbol, count, repeated := strings.Cut(name, "*"); {
+		case repeated: // ‹name*n› repeats one expansion up to n times
+			n, _ := strconv.Atoi(count)
+			one := g.expand(rules, "‹"+symbol+"›", min(depth, 2))
+			b.WriteString(fill(one, "", min(g.size(n)*len(one)+8, 60_000)))
+		case depth <= 0:
+			b.WriteString(g.expand(rules, rules[name][0], 0))
+		default:
+			b.WriteString(g.expand(rules, g.pick(rules[name]...), depth-1))
+		}
+	}
+}
+
+var patternRules = grammar{
+	"pattern": {"a", "‹pattern›‹pattern›", "(‹pattern›|‹pattern›)*", "(?:‹pattern›){‹count›}", "(‹pattern›){0,‹count›}b", "(?i)‹atom*500›", "^‹atom›{‹count›}$", "‹atom*2000›"},
+	"atom":    {"a?", ".", `\\pL`, `[B-\\x{1e942}]`, `[^\\pN\\pL]`, "(a*)"},
+	"count":   {"2", "30", "1000"},
+}
+
+var expressionRules = with(patternRules, grammar{
+	"any": {"‹int›", "‹list›", "‹list›", "‹map›", "‹string›", "‹bool›", "input.x"},
+	"list": {
+		"[1, 2]", "range(‹int›)", "[input.x]", "[‹any›, ‹any›]", "[‹any›]‹grow*25›", "[‹any›]‹grow*12›‹grow*12›", "(‹list› + ‹list›)", "‹list›.map(a, ‹any›)",
+		"‹list›.filter(a, ‹bool›)", "‹map›.map(a, a)", "‹list›.‹listMethod›", "‹string›.split(‹string›)", "‹map›.keys()", "dyn(input.x)", "[]",
+	},
+	"grow": {
+		".map(a, [a, a, a, a, a, a, a, a])", ".map(a, {'x': a, 'y': a})", ".map(a, {a: a})", ".map(a, a + a)", ".map(a, json([a, a]))", ".map(a, [[[[a]]]])",
+		".map(a, type(a))", ".chunks(1)", ".map(a, [a] + [a])", ".map(a, a + [1] + [2] + [3])", ".map(a, a.replace('', a))", ".map(a, [a, a].join(a))",
+	},
+	"listMethod": {"flatten()", "unique()", "sort()", "chunks(1)"},
+	"map":        {"{'k': 1}", "{‹string›: ‹any›}", "‹map›.merge(‹map›)", "dyn(input.x)", "dyn(parse(json(‹any›)))", "{}"},
+	"string":     {"'a'", "''", "input.s", "(‹string› + ‹string›)", "json(‹any›)", "‹list›.join(‹string›)", "‹string›.replace(‹string›, ‹string›)", "‹string›.upper()", "string(bytes(‹string›))"},
+	"int":        {"300", "100000", "20000", "size(‹list›)", "size(‹string›)", "int(‹string›)", "dyn(‹list›.sum())", "timestamp(0).getHours(‹string›)"},
+	"bool": {
+		"true", "‹list›.all(a, a == a)", "‹list›.all(a, ‹bool›)", "range(100000).all(i, ‹bool› || true)", "‹list›.exists(a, a in ‹list›)", "(dyn(‹any›) == ‹any›)", "(‹bool› || ‹bool›)",
+		"‹string›.contains(‹string›)", "‹string›.matches('‹pattern›')", "(‹string› < ‹string›)", "(dyn(‹any›) in ‹map›)", "(dyn(‹map›[‹string›]) == 1)", "(1 / 0 == 1‹term*500›)",
+		"[].all(a, [].all(b, [].all(c, a == {b: b} && b == {c: c} && ‹bool›)))", "(timestamp(‹string›) > timestamp(0))",
+	},
+	"term": {" || 1 / 0 == 1", " || input.x < input.s", " || size(input.s) == 0", " || (((((((((((((((((((((((((false)))))))))))))))))))))))))"},
+})
+
+var selectorRules = grammar{
+	"selector": {"env=prod", "(‹bool›)", "(‹bool›)", "‹short*300›id"},
+	"short":    {"type!=*a*b|*c*d,", "l1>1.1,", "queue!=x,", "t1@>0,", "a.b!=c,"},
+	"bool": {
+		"id == 'x'", "‹range›.all(a, ‹bool›)", "‹range›.exists_one(a, a in ‹range›)", "‹bool› || ‹bool›", "!(‹bool›)", "‹string›.atLeast(‹string›)", "‹string›.contains(‹string›)",
+		"labels == labels‹term*100›", "timestamp(0).getHours(‹string›) == 0", "[[1]]‹grow*12›.all(a, a == a)",
+	},
+	"term":   {" && labels == labels", " && labels.l1.atLeast(labels.l2)", " && capabilities == capabilities"},
+	"grow":   {".map(a,[a,a,a,a,a,a,a,a])"},
+	"range":  {"labels", "queues", "capabilities", "['a', 'b']"},
+	"string": {"labels.l1", "‹string› + ‹string›", "'Europe/Berlin'"},
+}
+
+var schemaRules = with(patternRules, grammar{
+	"root":   {`{"$defs": {"a": ‹schema›, "b": {"allOf": [‹refA*60›true]}}, "allOf": [‹schema›, ‹schema›]}`},
+	"refA":   {`{"$ref": "#/$defs/a"},`},
+	"schema": {`{"type": "integer"}`, "{‹keyword›}", "{‹keyword›}", "{‹keyword›}", "{‹keyword›, ‹keyword›}", "false", "true"},
+	"keyword": {
+		`"minimum": 5`, `"‹combine›": [‹item*900›‹schema›]`, `"‹combine›": [‹schema›, ‹schema›]`, `"‹apply›": ‹schema›`, `"‹apply›": ‹schema›`, `"‹apply›": {"$ref": "#"}`,
+		`"$ref": "#/$defs/b"`, `"properties": {‹property*1500›"a": ‹schema›}`, `"properties": {"‹letter*30000›": ‹schema›}`, `"patternProperties": {"‹pattern›": ‹schema›}`,
+		`"pattern": "‹pattern›"`, `"required": [‹name*6000›"a"]`, `"dependentRequired": {"a": [‹name*6000›"b"]}`, `"enum": [‹value*3000›0]`, `"uniqueItems": true`,
+		`"multipleOf": 1e-999`, `"format": "‹format›"`, `"maxLength": 1`, `"type": ["string", "null"]`, `"if": ‹schema›, "then": ‹schema›, "else": ‹schema›`,
+		`"$schema": "http://json-schema.org/draft-07/schema#", "$id": "x", "enum": [‹value*3000›0]`,
+	},
+	"combine":  {"allOf", "anyOf", "oneOf", "prefixItems"},
+	"apply":    {"items", "additionalProperties", "contains", "not", "propertyNames", "unevaluatedItems", "unevaluatedProperties"},
+	"item":     {"‹schema›,", `{"$id": "i§"},`, `{"$anchor": "a§"},`, `{"$ref": "#/allOf/0"},`},
+	"property": {`"k§": ‹schema›,`},
+	"letter":   {"k"},
+	"name":     {`"n§",`},
+	"value":    {"§,", `"v§",`, "[1e999, §],", "§1e999,"},
+	"format":   {"regex", "uri", "email", "hostname", "date-time", "uri-template"},
+})
+
+func with(base, rules grammar) grammar {
+	for name, productions := range base {
+		rules[name] = productions
+	}
+	return rules
+}
+
+func (g generator) expression() string {
+	return g.expand(expressionRules, "‹"+g.pick("any", "bool")+"›", 2+g.IntN(4))
+}
+func (g generator) schema() string { return g.expand(schemaRules, "‹root›", 2+g.IntN(7)) }
+
+// value returns JSON of up to about the given size.
+func (g generator) value(limit int) string {
+	n := g.size(limit)
+	item := g.pick("1", "§", "§.5", "§1e999", `"s§"`, "{}", "[]", `{"a":§}`, "[[],[§]]", "null")
+	var v string
+	switch g.IntN(5) {
+	case 0:
+		v = `"` + fill(g.pick("a", "ab", `\\pL`, "<é", "a{999}"), "", n) + `"`
+	case 1:
+		v = "{" + fill(`"k§":`+item, ",", n) + "}"
+	case 2:
+		v = `{"` + strings.Repeat("k", n/2) + `":[` + fill(item, ",", n/2) + "]}"
+	default:
+		v = "[" + fill(item, ",", n) + "]"
+	}
+	depth := []int{0, 0, 1, 55}[g.IntN(4)]
+	if g.IntN(2) == 0 {
+		return strings.Repeat("[", depth) + v + strings.Repeat("]", depth)
+	}
+	return strings.Repeat(`{"a":`, depth) + v + strings.Repeat("}", depth)
+}
+
+// input returns the input of a run, or the payload of a job.
+func (g generator) input() string {
+	n := g.size(job.MaxPayload / 2)
+	return fmt.Sprintf(`{"s":"%s","x":%s}`, fill(g.pick("a", "a,", "<é"), "", n), g.value(job.MaxPayload-n-1000))
+}
+
+// yamlValue returns a YAML value in flow style that may use aliases and merge keys.
+func (g generator) yamlValue(limit int) string {
+	n := g.size(limit)
+	switch g.IntN(7) {
+	case 0, 1:
+		text := "[&v0 " + g.pick("{a: 1}", "x", strings.Repeat("x", 20_000), `"${{ input.s }}"`, strconv.Quote("${{ "+g.expression()+" }}"))
+		use, width := g.pick("[%s]", "{<<: [%s]}"), 2+g.IntN(9)
+		for i := range 1 + g.IntN(8) {
+			text += fmt.Sprintf(", &v%d "+use, i+1, strings.Repeat(fmt.Sprintf("*v%d,", i), width))
+		}
+		return text + "]"
+	case 2:
+		return strings.Repeat(g.pick("[", "{a: ", "[? "), min(n/4, 20_000)) + strings.Repeat("]", min(n/4, 20_000))
+	case 3:
+		return g.pick("", "!!bool ") + "{" + fill(g.pick("a", "k§", "k§: 1", "? ", "<<: {}"), ",", n) + "}"
+	case 4:
+		return `"` + fill(g.pick("${{ input.s }}", "${{§+1}}", "${{ x§ }}", "${{}}", "${{ input.x.a.b§ }}", "<é"), "", n) + `"`
+	case 5:
+		return "{? " + strings.Repeat("k", n/2) + " : [" + fill(g.pick("1", `"${{1}}"`), ",", n/2) + "]}"
+	}
+	return "[" + fill(g.pick("1", "a: b", "[]", "&a§ x", "0x§", "x #c\n"), ",", n) + "]"
+}
+
+// definition returns a workflow definition that repeats one step many times.
+func (g generator) definition() string {
+	quoted := func(expression string) string { return strconv.Quote("${{ " + expression + " }}") }
+	small := job.MaxDefinition / 4
+	shared, step := "1", ""
+	switch g.IntN(9) {
+	case 0:
+		shared, step = g.yamlValue(job.MaxDefinition-1000), g.pick("set: *x", "job: j, with: *x", "workflow: w, wait: *x", "call: c, with: *x")
+	case 1:
+		shared, step = quoted(g.expression()), g.pick("set: *x", "if: *x, log: l", "job: j, foreach: *x", "call: c, with: *x, needs: []", "set: [*x, *x, *x], needs: [], on_error: continue")
+	case 2:
+		step = "set: " + quoted("[§, "+g.expression()+"]")
+	case 3:
+		shared, step = g.schema(), "job: j, returns: {a: *x"+g.pick("", ", b§: {}")+"}"
+	case 4:
+		shared, step = strconv.Quote(g.expand(selectorRules, "‹selector›", 3)), "job: j, "+g.pick("agents", "requires")+": *x"
+	case 5:
+		long := strings.Repeat("s", g.size(55))
+		step = "id: " + long + "§, " + g.pick("needs: [t"+long+"§], job: j", "set: "+quoted("steps.t"+long+"§.output"), "needs: [first], set: "+quoted("steps.first.output"))
+	case 6:
+		return "workflow: w\nsteps: [" + fill("{job: j}", ",", g.size(40_000)) + "]\ndefaults: {metadata: " + g.yamlValue(small) + "}"
+	case 7:
+		return "workflow: w\nsteps: [{log: l}]\ninput: {" + fill("f§: {"+g.pick("default: §", "type: integer, default: x", "pattern: 'a{900}§'", "")+"}", ",", g.size(small)) + "}"
+	default:
+		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + fill(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.size(job.MaxDefinition))
+	}
+	room := max(job.MaxDefinition-len(shared)-200, 1)
+	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + fill("{"+step+"}", ",", g.size(min(room, 4990*(len(step)+3)))) + "]"
+}

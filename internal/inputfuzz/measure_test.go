@@ -1,0 +1,75 @@
+//go:build unix && !race
+
+package inputfuzz
+
+import (
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"syscall"
+	"time"
+)
+
+const (
+	maxCPU    = time.Second
+	maxMemory = 64 << 20
+)
+
+// usage is what one operation took.
+type usage struct {
+	cpu time.Duration
+	// memory is the total allocation or, if that exceeds maxMemory, the peak of the live heap.
+	memory uint64
+}
+
+func (u usage) exceeded() bool { return u.cpu > maxCPU || u.memory > maxMemory }
+
+// measure runs f, several times if necessary: the smallest result counts, since a busy machine can
+// only make it larger.
+func measure(f func()) usage {
+	best := usage{cpu: time.Hour, memory: 1 << 62}
+	for try := 0; try < 3 && best.exceeded(); try++ {
+		cpu, allocated := cpuTime(), metric("/gc/heap/allocs:bytes")
+		f()
+		best.cpu = min(best.cpu, cpuTime()-cpu)
+		if best.memory = min(best.memory, metric("/gc/heap/allocs:bytes")-allocated); best.memory > maxMemory {
+			best.memory = min(best.memory, peakHeap(f))
+		}
+	}
+	return best
+}
+
+func cpuTime() time.Duration {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		panic(err)
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+func metric(name string) uint64 {
+	sample := []metrics.Sample{{Name: name}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}
+
+// peakHeap returns by how much the live heap grows while f runs. The collector measures it whenever
+// the heap has grown by a quarter.
+func peakHeap(f func()) uint64 {
+	const live = "/gc/heap/live:bytes"
+	defer debug.SetGCPercent(debug.SetGCPercent(25))
+	runtime.GC()
+	before, done := metric(live), make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+	for peak := before; ; {
+		select {
+		case <-done:
+			return max(peak, metric(live)) - before
+		case <-time.After(time.Millisecond):
+			peak = max(peak, metric(live))
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package layering
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// TestOneInterpreterPerLanguage checks that user input is interpreted only by the packages that
+// enforce its limits.
+func TestOneInterpreterPerLanguage(t *testing.T) {
+	entryPoints := map[string]*regexp.Regexp{
+		"internal/expression": regexp.MustCompile(`cel\.New(Custom)?Env\(|cel-go/(parser|checker|interpreter)"`),
+		"internal/schema":     regexp.MustCompile(`jsonschema\.NewCompiler\(`),
+		"internal/yamldoc":    regexp.MustCompile(`yaml\.(NewDecoder|Unmarshal)\(`),
+	}
+	used := make(map[string]bool)
+	for _, p := range listPackages(t) {
+		for _, file := range p.GoFiles {
+			text, err := os.ReadFile(filepath.Join(p.Dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for owner, re := range entryPoints {
+				if call := re.Find(text); call != nil && p.rel() != owner {
+					t.Errorf("%s/%s contains %s; use %s, which enforces the limits", p.rel(), file, call, owner)
+				} else if call != nil {
+					used[owner] = true
+				}
+			}
+		}
+	}
+	if len(used) != len(entryPoints) {
+		t.Errorf("only the patterns of %v match their own package", used)
+	}
+}
