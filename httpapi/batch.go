@@ -152,6 +152,10 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 	var wrong []job.FieldError
 	var first error
 	for i := range raw {
+		// Each job may evaluate a schema and expressions.
+		if err := r.Context().Err(); err != nil {
+			return nil, err
+		}
 		p := path{"", strconv.Itoa(i)}
 		if !body.atomic {
 			// Each job is answered for on its own: what is wrong with it stands at

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -131,7 +132,7 @@ func (a *API) createBatch(w *response, r *http.Request, q *query) error {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	c, err := a.decodeBatch(w, b.Bytes(), job.At(time.Now()))
+	c, err := a.decodeBatch(r.Context(), w, b.Bytes(), job.At(time.Now()))
 	if err != nil && (c == nil || !a.knew(w, r, 0, "")) {
 		return err
 	}
@@ -158,7 +159,7 @@ func (a *API) createBatch(w *response, r *http.Request, q *query) error {
 
 // decodeBatch reads what a user says of a batch. What it returns shares no memory with raw.
 // When all that is wrong is that a job comes too late, it returns the command and an error.
-func (a *API) decodeBatch(w *response, raw []byte, now job.Time) (*command.CreateBatch, error) {
+func (a *API) decodeBatch(ctx context.Context, w *response, raw []byte, now job.Time) (*command.CreateBatch, error) {
 	var d decoder
 	c := &command.CreateBatch{}
 	var inner, late error
@@ -177,7 +178,7 @@ func (a *API) decodeBatch(w *response, raw []byte, now job.Time) (*command.Creat
 		case "open":
 			c.Open = d.boolean(p, value)
 		case "jobs":
-			c.Jobs, late, err = a.decodeJobs(w, &d, p, value, now)
+			c.Jobs, late, err = a.decodeJobs(ctx, w, &d, p, value, now)
 		case "on_success":
 			s.OnSuccess, err = a.decodeCallback(w, p, value)
 		case "on_failure":
@@ -215,8 +216,13 @@ func (a *API) decodeCallback(w *response, p path, raw []byte) (*job.Template, er
 
 // decodeJobs reads the jobs of a batch. late says what is wrong with those that are good but
 // for the time.
-func (a *API) decodeJobs(w *response, d *decoder, p path, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
+func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
 	d.list(p, raw, "jobs", job.MaxBatch, func(p path, raw []byte) {
+		// Each job may evaluate a schema and expressions.
+		if ctx.Err() != nil {
+			err = ctx.Err()
+			return
+		}
 		var c *command.Submit
 		s, wrong := decodeSubmission(p, raw)
 		if wrong == nil && s.spec.Batch != 0 {
