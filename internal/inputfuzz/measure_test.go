@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"syscall"
+	"testing"
 	"time"
 )
 
@@ -71,5 +72,24 @@ func peakHeap(f func()) uint64 {
 		case <-time.After(time.Millisecond):
 			peak = max(peak, metric(live))
 		}
+	}
+}
+
+func TestMeasureCountsLiveMemoryButNotGarbage(t *testing.T) {
+	allocate := func(keep int) func() {
+		return func() {
+			kept := make([][]byte, keep)
+			for i := range 100 {
+				kept[i%keep] = make([]byte, 1<<20)
+			}
+			runtime.GC()
+			runtime.KeepAlive(kept)
+		}
+	}
+	if u := measure(allocate(100)); !u.exceeded() {
+		t.Errorf("100 MB of live memory was measured as %d MB", u.memory>>20)
+	}
+	if u := measure(allocate(2)); u.exceeded() {
+		t.Errorf("2 MB of live memory was measured as %d MB in %v", u.memory>>20, u.cpu)
 	}
 }
