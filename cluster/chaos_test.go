@@ -87,7 +87,14 @@ func chaos(t *testing.T, seed uint64) {
 		return true
 	}
 	refills := 0
-	for range testenv.Size(30, 60) {
+	// The share of time without a quorum varies, so continue until enough jobs were acknowledged.
+	const minAcked, maxFaults = 500, 300
+	enough := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(acked) >= minAcked
+	}
+	for faults := 0; faults < testenv.Size(30, 60) || !enough() && faults < maxFaults; faults++ {
 		i := r.IntN(3)
 		n := c.node(i)
 		switch what := r.IntN(7); {
@@ -132,7 +139,7 @@ func chaos(t *testing.T, seed uint64) {
 			seen[payload] = id
 		}
 	}
-	if len(acked) < 500 {
+	if !enough() {
 		t.Errorf("%d jobs, %d databases taken away: that proves little", len(acked), refills)
 	}
 	t.Logf("%d jobs acknowledged, %d databases taken away", len(acked), refills)

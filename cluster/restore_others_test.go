@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -28,6 +29,12 @@ func TestRestoreWithoutRoom(t *testing.T) {
 						return 20 << 20, nil
 					}
 					return fsm.FreeRoom(folder)
+				}
+				cfg.DiskLevel = func() disk.Level {
+					if int(full.Load()) == i+1 {
+						return disk.Low
+					}
+					return disk.OK
 				}
 			})
 			path, before, after := backedUp(t, c)
