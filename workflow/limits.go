@@ -13,7 +13,7 @@ import (
 // Work limits, in the steps of package budget. docs/input-limits.md describes them for users.
 const (
 	// maxParseSteps limits reading and compiling one definition.
-	maxParseSteps = 4_000_000
+	maxParseSteps = 5_000_000
 	// maxValueSteps limits all expressions of one condition or template together.
 	maxValueSteps = 500_000
 	// maxTriggerSteps limits the condition of a trigger, which runs for every event of its type.

@@ -33,6 +33,8 @@ const (
 const (
 	expressionCost = 150
 	nodeCost       = 60
+	// comparisonCost is added for <, <=, > and >=, which have many overloads to check.
+	comparisonCost = 80
 )
 
 // maxTypeDepth limits how deep the declared type of a variable is nested. Deeper parts are dyn.
@@ -193,11 +195,18 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 		return nil, err
 	}
 	t := &Tree{AST: parsed, source: source, lastID: ast.MaxID(parsed)}
-	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(ast.Expr) { t.Nodes++ }))
+	cost := 0
+	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		t.Nodes++
+		cost += nodeCost
+		if x.Kind() == ast.CallKind && strings.ContainsAny(x.AsCall().FunctionName(), "<>") {
+			cost += comparisonCost
+		}
+	}))
 	if t.Nodes > MaxNodes {
 		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", t.Nodes, MaxNodes)}
 	}
-	if !b.Spend(t.Nodes * nodeCost) {
+	if !b.Spend(cost) {
 		return nil, &Error{Message: exhausted}
 	}
 	var err *Error

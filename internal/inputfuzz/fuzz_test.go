@@ -200,6 +200,12 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"payload is a pattern":  {`{"format": "regex"}`, `"` + fill("a{999}", "", 18_000) + `"`},
 		"large numbers":         {`{"items": {"multipleOf": 1e-999}}`, "[" + fill("1e999", ",", 200_000) + "]"},
 	}
+	if testenv.Long() { // these use most of their budget
+		comparisons := `{set: "${{ input.x.all(a, [` + strings.Repeat("a<a,", 1000) + `§] == []) }}"}`
+		definitions["untyped comparisons"] = "workflow: w\nsteps: [" + fill(comparisons, ",", 80_000) + "]"
+		schemas["bounds of every item"] = [2]string{`{"items": {"minimum": 5}}`, "[" + fill("1", ",", 1_000_000) + "]"}
+		schemas["subschemas for every item"] = [2]string{`{"items": {"allOf": [` + fill(`{"minProperties": 0}`, ",", 200) + `]}}`, "[" + fill(`{"a":1}`, ",", 1_000_000) + "]"}
+	}
 	c := &checker{outcomes: make(map[string]int)}
 	for name, source := range definitions {
 		t.Run(name, func(t *testing.T) {

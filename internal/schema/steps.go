@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -19,7 +20,8 @@ import (
 
 // The validator has no limits of its own. So every compiled subschema is replaced by an empty one
 // with an extension, a part, that spends the cost of the original before it applies it. The part
-// also implements the keywords whose cost the library does not bound: const, enum and uniqueItems.
+// also implements the keywords whose cost the library does not bound: const, enum and uniqueItems,
+// and the common ones that it checks slowly: type and the bounds of numbers.
 
 const (
 	// maxNesting limits the subschemas that are being applied at the same time.
@@ -39,9 +41,8 @@ type part struct {
 	types  []string
 	format *jsonschema.Format
 	// names is the number of property names that rest lists as required or as dependencies.
-	names int
-	// number is the cost of the numbers that rest compares a number with.
-	number int
+	names  int
+	bounds []numberBound
 	unique bool
 	// words and others are the values that there may be; nil for all.
 	words  map[string]bool
@@ -96,11 +97,13 @@ func (s *Schema) newPart(x jsonschema.Schema) *part {
 		names, _ := names.([]string)
 		p.names += nameCost(names) + nameCost([]string{name})
 	}
-	for _, n := range []*big.Rat{x.Minimum, x.Maximum, x.ExclusiveMinimum, x.ExclusiveMaximum, x.MultipleOf} {
-		if n != nil {
-			p.number += 1 + (n.Num().BitLen()+n.Denom().BitLen())/16
-		}
-	}
+	p.bounds = slices.DeleteFunc([]numberBound{
+		{x.Minimum, -1, false, &kind.Minimum{Want: x.Minimum}},
+		{x.Maximum, 1, false, &kind.Maximum{Want: x.Maximum}},
+		{x.ExclusiveMinimum, -1, true, &kind.ExclusiveMinimum{Want: x.ExclusiveMinimum}},
+		{x.ExclusiveMaximum, 1, true, &kind.ExclusiveMaximum{Want: x.ExclusiveMaximum}},
+	}, func(b numberBound) bool { return b.limit == nil })
+	x.Minimum, x.Maximum, x.ExclusiveMinimum, x.ExclusiveMaximum = nil, nil, nil, nil
 	var values []any
 	if x.Enum != nil {
 		p.chosen, values = true, x.Enum.Values
@@ -193,6 +196,9 @@ func (p *part) Validate(ctx *jsonschema.ValidatorContext, v any) {
 			p.report(ctx, k)
 		}
 	}
+	if n, ok := v.(json.Number); ok && len(p.bounds) > 0 {
+		p.checkBounds(ctx, n)
+	}
 	if p.rest == nil {
 		return
 	}
@@ -228,6 +234,39 @@ func (p *part) report(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) 
 	p.owner.errors++
 	ctx.AddError(k)
 }
+
+// numberBound is a minimum or maximum.
+type numberBound struct {
+	limit *big.Rat
+	// outside is the result of comparing a number with limit if the number violates the bound.
+	outside   int
+	exclusive bool
+	kind      jsonschema.ErrorKind
+}
+
+func (p *part) checkBounds(ctx *jsonschema.ValidatorContext, n json.Number) {
+	var exact *big.Rat
+	whole, err := n.Int64()
+	for _, b := range p.bounds {
+		var order int
+		if err == nil && b.limit.IsInt() && b.limit.Num().IsInt64() {
+			p.owner.spend(1)
+			order = cmp.Compare(whole, b.limit.Num().Int64())
+		} else {
+			if exact == nil {
+				p.owner.spend(numberCost(n))
+				exact, _ = new(big.Rat).SetString(string(n)) // decode has checked it
+			}
+			p.owner.spend(2 + ratCost(b.limit) + ratCost(exact))
+			order = exact.Cmp(b.limit)
+		}
+		if order == b.outside || order == 0 && b.exclusive {
+			p.report(ctx, b.kind)
+		}
+	}
+}
+
+func ratCost(r *big.Rat) int { return (r.Num().BitLen() + r.Denom().BitLen()) / 64 }
 
 // checkValue checks type, const, enum and format.
 func (p *part) checkValue(v any) jsonschema.ErrorKind {
@@ -301,11 +340,11 @@ func length(v any) int {
 
 // cost returns the cost of applying rest to v, without that of its subschemas.
 func (p *part) cost(v any) int {
-	x, steps := p.rest, 2
+	x, steps := p.rest, 3
 	switch v := v.(type) {
 	case json.Number:
-		if p.number > 0 {
-			steps += (p.number + 1) * numberCost(v) / 8
+		if x.MultipleOf != nil {
+			steps += 2*numberCost(v) + 8*ratCost(x.MultipleOf)
 		}
 	case string:
 		steps += len(v) / 32 // the library copies it
@@ -322,7 +361,7 @@ func (p *part) cost(v any) int {
 				steps += 4 + min(len(key), 3*p.properties.longest)/3
 			}
 		}
-		steps += p.names + len(v) + size/256
+		steps += 2 + p.names + 2*len(v) + size/256
 		for re := range x.PatternProperties {
 			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
 		}
