@@ -79,11 +79,12 @@ func (h *Hub) refuse(w http.ResponseWriter, status int, code, detail string) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(struct {
+		Type   string `json:"type"`
 		Title  string `json:"title"`
 		Status int    `json:"status"`
 		Code   string `json:"code"`
 		Detail string `json:"detail"`
-	}{http.StatusText(status), status, code, detail})
+	}{"urn:orrery:problem:" + code, http.StatusText(status), status, code, detail})
 }
 
 // offers reports whether the request offers a subprotocol that we speak.

@@ -131,6 +131,13 @@ func newestVersions(agents []*job.Agent) map[string]string {
 // showAgentAmong shows an agent beside the newest version of each type.
 func (a *API) showAgentAmong(agent *job.Agent, newest map[string]string) AgentInfo {
 	info := AgentInfo{Agent: *agent, State: agent.State()}
+	// The API never returns null for a list.
+	if info.Capabilities == nil {
+		info.Capabilities = []job.Capability{}
+	}
+	if info.Queues == nil {
+		info.Queues = []string{}
+	}
 	for _, c := range agent.Capabilities {
 		if n := newest[c.Type]; n != "" && selector.CompareVersions(c.Version, n) < 0 {
 			info.Behind = append(info.Behind, Behind{c.Type, c.Version, n})

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -212,6 +213,13 @@ func (b *testBundle) propose(commands ...command.Command) []command.Result {
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
 		items[i].Command = c
+		// Real proposers always set these timestamps, and the API documents them as required.
+		switch c := c.(type) {
+		case *command.SetAgent:
+			c.Agent.ConnectedAt = cmp.Or(c.Agent.ConnectedAt, job.At(time.Now()))
+		case *command.SetSchedule:
+			c.Anchor = cmp.Or(c.Anchor, job.At(time.Now()))
+		}
 	}
 	results, err := b.node.Propose(b.t.Context(), items...)
 	if err != nil {

@@ -68,7 +68,7 @@ func (a *API) nodeRoutes() []route {
 		{
 			method: http.MethodGet, path: "/openapi.json", id: "openapi", tag: "node", permission: access.Public, always: true,
 			summary: "Get this document",
-			answers: []answer{{status: http.StatusOK, doc: "OpenAPI 3.1.", body: typeOf[map[string]any]()}},
+			answers: []answer{{status: http.StatusOK, doc: "OpenAPI 3.1.", body: typeOf[map[string]any]()}, notModified()},
 			curl:    `$ORRERY/openapi.json`,
 			handle: func(w *response, _ *http.Request, _ *query) error {
 				b, err := a.document()
@@ -85,7 +85,7 @@ func (a *API) nodeRoutes() []route {
 		{
 			method: http.MethodGet, path: "/docs", id: "docs", tag: "node", permission: access.Public, always: true,
 			summary: "Read this document in a browser",
-			answers: []answer{{status: http.StatusOK, doc: "A page that needs no network.", media: map[string]string{"text/html": "The page."}}},
+			answers: []answer{{status: http.StatusOK, doc: "A page that needs no network.", media: map[string]string{"text/html": "The page."}}, notModified()},
 			handle: func(w *response, _ *http.Request, _ *query) error {
 				h := w.Header()
 				if w.unchanged(docsPage) {

@@ -115,7 +115,11 @@ func operation(reg huma.Registry, rt *route, requests map[string]bool) *huma.Ope
 			r.Content[typeJSON] = &huma.MediaType{Schema: reg.Schema(ans.body, true, rt.id+"Answer")}
 		}
 		for m, what := range ans.media {
-			r.Content[m] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString, Description: what}}
+			s := &huma.Schema{Type: huma.TypeString, Description: what}
+			if m == typeJSON {
+				s.Type = "" // any JSON value, such as a payload
+			}
+			r.Content[m] = &huma.MediaType{Schema: s}
 		}
 		op.Responses[strconv.Itoa(ans.status)] = r
 	}

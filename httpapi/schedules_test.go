@@ -183,7 +183,7 @@ func TestSetSchedule_when_others_change_it_too(t *testing.T) {
 			if try > 0 {
 				return nil
 			}
-			return &command.SetSchedule{Name: "s", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x", Queue: "q"}}}}
+			return &command.SetSchedule{Name: "s", Anchor: 1000, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x", Queue: "q"}}}}
 		})
 		b.put("/v1/schedules/s", nightly, "Orrery-Request-Id", "r1").want(200)
 		if row := b.row("s"); row.Expressions[0] != "0 3 * * *" || row.Next == 0 {
@@ -247,11 +247,11 @@ func TestSetSchedule_on_a_node_that_is_behind(t *testing.T) {
 			return nil
 		}
 	}
-	behind(&command.SetSchedule{Name: "s", Spec: spec})
+	behind(&command.SetSchedule{Name: "s", Anchor: 1000, Spec: spec})
 	b.put("/v1/schedules/s", nightly, "If-Match", "*").want(200)
-	behind(&command.SetSchedule{Name: "t", Spec: spec})
+	behind(&command.SetSchedule{Name: "t", Anchor: 1000, Spec: spec})
 	b.get("/v1/schedules/t").want(200)
-	behind(&command.SetSchedule{Name: "u", Spec: spec})
+	behind(&command.SetSchedule{Name: "u", Anchor: 1000, Spec: spec})
 	b.patch("/v1/schedules/u", `{"overlap":"skip"}`).want(200)
 	// Here it is as the body says; at the leader it is not any more.
 	other := spec
