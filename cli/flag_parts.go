@@ -20,9 +20,11 @@ import (
 type partsFlag struct {
 	// to is a pointer to a pointer to the struct, which is made when the flag is there.
 	to reflect.Value
+	// given holds the value of each single-valued part that was set.
+	given map[string]string
 }
 
-func newPartsFlag(to any) partsFlag { return partsFlag{reflect.ValueOf(to)} }
+func newPartsFlag(to any) partsFlag { return partsFlag{reflect.ValueOf(to), map[string]string{}} }
 
 func (f partsFlag) String() string { return "" }
 
@@ -46,8 +48,14 @@ func (f partsFlag) Set(s string) error {
 		if i < 0 {
 			return &job.WordError{Word: name, What: "a part of it", Known: names}
 		}
+		if first, ok := f.given[name]; ok && first != value {
+			return fmt.Errorf("%s: %w", name, errRepeated(first, value))
+		}
 		if err := setPart(parts.Field(i), value); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
+		}
+		if parts.Field(i).Kind() != reflect.Slice {
+			f.given[name] = value
 		}
 	}
 	return nil

@@ -165,6 +165,9 @@ func (f pairsFlag) Set(s string) error {
 	if *f.m == nil {
 		*f.m = map[string]string{}
 	}
+	if first, ok := (*f.m)[key]; ok && first != value {
+		return fmt.Errorf("%s: %w", clipText(key, 40), errRepeated(first, value))
+	}
 	(*f.m)[key] = value
 	return nil
 }

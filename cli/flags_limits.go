@@ -20,6 +20,7 @@ var (
 // cutParts reads the parts that follow on KEY=VALUE, such as ,units=2,when_full=drop, into what
 // parts point to, and returns what stands before them. A key may have commas itself.
 func cutParts(s string, parts map[string]any) (rest string, err error) {
+	given := map[string]string{}
 	for {
 		i := strings.LastIndexByte(s, ',')
 		name, value, _ := strings.Cut(s[i+1:], "=")
@@ -27,6 +28,10 @@ func cutParts(s string, parts map[string]any) (rest string, err error) {
 		if i < 0 || to == nil {
 			return s, nil
 		}
+		if later, ok := given[name]; ok && later != value {
+			return "", fmt.Errorf("%s: %w", name, errRepeated(value, later))
+		}
+		given[name] = value
 		if err := setPart(reflect.ValueOf(to).Elem(), value); err != nil {
 			return "", fmt.Errorf("%s: %w", name, err)
 		}

@@ -167,7 +167,7 @@ func newTypeShow(a *app) *cobra.Command {
 }
 
 func newTypeApply(a *app) *cobra.Command {
-	var file string
+	var files []string
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Say what the types of a file are like",
@@ -178,17 +178,7 @@ leaves out is said no longer; pauses stay.`,
   echo '{name: email.send, defaults: {timeout: 30s, queue: mail}}' | orrery type apply -f -`,
 		Args: nothing(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if file == "" {
-				return usagef("which file? Give -f FILE, or -f - for stdin")
-			}
-			if file != "-" {
-				file = "@" + file
-			}
-			text, err := a.readInput(file, maxDefinitions)
-			if err != nil {
-				return err
-			}
-			list, err := definitions(text, "type")
+			list, err := a.readDefinitions(files, "type")
 			if err != nil {
 				return err
 			}
@@ -215,7 +205,7 @@ leaves out is said no longer; pauses stay.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVarP(&file, "file", "f", "", "the `file`, - for stdin")
+	cmd.Flags().StringArrayVarP(&files, "file", "f", nil, "a `file`, - for stdin; may be repeated")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
 	return cmd
 }

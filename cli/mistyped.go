@@ -83,7 +83,7 @@ func valueText(invalid *pflag.InvalidValueError) string {
 	// What strconv says is meant for programmers.
 	number, isNumber := errors.AsType[*strconv.NumError](err)
 	switch kind := invalid.GetFlag().Value.Type(); {
-	case kind == "bool":
+	case kind == "bool" && isNumber:
 		return fmt.Sprintf("%q is neither true nor false", value)
 	case isNumber && errors.Is(number, strconv.ErrRange):
 		return fmt.Sprintf("%q is out of range", value)

@@ -95,6 +95,7 @@ Exit codes:
 	root.AddCommand(newVersion(a), newDemoAgent(a))
 	orient(root)
 	a.completions(root)
+	rejectRepeatedFlags(root)
 	return root
 }
 

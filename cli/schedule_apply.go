@@ -10,8 +10,43 @@ import (
 // maxDefinitions bounds the file of `schedule apply`, in bytes.
 const maxDefinitions = 16 << 20
 
+// readDefinitions reads the schedules or types in all files; what names which. A name may be defined
+// only once.
+func (a *app) readDefinitions(files []string, what string) ([]namedDefinition, error) {
+	if len(files) == 0 {
+		return nil, usagef("which file? Give -f FILE, or -f - for stdin")
+	}
+	var all []namedDefinition
+	definedIn := map[string]string{}
+	for _, file := range files {
+		source := file
+		if file != "-" {
+			source = "@" + file
+		}
+		text, err := a.readInput(source, maxDefinitions)
+		if err != nil {
+			return nil, err
+		}
+		list, err := definitions(text, what)
+		if err != nil {
+			if len(files) > 1 {
+				return nil, usagef("%s: %s", file, err)
+			}
+			return nil, err
+		}
+		for _, d := range list {
+			if first, ok := definedIn[d.name]; ok {
+				return nil, usagef("%s %s is defined in both %s and %s; remove one definition", what, d.name, first, file)
+			}
+			definedIn[d.name] = file
+		}
+		all = append(all, list...)
+	}
+	return all, nil
+}
+
 func newScheduleApply(a *app) *cobra.Command {
-	var file string
+	var files []string
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Create or replace the schedules of a file",
@@ -23,17 +58,7 @@ none is changed. Dates, versions and long numbers stay as they are written.`,
   generate | orrery schedule apply -f -`,
 		Args: nothing(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if file == "" {
-				return usagef("which file? Give -f FILE, or -f - for stdin")
-			}
-			if file != "-" {
-				file = "@" + file
-			}
-			text, err := a.readInput(file, maxDefinitions)
-			if err != nil {
-				return err
-			}
-			list, err := definitions(text, "schedule")
+			list, err := a.readDefinitions(files, "schedule")
 			if err != nil {
 				return err
 			}
@@ -67,7 +92,7 @@ none is changed. Dates, versions and long numbers stay as they are written.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVarP(&file, "file", "f", "", "the `file`, - for stdin")
+	cmd.Flags().StringArrayVarP(&files, "file", "f", nil, "a `file`, - for stdin; may be repeated")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
 	return cmd
 }

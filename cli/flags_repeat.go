@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// repeatable marks a flag value that keeps every occurrence of its flag. All other flags, except
+// pflag's lists, accept only one value.
+type repeatable interface{ repeatable() }
+
+func (statesFlag[S, P]) repeatable() {}
+func (idsFlag) repeatable()          {}
+func (pairsFlag) repeatable()        {}
+func (partsFlag) repeatable()        {}
+func (concurrencyFlag) repeatable()  {}
+func (rateFlag) repeatable()         {}
+
+// singleFlag rejects a second, different value, which would silently replace the first.
+type singleFlag struct {
+	pflag.Value
+	first *string
+}
+
+func (f *singleFlag) Set(s string) error {
+	if f.first != nil && *f.first != s {
+		return errRepeated(*f.first, s)
+	}
+	if err := f.Value.Set(s); err != nil {
+		return err
+	}
+	f.first = &s
+	return nil
+}
+
+func errRepeated(first, second string) error {
+	return fmt.Errorf("given twice, as %q and %q; it takes one value", clipText(first, 40), clipText(second, 40))
+}
+
+// rejectRepeatedFlags makes every single-valued flag of cmd and its subcommands a singleFlag.
+func rejectRepeatedFlags(cmd *cobra.Command) {
+	wrap := func(f *pflag.Flag) {
+		switch f.Value.(type) {
+		case pflag.SliceValue, repeatable, *singleFlag:
+			return
+		}
+		if f.DefValue == "0s" {
+			f.DefValue = "0" // pflag omits "0s" from the help only for its own duration type
+		}
+		f.Value = &singleFlag{Value: f.Value}
+	}
+	cmd.Flags().VisitAll(wrap)
+	cmd.PersistentFlags().VisitAll(wrap)
+	for _, sub := range cmd.Commands() {
+		rejectRepeatedFlags(sub)
+	}
+}

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestRepeatedFlagsAreRejected(t *testing.T) {
+	for _, line := range []string{
+		"job submit echo --queue a --queue b",
+		"job submit echo --payload 1 --payload 2",
+		"job submit echo --timeout 1s --timeout 2s",
+		"job submit echo --meta k=1 --meta k=2",
+		"job submit echo --debounce wait=1s --debounce wait=2s",
+		"job submit echo --concurrency k=5,units=1,units=2",
+		"--namespace a job ls --namespace b",
+		"job ls --json --json=false",
+		"server --data a --data b",
+	} {
+		b := setup(t)
+		code, _, errs := b.run(strings.Fields(line)...)
+		if code != exitUsage || !strings.Contains(errs, "given twice") || len(b.seen()) > 0 {
+			t.Errorf("%s: exit code %d, %s", line, code, errs)
+		}
+	}
+}
+
+func TestApplyReadsEveryFile(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"a", "b"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("name: "+name), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first, second := filepath.Join(dir, "a"), filepath.Join(dir, "b")
+	for _, kind := range []string{"schedule", "type"} {
+		b := setup(t)
+		b.answer("/", 200, `{}`)
+		code, _, errs := b.run(kind, "apply", "-f", first, "-f", second)
+		seen := strings.Join(b.seen(), "\n")
+		if code != 0 || !strings.Contains(seen, "PUT /v1/"+kind+"s/a") || !strings.Contains(seen, "PUT /v1/"+kind+"s/b") {
+			t.Errorf("%s: exit code %d, %s\n%s", kind, code, errs, seen)
+		}
+		b.forget()
+		if code, _, errs := b.run(kind, "apply", "-f", first, "-f", first); code != exitUsage || len(b.seen()) > 0 {
+			t.Errorf("%s defined twice: exit code %d, %s", kind, code, errs)
+		}
+	}
+}
