@@ -339,6 +339,8 @@ func (e *env) verify(ctx context.Context) {
 	switch {
 	case err != nil:
 		e.found.violated(4, "verify: %v", err)
+	case v.Anomalies != nil:
+		e.found.violated(4, "verify at %d: anomalies %+v", v.Index, *v.Anomalies)
 	case !v.Equal || len(v.Missing) > 0 || len(v.Hashes) != len(e.nodes):
 		e.found.violated(4, "verify at %d: equal %t, missing %v, hashes %v, faults %v", v.Index, v.Equal, v.Missing, v.Hashes, v.Faults)
 		e.keepDatabases(ctx)

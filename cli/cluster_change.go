@@ -144,7 +144,10 @@ func newClusterVerify(a *app) *cobra.Command {
 ends with code 1 when a node differs or has not answered.
 
 A node that differs from a majority of the voters stops, quarantines its database
-and fetches the state from the leader.`,
+and fetches the state from the leader.
+
+It also lists anomalies, which are intact rows that break a rule, and how to repair
+each. Anomalies do not change the exit code.`,
 		Args: nothing(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.client()
@@ -184,6 +187,15 @@ func (a *app) showVerification(v *client.Verification) error {
 	}
 	if v.Equal && len(v.Missing) == 0 {
 		a.printf("\nall %d hold the same\n", len(v.Hashes))
+	}
+	if v.Anomalies != nil {
+		a.printf("\nanomalies: %d (backups and restores still work)\n", v.Anomalies.Count)
+		for _, x := range v.Anomalies.List {
+			a.printf("\n%s %s\n  repair: %s\n", x.Resource, x.Problem, x.Repair)
+		}
+		if n := v.Anomalies.Count - len(v.Anomalies.List); n > 0 {
+			a.printf("\n%d more are not shown\n", n)
+		}
 	}
 	return nil
 }

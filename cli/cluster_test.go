@@ -225,6 +225,10 @@ func TestClusterVerify(t *testing.T) {
 		{`{"index":7,"equal":true,"hashes":{"n1":"aa"},"missing":["n2"]}`, 1, "ID  HASH AT 7\nn1  aa\nn2  no answer\n", "1 node did not answer"},
 		{`{"index":7,"hashes":{"n1":"aa"},"faults":{"n2":"why"}}`, 1, "ID  HASH AT 7\nn1  aa\nn2  why\n", "the database of 1 node is not sound"},
 		{`{"index":7,"hashes":{"n1":"aa","n2":"bb","n3":"aa"},"resyncing":["n2"]}`, 1, "ID  HASH AT 7\nn1  aa\nn2  bb\nn3  aa\n", "resynchronizing: n2"},
+		{
+			`{"index":7,"equal":true,"hashes":{"n1":"aa"},"anomalies":{"count":2,"list":[{"resource":"job 4","problem":"is odd","repair":"delete it"}]}}`, 0,
+			"ID  HASH AT 7\nn1  aa\n\nall 1 hold the same\n\nanomalies: 2 (backups and restores still work)\n\njob 4 is odd\n  repair: delete it\n\n1 more are not shown\n", "",
+		},
 		{`{"index":7,"faults":{"n1":"why"}}`, 1, "ID  HASH AT 7\nn1  why\n", "restore an earlier backup"},
 	} {
 		b := setup(t)

@@ -109,7 +109,8 @@ func (s *restorer) restoreHere(ctx context.Context, path string, how RestoreOpti
 		_, err = fsm.PauseSchedules(ctx, path, "restored from a backup")
 	}
 	if err == nil {
-		err = fsm.Trial(ctx, path, info)
+		info.Anomalies, err = fsm.Trial(ctx, path, info)
+		fsm.LogAnomalies(ctx, s.log, info.Anomalies)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(path))

@@ -40,6 +40,7 @@ type Machine interface {
 	Synced() uint64
 	Flushing() bool
 	Hash(ctx context.Context, index uint64) ([]byte, error)
+	Anomalies(index uint64) job.AnomalyReport
 	Digest(index uint64) fsm.Digest
 }
 

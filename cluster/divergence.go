@@ -273,7 +273,8 @@ func (d *divergenceDetector) verified(ctx context.Context, c comparison) {
 	// Ignore the result if this node has been resynchronized since it reported its hash.
 	ctx, cancel := context.WithTimeout(ctx, membership.PollLimit)
 	defer cancel()
-	mine, err := d.node.hash(ctx, c.Index)
+	answer, err := d.node.hash(ctx, c.Index)
+	mine := answer.Hash
 	if isInconsistent(err) {
 		mine = inconsistentRows
 	}

@@ -63,6 +63,8 @@ type Verification struct {
 	// Faults say, by id, how the rows of a node contradict each other. It has no hash then, and
 	// Equal is false.
 	Faults map[string]string `json:"faults,omitempty"`
+	// Anomalies are intact rows that break a rule. They do not affect Equal. It is nil if there are none.
+	Anomalies *job.AnomalyReport `json:"anomalies,omitempty"`
 	// Resyncing lists the nodes that differ from a majority of the voters. Each quarantines its
 	// database and fetches the state from the leader.
 	Resyncing []string `json:"resyncing,omitempty"`

@@ -31,13 +31,13 @@ type hashAsked struct {
 }
 
 type hashAnswer struct {
-	Hash string `json:"hash"`
+	Hash      string            `json:"hash"`
+	Anomalies job.AnomalyReport `json:"anomalies,omitzero"`
 }
 
 func (n *Node) hashHandlers() map[string]Handler {
 	return map[string]Handler{methodHash: peers.Answer(func(ctx context.Context, _ string, q hashAsked) (hashAnswer, error) {
-		h, err := n.hash(ctx, q.Index)
-		return hashAnswer{h}, err
+		return n.hash(ctx, q.Index)
 	})}
 }
 
@@ -48,14 +48,17 @@ func (n *Node) reach(ctx context.Context, index uint64) error {
 	return n.cfg.Machine.WaitApplied(ctx, index)
 }
 
-func (n *Node) hash(ctx context.Context, index uint64) (string, error) {
+func (n *Node) hash(ctx context.Context, index uint64) (hashAnswer, error) {
 	if err := n.reach(ctx, index); err != nil {
-		return "", err
+		return hashAnswer{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, hashLimit)
 	defer cancel()
 	sum, err := n.cfg.Machine.Hash(ctx, index)
-	return hex.EncodeToString(sum), err
+	if err != nil {
+		return hashAnswer{}, err
+	}
+	return hashAnswer{Hash: hex.EncodeToString(sum), Anomalies: n.cfg.Machine.Anomalies(index)}, nil
 }
 
 // Verify compares the rows of all servers at the same entry, on any node. Every server
@@ -87,14 +90,12 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 	for _, s := range servers {
 		id := string(s.ID)
 		wg.Go(func() {
-			var h string
+			var a hashAnswer
 			var err error
 			if id == n.cfg.ID {
-				h, err = n.hash(ctx, v.Index)
+				a, err = n.hash(ctx, v.Index)
 			} else {
-				var a hashAnswer
 				a, err = peers.Request[hashAnswer](ctx, n.cfg.Peers, id, methodHash, hashAsked{v.Index})
-				h = a.Hash
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -108,7 +109,10 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 				v.Missing = append(v.Missing, id)
 				return
 			}
-			v.Hashes[id] = h
+			v.Hashes[id] = a.Hash
+			if a.Anomalies.Count > 0 && (v.Anomalies == nil || a.Anomalies.Count > v.Anomalies.Count) {
+				v.Anomalies = &a.Anomalies
+			}
 		})
 	}
 	wg.Wait()

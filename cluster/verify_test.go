@@ -3,10 +3,13 @@ package cluster
 import (
 	"database/sql"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/orrery-io/orrery/command"
 )
 
 // TestVerify_fault: a column that is in no hash is wrong on one node, which is named and resynchronizes.
@@ -26,5 +29,20 @@ func TestVerify_fault(t *testing.T) {
 			t.Errorf("%+v", v)
 		}
 		c.awaitResync(t, 1)
+	})
+}
+
+func TestVerifyReportsAnomalies(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, nil)
+		c.record(t, 0, "1")
+		_, err := c.node(0).Propose(t.Context(), command.Item{Command: &command.Submit{}}) // a job with no type
+		check(t, err)
+		v, err := c.node(1).Verify(t.Context())
+		check(t, err)
+		if !v.Equal || len(v.Hashes) != 3 || v.Anomalies == nil || !strings.Contains(fmt.Sprint(v.Anomalies), "/type") {
+			t.Errorf("%+v", v)
+		}
 	})
 }

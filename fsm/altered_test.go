@@ -106,7 +106,7 @@ func tryBackup(t *testing.T, path string) (BackupInfo, error) {
 	t.Helper()
 	info, err := CheckBackup(t.Context(), path)
 	if err == nil {
-		err = Trial(t.Context(), path, info)
+		info.Anomalies, err = Trial(t.Context(), path, info)
 	}
 	if err != nil && job.KindOf(err) != job.Invalid {
 		t.Fatalf("%v is no refusal", err)
@@ -120,6 +120,7 @@ func tryBackup(t *testing.T, path string) (BackupInfo, error) {
 func useAltered(t *testing.T, path string, info BackupInfo) {
 	t.Helper()
 	b := setup(t, Config{})
+	b.allowAnomalies = info.Anomalies.Count > 0
 	if _, err := b.m.Install(t.Context(), path, Marker{Index: info.Index + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -155,8 +156,8 @@ func useAltered(t *testing.T, path string, info BackupInfo) {
 	b.verify()
 	b.reopen()
 	b.verify()
-	if err := b.m.store.contents().check(t.Context(), b.index); err != nil {
-		t.Errorf("afterwards %v", err)
+	if found, err := b.m.store.contents().inspect(t.Context(), b.index); err != nil || len(found.corrections) > 0 {
+		t.Errorf("afterwards %+v, %v", found, err)
 	}
 }
 
@@ -168,10 +169,10 @@ func TestAlteredBackups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const refused, harmless = true, false
+	const refused, reported, harmless = "refused", "reported", "harmless"
 	for _, tt := range []struct {
 		name string
-		want bool
+		want string
 		// query changes rows; or table and change change a document.
 		query, table string
 		change       func(map[string]any)
@@ -185,8 +186,8 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "a key is another job's", want: refused, query: "UPDATE keys SET job = 1 WHERE key = 'k1'"},
 		{name: "a key is no text", want: refused, query: "UPDATE keys SET key = CAST(key AS BLOB) WHERE key = 'k1'"},
 		{name: "a key too many", want: refused, query: "INSERT INTO keys (key, job) VALUES ('more', 1)"},
-		{name: "a job is gone", want: refused, query: "DELETE FROM jobs WHERE id = (SELECT max(id) FROM jobs)"},
-		{name: "a segment is gone", want: refused, query: "DELETE FROM segments"},
+		{name: "a job is gone", want: reported, query: "DELETE FROM jobs WHERE id = (SELECT max(id) FROM jobs)"},
+		{name: "a segment is gone", want: reported, query: "DELETE FROM segments"},
 		{name: "a segment twice", want: refused, query: "INSERT INTO segments SELECT id + 1, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words FROM segments"},
 		{name: "a segment of other jobs", want: refused, query: "UPDATE segments SET id = id + 1"},
 		{name: "a segment of another block", want: refused, query: "UPDATE segments SET id = id + 1024"},
@@ -197,39 +198,39 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "a segment that is due earlier", want: refused, query: "UPDATE segments SET due = 1"},
 		{name: "a packed job has a row, too", want: refused, query: "INSERT INTO jobs SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
 		{name: "a job is young", want: refused, query: "INSERT INTO young (id, doc) VALUES (1, x'0102')"},
-		{name: "a queue is gone", want: refused, query: "DELETE FROM queues WHERE name = 'queue-1'"},
+		{name: "a queue is gone", want: reported, query: "DELETE FROM queues WHERE name = 'queue-1'"},
 		{name: "request ids of a later entry", want: refused, query: "UPDATE requests SET idx = 1 << 40 WHERE idx = (SELECT max(idx) FROM requests)"},
 		{name: "request ids of no entry", want: refused, query: "UPDATE requests SET idx = -1 WHERE idx = (SELECT min(idx) FROM requests)"},
 		{name: "the log index of the backup is none", want: refused, query: "UPDATE backup SET applied_index = -1"},
 		{name: "the log index of the backup is the last there is", want: refused, query: "UPDATE backup SET applied_index = 9223372036854775807"},
 		{name: "the log index of the backup is before its jobs", want: refused, query: "UPDATE backup SET applied_index = 1"},
 		{name: "two backups", want: refused, query: "INSERT INTO backup SELECT * FROM backup"},
-		{name: "a history is gone", want: refused, query: "DELETE FROM ticks WHERE schedule = 'every'"},
-		{name: "a history without a schedule", want: refused, query: "UPDATE ticks SET schedule = 'none' WHERE schedule = 'every'"},
-		{name: "a schedule is gone", want: refused, query: "DELETE FROM schedules WHERE name = 'every'"},
+		{name: "a history is gone", want: reported, query: "DELETE FROM ticks WHERE schedule = 'every'"},
+		{name: "a history without a schedule", want: reported, query: "UPDATE ticks SET schedule = 'none' WHERE schedule = 'every'"},
+		{name: "a schedule is gone", want: reported, query: "DELETE FROM schedules WHERE name = 'every'"},
 		{name: "an agent has another id", want: refused, query: "UPDATE agents SET id = 'other' WHERE id = 'agent-1'"},
 		{name: "settings of another name", want: refused, query: "UPDATE settings SET name = 'other'"},
 		{name: "a batch has another id", want: refused, query: "UPDATE batches SET id = 1 << 40 WHERE id = (SELECT max(id) FROM batches)"},
 		{name: "a batch is in another state", want: refused, query: "UPDATE batches SET state = 4 WHERE id = (SELECT max(id) FROM batches)"},
 		{name: "a batch is gone", want: harmless, query: "DELETE FROM batches WHERE id = (SELECT max(id) FROM batches)"},
-		{name: "a batch counts too few", want: refused, table: "batches", change: func(b map[string]any) { b["j"].([]any)[2] = int64(1) }},
-		{name: "a batch counts too many", want: refused, table: "batches", change: func(b map[string]any) { b["j"].([]any)[3] = int64(1) }},
+		{name: "a batch counts too few", want: reported, table: "batches", change: func(b map[string]any) { b["j"].([]any)[2] = int64(1) }},
+		{name: "a batch counts too many", want: reported, table: "batches", change: func(b map[string]any) { b["j"].([]any)[3] = int64(1) }},
 		{name: "a batch counts more that have ended", want: harmless, table: "batches", change: func(b map[string]any) { b["j"].([]any)[5] = int64(7) }},
-		{name: "a batch has a callback that can't be", want: refused, table: "batches", change: func(b map[string]any) {
+		{name: "a batch has a callback that can't be", want: reported, table: "batches", change: func(b map[string]any) {
 			b["s"].(map[string]any)["os"].(map[string]any)["s"].(map[string]any)["t"] = ""
 		}},
 		{name: "all events are gone", want: harmless, query: "DELETE FROM feed"},
 		{name: "events of a later entry", want: harmless, query: "UPDATE feed SET idx = 1 << 40 WHERE idx = (SELECT max(idx) FROM feed)"},
 		{name: "ids go on from far away", want: harmless, query: "UPDATE meta SET last_id = 1 << 47"},
-		{name: "a type counts too many", want: refused, table: "type_counts", change: func(x map[string]any) { x["c"].([]any)[2] = int64(99) }},
-		{name: "a type is not counted", want: refused, query: "DELETE FROM type_counts WHERE queue <> ''"},
+		{name: "a type counts too many", want: reported, table: "type_counts", change: func(x map[string]any) { x["c"].([]any)[2] = int64(99) }},
+		{name: "a type is not counted", want: reported, query: "DELETE FROM type_counts WHERE queue <> ''"},
 		{name: "an operation of another id", want: refused, query: "UPDATE operations SET name = 'x' WHERE name = (SELECT max(name) FROM operations)"},
 		{name: "no settings", want: harmless, query: "DELETE FROM settings"},
 		{name: "no request ids", want: harmless, query: "DELETE FROM requests"},
 		{name: "an agent is gone", want: harmless, query: "DELETE FROM agents"},
-		{name: "a queue counts too many", want: refused, table: "queues", change: func(q map[string]any) { q["c"].([]any)[2] = int64(99) }},
+		{name: "a queue counts too many", want: reported, table: "queues", change: func(q map[string]any) { q["c"].([]any)[2] = int64(99) }},
 		{name: "a queue has another name", want: refused, table: "queues", change: func(q map[string]any) { q["q"].(map[string]any)["n"] = "other" }},
-		{name: "a setting out of its range", want: refused, table: "settings", change: func(s map[string]any) {
+		{name: "a setting out of its range", want: reported, table: "settings", change: func(s map[string]any) {
 			s["v"].([]any)[0].(map[string]any)["v"] = int64(1) << 60
 		}},
 		{name: "a setting of nobody", want: harmless, table: "settings", change: func(s map[string]any) {
@@ -237,8 +238,8 @@ func TestAlteredBackups(t *testing.T) {
 		}},
 		{name: "a log counts other lines", want: refused, table: "log_heads", change: func(h map[string]any) { h["s"] = int64(1) << 30 }},
 		{name: "a chunk lacks a line", want: refused, table: "log_chunks", change: func(c map[string]any) { c["l"] = c["l"].([]any)[1:] }},
-		{name: "a schedule counts open jobs", want: refused, table: "schedules", change: func(s map[string]any) { s["op"] = int64(50) }},
-		{name: "a schedule catches up without end", want: refused, table: "schedules", change: func(s map[string]any) {
+		{name: "a schedule counts open jobs", want: reported, table: "schedules", change: func(s map[string]any) { s["op"] = int64(50) }},
+		{name: "a schedule catches up without end", want: reported, table: "schedules", change: func(s map[string]any) {
 			s["s"].(map[string]any)["cu"].(map[string]any)["m"] = int64(1) << 40
 		}},
 		{name: "a schedule is never", want: harmless, table: "schedules", change: func(s map[string]any) {
@@ -250,13 +251,13 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "an agent has endless slots", want: refused, table: "agents", change: func(a map[string]any) { a["s"] = int64(1) << 50 }},
 		{name: "an agent's status is none", want: refused, table: "agents", change: func(a map[string]any) { a["st"] = int64(99) }},
 		{name: "a job is in no state", want: refused, job: func(j *job.Job) { j.State = 77 }},
-		{name: "a job is in another state", want: refused, job: func(j *job.Job) { j.State = job.Pending }},
+		{name: "a job is in another state", want: reported, job: func(j *job.Job) { j.State = job.Pending }},
 		{name: "a job has lost its attempts", want: refused, job: func(j *job.Job) { j.Attempts = nil }},
-		{name: "a job's attempt has ended", want: refused, job: func(j *job.Job) { j.Attempts[len(j.Attempts)-1].Outcome = job.OutcomeLost }},
+		{name: "a job's attempt has ended", want: reported, job: func(j *job.Job) { j.Attempts[len(j.Attempts)-1].Outcome = job.OutcomeLost }},
 		{name: "a job's attempt ended in no way", want: refused, job: func(j *job.Job) {
 			j.Attempts = append([]job.Attempt{{Outcome: 99}}, j.Attempts...)
 		}},
-		{name: "a job is with another agent", want: refused, job: func(j *job.Job) { j.Agent = "other" }},
+		{name: "a job is with another agent", want: reported, job: func(j *job.Job) { j.Agent = "other" }},
 		{name: "a job's fence is of the future", want: refused, job: func(j *job.Job) {
 			j.Fence = 1 << 40
 			j.Attempts[len(j.Attempts)-1].Fence = 1 << 40
@@ -267,10 +268,10 @@ func TestAlteredBackups(t *testing.T) {
 			at := &j.Attempts[len(j.Attempts)-1]
 			at.Logged = !at.Logged
 		}},
-		{name: "a job is in another queue", want: refused, job: func(j *job.Job) { j.Queue = "other" }},
+		{name: "a job is in another queue", want: reported, job: func(j *job.Job) { j.Queue = "other" }},
 		{name: "a job's priority is none", want: refused, job: func(j *job.Job) { j.Priority = 1 << 40 }},
 		{name: "a job's payload is no JSON", want: refused, job: func(j *job.Job) { j.Payload = job.JSON("{") }},
-		{name: "a job's time is in no year", want: refused, job: func(j *job.Job) { j.CreatedAt = 1 << 62 }},
+		{name: "a job's time is in no year", want: reported, job: func(j *job.Job) { j.CreatedAt = 1 << 62 }},
 		{name: "a job has another payload", want: harmless, job: func(j *job.Job) { j.Payload = job.JSON("7") }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -286,8 +287,14 @@ func TestAlteredBackups(t *testing.T) {
 				}
 			})
 			info, err := tryBackup(t, path)
-			if got := err != nil; got != tt.want {
-				t.Fatalf("refused is %t (%v), want %t", got, err, tt.want)
+			got := harmless
+			if err != nil {
+				got = refused
+			} else if info.Anomalies.Count > 0 {
+				got = reported
+			}
+			if got != tt.want {
+				t.Fatalf("%s (%v, %+v), want %s", got, err, info.Anomalies, tt.want)
 			}
 			if err == nil {
 				useAltered(t, path, info)

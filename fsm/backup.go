@@ -29,6 +29,8 @@ type BackupInfo struct {
 	// Version is that of the program that made it.
 	Version string
 	Size    int64
+	// Anomalies are those of the rows. Only Machine.Backup sets them.
+	Anomalies job.AnomalyReport
 }
 
 // A backup is a copy of the database without anything that ties it to a log: its
@@ -85,7 +87,10 @@ func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, ver
 	if info, err = readBackup(ctx, part); err != nil {
 		return info, err
 	}
-	consistent := func(ctx context.Context, tx *sql.Tx) error { return checkConsistent(ctx, tx, info.Index) }
+	consistent := func(ctx context.Context, tx *sql.Tx) (err error) {
+		info.Anomalies, err = checkConsistent(ctx, tx, info.Index)
+		return err
+	}
 	if err := checkFile(ctx, part, checkSeals, consistent); err != nil {
 		return info, m.readError(explain(m.store.path, err)) // what was copied is
 	}
@@ -99,6 +104,7 @@ func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, ver
 	if err := os.Rename(part, path); err != nil {
 		return info, err
 	}
+	LogAnomalies(ctx, m.log, info.Anomalies)
 	m.log.InfoContext(ctx, "backup made", obs.Path(path), obs.Index(info.Index), obs.Took(time.Since(start)))
 	return info, syncPath(filepath.Dir(path))
 }

@@ -220,7 +220,7 @@ func TestBackupRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantCode(t, Trial(t.Context(), path, info), "backup_unusable")
+		wantCode(t, strictTrial(t.Context(), path, info), "backup_unusable")
 		if left, err := filepath.Glob(path + "*"); err != nil || len(left) != 1 {
 			t.Errorf("there are %q, %v", left, err)
 		}
@@ -319,7 +319,7 @@ func TestDamagedBackups(t *testing.T) {
 		}
 		info, err := CheckBackup(t.Context(), path)
 		if err == nil {
-			err = Trial(t.Context(), path, info)
+			_, err = Trial(t.Context(), path, info)
 		}
 		if err != nil {
 			if job.KindOf(err) != job.Invalid && job.KindOf(err) != job.Unavailable {
@@ -362,7 +362,7 @@ func TestPauseSchedules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Trial(t.Context(), path, info); err != nil {
+	if err := strictTrial(t.Context(), path, info); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := b.m.Install(t.Context(), path, Marker{Index: b.index + 1, Term: 1}); err != nil {
@@ -423,7 +423,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			path = b.backup()
 			info, err := CheckBackup(t.Context(), path)
 			if err == nil {
-				err = Trial(t.Context(), path, info)
+				err = strictTrial(t.Context(), path, info)
 			}
 			if err != nil {
 				t.Error(err)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -30,9 +31,10 @@ func (c *crossCheck) readBatches(ctx context.Context, s *contents) error {
 		if b.ID != id || b.Namespace != namespace || b.State != state || b.Parent != parent {
 			return fmt.Errorf("batch %d is another one in its columns", id)
 		}
-		if fault := c.batchFault(b); fault != "" {
+		if fault := c.batchCorruption(b); fault != "" {
 			return fmt.Errorf("batch %d %s", id, fault)
 		}
+		c.reportID("batch", "rm", b.Namespace, id, batchAnomaly(b))
 		jobs := b.Jobs
 		c.batches[id] = &jobs
 		unfinished[id] += b.Batches.Unfinished
@@ -45,34 +47,44 @@ func (c *crossCheck) readBatches(ctx context.Context, s *contents) error {
 		return err
 	}
 	for _, id := range slices.Sorted(maps.Keys(unfinished)) {
-		if unfinished[id] != 0 && c.batches[id] != nil {
-			return fmt.Errorf("batch %d waits for other batches than there are in it", id)
+		if excess := unfinished[id]; excess != 0 && c.batches[id] != nil {
+			c.report("batch "+id.String(), "has a wrong count of unfinished child batches", repairByRestore)
+			correct(&c.findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
+				b.Batches.Unfinished -= excess
+				return true
+			})
 		}
 	}
 	return nil
 }
 
-// batchFault says in a clause what apply could not have stored of a batch.
-func (c *crossCheck) batchFault(b *job.Batch) string {
-	if faults := b.Check(); len(faults) > 0 {
-		return "has what no batch can have: " + faults[0].Error()
+// batchCorruption is like jobCorruption, for a batch.
+func (c *crossCheck) batchCorruption(b *job.Batch) string {
+	for _, t := range []*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
+		if t != nil && (t.Priority < 0 || t.Priority > job.MaxPriority) {
+			return "has a callback with an unknown priority"
+		}
 	}
 	switch {
 	case b.ID < 1 || b.ID > c.lastID || b.Parent < 0 || b.Parent >= b.ID || max(b.Callbacks.Success, b.Callbacks.Failure, b.Callbacks.Complete) > c.lastID:
 		return "has an id that was never given"
 	case b.State < job.BatchOpen || b.State > job.BatchCancelled:
-		return "is in no state that there is"
-	case b.Depth < 1 || b.Depth > job.MaxBatchDepth:
-		return "is nested deeper than a batch can be"
-	case slices.Min(b.Jobs[:]) < 0 || min(b.Batches.Unfinished, b.Batches.Succeeded, b.Batches.Failed) < 0:
-		return "has counters that are none"
-	case b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.Good()) ||
-		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0:
-		return "is " + b.State.String() + ", which its counts contradict"
-	case !areTimes(b.CreatedAt, b.ClosedAt, b.EndedAt):
-		return "has a time that is in no year"
+		return "has an unknown state"
 	}
 	return ""
+}
+
+// batchAnomaly is like jobAnomaly, for a batch.
+func batchAnomaly(b *job.Batch) string {
+	contradicts := b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.Good()) ||
+		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
+	return cmp.Or(
+		invalidInput(b.Check()),
+		when(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
+		when(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
+		when(contradicts, "is "+b.State.String()+", which contradicts its counts"),
+		when(!areTimes(b.CreatedAt, b.ClosedAt, b.EndedAt), problemTimestamp),
+	)
 }
 
 // countJob takes a job off those that its batch counts.
@@ -82,13 +94,25 @@ func (c *crossCheck) countJob(j *job.Job) {
 	}
 }
 
-// balanceBatches says which batch counts other jobs than there are. Those that were deleted
-// after their end stay counted.
-func (c *crossCheck) balanceBatches() error {
+// balanceBatches reports batches with wrong job counts. Finished jobs stay counted after they are
+// deleted, so only a shortfall is wrong for those.
+func (c *crossCheck) balanceBatches() {
 	for _, id := range slices.Sorted(maps.Keys(c.batches)) {
-		if left := c.batches[id]; left.Unfinished() != 0 || slices.Min(left[:]) < 0 {
-			return fmt.Errorf("batch %d counts other jobs than it has", id)
+		excess := *c.batches[id]
+		for _, state := range job.States {
+			if state.Terminal() {
+				excess[state] = min(excess[state], 0)
+			}
 		}
+		if excess == (job.Counts{}) {
+			continue
+		}
+		c.report("batch "+id.String(), "has wrong job counts", repairByRestore)
+		correct(&c.findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
+			for state, n := range excess {
+				b.Jobs[state] -= n
+			}
+			return true
+		})
 	}
-	return nil
 }

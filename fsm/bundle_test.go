@@ -21,6 +21,8 @@ type bundle struct {
 	gave  [][]command.Result // what each entry of log gave
 	seen  []seenRow
 	stop  func()
+	// allowAnomalies keeps verify from failing the test when it finds anomalies.
+	allowAnomalies bool
 }
 
 // seenRow is a version of a job as it was when it was made.

@@ -11,9 +11,9 @@ import (
 	"modernc.org/sqlite"
 )
 
-// CodeInconsistent is the code of the error with which Hash and Backup say that rows contradict
-// each other, so that a restore would refuse them. Config.OnDamage is not told: the cause may be a
-// fault of this program, and then all nodes would give up their databases at once.
+// CodeInconsistent is the error code with which Hash and Backup report corruption that checksums do
+// not cover, such as an index that disagrees with its rows. Config.OnDamage is not called: the cause
+// could be a bug, and then all nodes would discard their databases at the same time.
 const CodeInconsistent = "database_inconsistent"
 
 // contents are the rows of a database that doesn't change, or of a read transaction.
@@ -30,18 +30,21 @@ func (s *contents) each(ctx context.Context, query string, f func(row) error) er
 	return selectRows(ctx, s, query, nil, func(r row) (bool, error) { return true, f(r) })
 }
 
-// checkConsistent is contents.check for a node's own rows, whose seals have been checked.
-func checkConsistent(ctx context.Context, q queryer, index uint64) error {
+// checkConsistent is contents.inspect for a node's own rows, whose seals have been checked.
+func checkConsistent(ctx context.Context, q queryer, index uint64) (job.AnomalyReport, error) {
 	s := &contents{queryer: q}
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.version); err != nil {
-		return err
+		return job.AnomalyReport{}, err
 	}
-	err := s.check(ctx, index)
-	if _, unread := errors.AsType[*sqlite.Error](err); err == nil || unread || ctx.Err() != nil {
-		return err
+	found, err := s.inspect(ctx, index)
+	if err == nil {
+		return found.AnomalyReport, nil
 	}
-	return job.Errorf(job.Conflict, CodeInconsistent, "the rows of the database contradict each other: %v", err).
-		WithHint("check the disk; a node of a cluster gets a copy from the leader when it is started without its db folder, one that is alone needs an earlier backup")
+	if _, unread := errors.AsType[*sqlite.Error](err); unread || ctx.Err() != nil {
+		return job.AnomalyReport{}, err
+	}
+	return job.AnomalyReport{}, job.Errorf(job.Conflict, CodeInconsistent, "this node's database is corrupt: %v", err).
+		WithHint("check the disk and keep the data directory; `orrery cluster verify` shows whether another node has an intact copy")
 }
 
 // checkFile runs checks on a file that nobody changes, up to the first that fails.

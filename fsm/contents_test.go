@@ -21,7 +21,6 @@ func TestInconsistent(t *testing.T) {
 		"UPDATE keys SET job = 1",
 		"UPDATE jobs SET tags = '|red|'",
 		"UPDATE segments SET types = '|x|'",
-		"UPDATE type_counts SET type = 'x'",
 	} {
 		t.Run(change, func(t *testing.T) {
 			b := setupNewest(t)

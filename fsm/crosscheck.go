@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type crossCheck struct {
 	heads     tally                     // of the attempts that have a log, and the table
 	chunks    tally                     // of the heads, and the table
 	counters
+	findings
 }
 
 // openCount is what a schedule says of its open jobs that was not found yet.
@@ -36,7 +38,7 @@ type openCount struct {
 	id     job.ID
 	open   int64
 	listed []job.ID
-	found  int // of listed
+	found  []job.ID // those of listed that are open
 }
 
 // tally compares two collections of which neither is kept: nothing is left when one side
@@ -76,9 +78,17 @@ type chunkSum struct {
 	last     int64 // line's number
 }
 
-// check returns what is wrong with the rows, which are those after that log index.
-func (s *contents) check(ctx context.Context, index uint64) error {
+// inspect checks the rows as of a log index. It returns their anomalies, or an error if they are
+// corrupt.
+func (s *contents) inspect(ctx context.Context, index uint64) (*findings, error) {
 	c := &crossCheck{index: index, queues: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*openCount), batches: make(map[job.ID]*job.Counts)}
+	if err := c.run(ctx, s); err != nil {
+		return nil, err
+	}
+	return new(c.findings), nil
+}
+
+func (c *crossCheck) run(ctx context.Context, s *contents) error {
 	if err := s.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
 		return err
 	}
@@ -132,7 +142,6 @@ func (c *crossCheck) balance() error {
 		text  string
 	}{
 		{c.keys, "the idempotency keys are not those of the jobs"},
-		{c.ties, "jobs wait for others that do not know of it"},
 		{c.heads, "the logs are not those of the attempts"},
 		{c.chunks, "the chunks of the logs are not those that the logs name"},
 	} {
@@ -140,25 +149,35 @@ func (c *crossCheck) balance() error {
 			return errors.New(x.text)
 		}
 	}
-	if fault := c.counters.fault(); fault != "" {
-		return errors.New(fault)
+	if c.ties != (tally{}) {
+		c.report("job dependencies", "are not recorded on both jobs, so a job may wait forever",
+			"find waiting jobs with `orrery job ls --state scheduled`, and promote or cancel those whose dependencies have finished")
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.schedules)) {
-		if s := c.schedules[name]; s.open != 0 || s.found != len(s.listed) {
-			return fmt.Errorf("schedule %.40q counts or lists other open jobs than it has", name)
+	c.balanceCounters()
+	c.balanceSchedules()
+	c.balanceRuns()
+	c.balanceBatches()
+	return nil
+}
+
+func (c *crossCheck) balanceSchedules() {
+	for _, key := range slices.Sorted(maps.Keys(c.schedules)) {
+		if s := c.schedules[key]; s.open != 0 || len(s.found) != len(s.listed) {
+			c.reportKey("schedule", key, "has the wrong count or list of open jobs", repairByRestore)
+			correct(&c.findings, "schedules", "name", []any{key}, func(x *job.Schedule) bool {
+				x.Open, x.OpenJobs = x.Open-s.open, slices.Sorted(slices.Values(s.found))
+				return true
+			})
 		}
 	}
-	if err := c.balanceRuns(); err != nil {
-		return err
-	}
-	return c.balanceBatches()
 }
 
 func (c *crossCheck) readJobs(ctx context.Context, s *contents) error {
 	return s.checkColumns(ctx, func(j *job.Job) error {
-		if fault := jobFault(j, c.index); fault != "" {
+		if fault := jobCorruption(j, c.index); fault != "" {
 			return fmt.Errorf("job %d %s", j.ID, fault)
 		}
+		c.reportID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
 		counts := c.queues[j.QueueKey()]
 		if counts == nil {
 			counts = new([10]int64)
@@ -180,7 +199,7 @@ func (c *crossCheck) readJobs(ctx context.Context, s *contents) error {
 		if s := c.schedules[j.ScheduleKey()]; s != nil && j.ID > s.id && !j.State.Terminal() {
 			s.open--
 			if slices.Contains(s.listed, j.ID) {
-				s.found++
+				s.found = append(s.found, j.ID)
 			}
 		}
 		return nil
@@ -207,22 +226,28 @@ func (c *crossCheck) readTies(j *job.Job) {
 }
 
 func (c *crossCheck) readQueues(ctx context.Context, s *contents) error {
+	recount := func(key job.Key, counts [10]int64) {
+		c.reportKey("queue", key, "has wrong job counts", repairByRestore)
+		correct(&c.findings, "queues", "name", []any{key}, func(q *QueueInfo) bool {
+			q.Namespace, q.Name = key.Split()
+			q.Counts = counts
+			return true
+		})
+	}
 	err := named(ctx, s, "SELECT name, doc FROM queues", func(key job.Key, q *QueueInfo) error {
-		counts := c.queues[key]
-		if counts == nil {
-			counts = new([10]int64)
+		if q.Key() != key {
+			return fmt.Errorf("queue %.40q has another name", key)
+		}
+		c.reportKey("queue", key, invalidInput(q.Retention.Check("/retention")), "set it again with `orrery queue retention`")
+		c.reportKey("queue", key, when(!areTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
+		if counts := cmp.Or(c.queues[key], new([10]int64)); q.Counts != *counts {
+			recount(key, *counts)
 		}
 		delete(c.queues, key)
-		if faults := q.Retention.Check(""); len(faults) > 0 || !areTimes(q.PausedAt, q.PausedUntil) {
-			return fmt.Errorf("queue %.40q has a pause or a retention that can't be", key)
-		}
-		if q.Key() != key || q.Counts != *counts {
-			return fmt.Errorf("queue %.40q counts other jobs than it has", key)
-		}
 		return nil
 	})
-	if err == nil && len(c.queues) > 0 {
-		err = fmt.Errorf("there is no row for queue %.40q, which has jobs", slices.Min(slices.Collect(maps.Keys(c.queues))))
+	for _, key := range slices.Sorted(maps.Keys(c.queues)) {
+		recount(key, *c.queues[key]) // it has jobs but no row
 	}
 	return err
 }

@@ -1,9 +1,13 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/job"
@@ -148,16 +152,18 @@ func (c *crossCheck) readCounters(ctx context.Context, s *contents) error {
 	}
 	return named(ctx, s, "SELECT name, doc FROM error_groups", func(key job.Key, g *ErrorGroup) error {
 		c.counters.groups[key] = g.Count
-		if groupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key || g.Count < 1 || !areTimes(g.First, g.Last) || g.Newest > c.lastID {
-			return fmt.Errorf("the group of dead letters %.40q is none that can be", key)
+		if groupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key {
+			return fmt.Errorf("dead-letter group %.40q has another name", key)
 		}
+		invalid := g.Count < 1 || !areTimes(g.First, g.Last) || g.Newest > c.lastID
+		c.reportKey("dead-letter group", key, when(invalid, "has a count, timestamp or job ID that is out of range"), "redrive or purge its jobs with `orrery dead`")
 		return nil
 	})
 }
 
 // take takes a job off what is counted.
 func (c *counters) take(j *job.Job) {
-	if key := (typeKey{j.QueueKey(), j.Type}); j.ID > c.after && !j.Uncounted {
+	if key := (typeKey{j.QueueKey(), j.Type}); j.ID > c.after && !j.Uncounted && key != (typeKey{}) {
 		if c.types[key] == nil {
 			c.types[key] = new([10]int64)
 		}
@@ -168,17 +174,39 @@ func (c *counters) take(j *job.Job) {
 	}
 }
 
-// fault says what is counted and was not there, "" for nothing.
-func (c *counters) fault() string {
-	for _, counts := range c.types {
-		if *counts != [10]int64{} {
-			return "the jobs are not those that are counted for their types"
+// balanceCounters reports the type and dead-letter counters that have a remainder after all jobs
+// were subtracted.
+func (c *crossCheck) balanceCounters() {
+	byName := func(a, b typeKey) int { return cmp.Or(cmp.Compare(a.queue, b.queue), cmp.Compare(a.typ, b.typ)) }
+	for _, key := range slices.SortedFunc(maps.Keys(c.types), byName) {
+		excess := *c.types[key]
+		if excess == [10]int64{} {
+			continue
 		}
+		c.reportKey("queue", key.queue, fmt.Sprintf("has wrong job counts for type %.200q", key.typ), repairByRestore)
+		correct(&c.findings, "type_counts", "queue, type", []any{key.queue, key.typ}, func(x *TypeCounts) bool {
+			x.Namespace, x.Queue = key.queue.Split()
+			x.Type = key.typ
+			for state, n := range excess {
+				x.Counts[state] -= n
+			}
+			return x.Counts != [10]int64{}
+		})
 	}
-	for _, n := range c.groups {
-		if n != 0 {
-			return "the dead letters are not those that are counted in groups"
+	for _, key := range slices.Sorted(maps.Keys(c.groups)) {
+		excess := c.groups[key]
+		if excess == 0 {
+			continue
 		}
+		c.reportKey("dead-letter group", key, "has a wrong job count", repairByRestore)
+		correct(&c.findings, "error_groups", "name", []any{key}, func(g *ErrorGroup) bool {
+			if g.ID == "" { // the row is missing
+				queue, id, _ := strings.Cut(string(key), " ")
+				g.Namespace, g.Queue = job.Key(queue).Split()
+				g.ID = id
+			}
+			g.Count -= excess
+			return g.Count > 0
+		})
 	}
-	return ""
 }

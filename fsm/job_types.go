@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -148,17 +149,19 @@ func (c *crossCheck) readTypes(ctx context.Context, s *contents) error {
 		return nil
 	}
 	return named(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {
-		faults := x.Check()
-		switch {
-		case x.Key() != key || job.CheckName(x.Name) != "":
+		switch d := x.Defaults; {
+		case x.Key() != key:
 			return fmt.Errorf("type %.40q has another name", key)
-		case len(faults) > 0:
-			return fmt.Errorf("type %.40q has what no type can have: %w", key, faults[0])
 		case len(x.Schema) > 0 && !x.Schema.Valid():
 			return fmt.Errorf("type %.40q has a schema that is no JSON", key)
-		case x.Rev > c.index, !areTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil):
+		case d != nil && d.Priority != nil && (*d.Priority < 0 || *d.Priority > job.MaxPriority):
+			return fmt.Errorf("type %.40q has an unknown default priority", key)
+		case x.Rev > c.index:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
+		problem := cmp.Or(invalidInput(x.Check()), when(job.CheckName(x.Name) != "", problemName),
+			when(!areTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
+		c.reportKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
 	})
 }

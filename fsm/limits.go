@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -220,9 +221,11 @@ func (c *crossCheck) readLimits(ctx context.Context, s *contents) error {
 		return nil
 	}
 	err := named(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
-		if faults := l.Check(); len(faults) > 0 || l.ID() != id || l.Rev > c.index || !areTimes(l.UpdatedAt) || l.Paused != nil && !areTimes(l.Paused.At, l.Paused.Until) {
-			return fmt.Errorf("limit %.40q is none that can be", id)
+		if l.ID() != id || l.Rev > c.index {
+			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
+		problem := cmp.Or(invalidInput(l.Check()), when(!areTimes(l.UpdatedAt) || l.Paused != nil && !areTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
+		c.reportKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
 	if err != nil {
@@ -230,7 +233,8 @@ func (c *crossCheck) readLimits(ctx context.Context, s *contents) error {
 	}
 	return named(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *rateRow) error {
 		if r.Next < 0 || r.Next/1000 > int64(latest) {
-			return fmt.Errorf("the rate of %.40q goes on in no year", key)
+			c.reportKey("rate limiter", key, problemTimestamp, repairByRestore)
+			correct(&c.findings, "rates", "key", []any{key}, func(*rateRow) bool { return false })
 		}
 		return nil
 	})

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -194,9 +195,12 @@ func (c *crossCheck) readNamespaces(ctx context.Context, s *contents) error {
 		return nil
 	}
 	return named(ctx, s, "SELECT name, doc FROM namespaces", func(key job.Key, x *job.Namespace) error {
-		if job.Key(x.Name) != key || job.CheckNamespace(x.Name) != "" || x.Name == job.DefaultNamespace || !areTimes(x.CreatedAt) || len(x.Retention.Check("")) > 0 {
-			return fmt.Errorf("namespace %.40q is none that can be", key)
+		if job.Key(x.Name) != key || x.Name == "" || x.Name == job.DefaultNamespace {
+			return fmt.Errorf("namespace %.40q has another name", key)
 		}
+		problem := cmp.Or(when(job.CheckNamespace(x.Name) != "", problemName), when(!areTimes(x.CreatedAt), problemTimestamp))
+		c.reportKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
+		c.reportKey("namespace", key, invalidInput(x.Retention.Check("/retention")), "set it again with `orrery namespace retention`")
 		return nil
 	})
 }

@@ -77,7 +77,7 @@ func TestNamespaces(t *testing.T) {
 	path := b.backup()
 	info, err := CheckBackup(t.Context(), path)
 	if err == nil {
-		err = Trial(t.Context(), path, info)
+		err = strictTrial(t.Context(), path, info)
 	}
 	if err != nil {
 		t.Errorf("a backup with namespaces is refused: %v", err)

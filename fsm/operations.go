@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -211,11 +212,12 @@ func (c *crossCheck) readOperations(ctx context.Context, s *contents) error {
 		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.Through >= o.ID || o.Position > o.Through:
 			return fmt.Errorf("operation %.40q is about jobs that never were", key)
 		case o.Action < job.BulkCancel || o.Action > job.BulkSet || o.State < job.OperationRunning || o.State > job.OperationFailed,
-			err != nil, len(o.Set.Check()) > 0, len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.Again) > job.MaxStep:
+			len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.Again) > job.MaxStep,
+			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
-		case !areTimes(o.CreatedAt, o.FinishedAt):
-			return fmt.Errorf("operation %.40q has a time that is in no year", key)
 		}
+		problem := cmp.Or(when(err != nil, "has a filter that is no longer valid"), invalidInput(o.Set.Check()), when(!areTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
+		c.reportKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})
 }

@@ -14,40 +14,37 @@ import (
 // many it has paused; those that are paused already stay as they are. What was planned
 // since the backup was made, and until each is resumed, doesn't fire then.
 func PauseSchedules(ctx context.Context, path, reason string) (n int, err error) {
-	size, err := checkTrailer(ctx, path)
+	err = editBackup(ctx, path, func(tx *sql.Tx) (err error) {
+		n, err = pauseAll(ctx, tx, reason)
+		return err
+	})
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("pause the schedules of the backup: %w", err)
 	}
-	if err := os.Truncate(path, size); err != nil {
-		return 0, err
-	}
-	if n, err = pauseAll(ctx, path, reason); err != nil {
-		return n, fmt.Errorf("pause the schedules of the backup: %w", explain(path, err))
-	}
-	return n, addTrailer(ctx, path)
+	return n, nil
 }
 
-func pauseAll(ctx context.Context, path, reason string) (n int, err error) {
-	address, err := dsn(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
+// editBackup changes a backup file that nothing else uses, and updates its digest.
+func editBackup(ctx context.Context, path string, change func(*sql.Tx) error) error {
+	size, err := checkTrailer(ctx, path)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	db, err := sql.Open("sqlite", address)
-	if err != nil {
-		return 0, err
+	if err := os.Truncate(path, size); err != nil {
+		return err
 	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	db.SetMaxOpenConns(1)
+	if err := edit(ctx, path, change); err != nil {
+		return explain(path, err)
+	}
+	return addTrailer(ctx, path)
+}
+
+func pauseAll(ctx context.Context, tx *sql.Tx, reason string) (int, error) {
 	var schema int
 	var now int64
-	if err := db.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&schema, &now); err != nil || schema < schemaSchedules {
+	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&schema, &now); err != nil || schema < schemaSchedules {
 		return 0, err
 	}
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = tx.Rollback() }()
 	list, err := activeSchedules(ctx, tx)
 	if err != nil {
 		return 0, err
@@ -55,18 +52,18 @@ func pauseAll(ctx context.Context, path, reason string) (n int, err error) {
 	for _, s := range list {
 		s.Paused, s.PauseReason, s.PausedAt, s.PausedUntil = true, reason, job.Time(now), 0
 		if s.Queued != 0 { // the tick that waited is given up, as in every pause
-			s.Queued = 0
+			s.Queued, s.QueuedRun = 0, nil
 			s.Ticks.Paused++
 		}
 		doc, err := s.MarshalMsg(nil)
 		if err != nil {
 			return 0, err
 		}
-		if _, err := tx.ExecContext(ctx, "UPDATE schedules SET doc = ? WHERE name = ?", seal(doc), s.Name); err != nil {
+		if _, err := tx.ExecContext(ctx, "UPDATE schedules SET doc = ? WHERE name = ?", seal(doc), s.Key()); err != nil {
 			return 0, err
 		}
 	}
-	return len(list), tx.Commit()
+	return len(list), nil
 }
 
 func activeSchedules(ctx context.Context, tx *sql.Tx) (list []*job.Schedule, err error) {

@@ -1,9 +1,11 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"database/sql"
 	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -23,9 +25,29 @@ func areTimes(list ...job.Time) bool {
 	return true
 }
 
-// jobFault says in a clause what apply could not have stored of a job up to a log index;
-// "" means nothing.
-func jobFault(j *job.Job, index uint64) string {
+// jobCorruption describes a value that apply cannot have stored in a job up to a log index and that
+// a node cannot run with. It returns "" if there is none.
+func jobCorruption(j *job.Job, index uint64) string {
+	n := len(j.Attempts)
+	switch {
+	case j.State < job.Scheduled || j.State > job.Expired:
+		return "has an unknown state"
+	case j.Priority < 0 || j.Priority > job.MaxPriority:
+		return "has an unknown priority"
+	case len(j.Payload) > 0 && !j.Payload.Valid(), len(j.Result) > 0 && !j.Result.Valid(), j.Collected != nil && !listOf(j.Collected).Valid():
+		return "has a payload or result that is not JSON"
+	case len(j.Trail) > 0 && j.Trail[len(j.Trail)-1] > index, uint64(j.Fence) > index:
+		return "changed after the backup was made"
+	case j.State.Active() && (n == 0 || j.Attempts[n-1].Fence != j.Fence), j.AttemptsDropped < 0:
+		return "has lost its newest attempt"
+	case slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool { return at.Outcome > job.OutcomeSnoozed }):
+		return "has an attempt with an unknown outcome"
+	}
+	return ""
+}
+
+// jobAnomaly describes the first rule that a stored job breaks, or returns "".
+func jobAnomaly(j *job.Job) string {
 	spec := *j.Spec
 	spec.RunAt, spec.ExpiresAt = 0, 0 // they may have passed each other since
 	if j.Collected == nil {
@@ -35,49 +57,39 @@ func jobFault(j *job.Job, index uint64) string {
 		spec.Unique = new(*u) // a submission that has replaced one which depends on others
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
-	if faults := spec.Check(); len(faults) > 0 {
-		return "has what no job can have: " + faults[0].Error()
-	}
-	switch {
-	case j.State < job.Scheduled || j.State > job.Expired:
-		return "is in no state that there is"
-	case len(j.Payload) > 0 && !j.Payload.Valid() || len(j.Result) > 0 && !j.Result.Valid():
-		return "has a payload or a result that is no JSON"
+	switch problem := invalidInput(spec.Check()); {
+	case problem != "":
+		return problem
 	case !areTimes(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):
-		return "has a time that is in no year"
-	case len(j.Trail) > job.MaxTrail, len(j.Trail) > 0 && j.Trail[len(j.Trail)-1] > index, uint64(j.Fence) > index:
-		return "changed after the backup was made"
-	case j.Collected != nil && (j.State != job.Scheduled || j.Collect == nil || !listOf(j.Collected).Valid()):
-		return "has collected what it can't have"
-	case j.AttemptsDropped < 0 || len(j.Attempts) > job.MaxAttemptsKept:
-		return "has more attempts than are kept"
+		return problemTimestamp
+	case j.Collected != nil && (j.State != job.Scheduled || j.Collect == nil):
+		return "holds collected payloads but is not collecting"
+	case len(j.Attempts) > job.MaxAttemptsKept || len(j.Trail) > job.MaxTrail:
+		return "has more history than is normally kept"
 	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.Waits():
-		return "waits for nothing"
+		return "is scheduled but has no start time or dependency"
 	case j.Paused != nil && (j.State != job.Scheduled || !areTimes(j.Paused.At, j.Paused.Until)):
-		return "is paused as no job can be"
+		return "has an invalid pause"
 	}
-	return attemptsFault(j)
+	return attemptsAnomaly(j)
 }
 
-// attemptsFault does it for the attempts: all have ended but the last one of a job that
-// an agent has, and that one is the job's.
-func attemptsFault(j *job.Job) string {
+// attemptsAnomaly checks that a job's attempts are in order, and that only the last attempt of an
+// active job is unfinished.
+func attemptsAnomaly(j *job.Job) string {
 	n := len(j.Attempts)
-	if n > 0 && j.Attempts[n-1].Fence != j.Fence || n == 0 && j.State.Active() {
-		return "has lost its newest attempt"
-	}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
 		open := i == n-1 && j.State.Active()
 		switch {
-		case i > 0 && at.Fence < j.Attempts[i-1].Fence:
+		case i > 0 && at.Fence < j.Attempts[i-1].Fence, i == n-1 && at.Fence != j.Fence:
 			return "has attempts that are not in order"
-		case open != (at.Outcome == 0), at.Outcome > job.OutcomeSnoozed:
-			return fmt.Sprintf("is %s, which its attempt %d contradicts", j.State, at.Number)
+		case open != (at.Outcome == 0):
+			return fmt.Sprintf("is %s, which contradicts its attempt %d", j.State, at.Number)
 		case open && at.Agent != j.Agent:
-			return "is with another agent than its attempt"
+			return "names a different agent than its current attempt"
 		case !areTimes(at.DispatchedAt, at.FinishedAt):
-			return "has a time that is in no year"
+			return problemTimestamp
 		}
 	}
 	return ""
@@ -88,40 +100,46 @@ func (c *crossCheck) readSchedules(ctx context.Context, s *contents) error {
 		return nil
 	}
 	return named(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
-		if fault := c.scheduleFault(key, x); fault != "" {
+		if fault := c.scheduleCorruption(key, x); fault != "" {
 			return fmt.Errorf("schedule %.40q %s", key, fault)
 		}
+		c.reportKey("schedule", key, scheduleAnomaly(x), repairSchedule)
 		c.schedules[key] = &openCount{id: x.ID, open: x.Open, listed: x.OpenJobs}
 		return nil
 	})
 }
 
-// scheduleFault says in a clause what apply could not have stored of a schedule. Times
-// and zone may be such as this program doesn't understand, in a cluster as well: the
-// schedule says so, and fires nothing.
-func (c *crossCheck) scheduleFault(key job.Key, x *job.Schedule) string {
-	if faults := x.Check(); len(faults) > 0 {
-		return "has what no schedule can have: " + faults[0].Error()
-	}
-	switch {
-	case x.Key() != key || job.CheckName(x.Name) != "":
+const repairSchedule = "delete it with `orrery schedule rm` and create it again"
+
+// scheduleCorruption is like jobCorruption, for a schedule.
+func (c *crossCheck) scheduleCorruption(key job.Key, x *job.Schedule) string {
+	switch t := &x.Template; {
+	case x.Key() != key:
 		return "has another name"
-	case len(x.Template.Payload) > 0 && !x.Template.Payload.Valid():
-		return "makes jobs with a payload that is no JSON"
+	case len(t.Payload) > 0 && !t.Payload.Valid(), t.Priority < 0 || t.Priority > job.MaxPriority:
+		return "has a template with an unknown priority or a payload that is not JSON"
 	case x.ID < 1 || x.ID > c.lastID || x.LastJob > c.lastID:
 		return "has an id that was never given"
 	case x.Rev > c.index:
 		return "was changed after the backup was made"
 	case x.CatchUp.Policy > job.CatchUpAll || x.Overlap > job.OverlapCancelRunning:
-		return "has a policy that there isn't"
-	case x.Template.Delay < 0 || x.Template.Delay > job.MaxDuration || x.Template.ExpiresIn < 0 || x.Template.ExpiresIn > job.MaxDuration:
-		return "has a delay that is longer than a hundred years"
-	case !areTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.Anchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.Cursor, x.Next, x.Queued, x.LastTick):
-		return "has a time that is in no year"
-	case x.Open < 0 || len(x.OpenJobs) > job.MaxOpenJobs || x.Seq < 0:
-		return "has counters that are none"
+		return "has an unknown policy"
+	case x.CatchUp.Max < 0 || x.Jitter < 0 || x.Seq < 0:
+		return "has a negative count or duration"
 	}
 	return ""
+}
+
+// scheduleAnomaly is like jobAnomaly, for a schedule. Cron expressions and time zones are not
+// checked here: a schedule that cannot read them shows a warning and does not fire.
+func scheduleAnomaly(x *job.Schedule) string {
+	t := &x.Template
+	return cmp.Or(
+		invalidInput(x.Check()),
+		when(job.CheckName(x.Name) != "", problemName),
+		when(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
+		when(!areTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.Anchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.Cursor, x.Next, x.Queued, x.LastTick), problemTimestamp),
+	)
 }
 
 // readTicks reads the histories: each has its newest entries, up to what is kept.
@@ -129,13 +147,17 @@ func (c *crossCheck) readTicks(ctx context.Context, s *contents) error {
 	if s.version < schemaSchedules {
 		return nil
 	}
-	const query = `SELECT count(*) FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)`
+	const strays = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
 	var stray int64
-	switch err := s.QueryRowContext(ctx, query).Scan(&stray); {
+	switch err := s.QueryRowContext(ctx, "SELECT count(*)"+strays).Scan(&stray); {
 	case err != nil:
 		return err
 	case stray > 0:
-		return errors.New("there is a history of a schedule that is not there")
+		c.report("schedule history", fmt.Sprintf("has %d entries of deleted schedules", stray), repairByRestore)
+		c.corrections = append(c.corrections, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "DELETE"+strays)
+			return err
+		})
 	}
 	newest := make(map[job.Key]int64)
 	err := s.each(ctx, sqlTickRows, func(r row) error {
@@ -150,9 +172,11 @@ func (c *crossCheck) readTicks(ctx context.Context, s *contents) error {
 			return err
 		}
 		last, again := newest[key]
-		if t.Seq != seq || again && seq != last+1 || t.Action < job.TickFired || t.Action > job.TickUnknown || t.Job > c.lastID ||
-			!areTimes(t.Planned, t.Through, t.At) {
-			return fmt.Errorf("entry %d of the history of schedule %.40q is none", seq, key)
+		if t.Seq != seq || t.Action < job.TickFired || t.Action > job.TickUnknown {
+			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
+		}
+		if again && seq != last+1 || t.Job > c.lastID || !areTimes(t.Planned, t.Through, t.At) {
+			c.reportKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), repairSchedule)
 		}
 		newest[key] = seq
 		return nil
@@ -161,9 +185,7 @@ func (c *crossCheck) readTicks(ctx context.Context, s *contents) error {
 		return err
 	}
 	return named(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
-		if newest[key] != x.Seq {
-			return fmt.Errorf("the history of schedule %.40q does not end where the schedule says", key)
-		}
+		c.reportKey("schedule", key, when(newest[key] != x.Seq, "has an incomplete history"), repairSchedule)
 		return nil
 	})
 }
@@ -173,15 +195,17 @@ const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq
 func (c *crossCheck) readAgents(ctx context.Context, s *contents) error {
 	return named(ctx, s, "SELECT id, doc FROM agents", func(id job.Key, a *job.Agent) error {
 		switch {
-		case a.Key() != id || job.CheckName(a.ID) != "":
+		case a.Key() != id:
 			return fmt.Errorf("agent %.40q has another id", id)
 		case a.Status < job.AgentReady || a.Status > job.AgentLeft:
 			return fmt.Errorf("agent %.40q is in no status that there is", id)
 		case a.Slots < 0 || a.Slots > job.MaxSlots:
 			return fmt.Errorf("agent %.40q has more slots than an agent can have", id)
-		case a.SessionIndex > c.index || !areTimes(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt):
+		case a.SessionIndex > c.index:
 			return fmt.Errorf("agent %.40q connected after the backup was made", id)
 		}
+		problem := cmp.Or(when(job.CheckName(a.ID) != "", problemName), when(!areTimes(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemTimestamp))
+		c.reportKey("agent", id, problem, "stop the agent and run `orrery agents rm`")
 		return nil
 	})
 }
@@ -194,8 +218,11 @@ func (c *crossCheck) readSettings(ctx context.Context, s *contents) error {
 		switch fault := x.Check(); {
 		case fault != "":
 			return fmt.Errorf("the settings have %s", fault)
-		case name != settingsKey || x.Rev > c.index || !areTimes(x.UpdatedAt):
+		case name != settingsKey || x.Rev > c.index:
 			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
+		}
+		if problem := x.OutOfRange(); problem != "" {
+			c.report("settings", "have "+problem, "the nearest allowed value is used; store one with `orrery settings set` or `orrery settings reset`")
 		}
 		return nil
 	})

@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/orrery-io/orrery/job"
@@ -14,11 +16,14 @@ func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
 		return nil
 	}
 	c.workflows = make(map[job.Key]*job.Workflow)
+	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[job.Key]int)
 	err := named(ctx, s, "SELECT name, doc FROM workflow_versions", func(key job.Key, v *job.WorkflowVersion) error {
-		if v.Key() != key || job.CheckName(v.Name) != "" || v.Version < 1 || len(v.Source) > job.MaxDefinition || !areTimes(v.CreatedAt) {
-			return fmt.Errorf("the definition %.40q is none that can be", key)
+		if v.Key() != key || v.Version < 1 {
+			return fmt.Errorf("workflow version %.40q has another name or number", key)
 		}
+		problem := cmp.Or(when(len(v.Source) > job.MaxDefinition, "has a version that is too large"), when(!areTimes(v.CreatedAt), problemTimestamp))
+		c.reportKey("workflow", job.KeyOf(v.Namespace, v.Name), problem, repair)
 		versions[job.KeyOf(v.Namespace, v.Name)]++
 		return nil
 	})
@@ -26,12 +31,13 @@ func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
 		return err
 	}
 	return named(ctx, s, "SELECT name, doc FROM workflows", func(key job.Key, w *job.Workflow) error {
-		if w.Key() != key || job.CheckName(w.Name) != "" || w.Rev > c.index || !areTimes(w.CreatedAt, w.UpdatedAt) {
-			return fmt.Errorf("the workflow %.40q is none that can be", key)
+		if w.Key() != key || w.Rev > c.index {
+			return fmt.Errorf("workflow %.40q has another name or a revision from the future", key)
 		}
 		if versions[key] != w.Version {
 			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", w.Version, key, versions[key])
 		}
+		c.reportKey("workflow", key, cmp.Or(when(job.CheckName(w.Name) != "", problemName), when(!areTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
 		own := *w
 		c.workflows[key] = &own
 		return nil
@@ -59,16 +65,17 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || parentOf(run) != parent || wakeOf(run) != wake {
 			return fmt.Errorf("run %d is another one in its columns", id)
 		}
-		if fault := c.runFault(run); fault != "" {
+		if fault := c.runCorruption(run); fault != "" {
 			return fmt.Errorf("run %d %s", id, fault)
 		}
+		c.reportID("run", "rm", namespace, id, c.runAnomaly(run))
 		if run.IdempotencyKey != "" {
 			add(&c.keys, keyOfJob{runKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
 		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == causeSchedule && run.ID > s.id && !run.State.Ended() {
 			s.open--
 			if slices.Contains(s.listed, run.ID) {
-				s.found++
+				s.found = append(s.found, run.ID)
 			}
 		}
 		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && run.Parent == nil && w.Has(run) {
@@ -87,39 +94,58 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 			return err
 		}
 		x, err := decodeDoc[job.RunItem](doc)
-		if err == nil && (x.StepRef != ref || x.State != state || ref.Item < job.ListItem || x.Job > c.lastID || x.Child > c.lastID || !areTimes(x.EndedAt)) {
-			err = fmt.Errorf("item %d of a step of run %d is none that can be", ref.Item, ref.Run)
+		switch {
+		case err != nil:
+			return err
+		case x.StepRef != ref || x.State != state:
+			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
+		case ref.Item < job.ListItem || x.Job > c.lastID || x.Child > c.lastID || !areTimes(x.EndedAt):
+			c.reportID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
 		}
-		return err
+		return nil
 	})
 }
 
-// runFault says in a clause what apply could not have stored of a run.
-func (c *crossCheck) runFault(r *job.Run) string {
+// runCorruption is like jobCorruption, for a run.
+func (c *crossCheck) runCorruption(r *job.Run) string {
 	switch {
 	case r.ID < 1 || r.ID > c.lastID || parentOf(r) < 0 || parentOf(r) >= r.ID:
 		return "has an id that was never given"
 	case r.State < job.RunPending || r.State > job.RunTimedOut:
-		return "is in no state that there is"
+		return "has an unknown state"
+	}
+	return ""
+}
+
+// runAnomaly is like jobAnomaly, for a run.
+func (c *crossCheck) runAnomaly(r *job.Run) string {
+	switch {
 	case r.Depth < 0 || r.Depth > job.MaxRunDepth:
-		return "is nested deeper than a run can be"
+		return "is nested too deeply"
 	case !areTimes(r.CreatedAt, r.StartedAt, r.EndedAt, r.Deadline, r.PausedAt):
-		return "has a time that is in no year"
+		return problemTimestamp
 	}
 	for i := range r.Steps {
 		if s := &r.Steps[i]; s.State < job.StepRunning || s.State > job.StepTimedOut || s.Job > c.lastID || s.Run > c.lastID || !areTimes(s.StartedAt, s.EndedAt, s.Until) {
-			return "has a step that can't be"
+			return "has a step with a state, ID or timestamp that is out of range"
 		}
 	}
 	return ""
 }
 
-// balanceRuns says which workflow counts other runs than there are.
-func (c *crossCheck) balanceRuns() error {
-	for key, w := range c.workflows { //nolint:maprange // any of them is reason enough
-		if w.Runs != (job.RunCounts{}) {
-			return fmt.Errorf("workflow %.40q counts other runs than it has", key)
+// balanceRuns reports workflows with wrong run counts.
+func (c *crossCheck) balanceRuns() {
+	for _, key := range slices.Sorted(maps.Keys(c.workflows)) {
+		excess := c.workflows[key].Runs
+		if excess == (job.RunCounts{}) {
+			continue
 		}
+		c.reportKey("workflow", key, "has wrong run counts", repairByRestore)
+		correct(&c.findings, "workflows", "name", []any{key}, func(w *job.Workflow) bool {
+			for state, n := range excess {
+				w.Runs[state] -= n
+			}
+			return true
+		})
 	}
-	return nil
 }

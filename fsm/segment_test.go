@@ -271,7 +271,7 @@ func TestSegments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Trial(t.Context(), path, info); err != nil {
+	if err := strictTrial(t.Context(), path, info); err != nil {
 		t.Error(err)
 	}
 }

@@ -48,6 +48,9 @@ func (b *bundle) hash(index uint64) []byte {
 	if err != nil || len(sum) == 0 {
 		b.t.Fatalf("hash %x, %v", sum, err)
 	}
+	if found := b.m.Anomalies(index); found.Count > 0 && !b.allowAnomalies {
+		b.t.Fatalf("anomalies: %+v", found)
+	}
 	return sum
 }
 

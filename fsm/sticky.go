@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -63,7 +62,8 @@ func (c *crossCheck) readSticky(ctx context.Context, s *contents) error {
 	}
 	return named(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *stickyRow) error {
 		if job.CheckName(r.Agent) != "" || !areTimes(r.UsedAt) {
-			return fmt.Errorf("the agent of the sticky key %.40q is none that can be", key)
+			c.reportKey("sticky key", key, "has an invalid agent or timestamp", repairByRestore)
+			correct(&c.findings, "sticky", "name", []any{key}, func(*stickyRow) bool { return false })
 		}
 		return nil
 	})

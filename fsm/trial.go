@@ -24,29 +24,33 @@ import (
 // (crossCheck), takes a job through its life, and finds it again. A backup with which that
 // doesn't work is an error of kind Invalid, and nothing was replaced by it. The caller
 // has checked the file with CheckBackup.
-func Trial(ctx context.Context, path string, info BackupInfo) (err error) {
+//
+// Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
+// the caller must own the file.
+func Trial(ctx context.Context, path string, info BackupInfo) (anomalies job.AnomalyReport, err error) {
 	if err := CheckRoom(path, info.Size); err != nil {
-		return err
+		return anomalies, err
 	}
 	folder := path + ".trial"
 	if err := os.RemoveAll(folder); err != nil {
-		return err
+		return anomalies, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()
 	dir := generations{folder: folder, number: 1}
 	if err := os.MkdirAll(filepath.Join(folder, dir.name()), 0o700); err != nil {
-		return err
+		return anomalies, err
 	}
 	if err := copyBackup(ctx, path, dir.path()); err != nil {
-		return err
+		return anomalies, err
 	}
-	if err := tryOut(ctx, &dir, info); err != nil {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		return job.Errorf(job.Invalid, "backup_unusable", "the file is no state that a cluster can go on from (%v); give another backup", err)
+	found, err := tryOut(ctx, &dir, info)
+	switch {
+	case err == nil:
+		return found.AnomalyReport, found.applyCorrections(ctx, path)
+	case ctx.Err() != nil:
+		return anomalies, context.Cause(ctx)
 	}
-	return nil
+	return anomalies, job.Errorf(job.Invalid, "backup_unusable", "the file is no state that a cluster can go on from (%v); give another backup", err)
 }
 
 func copyBackup(ctx context.Context, from, to string) (err error) {
@@ -68,22 +72,22 @@ func copyBackup(ctx context.Context, from, to string) (err error) {
 }
 
 // tryOut does it, in a folder that has the file as its first generation.
-func tryOut(ctx context.Context, dir *generations, info BackupInfo) (err error) {
+func tryOut(ctx context.Context, dir *generations, info BackupInfo) (found *findings, err error) {
 	at := info.Index + 1
 	err = rewrite(ctx, dir.path(), sqlUseBackup, int64(at), int64(info.Term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.At(time.Now()))) //nolint:gosec // log indexes
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := errors.Join(restamp(ctx, dir.path()), dir.commit()); err != nil {
-		return err
+		return nil, err
 	}
 	m, err := Open(ctx, Config{Dir: dir.folder, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	if err := m.store.contents().check(ctx, info.Index); err != nil {
-		return err
+	if found, err = m.store.contents().inspect(ctx, info.Index); err != nil {
+		return nil, err
 	}
 	run, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
@@ -92,7 +96,7 @@ func tryOut(ctx context.Context, dir *generations, info BackupInfo) (err error) 
 		cancel()
 		err = errors.Join(err, <-done)
 	}()
-	return m.live(ctx, at, info.Term)
+	return found, m.live(ctx, at, info.Term)
 }
 
 // trialQueue is a name that no queue of a user can have: that may be paused.

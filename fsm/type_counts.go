@@ -169,7 +169,10 @@ func (t *typeTable) move(old, next *job.Job, now job.Time) {
 }
 
 // counts reports whether a job is among those that are counted.
-func (t *typeTable) counts(j *job.Job) bool { return j.ID > t.after && !j.Uncounted }
+// A job with neither a queue nor a type is not, because its key is that of the row holding after.
+func (t *typeTable) counts(j *job.Job) bool {
+	return j.ID > t.after && !j.Uncounted && (j.Type != "" || j.QueueKey() != "")
+}
 
 // tidy drops a row that counts no job any more.
 func (t *typeTable) tidy(r *typeRow) {

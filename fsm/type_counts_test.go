@@ -83,7 +83,7 @@ func TestTypeCounts(t *testing.T) {
 		path := b.backup()
 		info, err := CheckBackup(t.Context(), path)
 		if err == nil {
-			err = Trial(t.Context(), path, info)
+			err = strictTrial(t.Context(), path, info)
 		}
 		if err != nil {
 			t.Error(err)
@@ -122,7 +122,7 @@ func TestTypeCounts_later(t *testing.T) {
 	path := b.backup()
 	info, err := CheckBackup(t.Context(), path)
 	if err == nil {
-		err = Trial(t.Context(), path, info)
+		err = strictTrial(t.Context(), path, info)
 	}
 	if err != nil {
 		t.Error(err)

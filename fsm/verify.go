@@ -44,11 +44,12 @@ type hashes struct {
 
 // hashing is a verification under way, or over.
 type hashing struct {
-	index  uint64
-	done   chan struct{} // closed when sum or err is there
-	sum    []byte
-	err    error
-	cancel context.CancelFunc
+	index     uint64
+	done      chan struct{} // closed when sum or err is there
+	sum       []byte
+	err       error
+	anomalies job.AnomalyReport
+	cancel    context.CancelFunc
 }
 
 // stop ends what is under way, and waits for it.
@@ -94,6 +95,17 @@ func (m *Machine) Hash(ctx context.Context, index uint64) ([]byte, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// Anomalies returns the anomalies that were found while the rows were hashed at a log index. Call it
+// after Hash has succeeded for that index.
+func (m *Machine) Anomalies(index uint64) job.AnomalyReport {
+	x := m.hashes.find(index)
+	if x == nil {
+		return job.AnomalyReport{}
+	}
+	<-x.done
+	return x.anomalies
 }
 
 func (h *hashes) find(index uint64) *hashing {
@@ -150,12 +162,13 @@ func (m *Machine) beginHash(index uint64) error {
 			err = wholeCheck(ctx, tx, m.store.path)
 		}
 		if err == nil {
-			err = checkConsistent(ctx, tx, index)
+			x.anomalies, err = checkConsistent(ctx, tx, index)
 		}
 		if err != nil {
 			x.err = m.readError(explain(m.store.path, err))
 			return
 		}
+		LogAnomalies(ctx, m.log, x.anomalies)
 		x.sum = sum.Sum(nil)
 	}()
 	return nil

@@ -157,7 +157,17 @@ func (a *API) clusterResource() resource {
 				"bytes": "How much has arrived.",
 				"size":  "How much there is.",
 			},
+			"AnomalyReport": {
+				"count": "The total number of anomalies.",
+				"list":  "The first 100 anomalies.",
+			},
+			"Anomaly": {
+				"resource": "The affected data, such as job 42.",
+				"problem":  "The rule that the data breaks.",
+				"repair":   "How to remove the anomaly.",
+			},
 			"Verification": {
+				"anomalies": "Rows that are intact but break a rule. They do not affect equal, backups or restores. Absent if there are none.",
 				"index":     "The place in the log at which all were compared.",
 				"equal":     "Every server that answered has the same rows.",
 				"hashes":    "What each server has, by id.",

@@ -184,6 +184,9 @@ func (r *SettingsRow) Settings() *Settings {
 		for _, v := range r.Values {
 			if x, ok := FindSetting(v.Name); ok { // else a newer version knows it
 				*x.at(s) = v.Value
+				if !x.allows(v.Value) { // stored when the range was different
+					*x.at(s) = min(max(v.Value, x.Min), x.Max)
+				}
 			}
 		}
 		s.Rev, s.LongestLease = r.Rev, r.LongestLease
@@ -279,12 +282,8 @@ func (s *Setting) allows(v int64) bool { return v >= s.Min && v <= s.Max || s.Ca
 // means nothing. What a newer version knows is passed over, as Settings does.
 func (r *SettingsRow) Check() string {
 	for i, v := range r.Values {
-		x, ok := FindSetting(v.Name)
-		switch {
-		case i > 0 && v.Name <= r.Values[i-1].Name:
+		if i > 0 && v.Name <= r.Values[i-1].Name {
 			return fmt.Sprintf("%.40q in the wrong place", v.Name)
-		case ok && !x.allows(v.Value):
-			return fmt.Sprintf("%s %s; it must be %s", v.Name, x.Format(v.Value), x.Range())
 		}
 	}
 	if lease, _ := FindSetting("lease"); r.LongestLease < 0 || int64(r.LongestLease) > lease.Max {
@@ -331,4 +330,15 @@ func (s *Setting) Range() string {
 		text += ", or off"
 	}
 	return text
+}
+
+// OutOfRange describes the first stored value that this version would not accept, or returns "".
+// Settings replaces such a value with the nearest allowed one.
+func (r *SettingsRow) OutOfRange() string {
+	for _, v := range r.Values {
+		if x, ok := FindSetting(v.Name); ok && !x.allows(v.Value) {
+			return fmt.Sprintf("%s %s; it must be %s", v.Name, x.Format(v.Value), x.Range())
+		}
+	}
+	return ""
 }

@@ -242,6 +242,9 @@ func (m *Machine) Digest(uint64) fsm.Digest { return fsm.Digest{} }
 // Flushing implements cluster.Machine.
 func (m *Machine) Flushing() bool { return m.InFlush.Load() }
 
+// Anomalies implements cluster.Machine.
+func (m *Machine) Anomalies(uint64) job.AnomalyReport { return job.AnomalyReport{} }
+
 // Hash implements cluster.Machine.
 func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
 	return nil, errors.New("a fake has no hash")

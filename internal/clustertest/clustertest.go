@@ -314,6 +314,9 @@ func (c *Cluster) Agree() {
 		if err != nil {
 			c.t.Fatalf("hash of node %s: %v", n.ID, err)
 		}
+		if found := n.Disk.Anomalies(index); found.Count > 0 {
+			c.t.Errorf("node %s has anomalies: %+v", n.ID, found)
+		}
 		hashes[hex.EncodeToString(hash)] += " " + n.ID
 	}
 	if len(hashes) > 1 {

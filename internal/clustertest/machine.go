@@ -352,6 +352,9 @@ func (m *Machine) Digest(uint64) fsm.Digest { return fsm.Digest{} }
 // Flushing implements cluster.Machine. The fake flushes instantly.
 func (m *Machine) Flushing() bool { return false }
 
+// Anomalies implements cluster.Machine.
+func (m *Machine) Anomalies(uint64) job.AnomalyReport { return job.AnomalyReport{} }
+
 // Hash implements cluster.Machine.
 func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
 	m.mu.Lock()

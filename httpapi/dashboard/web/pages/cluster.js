@@ -23,6 +23,14 @@ async function verify() {
   try {
     const v = await send({ method: "POST", path: "/v1/cluster/verify" });
     const missing = v.missing?.length ? ` No answer from ${v.missing.join(", ")}.` : "";
+    if (v.equal && v.anomalies) {
+      change({
+        kind: "error",
+        text: `All nodes have the same rows. Anomalies: ${number(v.anomalies.count)}.${missing}`,
+        detail: v.anomalies.list.map((/** @type {any} */ a) => `${a.resource} ${a.problem}. Repair: ${a.repair}`).join("\n"),
+      });
+      return;
+    }
     change(
       v.equal
         ? { text: `All have the same rows at ${number(v.index)}.${missing}` }

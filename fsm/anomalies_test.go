@@ -1,0 +1,134 @@
+package fsm
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+// check is like inspect, but treats an anomaly as an error.
+func (s *contents) check(ctx context.Context, index uint64) error {
+	found, err := s.inspect(ctx, index)
+	if err == nil && found.Count > 0 {
+		return fmt.Errorf("anomalies: %+v", found.AnomalyReport)
+	}
+	return err
+}
+
+// strictTrial is like Trial, but treats an anomaly as an error.
+func strictTrial(ctx context.Context, path string, info BackupInfo) error {
+	found, err := Trial(ctx, path, info)
+	if err == nil && found.Count > 0 {
+		return fmt.Errorf("anomalies: %+v", found)
+	}
+	return err
+}
+
+// restored restores a backup into a new machine and returns it with the anomalies that were reported.
+func restored(t *testing.T, path string) (*bundle, job.AnomalyReport) {
+	t.Helper()
+	info, err := tryBackup(t, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := setup(t, Config{})
+	if _, err := b.m.Install(t.Context(), path, Marker{Index: info.Index + 1, Term: 1}); err != nil {
+		t.Fatal(err)
+	}
+	b.index, b.now = info.Index+1, b.m.LastTime()
+	return b, info.Anomalies
+}
+
+// Rows that fail today's validation are reported by verify, backup and restore, and can be removed.
+func TestCommittedRowsNeverBlockBackups(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	b.allowAnomalies = true
+	typeless := b.do(&command.Submit{}).Job
+	tagged := b.do(submission(func(s *job.Spec) { s.Tags = []string{" b"} })).Job
+	ancient := b.do(submission(func(s *job.Spec) { s.RunAt = -5 })).Job
+	b.do(&command.SetSchedule{Name: "s", Spec: job.ScheduleSpec{Template: job.Template{Spec: job.Spec{Type: "x"}}}})
+	b.do(&command.SetType{Name: "t", Spec: job.TypeSpec{Defaults: &job.Defaults{Tags: []string{" b"}}}})
+	batch := b.do(&command.CreateBatch{Spec: job.BatchSpec{Tags: []string{" b"}}}).Job
+	const want = 6
+
+	b.verify()
+	verified := b.m.Anomalies(b.index)
+	path := filepath.Join(t.TempDir(), "backup")
+	info, err := b.m.Backup(t.Context(), path, time.Now(), "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, found := restored(t, path)
+	if verified.Count != want || info.Anomalies.Count != want || found.Count != want {
+		t.Fatalf("verify %+v\nbackup %+v\nrestore %+v", verified, info.Anomalies, found)
+	}
+	if text := fmt.Sprint(found); !strings.Contains(text, fmt.Sprintf("`orrery job delete %d`", typeless)) || !strings.Contains(text, "/tags/0") {
+		t.Errorf("report %s", text)
+	}
+
+	// Follow the repairs. verify then fails the test if an anomaly is left.
+	c.end(tagged)
+	c.do(&command.Cancel{Job: typeless})
+	c.do(&command.Cancel{Job: ancient})
+	c.do(&command.Delete{Jobs: []job.ID{typeless, tagged, ancient}})
+	c.do(&command.DeleteSchedule{Name: "s"})
+	c.do(&command.DeleteType{Name: "t"})
+	c.do(&command.DeleteBatches{Batches: []job.ID{batch}})
+	c.do(submission(nil))
+	c.reopen()
+	c.verify()
+}
+
+func TestRestoreRecomputesCounters(t *testing.T) {
+	t.Parallel()
+	b := scheduled(t, job.OverlapSkip)
+	spec := b.row("s").ScheduleSpec
+	spec.Normalize()
+	b.do(&command.SetSchedule{Name: "s", Rev: b.row("s").Rev, Spec: spec})
+	b.do(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	b.do(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1}})
+	b.do(b.tick("s", 10, job.TickFired))
+	id := b.do(submission(nil)).Job
+	b.do(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, Next: job.Failed})
+	content, err := os.ReadFile(b.backup())
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := altered(t, content, func(db *sql.DB) {
+		exec(t, db, "DELETE FROM runs; DELETE FROM queues; DELETE FROM error_groups; DELETE FROM type_counts WHERE queue <> ''")
+		exec(t, db, "DELETE FROM jobs WHERE id <> ?", id)
+	})
+	c, found := restored(t, path)
+	if found.Count != 5 {
+		t.Errorf("report %+v", found)
+	}
+	c.verify()
+	c.do(c.tick("s", 10, job.TickFired)) // the job that blocked this tick no longer exists
+}
+
+func TestPauseSchedulesInNamespaces(t *testing.T) {
+	t.Parallel()
+	b := scheduled(t, job.OverlapAllow)
+	b.do(&command.SetNamespace{Name: "shop"})
+	spec := b.row("s").ScheduleSpec
+	b.items(command.Item{Namespace: "shop", Command: &command.SetSchedule{Name: "s", Spec: spec}})
+	path := b.backup()
+	if n, err := PauseSchedules(t.Context(), path, "restored"); err != nil || n != 2 {
+		t.Fatalf("%d paused, %v", n, err)
+	}
+	c, _ := restored(t, path)
+	for _, s := range c.m.Schedules() {
+		if !s.Paused {
+			t.Errorf("%s is not paused", s.Key())
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package job
+
+// Anomaly is stored data that is intact but breaks a rule: a row that would be rejected as new
+// input, or a counter that disagrees with the rows it counts. Unlike corruption, an anomaly never
+// prevents a backup, verification or restore.
+type Anomaly struct {
+	// Resource identifies the data, for example `job 42` or `schedule "nightly" in namespace "shop"`.
+	Resource string `json:"resource"`
+	// Problem describes the rule that the data breaks.
+	Problem string `json:"problem"`
+	// Repair explains how to remove the anomaly.
+	Repair string `json:"repair"`
+}
+
+// maxAnomalies is the maximum number of anomalies that a report lists.
+const maxAnomalies = 100
+
+// AnomalyReport holds the anomalies that were found in a database. The zero value has none.
+type AnomalyReport struct {
+	// Count is the total number of anomalies.
+	Count int `json:"count"`
+	// List holds the first 100 of them.
+	List []Anomaly `json:"list,omitempty"`
+}
+
+// Add records an anomaly.
+func (r *AnomalyReport) Add(a Anomaly) {
+	if r.Count++; len(r.List) < maxAnomalies {
+		r.List = append(r.List, a)
+	}
+}
