@@ -183,7 +183,7 @@ func (x *search) count(ctx context.Context, s *stream) (n int64, err error) {
 }
 
 func (m *Machine) countFromCounters(f *JobFilter) (n int64) {
-	for _, q := range m.counters() {
+	for _, q := range m.AllQueues() {
 		if q.Namespace == f.Namespace && (len(f.Queues) == 0 || slices.Contains(f.Queues, q.Name)) {
 			n += sumOf(&q.Counts, f.States)
 		}

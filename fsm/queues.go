@@ -179,11 +179,11 @@ func (t *queueTable) count() int {
 
 // Queues returns every queue with its counters, in the order of their keys.
 func (m *Machine) Queues() []QueueInfo {
-	return slices.DeleteFunc(m.counters(), func(q QueueInfo) bool { return q.Removed })
+	return slices.DeleteFunc(m.AllQueues(), func(q QueueInfo) bool { return q.Removed })
 }
 
-// counters are those of every queue, of removed ones too.
-func (m *Machine) counters() []QueueInfo {
+// AllQueues is like Queues, but includes deleted queues that still count finished jobs.
+func (m *Machine) AllQueues() []QueueInfo {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	return m.state.queues.all()

@@ -41,6 +41,20 @@ func TestDeleteQueue(t *testing.T) {
 	b.send("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).problem(400, "unknown_field")
 }
 
+// TestStatsCountJobsOfDeletedQueues checks that the totals agree with the counts by type, which
+// include the finished jobs of a deleted queue.
+func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.propose(&command.Cancel{Job: b.submit(func(s *job.Spec) { s.Queue = "mail" })})
+	b.send("DELETE", "/v1/queues/mail", "").want(204)
+	var s Stats
+	b.get("/v1/stats").want(200).into(&s)
+	if s.Counts["cancelled"] != 1 || s.Queues != 0 || len(s.Types) != 1 || s.Types[0].Counts["cancelled"] != 1 {
+		t.Errorf("%+v", s)
+	}
+}
+
 func TestResumeQueue_unknown(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

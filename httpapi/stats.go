@@ -83,11 +83,13 @@ func (a *API) getStats(w *response, r *http.Request, q *query) error {
 	var counts [10]int64
 	var s Stats
 	seeks := &ages{a: a, left: mostAges}
-	for _, info := range a.machine.Queues() {
+	for _, info := range a.machine.AllQueues() {
 		if info.Namespace != w.namespace {
 			continue
 		}
-		s.Queues++
+		if !info.Removed {
+			s.Queues++
+		}
 		for state, n := range info.Counts {
 			counts[state] += n
 			s.Uncounted += n
