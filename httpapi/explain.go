@@ -66,8 +66,8 @@ func (x *Explanation) then(format string, args ...any) {
 // explainStep is about a job of which a step waits.
 func (x *Explanation) explainStep(j *job.Job, now job.Time) {
 	w, until := j.Steps.Wait, ""
-	if w.Until != 0 {
-		until = fmt.Sprintf(" until %s, for %s", w.Until, w.Until.Sub(now).Short())
+	if j.ReadyAt != 0 { // differs from w.Until if the job was rescheduled
+		until = fmt.Sprintf(" until %s, for %s", j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
 	if w.Signal == "" {
 		x.because("its handler sleeps%s", until)
@@ -95,7 +95,7 @@ func (a *API) explain(ctx context.Context, x *Explanation, j *job.Job, now job.T
 		x.explainStep(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		a.explainDependencies(ctx, x, j)
-	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collect != nil) && j.Attempt() == 0:
+	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.Attempt() == 0:
 		explainGathering(x, j, now)
 	case j.State == job.Scheduled && j.ReadyAt > now:
 		what := "its time has not come"
