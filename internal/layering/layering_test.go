@@ -93,7 +93,7 @@ var pure = []string{"access", "job", "wire", "cron", "command", "client", "agent
 
 // testOnly packages are imported by tests alone. They may import what the
 // layer "server" may, and server itself.
-var testOnly = []string{"internal/clustertest", "internal/logtest", "internal/testenv", "cluster/transport/transporttest", "cluster/machinetest", "chaos", "internal/inputfuzz", "client/clienttest"}
+var testOnly = []string{"internal/clustertest", "internal/logtest", "internal/testenv", "cluster/transport/transporttest", "cluster/machinetest", "chaos", "internal/inputfuzz", "client/clienttest", "server/simulation"}
 
 // standalone are packages that are no part of the product: they import nothing of
 // ours and nobody imports them.

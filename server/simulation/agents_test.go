@@ -1,0 +1,334 @@
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/wire"
+)
+
+// The agents. All but rawAgent use the Go SDK.
+const (
+	mainAgent = "a1"
+	jsonAgent = "a2"   // uses the JSON format and has a twin
+	edgeAgent = "edge" // executes local schedules
+	teamAgent = "t1"   // serves teamNamespace
+	rawAgent  = "raw"  // sends the messages that a job's payload lists
+)
+
+var agentNames = []string{mainAgent, jsonAgent, edgeAgent, teamAgent, rawAgent}
+
+// worker is one process of an agent.
+type worker struct {
+	episode *episode
+	stop    func()
+	done    chan struct{}
+
+	mu     sync.Mutex
+	conn   net.Conn
+	killed bool
+}
+
+func (e *episode) startAgent(name string) {
+	if w := e.agents[name]; w != nil {
+		select {
+		case <-w.done:
+		default:
+			return
+		}
+	}
+	w := &worker{episode: e, done: make(chan struct{})}
+	e.agents[name] = w
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: w.dial}}
+	run := func(ctx context.Context) { runRawAgent(ctx, client) }
+	if name != rawAgent {
+		a := e.newAgent(name, client)
+		run = func(ctx context.Context) { _ = a.Run(ctx) } // operators may stop it or delete its namespace
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer close(w.done)
+		run(ctx)
+	}()
+	w.stop = func() { cancel(); <-w.done }
+}
+
+func (w *worker) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	conn, err := w.episode.node.Load().listener.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.killed {
+		return nil, errors.Join(net.ErrClosed, conn.Close())
+	}
+	w.conn = conn
+	return conn, nil
+}
+
+func (w *worker) fault(action string) {
+	w.mu.Lock()
+	w.killed = w.killed || action == doKillAgent
+	if action != doStopAgent && w.conn != nil {
+		w.conn.Close()
+	}
+	w.mu.Unlock()
+	if action != doDisconnect {
+		w.stop()
+	}
+}
+
+func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
+	cfg := agent.Config{
+		ID: name, Name: name, Addrs: []string{nodeURL}, HTTP: client, Log: slog.New(slog.DiscardHandler),
+		Slots: 8, Queues: []string{"default", "bulk"}, Labels: map[string]string{"zone": "a"}, DrainTimeout: time.Second,
+	}
+	types := []string{"work", "mail", "alarm"}
+	switch name {
+	case jsonAgent:
+		cfg.Format, cfg.Labels["zone"], cfg.Slots = wire.JSON, "b", 3
+	case edgeAgent:
+		cfg.Outbox, types = filepath.Join(e.dir, name), []string{"local"}
+	case teamAgent:
+		cfg.Namespace = teamNamespace
+	}
+	a, err := agent.New(cfg)
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	for _, typ := range types {
+		agent.Handle(a, typ, handle)
+	}
+	if name == jsonAgent {
+		agent.Twin(a, func(_ context.Context, desired job.JSON) (job.JSON, error) { return desired, nil })
+	}
+	return a
+}
+
+// task is the payload of a job, which controls the handler. Any other payload completes.
+type task struct {
+	Do string `json:"do"`
+	// Millis is how long the handler runs after the action.
+	Millis int `json:"ms"`
+	// Size is that of the checkpoint, log line or result.
+	Size int `json:"size"`
+	// End is the outcome: "fail", "flaky", "permanent", "snooze", "panic", or anything else to complete.
+	End string `json:"end"`
+
+	// Send and Result are for rawAgent: messages without their job and fence fields.
+	Send   []map[string]map[string]any `json:"send"`
+	Result map[string]any              `json:"result"`
+}
+
+func parseTask(payload []byte) (t task) {
+	_ = json.Unmarshal(payload, &t) // the fields that have the right type are enough
+	t.Millis, t.Size = min(max(t.Millis, 0), 20_000), min(max(t.Size, 0), job.MaxPayload)
+	return t
+}
+
+func handle(ctx context.Context, j *agent.Job[job.JSON]) (result any, err error) {
+	t := parseTask(j.Payload)
+	text := strings.Repeat("x", t.Size)
+	switch t.Do {
+	case "checkpoint":
+		err = j.Checkpoint(ctx, []byte(text))
+	case "log":
+		j.Line("info", text)
+		j.Logf("attempt %d", j.Attempt)
+	case "progress":
+		j.Progress(50, text)
+	case "step":
+		result, err = agent.Step(ctx, "first", func(context.Context) (string, error) { return text, nil })
+	case "sleep":
+		err = agent.Sleep(ctx, 3*time.Second)
+	case "signal":
+		result, err = agent.WaitFor(ctx, "go")
+	case "bytes":
+		result = []byte(text)
+	case "result":
+		result = text
+	}
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-time.After(time.Duration(t.Millis) * time.Millisecond):
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	switch {
+	case t.End == "fail", t.End == "flaky" && j.Attempt == 1:
+		return nil, errors.New("planned failure")
+	case t.End == "permanent":
+		return nil, agent.Permanent(errors.New("planned permanent failure"))
+	case t.End == "snooze" && j.Snoozed < 2:
+		return nil, agent.Snooze(time.Second)
+	case t.End == "panic":
+		panic("planned panic")
+	}
+	return result, nil
+}
+
+// runRawAgent speaks the JSON protocol directly, so that it can send the empty and null values that
+// the Go SDK omits. Each connection starts without state, like a new process.
+func runRawAgent(ctx context.Context, client *http.Client) {
+	for ctx.Err() == nil {
+		opts := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{wire.SubprotocolJSON}}
+		if conn, _, err := websocket.Dial(ctx, nodeURL+"/v1/agents/connect", opts); err == nil {
+			conn.SetReadLimit(-1)
+			(&rawSession{conn: conn, attempts: map[wire.Held]map[string]any{}}).run(ctx)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(2 * time.Second):
+		}
+	}
+}
+
+type rawSession struct {
+	conn *websocket.Conn
+	// attempts maps each attempt to its unacknowledged result, or to nil while it runs.
+	attempts  map[wire.Held]map[string]any
+	seq, seen uint64
+	beat      *time.Ticker
+	events    chan func() // executed by run, which owns the session
+	out       []any
+}
+
+func (s *rawSession) run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer s.conn.CloseNow()
+	s.beat, s.events = time.NewTicker(time.Hour), make(chan func(), 1024)
+	defer s.beat.Stop()
+	go func() {
+		defer cancel()
+		for {
+			var messages []wire.Message
+			if _, frame, err := s.conn.Read(ctx); err != nil || json.Unmarshal(frame, &messages) != nil {
+				return
+			}
+			for _, m := range messages {
+				s.post(ctx, func() { s.receive(ctx, &m) })
+			}
+		}
+	}()
+	s.out = append(s.out, obj{"hello": obj{
+		"protocol": 1, "id": rawAgent, "capabilities": []obj{{"type": "raw", "version": ""}}, "slots": 16,
+		"queues": []string{"default", "bulk"}, "labels": obj{}, "held": []obj{}, "group": nil,
+	}})
+	for {
+		if len(s.out) > 0 {
+			if s.conn.Write(ctx, websocket.MessageText, []byte(encode(s.out))) != nil {
+				return
+			}
+			s.out = nil
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case f := <-s.events:
+			f()
+		case <-s.beat.C:
+			s.heartbeat()
+		}
+	}
+}
+
+func (s *rawSession) post(ctx context.Context, f func()) {
+	select {
+	case s.events <- f:
+	case <-ctx.Done():
+	}
+}
+
+func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
+	var drop []wire.Held
+	switch {
+	case m.Welcome != nil:
+		s.seen, drop = max(s.seen, m.Welcome.Number), m.Welcome.Drop
+		s.beat.Reset(time.Duration(m.Welcome.Heartbeat) * time.Millisecond)
+		for at, result := range s.attempts {
+			if result != nil {
+				s.send(at, "result", result)
+			}
+		}
+		s.heartbeat()
+	case m.Beat != nil:
+		s.seen, drop = max(s.seen, m.Beat.Number), m.Beat.Drop
+	case m.Dispatch != nil:
+		s.seen = max(s.seen, m.Dispatch.Number)
+		s.start(ctx, m.Dispatch)
+	case m.Cancel != nil && m.Cancel.Drop:
+		drop = []wire.Held{{Job: m.Cancel.Job, Fence: m.Cancel.Fence}}
+	case m.Cancel != nil:
+		s.finish(wire.Held{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, obj{"outcome": "cancelled"})
+	case m.ResultAck != nil:
+		drop = []wire.Held{{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}}
+	}
+	for _, at := range drop {
+		delete(s.attempts, at)
+	}
+}
+
+func (s *rawSession) start(ctx context.Context, d *wire.Dispatch) {
+	at := wire.Held{Job: d.Job, Fence: d.Fence}
+	s.send(at, "ack", nil)
+	if _, repeated := s.attempts[at]; repeated {
+		return
+	}
+	s.attempts[at] = nil
+	t := parseTask(d.Payload)
+	if d.Attempt > 2 {
+		t = task{} // so that every job ends
+	}
+	for _, m := range t.Send {
+		for kind, fields := range m {
+			s.send(at, kind, fields)
+		}
+	}
+	result := obj{"outcome": "completed"}
+	maps.Copy(result, t.Result)
+	time.AfterFunc(time.Duration(t.Millis)*time.Millisecond, func() { s.post(ctx, func() { s.finish(at, result) }) })
+	// The server ignores an invalid result. Forgetting it makes the attempt count as lost.
+	time.AfterFunc(time.Minute, func() { s.post(ctx, func() { delete(s.attempts, at) }) })
+}
+
+func (s *rawSession) finish(at wire.Held, result obj) {
+	if sent, held := s.attempts[at]; held && sent == nil {
+		s.attempts[at] = result
+		s.send(at, "result", result)
+	}
+}
+
+func (s *rawSession) heartbeat() {
+	held, outbox := []wire.Held{}, []wire.Held{}
+	for at, result := range s.attempts {
+		if result == nil {
+			held = append(held, at)
+		} else {
+			outbox = append(outbox, at)
+		}
+	}
+	s.seq++
+	s.out = append(s.out, obj{"heartbeat": obj{"seq": s.seq, "seen": s.seen, "held": held, "outbox": outbox}})
+}
+
+func (s *rawSession) send(at wire.Held, kind string, fields obj) {
+	m := obj{"job": at.Job, "fence": at.Fence}
+	maps.Copy(m, fields)
+	s.out = append(s.out, obj{kind: m})
+}

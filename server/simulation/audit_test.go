@@ -1,0 +1,199 @@
+package simulation
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/job"
+)
+
+// audit checks the state, takes a backup, and checks that the backup can be restored.
+func (e *episode) audit() {
+	e.checkState()
+	w := e.send(op{Do: http.MethodPost, Path: "/v1/cluster/backup", Must: true})
+	if w.Code != http.StatusOK {
+		return
+	}
+	path := filepath.Join(e.dir, fmt.Sprintf("backup-%d.db", len(e.backups)))
+	if err := os.WriteFile(path, w.Body.Bytes(), 0o600); err != nil {
+		e.t.Fatal(err)
+	}
+	info, err := fsm.CheckBackup(e.t.Context(), path)
+	if err == nil {
+		info.Anomalies, err = fsm.Trial(e.t.Context(), path, info)
+	}
+	if err != nil {
+		e.failf("the backup cannot be restored: %v", err)
+	} else if info.Anomalies.Count > 0 {
+		e.failf("the backup has anomalies: %+v", info.Anomalies)
+	}
+	e.backups = append(e.backups, path)
+}
+
+// restore replaces the state with the nth most recent backup.
+func (e *episode) restore(n int, query string) {
+	if len(e.backups) == 0 {
+		return
+	}
+	e.checkState() // the restore would hide any damage
+	backup, err := os.ReadFile(e.backups[len(e.backups)-1-n%len(e.backups)])
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	e.send(op{Do: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), Must: true})
+	clear(e.checkedRuns)
+	synctest.Wait()
+}
+
+// checkState verifies the database, which also records the hash that the replicas must reproduce.
+// It then checks the counters and runs of each namespace.
+func (e *episode) checkState() {
+	e.pending.Wait()
+	e.send(op{Do: http.MethodPost, Path: "/v1/cluster/verify", Must: true})
+	synctest.Wait() // nothing is committed until this goroutine lets time pass
+	for _, ns := range e.namespaces() {
+		jobs := list[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
+		runs := list[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")
+		workflows := list[workflowSummary](e, ns.Name, "/v1/workflows?limit=500", "workflows")
+		e.checkJobCounters(ns, jobs)
+		for _, w := range workflows {
+			e.checkRuns(ns.Name, w, runs)
+		}
+	}
+}
+
+// counts holds the number of jobs or runs in each state.
+type counts map[string]int64
+
+type namespaceSummary struct {
+	Name string
+	Jobs counts
+}
+
+type jobSummary struct {
+	ID                 job.ID
+	Type, Queue, State string
+}
+
+type workflowSummary struct {
+	Name      string
+	CreatedAt job.Time `json:"created_at"`
+	Runs      counts
+}
+
+type runSummary struct {
+	ID                    job.ID
+	Workflow, Body, State string
+	Version               int
+	CreatedAt             job.Time `json:"created_at"`
+}
+
+func (e *episode) namespaces() []namespaceSummary {
+	return list[namespaceSummary](e, "", "/v1/namespaces?", "namespaces")
+}
+
+// checkJobCounters compares every job counter of a namespace with the jobs that exist.
+func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
+	check := func(what string, got counts, match func(jobSummary) bool) {
+		want := counts{}
+		for _, j := range jobs {
+			if match(j) {
+				want[j.State]++
+			}
+		}
+		e.compareCounts(what+" in namespace "+ns.Name, got, want)
+	}
+	all := func(jobSummary) bool { return true }
+	check("all jobs", ns.Jobs, all)
+
+	var stats struct {
+		Counts counts
+		Types  []struct {
+			Type   string
+			Counts counts
+		}
+	}
+	e.get(ns.Name, "/v1/stats", &stats)
+	check("the statistics", stats.Counts, all)
+	for _, t := range stats.Types {
+		check("type "+t.Type, t.Counts, func(j jobSummary) bool { return j.Type == t.Type })
+	}
+
+	type queue struct {
+		Name   string
+		Counts counts
+	}
+	for _, q := range list[queue](e, ns.Name, "/v1/queues?", "queues") {
+		check("queue "+q.Name, q.Counts, func(j jobSummary) bool { return j.Queue == q.Name })
+	}
+	for _, j := range jobs {
+		if j.Type == "" {
+			e.failf("job %d has no type", j.ID)
+		}
+	}
+}
+
+func (e *episode) compareCounts(what string, got, want counts) {
+	maps.DeleteFunc(got, func(_ string, n int64) bool { return n == 0 })
+	if !maps.Equal(got, want) {
+		e.failf("the counters of %s are %v, but the lists contain %v", what, got, want)
+	}
+}
+
+// stampPattern matches the value that the first step of every generated definition outputs. Each
+// definition has its own.
+var stampPattern = regexp.MustCompile(`"definition-\d+"`)
+
+// checkRuns checks that a workflow counts its runs correctly, and that each of them executed the
+// stored definition.
+func (e *episode) checkRuns(namespace string, w workflowSummary, runs []runSummary) {
+	want, ambiguous := counts{}, false
+	for _, r := range runs {
+		switch {
+		case r.Workflow != w.Name, r.Body != "": // a run with a body executes one item of a loop
+		case r.CreatedAt < w.CreatedAt: // it belongs to a deleted workflow of the same name
+		case r.CreatedAt == w.CreatedAt:
+			ambiguous = true
+		default:
+			want[r.State]++
+			if !e.checkedRuns[r.ID] {
+				e.checkedRuns[r.ID] = e.checkDefinition(namespace, r)
+			}
+		}
+	}
+	if !ambiguous {
+		e.compareCounts("workflow "+w.Name+" in namespace "+namespace, w.Runs, want)
+	}
+}
+
+// checkDefinition compares the output of a run's first step with the definition that is stored for
+// the run's version. It returns false if the step has not completed yet.
+func (e *episode) checkDefinition(namespace string, r runSummary) bool {
+	var run struct {
+		Steps []struct {
+			ID, State string
+			Output    json.RawMessage
+		}
+	}
+	e.get(namespace, fmt.Sprintf("/v1/runs/%d", r.ID), &run)
+	for _, s := range run.Steps {
+		if s.ID != "stamp" || s.State != "completed" {
+			continue
+		}
+		var stored struct{ Source string }
+		e.get(namespace, fmt.Sprintf("/v1/workflows/%s?version=%d", r.Workflow, r.Version), &stored)
+		// An edge value may have replaced the stamp in both.
+		if got, want := stampPattern.FindString(string(s.Output)), stampPattern.FindString(stored.Source); got != want {
+			e.failf("run %d executed %s, but version %d of workflow %s is %s", r.ID, got, r.Version, r.Workflow, want)
+		}
+		return true
+	}
+	return false
+}

@@ -1,0 +1,116 @@
+package simulation
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// testCase is everything needed to replay an episode. Goroutine scheduling is not deterministic,
+// so the same operations can produce different logs. A saved case therefore contains both.
+type testCase struct {
+	seed uint64
+	ops  []op
+	log  []*record
+}
+
+// The files of a saved case. The first two contain one JSON object per line.
+const (
+	opsFile  = "operations.jsonl"
+	logFile  = "log.jsonl"
+	seedFile = "seed"
+)
+
+// report saves the case in a directory that outlives the test, and prints how to replay it.
+func (c *testCase) report(t *testing.T) {
+	t.Helper()
+	dir, err := os.MkdirTemp("", fmt.Sprintf("orrery-simulation-%d-", c.seed)) //nolint:usetesting // must outlive the test
+	if err == nil {
+		err = c.save(dir)
+	}
+	if err != nil {
+		t.Errorf("save the case of seed %d: %v", c.seed, err)
+		return
+	}
+	t.Logf(`seed %d failed. To replay its operations or its log:
+	go test ./server/simulation -run TestReplayOperations -replay %s
+	go test ./server/simulation -run TestReplayLog -replay %[2]s`, c.seed, dir)
+}
+
+func (c *testCase) save(dir string) error {
+	for _, r := range c.log {
+		if r.Snapshot == "" {
+			continue
+		}
+		name := filepath.Base(r.Snapshot)
+		if err := copyFile(r.Snapshot, filepath.Join(dir, name)); err != nil {
+			return err
+		}
+		r.Snapshot = name
+	}
+	return errors.Join(
+		writeLines(filepath.Join(dir, seedFile), []uint64{c.seed}),
+		writeLines(filepath.Join(dir, opsFile), c.ops),
+		writeLines(filepath.Join(dir, logFile), c.log),
+	)
+}
+
+func loadCase(dir string) (*testCase, error) {
+	seed, err := readLines[uint64](filepath.Join(dir, seedFile))
+	if err != nil {
+		return nil, err
+	}
+	c := &testCase{seed: seed[0]}
+	if c.ops, err = readLines[op](filepath.Join(dir, opsFile)); err != nil {
+		return nil, err
+	}
+	if c.log, err = readLines[*record](filepath.Join(dir, logFile)); err != nil {
+		return nil, err
+	}
+	for _, r := range c.log {
+		if r.Snapshot != "" {
+			r.Snapshot = filepath.Join(dir, r.Snapshot)
+		}
+	}
+	return c, nil
+}
+
+func writeLines[T any](path string, values []T) error {
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	for _, v := range values {
+		if err := enc.Encode(v); err != nil {
+			return err
+		}
+	}
+	return os.WriteFile(path, b.Bytes(), 0o600)
+}
+
+func readLines[T any](path string) ([]T, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var values []T
+	for dec := json.NewDecoder(bytes.NewReader(b)); dec.More(); {
+		var v T
+		if err := dec.Decode(&v); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		values = append(values, v)
+	}
+	return values, nil
+}
+
+func copyFile(from, to string) error {
+	b, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(to, b, 0o600)
+}

@@ -1,0 +1,277 @@
+package simulation
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+// op is one operation of an episode.
+//
+// Operations are generated before the episode starts, so Path and Body use placeholders:
+//
+//	@job:N, @run:N, @batch:N, @operation:N  the Nth most recent ID of that kind in the namespace
+//	@time:N                                 the time N seconds from now
+//	@fill:N                                 N bytes of text
+type op struct {
+	// Do is an HTTP method or one of the actions below.
+	Do        string `json:"do"`
+	Path      string `json:"path,omitempty"`
+	Body      string `json:"body,omitempty"`
+	Namespace string `json:"namespace,omitempty"`
+	RequestID string `json:"request_id,omitempty"`
+	// Async makes the episode continue without waiting for the response.
+	Async bool `json:"async,omitempty"`
+	// Must makes a response other than 2xx fail the test.
+	Must bool `json:"must,omitempty"`
+
+	Agent string        `json:"agent,omitempty"`
+	For   time.Duration `json:"for,omitempty"`
+	N     int           `json:"n,omitempty"`
+}
+
+// The operations that are not requests.
+const (
+	doSleep      = "sleep"      // let time pass
+	doFailover   = "failover"   // change the leader; the election takes For
+	doRestart    = "restart"    // restart the server while the agents keep running
+	doOutage     = "outage"     // stop the server and the agents for For, which costs no CPU time
+	doAudit      = "audit"      // check the invariants and take a backup
+	doRestore    = "restore"    // restore the Nth most recent backup; Path is the query string
+	doStartAgent = "start"      // start Agent unless it is running
+	doStopAgent  = "stop"       // stop Agent gracefully
+	doKillAgent  = "kill"       // stop Agent without letting it notify the server
+	doDisconnect = "disconnect" // close the connection of Agent, which then reconnects
+)
+
+// episode executes operations against one cluster. It runs in a synctest bubble.
+type episode struct {
+	t       *testing.T
+	dir     string
+	log     *recordedLog
+	node    atomic.Pointer[node]
+	agents  map[string]*worker
+	backups []string // paths, oldest first
+	// checkedRuns holds the runs that checkDefinition is done with.
+	checkedRuns map[job.ID]bool
+	pending     sync.WaitGroup
+	step        atomic.Int64 // line of the current operation in the saved case
+	errors      atomic.Int64
+
+	mu  sync.Mutex
+	ids map[idKind][]job.ID // in the order in which responses returned them
+}
+
+type idKind struct{ namespace, kind string }
+
+func newEpisode(t *testing.T, dir string, seed uint64) *episode {
+	e := &episode{t: t, dir: dir, agents: map[string]*worker{}, checkedRuns: map[job.ID]bool{}, ids: map[idKind][]job.ID{}}
+	e.log = &recordedLog{dir: dir, fail: e.failf, rand: rand.New(rand.NewPCG(seed, 1))}
+	return e
+}
+
+// failf fails the test. Any goroutine may call it. The episode stops after the current operation.
+func (e *episode) failf(format string, args ...any) {
+	if e.errors.Add(1) <= 5 {
+		e.t.Errorf("operation %d: %.3000s", e.step.Load(), fmt.Sprintf(format, args...))
+	}
+}
+
+func (e *episode) run(ops []op) {
+	e.startNode()
+	defer func() {
+		e.stopAll()
+		time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
+	}()
+	for _, o := range ops {
+		e.step.Add(1)
+		if *traceOutput {
+			text, _ := json.Marshal(o)
+			fmt.Printf("%d %s %.1000s\n", e.step.Load(), time.Now().UTC().Format("15:04:05.000"), text)
+		}
+		if e.execute(o); e.errors.Load() > 0 {
+			return
+		}
+	}
+	e.audit()
+	if e.errors.Load() == 0 {
+		e.checkLiveness()
+	}
+	if e.errors.Load() == 0 {
+		e.checkState()
+	}
+}
+
+func (e *episode) stopAll() {
+	e.pending.Wait()
+	for _, w := range e.agents {
+		w.stop()
+	}
+	e.node.Load().stop()
+}
+
+func (e *episode) execute(o op) {
+	switch o.Do {
+	case doSleep:
+		time.Sleep(o.For)
+	case doFailover:
+		e.node.Load().consensus.failover(o.For)
+		synctest.Wait()
+	case doRestart:
+		e.pending.Wait()
+		e.node.Load().stop()
+		time.Sleep(o.For)
+		e.startNode()
+	case doOutage:
+		e.stopAll()
+		time.Sleep(o.For)
+		e.startNode()
+	case doAudit:
+		e.audit()
+	case doRestore:
+		e.restore(o.N, o.Path)
+	case doStartAgent:
+		e.startAgent(o.Agent)
+	case doStopAgent, doKillAgent, doDisconnect:
+		if w := e.agents[o.Agent]; w != nil {
+			w.fault(o.Do)
+		}
+	default:
+		o.Path, o.Body = e.expand(o.Namespace, o.Path), e.expand(o.Namespace, o.Body)
+		if o.Async {
+			e.pending.Go(func() { e.remember(o, e.send(o)) })
+		} else {
+			e.remember(o, e.send(o))
+		}
+	}
+}
+
+// send executes a request whose placeholders have been expanded.
+func (e *episode) send(o op) *httptest.ResponseRecorder {
+	r, err := http.NewRequest(o.Do, nodeURL+o.Path, strings.NewReader(o.Body))
+	if err != nil {
+		panic(err)
+	}
+	r.RemoteAddr = "127.0.0.1:1"
+	switch {
+	case strings.HasPrefix(o.Path, "/v1/cluster/restore"):
+		r.Header.Set("Content-Type", "application/octet-stream")
+	case o.Body != "":
+		r.Header.Set("Content-Type", "application/json")
+	}
+	if o.Namespace != "" {
+		r.Header.Set(job.NamespaceHeader, o.Namespace)
+	}
+	if o.RequestID != "" {
+		r.Header.Set("Orrery-Request-Id", o.RequestID)
+	}
+	w := httptest.NewRecorder()
+	e.node.Load().api.ServeHTTP(w, r)
+	if *traceOutput {
+		fmt.Printf("    %s %.100s: %d %.300q\n", o.Do, o.Path, w.Code, w.Body)
+	}
+	if w.Code == http.StatusInternalServerError || o.Must && w.Code/100 != 2 {
+		e.failf("%s %.200s returned %d: %s", o.Do, o.Path, w.Code, w.Body)
+	}
+	return w
+}
+
+// get decodes the response to a GET request that must succeed.
+func (e *episode) get(namespace, path string, into any) {
+	w := e.send(op{Do: http.MethodGet, Namespace: namespace, Path: path, Must: true})
+	if w.Code != http.StatusOK {
+		return
+	}
+	if err := json.Unmarshal(w.Body.Bytes(), into); err != nil {
+		e.failf("decode GET %s: %v", path, err)
+	}
+}
+
+// list returns the items under field from all pages of a list. The path must have a query string.
+func list[T any](e *episode, namespace, path, field string) (all []T) {
+	for cursor := ""; ; {
+		var page map[string]json.RawMessage
+		e.get(namespace, path+cursor, &page)
+		var items []T
+		if err := json.Unmarshal(page[field], &items); err != nil {
+			e.failf("decode %s of GET %s: %v", field, path, err)
+		}
+		all = append(all, items...)
+		next := bytes.Trim(page["next_cursor"], `"`)
+		if len(next) == 0 {
+			return all
+		}
+		cursor = "&cursor=" + string(next)
+	}
+}
+
+var placeholder = regexp.MustCompile(`"@(?:job|run|batch):\d+"|@[a-z]+:-?\d+`)
+
+// expand replaces the placeholders in s. A JSON string that is only an ID becomes a number.
+func (e *episode) expand(namespace, s string) string {
+	if !strings.Contains(s, "@") {
+		return s
+	}
+	return placeholder.ReplaceAllStringFunc(s, func(match string) string {
+		kind, number, _ := strings.Cut(strings.Trim(match, `"@`), ":")
+		n, _ := strconv.Atoi(number)
+		switch kind {
+		case "time":
+			return time.Now().Add(time.Duration(n) * time.Second).UTC().Format(time.RFC3339)
+		case "fill":
+			return strings.Repeat("x", n)
+		}
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		ids := e.ids[idKind{namespace, kind}]
+		if len(ids) == 0 {
+			return "1"
+		}
+		return ids[len(ids)-1-n%len(ids)].String()
+	})
+}
+
+// remember collects the IDs in a response for later placeholders. Lists contribute the jobs and
+// runs that the cluster created itself.
+func (e *episode) remember(o op, w *httptest.ResponseRecorder) {
+	path, _, _ := strings.Cut(o.Path, "?")
+	var kind string
+	switch {
+	case w.Code/100 != 2:
+		return
+	case path == "/v1/jobs" || path == "/v1/jobs/batch":
+		kind = "job"
+	case strings.HasSuffix(path, "/runs") || strings.HasSuffix(path, "/runs/batch"):
+		kind = "run"
+	case path == "/v1/batches":
+		kind = "batch"
+	case path == "/v1/operations":
+		kind = "operation"
+	default:
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	key := idKind{o.Namespace, kind}
+	// Scanning is much faster than decoding. Payloads and metadata have no numeric "id" field.
+	for rest, found := w.Body.Bytes(), true; found; {
+		if _, rest, found = bytes.Cut(rest, []byte(`"id":`)); found {
+			if id, err := strconv.ParseInt(string(rest[:max(0, bytes.IndexAny(rest, ",}"))]), 10, 64); err == nil {
+				e.ids[key] = append(e.ids[key], job.ID(id))
+			}
+		}
+	}
+}

@@ -1,0 +1,321 @@
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+// settleLimit is how long the backlog of an episode may take, in virtual time.
+const settleLimit = time.Hour
+
+// checkLiveness checks that all work finishes or has a true explanation.
+//
+// The test derives the causes for which work may wait from the recorded state, independently of the
+// scheduler. Work without a cause must finish. For the rest, the API must report one of the causes.
+// This is repeated after lifting all pauses, which finds work that a pause hid. Finally, everything
+// is cancelled and must end. Schedules are deleted first, because they create work without end.
+func (e *episode) checkLiveness() {
+	for _, ns := range e.namespaces() {
+		for _, s := range list[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
+			e.send(op{Do: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, Must: true})
+		}
+	}
+	for _, problem := range []string{"has no reason to wait", "has no reason to wait after all pauses ended"} {
+		views := e.settle(problem, (*view).unexplained)
+		for _, v := range views {
+			v.checkExplanations()
+		}
+		for _, v := range views {
+			v.resumeAll()
+		}
+	}
+	e.settle("does not end after it was cancelled", (*view).cancelAll)
+}
+
+// settle lets time pass until outstanding returns nothing for any namespace. It returns the last
+// view of each namespace, or nil if the test has failed.
+func (e *episode) settle(problem string, outstanding func(*view) []string) []*view {
+	deadline := time.Now().Add(settleLimit)
+	for pause := 15 * time.Second; e.errors.Load() == 0; pause += pause / 2 {
+		for _, name := range agentNames {
+			e.startAgent(name)
+		}
+		time.Sleep(pause)
+		var views []*view
+		settled := true
+		for _, ns := range e.namespaces() {
+			v := e.view(ns.Name)
+			views = append(views, v)
+			for _, path := range outstanding(v) {
+				if settled = false; time.Now().After(deadline) {
+					e.failf("%s in namespace %s %s\n%s%s", path, v.namespace, problem, v.body(path+"/explain"), v.body(path))
+				}
+			}
+		}
+		if settled {
+			return views
+		}
+	}
+	return nil
+}
+
+// view holds the unfinished work of a namespace, and everything that can block it.
+type view struct {
+	*episode
+
+	namespace  string
+	now        job.Time
+	jobs       []*job.Job
+	runs       []*job.Run
+	batches    []*job.Batch
+	operations []*job.Operation
+	// paused holds the API paths of the paused queues, types and limits.
+	paused []string
+	agents map[string][]agentSummary // by selector
+}
+
+type agentSummary struct {
+	ID, State    string
+	Queues       []string
+	Capabilities []job.Capability
+}
+
+func (e *episode) view(namespace string) *view {
+	synctest.Wait()
+	const query = "?consistency=linearizable&limit=500&state="
+	v := &view{episode: e, namespace: namespace, now: job.At(time.Now()), agents: map[string][]agentSummary{}}
+	v.jobs = list[*job.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
+	v.batches = list[*job.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
+	v.runs = e.openRuns(namespace)
+	v.operations = slices.DeleteFunc(list[*job.Operation](e, namespace, "/v1/operations?", "operations"),
+		func(o *job.Operation) bool { return o.State != job.OperationRunning })
+	type pausable struct {
+		Name, Key string
+		Paused    any
+	}
+	for _, kind := range []string{"queues", "types", "limits"} {
+		for _, x := range list[pausable](e, namespace, "/v1/"+kind+"?", kind) {
+			if x.Paused != nil && x.Paused != false {
+				v.paused = append(v.paused, "/v1/"+kind+"/"+url.PathEscape(x.Name+x.Key))
+			}
+		}
+	}
+	return v
+}
+
+// openRuns reads the state machine directly. The API lists a nested run only under its parent, which
+// would hide a run that outlived its parent.
+func (e *episode) openRuns(namespace string) (open []*job.Run) {
+	for after := job.ID(0); ; {
+		runs, err := e.node.Load().machine.AllRuns(e.t.Context(), after, 500)
+		if err != nil {
+			e.failf("list all runs: %v", err)
+		}
+		if len(runs) == 0 {
+			return open
+		}
+		for _, r := range runs {
+			if after = r.ID; !r.State.Ended() && cmp.Or(r.Namespace, job.DefaultNamespace) == namespace {
+				open = append(open, r)
+			}
+		}
+	}
+}
+
+func (v *view) post(path string) { v.send(op{Do: http.MethodPost, Namespace: v.namespace, Path: path}) }
+
+func (v *view) body(path string) string {
+	return v.send(op{Do: http.MethodGet, Namespace: v.namespace, Path: path}).Body.String()
+}
+
+func (v *view) resumeAll() {
+	for _, path := range v.paused {
+		v.post(path + "/resume")
+	}
+	for _, j := range v.jobs {
+		if j.Paused != nil {
+			v.post(fmt.Sprintf("/v1/jobs/%d/resume", j.ID))
+		}
+	}
+	for _, r := range v.runs {
+		if r.PausedAt != 0 {
+			v.post(fmt.Sprintf("/v1/runs/%d/resume", r.ID))
+		}
+	}
+	v.post("/v1/agents/uncordon?selector=id=*")
+}
+
+// cancelAll cancels all unfinished work and returns its API paths.
+func (v *view) cancelAll() (paths []string) {
+	for path := range v.causes {
+		paths = append(paths, path)
+		v.post(path + "/cancel")
+	}
+	return paths
+}
+
+// unexplained returns the API paths of the work that has no cause to wait.
+func (v *view) unexplained() (paths []string) {
+	for path, causes := range v.causes {
+		if len(causes) == 0 {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// checkExplanations checks that the API explains all waiting work with one of its true causes.
+func (v *view) checkExplanations() {
+	for path, causes := range v.causes {
+		var x struct{ Reasons []string }
+		v.get(v.namespace, path+"/explain", &x)
+		text := strings.Join(x.Reasons, " ")
+		if !slices.ContainsFunc(causes, func(c string) bool { return strings.Contains(text, c) }) {
+			v.failf("the explanation of %s in namespace %s mentions none of %q: %s\n%s", path, v.namespace, causes, text, v.body(path))
+		}
+	}
+}
+
+// causes yields the API path of each piece of unfinished work, with the causes for which it may
+// wait. A cause is represented by a word or value that an explanation of it must contain.
+func (v *view) causes(yield func(path string, causes []string) bool) {
+	for _, r := range v.runs {
+		if !yield(fmt.Sprintf("/v1/runs/%d", r.ID), v.runCauses(r)) {
+			return
+		}
+	}
+	for _, b := range v.batches {
+		if !yield(fmt.Sprintf("/v1/batches/%d", b.ID), v.batchCauses(b)) {
+			return
+		}
+	}
+	for _, j := range v.jobs {
+		if !yield(fmt.Sprintf("/v1/jobs/%d", j.ID), v.jobCauses(j)) {
+			return
+		}
+	}
+	for _, o := range v.operations {
+		if !yield(fmt.Sprintf("/v1/operations/%d", o.ID), nil) {
+			return
+		}
+	}
+}
+
+func (v *view) jobCauses(j *job.Job) (causes []string) {
+	switch {
+	case j.State.Active():
+		return nil
+	case j.ExpiresAt != 0 && j.ExpiresAt < v.now && !j.Begun():
+		return nil
+	case j.Paused != nil && (j.Paused.Until == 0 || j.Paused.Until > v.now):
+		return []string{"paused"}
+	case j.State == job.Pending:
+		return v.pendingCauses(j)
+	case j.Steps.Waits() && j.ReadyAt == 0:
+		return []string{j.Steps.Wait.Signal}
+	case j.ReadyAt > v.now:
+		return []string{j.ReadyAt.String()}
+	}
+	for _, id := range j.WaitingFor {
+		dependency, err := v.node.Load().machine.Job(v.t.Context(), id)
+		if err != nil {
+			continue
+		}
+		// A job waits for a failed dependency to be retried if its policy is "wait", or if it was
+		// retried itself. The API does not show the latter.
+		patient := slices.Contains(dependency.Tie().Patient, j.ID)
+		if !dependency.State.Terminal() || patient && dependency.State != job.Completed {
+			causes = append(causes, id.String())
+		}
+	}
+	return causes
+}
+
+// pendingCauses returns why a job that is ready cannot be dispatched. A full concurrency limit or
+// a busy agent is not a cause, because the jobs that are running must finish.
+func (v *view) pendingCauses(j *job.Job) (causes []string) {
+	gates := []string{"/v1/queues/" + url.PathEscape(j.Queue), "/v1/types/" + url.PathEscape(j.Type)}
+	if j.FairnessKey != "" {
+		gates = append(gates, "/v1/limits/"+url.PathEscape(j.FairnessKey))
+	}
+	for _, c := range j.Concurrency {
+		gates = append(gates, "/v1/limits/"+url.PathEscape(c.Key))
+	}
+	for _, r := range j.Rate {
+		gates = append(gates, "/v1/limits/"+url.PathEscape(r.Key))
+		if v.node.Load().machine.RateNext(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
+			causes = append(causes, r.Key)
+		}
+	}
+	if slices.ContainsFunc(gates, func(path string) bool { return slices.Contains(v.paused, path) }) {
+		causes = append(causes, "paused")
+	}
+	if _, ok := v.agents[j.Requires]; !ok {
+		query := "?"
+		if j.Requires != "" {
+			query += "selector=" + url.QueryEscape(j.Requires)
+		}
+		v.agents[j.Requires] = list[agentSummary](v.episode, v.namespace, "/v1/agents"+query, "agents")
+	}
+	if !slices.ContainsFunc(v.agents[j.Requires], func(a agentSummary) bool {
+		return a.State == "ready" && slices.Contains(a.Queues, j.Queue) &&
+			slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == j.Type })
+	}) {
+		causes = append(causes, "agent")
+	}
+	return causes
+}
+
+func (v *view) runCauses(r *job.Run) (causes []string) {
+	if r.State == job.RunPending {
+		if slices.ContainsFunc(v.runs, func(o *job.Run) bool {
+			return o.Workflow == r.Workflow && o.Key == r.Key && o.State != job.RunPending
+		}) {
+			return []string{"key"}
+		}
+		return nil
+	}
+	if r.State == job.RunPaused {
+		return []string{"paused"}
+	}
+	if r.State == job.RunRunning && r.Deadline != 0 && r.Deadline < v.now {
+		return nil
+	}
+	for _, s := range r.Steps {
+		if s.State == job.StepWaiting && (s.Until == 0 || s.Until > v.now) {
+			causes = append(causes, s.ID)
+		}
+	}
+	for _, j := range v.jobs {
+		if j.Of != nil && j.Of.Run == r.ID {
+			causes = append(causes, j.Of.Step)
+		}
+	}
+	for _, child := range v.runs {
+		if child.Parent != nil && child.Parent.Run == r.ID {
+			causes = append(causes, child.Parent.Step)
+		}
+	}
+	return causes
+}
+
+func (v *view) batchCauses(b *job.Batch) (causes []string) {
+	if b.State == job.BatchOpen {
+		causes = append(causes, "open")
+	}
+	if b.State != job.BatchCancelling && slices.ContainsFunc(v.jobs, func(j *job.Job) bool { return j.Batch == b.ID }) {
+		causes = append(causes, "jobs")
+	}
+	if slices.ContainsFunc(v.batches, func(o *job.Batch) bool { return o.Parent == b.ID }) {
+		causes = append(causes, "batches")
+	}
+	return causes
+}

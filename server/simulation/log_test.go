@@ -1,0 +1,387 @@
+package simulation
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/cluster/proposer"
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/server/internal/seam"
+)
+
+// record is a committed log entry or a restore.
+type record struct {
+	Index uint64 `json:"index"`
+	Term  uint64 `json:"term"`
+	Data  []byte `json:"data,omitempty"`
+	// Snapshot is the path of the leader's database just after a restore. Followers install it.
+	Snapshot string `json:"snapshot,omitempty"`
+
+	outcome        // on the leader
+	hash    []byte // of all the leader's rows, if the entry is a verification
+}
+
+// outcome is the effect of an entry. It must be the same on every node.
+type outcome struct {
+	results []command.Result
+	// changes is a digest of the entry's events and of the jobs and runs that they are about. It
+	// reveals differences that would be overwritten before the next verification.
+	changes uint64
+}
+
+var digestSeed = maphash.MakeSeed()
+
+// applyRecord applies an entry. It returns a panic as an error, so that the case can be saved.
+func applyRecord(m *fsm.Machine, r *record) (out outcome, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
+		}
+	}()
+	ctx, feed := context.Background(), m.Subscribe(job.EventID{Index: r.Index - 1, N: math.MaxUint32})
+	results, err := m.Apply([]fsm.Entry{{Index: r.Index, Term: r.Term, Data: r.Data}})
+	if err != nil {
+		return out, err
+	}
+	var digest maphash.Hash
+	digest.SetSeed(digestSeed)
+	var row []byte
+	for feed.Cursor().Less(m.LastEvent()) && m.LastEvent().Index == r.Index {
+		events, err := feed.Next(ctx)
+		if err != nil {
+			return out, err
+		}
+		for _, e := range events {
+			if row = row[:0]; e.Row != nil {
+				row, _ = e.Row.MarshalMsg(row)
+			} else if e.Subject.Kind == job.KindRun {
+				if run, err := m.WorkflowRun(ctx, e.Subject.ID); err == nil {
+					row, _ = run.MarshalMsg(row)
+				}
+			}
+			e.Row = nil
+			maphash.WriteComparable(&digest, e)
+			digest.Write(row)
+		}
+	}
+	return outcome{results[0], digest.Sum64()}, nil
+}
+
+// recordedLog replaces the Raft log. It outlives restarts of the server.
+type recordedLog struct {
+	dir  string
+	fail func(format string, args ...any)
+
+	mu          sync.Mutex
+	rand        *rand.Rand
+	index, term uint64
+	records     []*record
+}
+
+// commitLatency is the virtual time that committing an entry takes. Proposals that arrive in the
+// meantime share the next entry, and a leader change can interrupt an entry in flight.
+const commitLatency = time.Millisecond
+
+// commit applies an entry to the leader's state machine and records it.
+func (l *recordedLog) commit(m cluster.Machine, data []byte) (results []command.Result, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index++
+	r := &record{Index: l.index, Term: l.term, Data: data}
+	l.records = append(l.records, r)
+	if r.outcome, err = applyRecord(m.(*fsm.Machine), r); err != nil {
+		l.fail("apply entry %d on the leader: %v", r.Index, err)
+		return nil, err
+	}
+	if *traceOutput {
+		fmt.Printf("    entry %d: %s\n", r.Index, describe(r))
+	}
+	return slices.Clone(r.results), nil
+}
+
+// restore installs a backup, and records the snapshot that the leader would send to its followers.
+func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info fsm.BackupInfo) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index = max(l.index, info.Index) + 1
+	if _, err := m.Install(ctx, path, fsm.Marker{Index: l.index, Term: l.term}); err != nil {
+		return err
+	}
+	r := &record{Index: l.index, Term: l.term, Snapshot: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.index))}
+	if _, err := m.CopyTo(ctx, r.Snapshot); err != nil {
+		return err
+	}
+	l.records = append(l.records, r)
+	return nil
+}
+
+func (l *recordedLog) setHash(index uint64, hash []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range slices.Backward(l.records) {
+		if r.Index == index {
+			r.hash = hash
+			return
+		}
+	}
+}
+
+func (l *recordedLog) nextTerm() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.term++
+	return l.term
+}
+
+func (l *recordedLog) coinFlip() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.rand.IntN(2) == 0
+}
+
+// consensus replaces *cluster.Node with a recordedLog. It uses the real proposer, so entries are
+// batched and prepared as in production.
+type consensus struct {
+	seam.Node // nil: the simulation does not change the membership
+
+	cfg      cluster.Config
+	log      *recordedLog
+	proposer *proposer.Proposer
+	onLeader func(id string)
+	settled  chan struct{}
+	// interrupts carries functions for Run to call between two terms.
+	interrupts chan func(next func())
+	term       atomic.Uint64 // zero while there is no leader
+	// truncated is set once an entry in flight was lost. Later entries of the term are lost too.
+	truncated atomic.Bool
+}
+
+func newConsensus(cfg cluster.Config, log *recordedLog) *consensus {
+	c := &consensus{cfg: cfg, log: log, settled: make(chan struct{}), interrupts: make(chan func(func()))}
+	c.proposer = proposer.New(proposer.Config{
+		Version: cfg.Version, Prepare: cfg.Prepare,
+		Apply:         func(data []byte) raft.ApplyFuture { return &future{c: c, data: data} },
+		Committed:     func() {},
+		Fail:          func(err error) { log.fail("proposer: %v", err) },
+		Touches:       func([]command.Item) int { return 0 },
+		MaxEntryItems: 4000, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 32 << 20,
+		MaxQueuedItems: 1 << 16, MaxQueuedBytes: 64 << 20,
+	})
+	return c
+}
+
+// future commits an entry when the proposer waits for it, which it does in log order.
+type future struct {
+	c       *consensus
+	data    []byte
+	results []command.Result
+}
+
+func (f *future) Index() uint64 { return 0 }
+func (f *future) Response() any { return f.results }
+
+func (f *future) Error() (err error) {
+	c := f.c
+	time.Sleep(commitLatency)
+	deposed := c.term.Load() == 0
+	if deposed && (c.truncated.Load() || c.log.coinFlip()) {
+		c.truncated.Store(true)
+		return raft.ErrLeadershipLost
+	}
+	f.results, err = c.log.commit(c.cfg.Machine, f.data)
+	if deposed {
+		return raft.ErrLeadershipLost // committed by the next leader
+	}
+	return err
+}
+
+// Run leads one term after another until ctx ends.
+func (c *consensus) Run(ctx context.Context) error {
+	var proposing sync.WaitGroup
+	proposing.Go(c.proposer.Run)
+	defer proposing.Wait()
+	defer c.proposer.End(job.ErrClosed)
+	close(c.settled)
+	term := c.log.nextTerm()
+	if err := c.bootstrap(); err != nil {
+		return err
+	}
+	for {
+		end := c.lead(ctx, term)
+		select {
+		case <-ctx.Done():
+			end()
+			return nil
+		case f := <-c.interrupts:
+			end()
+			f(func() { term = c.log.nextTerm() })
+		}
+	}
+}
+
+func (c *consensus) bootstrap() error {
+	if c.cfg.Machine.ClusterID() != "" {
+		return nil
+	}
+	e := command.Entry{Time: job.At(time.Now()), Version: c.cfg.Version, Items: []command.Item{
+		{Command: &command.Migrate{To: fsm.NewestSchema}}, {Command: &command.Init{ClusterID: "simulation"}},
+	}}
+	data, err := e.Append(nil)
+	if err == nil {
+		_, err = c.log.commit(c.cfg.Machine, data)
+	}
+	return err
+}
+
+// lead starts the leader's services, and returns a function that stops them.
+func (c *consensus) lead(ctx context.Context, term uint64) (end func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	c.truncated.Store(false)
+	c.term.Store(term)
+	c.proposer.Open()
+	c.onLeader(c.cfg.ID)
+	var leading sync.WaitGroup
+	leading.Go(func() {
+		if err := c.cfg.Lead(ctx, term); err != nil && ctx.Err() == nil {
+			c.log.fail("lead term %d: %v", term, err)
+		}
+	})
+	return func() {
+		cancel(job.ErrNotLeader)
+		c.term.Store(0)
+		c.proposer.Close(job.ErrNotLeader)
+		leading.Wait()
+		c.proposer.Drain(context.WithoutCancel(ctx))
+	}
+}
+
+// failover ends the term and starts the next one after an election of the given length.
+func (c *consensus) failover(election time.Duration) {
+	done := make(chan struct{})
+	c.interrupts <- func(nextTerm func()) {
+		defer close(done)
+		c.onLeader("")
+		time.Sleep(election)
+		nextTerm()
+	}
+	<-done
+}
+
+// Restore follows cluster.Node.Restore: it checks the file, and installs it while the leader's
+// services are stopped. They restart in the same term.
+func (c *consensus) Restore(ctx context.Context, path string, how cluster.RestoreOptions) error {
+	mine := filepath.Join(c.log.dir, "restoring.db")
+	if err := copyFile(path, mine); err != nil {
+		return err
+	}
+	info, err := fsm.CheckBackup(ctx, mine)
+	if err == nil && how.PauseSchedules {
+		_, err = fsm.PauseSchedules(ctx, mine, "restored from a backup")
+	}
+	if err != nil {
+		return err
+	}
+	done := make(chan error)
+	c.interrupts <- func(func()) { done <- c.log.restore(ctx, c.cfg.Machine, mine, info) }
+	return <-done
+}
+
+func (c *consensus) Backup(ctx context.Context, path string) (int64, error) {
+	info, err := c.cfg.Machine.Backup(ctx, path, time.Now(), c.cfg.Version)
+	return info.Size, err
+}
+
+// Verify records the hash of the leader's rows, which the replicas must reproduce.
+func (c *consensus) Verify(ctx context.Context) (cluster.Verification, error) {
+	results, err := c.Propose(ctx, command.Item{Command: &command.Verify{}})
+	if err != nil {
+		return cluster.Verification{}, err
+	}
+	index := results[0].Index
+	hash, err := c.cfg.Machine.Hash(ctx, index)
+	if err = errors.Join(results[0].Error(), err); err != nil {
+		return cluster.Verification{}, err
+	}
+	if found := c.cfg.Machine.Anomalies(index); found.Count > 0 {
+		c.log.fail("verification found anomalies: %+v", found)
+	}
+	c.log.setHash(index, hash)
+	return cluster.Verification{Index: index, Equal: true, Hashes: map[string]string{c.cfg.ID: hex.EncodeToString(hash)}}, nil
+}
+
+func (c *consensus) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	return c.proposer.Propose(ctx, items)
+}
+
+func (c *consensus) ReadIndex(context.Context) (uint64, error) {
+	if !c.IsLeader() {
+		return 0, job.ErrNotLeader
+	}
+	index, _ := c.cfg.Machine.Applied()
+	return index, nil
+}
+
+func (c *consensus) ConfirmLead(_ context.Context, term uint64) error {
+	if c.term.Load() != term {
+		return job.ErrNotLeader
+	}
+	return nil
+}
+
+func (c *consensus) Status() cluster.Status {
+	st := cluster.Status{ID: c.cfg.ID, ClusterID: c.cfg.Machine.ClusterID(), State: "candidate", Leader: c.Leader(), Term: c.term.Load()}
+	if st.Leader != "" {
+		st.State = "leader"
+	}
+	st.Applied, _ = c.cfg.Machine.Applied()
+	st.Commit = st.Applied
+	return st
+}
+
+func (c *consensus) Leader() string {
+	if c.IsLeader() {
+		return c.cfg.ID
+	}
+	return ""
+}
+
+func (c *consensus) IsLeader() bool                                    { return c.term.Load() != 0 }
+func (c *consensus) OnLeader(f func(id string))                        { c.onLeader = f }
+func (c *consensus) Settled() <-chan struct{}                          { return c.settled }
+func (c *consensus) Members(context.Context) ([]cluster.Member, error) { return nil, nil }
+func (c *consensus) Damaged(err error)                                 { c.log.fail("the database is damaged: %v", err) }
+func (c *consensus) DiskLevel() disk.Level                             { return c.cfg.DiskLevel() }
+func (c *consensus) Close()                                            {}
+
+// describe summarizes the commands of an entry and their results on the leader.
+func describe(r *record) string {
+	e, err := command.Decode(r.Data)
+	if err != nil {
+		return err.Error()
+	}
+	var b []byte
+	for i, item := range e.Items[:min(len(e.Items), 20)] {
+		b = fmt.Appendf(b, "%s%.200s", item.Command.Kind(), fmt.Sprintf("%+v", item.Command)[1:])
+		if i < len(r.results) && r.results[i].Err != nil {
+			b = fmt.Appendf(b, " (rejected: %s)", r.results[i].Err.Code)
+		}
+		b = append(b, "; "...)
+	}
+	return string(b)
+}

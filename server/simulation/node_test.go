@@ -1,0 +1,117 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"sync"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/internal/seam"
+)
+
+const nodeURL = "http://127.0.0.1:7700"
+
+// node is a running server. A restart creates a new node on the same data directory.
+type node struct {
+	api       http.Handler
+	consensus *consensus
+	machine   *fsm.Machine
+	listener  *listener
+	stop      func()
+}
+
+func (e *episode) startNode() {
+	n := &node{listener: &listener{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	srv, api, err := server.NewSimulated(server.Config{
+		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1,
+		Log:      slog.New(errorLog{e}),
+		OnRepair: func(what string) { e.failf("the scheduler's soft state was wrong: %s", what) },
+	}, seam.Parts{Listener: n.listener, NewNode: func(cfg cluster.Config) seam.Node {
+		n.consensus, n.machine = newConsensus(cfg, e.log), cfg.Machine.(*fsm.Machine)
+		return n.consensus
+	}})
+	if err != nil {
+		e.t.Fatalf("start the server: %v", err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := srv.Run(ctx); err != nil {
+			e.failf("the server stopped: %v", err)
+		}
+	})
+	n.api, n.stop = api, func() { cancel(); running.Wait() }
+	e.node.Store(n)
+	synctest.Wait()
+}
+
+// errorLog fails the test for every message that the server logs at the error level. That includes
+// panics in request handlers and failures of the leader's services.
+type errorLog struct{ e *episode }
+
+func (errorLog) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelError || *traceOutput && level >= slog.LevelWarn
+}
+
+func (h errorLog) Handle(_ context.Context, r slog.Record) error {
+	text := r.Message
+	for a := range r.Attrs {
+		text += " " + a.String()
+	}
+	if r.Level >= slog.LevelError && !expectedError.MatchString(text) {
+		h.e.failf("the server logged an error: %s", text)
+	} else if *traceOutput {
+		fmt.Println("    logged:", text)
+	}
+	return nil
+}
+
+// expectedError matches the one error that valid requests can cause: deleting a workflow aborts its
+// runs that are nested in another workflow.
+var expectedError = regexp.MustCompile(`^run aborted .*(there is no workflow|was deleted)`)
+
+func (h errorLog) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h errorLog) WithGroup(string) slog.Handler      { return h }
+
+// listener accepts the in-memory connections of agents.
+type listener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *listener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+func (l *listener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7700} }
+
+func (l *listener) dial(ctx context.Context) (net.Conn, error) {
+	client, server := net.Pipe()
+	select {
+	case l.conns <- server:
+		return client, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}

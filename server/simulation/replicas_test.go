@@ -1,0 +1,215 @@
+package simulation
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/job"
+)
+
+// replica is a follower's state machine. It has no background flusher, so its behavior depends only
+// on the seed and the log.
+type replica struct {
+	t    *testing.T
+	name string
+	cfg  fsm.Config
+	m    *fsm.Machine
+	log  []*record
+	// next is the position in log of the next record to apply.
+	next int
+}
+
+func newReplica(t *testing.T, name string, cfg fsm.Config, log []*record) *replica {
+	cfg.Dir = t.TempDir()
+	r := &replica{t: t, name: name, cfg: cfg, log: log}
+	r.open()
+	return r
+}
+
+// checkReplicas applies the log to two replicas. Each must match the leader's outcome for every
+// entry and the leader's hash for every verification.
+//
+// The first replica has tiny caches and flushes often, so it reads most rows back from SQLite. The
+// second keeps its rows in memory, falls behind, and catches up with snapshots of the first. Both
+// crash at random and apply the entries that they had not flushed again.
+func checkReplicas(t *testing.T, seed uint64, log []*record) {
+	rnd := rand.New(rand.NewPCG(seed, 2))
+	evicting := newReplica(t, "evicting", fsm.Config{
+		CachedJobs: 1 + rnd.IntN(4), ChunkBytes: 1, RingBytes: 1, DirtyRows: 4 << rnd.IntN(4),
+	}, log)
+	defer evicting.close()
+	lagging := newReplica(t, "lagging", fsm.Config{}, log)
+	defer lagging.close()
+	for end := 0; end < len(log); {
+		end = min(len(log), end+1+rnd.IntN(40))
+		evicting.applyUntil(end)
+		time.Sleep(time.Duration(rnd.IntN(100)) * time.Millisecond) // flushes adapt to the write rate
+		switch n := rnd.IntN(100); {
+		case n < 3:
+			evicting.crash()
+		case n < 4:
+			lagging.crash()
+		case n < 6:
+			lagging.installFrom(evicting)
+		case n < 10:
+			lagging.applyUntil(end)
+			lagging.check(lagging.m.Flush(t.Context()))
+		case n < 20:
+			lagging.applyUntil(end)
+		case n < 70:
+			evicting.check(evicting.m.Flush(t.Context()))
+		}
+	}
+	evicting.applyUntil(len(log))
+	lagging.applyUntil(len(log))
+}
+
+// recompute fills in the results and hashes of a saved log, using a replica that neither crashes
+// nor evicts in place of the leader.
+func recompute(t *testing.T, log []*record) {
+	r := newReplica(t, "reference", fsm.Config{}, log)
+	defer r.close()
+	for _, rec := range log {
+		rec.outcome = r.apply(rec)
+		if rec.Data == nil {
+			continue
+		}
+		entry, err := command.Decode(rec.Data)
+		r.check(err)
+		if slices.ContainsFunc(entry.Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerify }) {
+			rec.hash = r.hash(rec.Index)
+		}
+	}
+}
+
+func (r *replica) check(err error) {
+	if err != nil {
+		r.t.Helper()
+		r.t.Fatalf("%s replica: %v", r.name, err)
+	}
+}
+
+// open opens the database and continues after the last entry that it contains.
+func (r *replica) open() {
+	m, err := fsm.Open(r.t.Context(), r.cfg)
+	r.check(err)
+	r.m = m
+	r.seek()
+}
+
+func (r *replica) seek() {
+	applied, _ := r.m.Applied()
+	r.next, _ = slices.BinarySearchFunc(r.log, applied+1, func(rec *record, index uint64) int { return int(rec.Index) - int(index) })
+}
+
+func (r *replica) close() { r.check(r.m.Close()) }
+
+// crash loses everything that was not flushed.
+func (r *replica) crash() {
+	r.close()
+	r.open()
+}
+
+// installFrom replaces the database with a snapshot of a replica that is further ahead.
+func (r *replica) installFrom(source *replica) {
+	if source.next <= r.next {
+		return
+	}
+	index, term := source.m.Applied()
+	source.check(source.m.Mark(r.t.Context(), fsm.Marker{Index: index, Term: term}))
+	path := filepath.Join(r.cfg.Dir, "received.db")
+	_, err := source.m.CopyTo(r.t.Context(), path)
+	source.check(err)
+	_, err = r.m.Install(r.t.Context(), path, fsm.Marker{})
+	r.check(err)
+	r.seek()
+}
+
+// applyUntil applies the records before position end, and compares the outcome with the leader's.
+func (r *replica) applyUntil(end int) {
+	for ; r.next < end; r.next++ {
+		rec := r.log[r.next]
+		got := r.apply(rec)
+		if !reflect.DeepEqual(got.results, rec.results) {
+			r.t.Fatalf("entry %d returned\n%+v on the %s replica, but\n%+v on the leader\nentry: %s\n%s",
+				rec.Index, got.results, r.name, rec.results, describe(rec), r.differences())
+		}
+		if got.changes != rec.changes {
+			r.t.Fatalf("entry %d produced different events or rows on the %s replica than on the leader\nentry: %s\n%s",
+				rec.Index, r.name, describe(rec), r.differences())
+		}
+		if rec.hash != nil && !bytes.Equal(r.hash(rec.Index), rec.hash) {
+			r.t.Fatalf("after entry %d the rows of the %s replica differ from the leader's\n%s", rec.Index, r.name, r.differences())
+		}
+	}
+}
+
+func (r *replica) apply(rec *record) outcome {
+	if rec.Snapshot != "" {
+		path := filepath.Join(r.cfg.Dir, "received.db")
+		r.check(copyFile(rec.Snapshot, path))
+		_, err := r.m.Install(r.t.Context(), path, fsm.Marker{})
+		r.check(err)
+		return outcome{}
+	}
+	out, err := applyRecord(r.m, rec)
+	if err != nil {
+		r.t.Fatalf("apply entry %d on the %s replica: %v", rec.Index, r.name, err)
+	}
+	return out
+}
+
+func (r *replica) hash(index uint64) []byte {
+	hash, err := r.m.Hash(r.t.Context(), index)
+	if err != nil {
+		r.t.Fatalf("verify the %s replica after entry %d: %v", r.name, index, err)
+	}
+	return hash
+}
+
+// differences helps to diagnose a divergence. It lists the first jobs, runs and batches whose
+// encoding differs from that on a replica that applied the same entries without interruption.
+func (r *replica) differences() string {
+	reference := newReplica(r.t, "reference", fsm.Config{}, r.log)
+	defer reference.close()
+	var lastID job.ID
+	for _, rec := range r.log[:r.next+1] {
+		for _, result := range reference.apply(rec).results {
+			lastID = max(lastID, result.Job, result.Run)
+		}
+	}
+	lastID += 1000 // results do not report the IDs that ticks and transitions allocate
+	var b []byte
+	for id := job.ID(1); id <= lastID && len(b) < 4000; id++ {
+		if got, want := r.row(id), reference.row(id); !bytes.Equal(got, want) {
+			same := 0
+			for same < min(len(got), len(want)) && got[same] == want[same] {
+				same++
+			}
+			from := max(0, same-20)
+			b = fmt.Appendf(b, "row %d differs at byte %d:\n  %.120q on the %s replica\n  %.120q on a reference replica\n", id, same, got[from:], r.name, want[from:])
+		}
+	}
+	return string(b)
+}
+
+// row returns the encoding of the job, run or batch with the given ID, or nil.
+func (r *replica) row(id job.ID) (b []byte) {
+	ctx := r.t.Context()
+	if j, err := r.m.Job(ctx, id); err == nil {
+		b, _ = j.MarshalMsg(nil)
+	} else if run, err := r.m.WorkflowRun(ctx, id); err == nil {
+		b, _ = run.MarshalMsg(nil)
+	} else if batch, err := r.m.Batch(ctx, id); err == nil {
+		b, _ = batch.MarshalMsg(nil)
+	}
+	return b
+}

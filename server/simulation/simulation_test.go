@@ -1,0 +1,145 @@
+package simulation
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+var (
+	firstSeed   = flag.Uint64("seed", 1, "seed of the first episode; later episodes use the following seeds")
+	totalOps    = flag.Int("ops", testenv.Size(4_500, 36_000), "total number of operations")
+	episodeOps  = flag.Int("episode", 1_500, "number of operations in each episode; an episode starts with an empty cluster")
+	replayDir   = flag.String("replay", "", "`directory` of a saved failure for TestReplayLog and TestReplayOperations")
+	traceOutput = flag.Bool("trace-ops", false, "print every operation, response and log entry")
+)
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the live heap is small, so the default collects too often
+	m.Run()
+}
+
+// TestSimulation runs random episodes.
+func TestSimulation(t *testing.T) {
+	total, start := *totalOps, time.Now()
+	if testing.Short() { // used with the race detector
+		total = min(total, 1000)
+	}
+	t.Cleanup(func() {
+		t.Logf("%d operations, %.0f per second", total, float64(total)/time.Since(start).Seconds())
+	})
+	seed := *firstSeed
+	for left := total; left > 0; left -= *episodeOps {
+		c, n := &testCase{seed: seed}, min(left, *episodeOps)
+		seed++
+		t.Run(fmt.Sprint("seed=", c.seed), func(t *testing.T) {
+			t.Parallel()
+			// A panic on one of the server's goroutines ends the process before the case is saved.
+			fmt.Printf("starting episode: -seed %d -ops %d -episode %[2]d\n", c.seed, n)
+			c.ops = generate(c.seed, n)
+			simulate(t, c)
+		})
+	}
+}
+
+// TestEveryCommandKind fails if the generators do not produce every kind of command. It runs each
+// scenario once, one after another and without faults, so the result does not depend on a seed or
+// on goroutine scheduling.
+func TestEveryCommandKind(t *testing.T) {
+	t.Parallel()
+	c := &testCase{ops: tour()}
+	simulate(t, c)
+	if t.Failed() {
+		return
+	}
+	applied := appliedKinds(t, c.log)
+	for _, k := range command.Kinds() {
+		if !applied[k] {
+			t.Errorf("no generator produced a successful %s command; add a scenario for it to scenarios_test.go", k)
+		}
+	}
+}
+
+// TestGenerateIsDeterministic checks that a seed is enough to reproduce the operations.
+func TestGenerateIsDeterministic(t *testing.T) {
+	t.Parallel()
+	if !slices.Equal(generate(7, 1000), generate(7, 1000)) {
+		t.Error("the same seed produced different operations")
+	}
+}
+
+// TestReplayOperations executes the operations of a saved failure again. Goroutine scheduling may
+// differ from the original run, so use -count for failures that depend on timing.
+func TestReplayOperations(t *testing.T) {
+	c := savedCase(t)
+	c.log = nil
+	simulate(t, c)
+}
+
+// TestReplayLog applies the log of a saved failure to the replicas. It is deterministic.
+func TestReplayLog(t *testing.T) {
+	c := savedCase(t)
+	synctest.Test(t, func(t *testing.T) {
+		recompute(t, c.log)
+		checkReplicas(t, c.seed, c.log)
+	})
+}
+
+func savedCase(t *testing.T) *testCase {
+	t.Helper()
+	if *replayDir == "" {
+		t.Skip("no -replay directory")
+	}
+	c, err := loadCase(*replayDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// simulate executes the operations of c, stores the resulting log in c, and applies it to the
+// replicas. If anything fails, it saves the case.
+func simulate(t *testing.T, c *testCase) {
+	t.Helper()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEpisode(t, dir, c.seed)
+		defer func() {
+			if c.log = e.log.records; t.Failed() {
+				c.report(t)
+			}
+		}()
+		e.run(c.ops)
+		if !t.Failed() {
+			checkReplicas(t, c.seed, e.log.records)
+		}
+	})
+}
+
+// appliedKinds returns the kinds of the commands that were applied without an error.
+func appliedKinds(t *testing.T, log []*record) map[command.Kind]bool {
+	t.Helper()
+	kinds := map[command.Kind]bool{}
+	for _, r := range log {
+		if r.Data == nil {
+			continue
+		}
+		entry, err := command.Decode(r.Data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, item := range entry.Items {
+			k := item.Command.Kind()
+			kinds[k] = cmp.Or(kinds[k], r.results[i].Err == nil)
+		}
+	}
+	return kinds
+}
