@@ -190,4 +190,41 @@ var mutants = []mutant{
 			{"cluster/logstore/datasync_linux.go", "	for {\n", "	for {\n		if f != nil {\n			return nil\n		}\n"},
 		},
 	},
+	{
+		name: "schedule-edit", missing: "a queued tick ignores an edit of its schedule's target",
+		pkg: "./server/simulation", test: "TestSimulation",
+		edits: []edit{
+			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.Run", "	if false {\n		next.QueuedRun = c.Run"},
+			{"fsm/apply_tick.go", `case !matchesTarget(s, run):`, `case false:`},
+		},
+	},
+	{
+		name: "empty-checkpoint", missing: "an empty checkpoint is encoded differently from a nil one",
+		pkg: "./server/simulation", test: "TestSimulation",
+		edits: []edit{
+			{"command/job_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},
+			{"job/checkpoint_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},
+		},
+	},
+	{
+		name: "stale-definition", missing: "a cached workflow definition survives a restore",
+		pkg: "./server/simulation", test: "TestSimulation",
+		edits: []edit{
+			// The entry is valid as long as the workflow has not been deleted and created again.
+			{"runs/definitions.go", "	named bool\n", "	named bool\n	since job.ID\n"},
+			{"runs/definitions.go", `asksID.Match(row.Source),`, `asksID.Match(row.Source), d.since(name),`},
+			{
+				"runs/definitions.go", "bytes.Equal(known.source, row.Source)\n}\n", `known.since == d.since(key.workflow)
+}
+
+func (d *Definitions) since(name job.Key) job.ID {
+	if w := d.machine.Workflow(name); w != nil {
+		return w.Since
+	}
+	return 0
+}
+`,
+			},
+		},
+	},
 }
