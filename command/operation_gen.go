@@ -448,7 +448,7 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Rejected == nil {
+	if len(z.Rejected) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}

@@ -1159,11 +1159,11 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.Concurrency == nil {
+	if len(z.Concurrency) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Rate == nil {
+	if len(z.Rate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
