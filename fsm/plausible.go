@@ -222,7 +222,7 @@ func (c *crossCheck) readSettings(ctx context.Context, s *contents) error {
 			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
 		}
 		if problem := x.OutOfRange(); problem != "" {
-			c.report("settings", "have "+problem, "the nearest allowed value is used; store one with `orrery settings set` or `orrery settings reset`")
+			c.report("settings", "have "+problem, "store an allowed value with `orrery settings set` or `orrery settings reset`")
 		}
 		return nil
 	})

@@ -184,7 +184,8 @@ func (r *SettingsRow) Settings() *Settings {
 		for _, v := range r.Values {
 			if x, ok := FindSetting(v.Name); ok { // else a newer version knows it
 				*x.at(s) = v.Value
-				if !x.allows(v.Value) { // stored when the range was different
+				// The range may have changed since the value was stored. A small positive value still works.
+				if !x.allows(v.Value) && (v.Value <= 0 || v.Value > x.Max) {
 					*x.at(s) = min(max(v.Value, x.Min), x.Max)
 				}
 			}
@@ -333,7 +334,6 @@ func (s *Setting) Range() string {
 }
 
 // OutOfRange describes the first stored value that this version would not accept, or returns "".
-// Settings replaces such a value with the nearest allowed one.
 func (r *SettingsRow) OutOfRange() string {
 	for _, v := range r.Values {
 		if x, ok := FindSetting(v.Name); ok && !x.allows(v.Value) {
