@@ -99,7 +99,7 @@ func TestLargeInstall(t *testing.T) {
 	c := makeDBCluster(t, 3, 1, func(_ int, cfg *Config) {
 		cfg.Transport = network.listen(t, cfg.ID)
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
-		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 64, 1<<40, time.Minute
+		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 8, 1<<40, time.Minute
 	})
 	l := c.leader(t)
 	away := (l + 1) % 3
