@@ -4,6 +4,7 @@ package inputfuzz
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -125,9 +126,7 @@ var schemaRules = with(patternRules, grammar{
 })
 
 func with(base, rules grammar) grammar {
-	for name, productions := range base {
-		rules[name] = productions
-	}
+	maps.Copy(rules, base)
 	return rules
 }
 
