@@ -101,6 +101,9 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 		return out, err
 	}
 	if done {
+		if len(result) == 0 { // the JSON format decodes null as absent
+			return out, nil
+		}
 		if err := json.Unmarshal(result, &out); err != nil {
 			return out, Permanent(fmt.Errorf("agent: the result of step %s is of another type: %w", name, err))
 		}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -33,5 +34,17 @@ func TestWaits_have_names_of_their_own(t *testing.T) {
 			}
 			done = append(done, wire.DoneStep{Name: name})
 		}
+	}
+}
+
+// TestStepReplaysNullResult covers a completed step that returned null, which the JSON format
+// delivers without a result.
+func TestStepReplaysNullResult(t *testing.T) {
+	at := new(attempt)
+	at.steps.dispatched = []wire.DoneStep{{Name: "send"}}
+	ctx := context.WithValue(t.Context(), attemptKeyOfContext{}, at)
+	out, err := Step(ctx, "send", func(context.Context) (*int, error) { return new(1), nil })
+	if out != nil || err != nil {
+		t.Errorf("got %v, %v; want the recorded null", out, err)
 	}
 }

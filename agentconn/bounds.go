@@ -116,6 +116,9 @@ func (s *session) drain() {
 
 // checkStep says what is wrong with a step, "" for nothing.
 func checkStep(m *wire.Step) string {
+	if len(m.Result) == 0 {
+		m.Result = job.JSON("null") // the JSON format decodes null as absent
+	}
 	switch {
 	case job.CheckStep(m.Name) != "":
 		return "step.name " + job.CheckStep(m.Name)
