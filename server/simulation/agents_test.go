@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -150,8 +151,8 @@ func handle(ctx context.Context, j *agent.Job[job.JSON]) (result any, err error)
 		j.Logf("attempt %d", j.Attempt)
 	case "progress":
 		j.Progress(50, text)
-	case "step":
-		result, err = agent.Step(ctx, "first", func(context.Context) (string, error) { return text, nil })
+	case "step": // its result is null for size 0
+		result, err = agent.Step(ctx, "first", func(context.Context) ([]string, error) { return slices.Collect(strings.Lines(text)), nil })
 	case "sleep":
 		err = agent.Sleep(ctx, 3*time.Second)
 	case "signal":

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"testing/synctest"
 
@@ -57,9 +58,7 @@ func (e *episode) startNode() {
 // panics in request handlers and failures of the leader's services.
 type errorLog struct{ e *episode }
 
-func (errorLog) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= slog.LevelError || *traceOutput && level >= slog.LevelWarn
-}
+func (errorLog) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
 
 func (h errorLog) Handle(_ context.Context, r slog.Record) error {
 	text := r.Message
@@ -68,11 +67,15 @@ func (h errorLog) Handle(_ context.Context, r slog.Record) error {
 	}
 	if r.Level >= slog.LevelError && !expectedError.MatchString(text) {
 		h.e.failf("the server logged an error: %s", text)
+	} else if protocolError.MatchString(text) && !strings.Contains(text, "agent="+rawAgent) {
+		h.e.failf("the server rejected a message from the Go SDK: %s", text)
 	} else if *traceOutput {
 		fmt.Println("    logged:", text)
 	}
 	return nil
 }
+
+var protocolError = regexp.MustCompile(`code=(invalid_message|malformed_frame|unexpected_message)`)
 
 // expectedError matches the one error that valid requests can cause: deleting a workflow aborts its
 // runs that are nested in another workflow.

@@ -65,8 +65,10 @@ func (g *gen) payload(typ string) any {
 // rawMessage returns a message that an agent may send while it runs a job.
 func (g *gen) rawMessage() obj {
 	text := pick[any](g, "", "", nil, "eA==")
+	if g.chance(35) {
+		return obj{"checkpoint": obj{"seq": 1 + g.IntN(2), "data": text}}
+	}
 	return pick(g,
-		obj{"checkpoint": obj{"seq": 1 + g.IntN(2), "data": text}},
 		obj{"progress": g.some(60, "percent", pick(g, 0, 50, 100), "message", text, "step", 0, "steps", 0)},
 		obj{"log": obj{"lines": pick(g, []any{}, []any{obj{"seq": 1, "time_ms": 0, "level": "info", "text": text}})}},
 		obj{"step": with(obj{"name": pick(g, "a", "b")}, g.some(80, "result", g.value(1000)))},
