@@ -17,13 +17,13 @@ lint:
 generate:
 	go generate ./...
 
-# Run everything that CI runs. Needs a C compiler, Node.js, Python and Chromium.
+# Run everything that CI runs. Needs GNU coreutils, a C compiler, Node.js, Python and Chromium.
 check:
 	scripts/check.sh
 
 # Run the full-size tests, the fuzzers, a full chaos run and the benchmark tools' own tests.
 test-long:
-	scripts/check.sh long-tests fuzz long-chaos bench-tools
+	scripts/check.sh long-tests long-race fuzz long-chaos bench-tools
 
 # Remove one safety mechanism at a time and check that a test notices. Run it as root.
 test-mutants:

@@ -3,6 +3,7 @@ package cron
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -158,7 +159,7 @@ var (
 func places(t *testing.T) []place {
 	t.Helper()
 	names := strings.Fields(zoneNames)
-	if !testenv.Long() {
+	if !testenv.Long() && os.Getenv("ORRERY_CRON_FULL") == "" {
 		names = []string{
 			"Africa/Cairo", "Africa/Casablanca", "Africa/Monrovia", "America/Caracas", "America/New_York", "America/Sao_Paulo",
 			"America/St_Johns", "Antarctica/Troll", "Asia/Beirut", "Asia/Gaza", "Asia/Kathmandu", "Australia/Lord_Howe",

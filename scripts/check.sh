@@ -22,8 +22,9 @@
 #
 # Steps of `make test-long`:
 #   long-tests  the full-size versions of the Go tests
+#   long-race   the full-size fault tests under the race detector
 #   fuzz        every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
-#   long-chaos  a chaos run with every kind of fault
+#   long-chaos  a longer chaos run (scripts/chaos.sh --soak runs for as long as you like)
 #   bench-tools the benchmark programs build and work
 
 set -euo pipefail
@@ -115,7 +116,7 @@ step_release() {
 race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
 
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
-single_threaded='/(access|command|cron|job|wire|chaos/mutants|internal/(config|due|layering|spelling))$'
+single_threaded='/(access|command|job|wire|chaos/mutants|internal/(config|due|layering|spelling))$'
 
 # Packages that use testing/synctest run on one CPU. In Go 1.26, two goroutines of a bubble whose
 # timers fire at the same time share a race detector context, which crashes. The detector works
@@ -137,11 +138,15 @@ step_race_build() { CGO_ENABLED=1 go build "${race_flags[@]}" ./...; }
 step_node() { use_binary && scripts/sdk-node.sh; }
 step_python() { use_binary && scripts/sdk-python.sh; }
 step_dashboard() { use_binary && scripts/dashboard.sh; }
-step_demo() { timeout -k 10 300 go run . demo --exit; }
-step_cluster() { use_binary && timeout -k 10 300 scripts/cluster.sh --check --base-port 27700; }
+step_demo() { timeout --foreground -k 10 300 go run . demo --exit; }
+step_cluster() { use_binary && timeout --foreground -k 10 300 scripts/cluster.sh --check --base-port 27700; }
 step_chaos() { scripts/chaos.sh --quick --duration 45s; }
 
 step_long_tests() { ORRERY_TEST_LONG=1 go test -parallel 2 -timeout 60m ./...; }
+step_long_race() {
+	ORRERY_TEST_LONG=1 CGO_ENABLED=1 go test "${race_flags[@]}" -vet=off -cpu 1 -parallel 2 -timeout 30m \
+		-run 'TestNodeKilled$|TestRelay_lossy|TestPartitions|TestUnique_race' ./server ./internal/clustertest
+}
 step_long_chaos() { scripts/chaos.sh --quick; }
 
 # fuzz_one PACKAGE NAME runs one fuzz test of $tmp/fuzz.test. A failing input is saved in
@@ -149,7 +154,7 @@ step_long_chaos() { scripts/chaos.sh --quick; }
 fuzz_one() {
 	local try
 	for try in 1 2 3; do
-		(cd "$1" && timeout -k 10 900 "$tmp/fuzz.test" -test.run '^$' -test.fuzz "^$2\$" -test.parallel 2 \
+		(cd "$1" && timeout --foreground -k 10 900 "$tmp/fuzz.test" -test.run '^$' -test.fuzz "^$2\$" -test.parallel 2 \
 			-test.fuzztime "${ORRERY_FUZZ_TIME:-5s}" -test.fuzzcachedir "$(go env GOCACHE)/fuzz/$(go list)") \
 			</dev/null 2>&1 | tee "$tmp/fuzz" && return
 		# The fuzzing engine sometimes reports its own deadline as a failure, with no failing input.
@@ -172,6 +177,7 @@ step_fuzz() {
 			count=$((count + 1))
 		done < <(cd "$pkg" && "$tmp/fuzz.test" -test.list '^Fuzz' | grep '^Fuzz')
 	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!bench/peers' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
+	((count > 0)) || fail "found no fuzz tests"
 	echo "$count fuzz tests"
 }
 
@@ -181,7 +187,7 @@ step_bench_tools() {
 	go -C bench/peers mod tidy -diff || fail "to fix: cd bench/peers && go mod tidy"
 	go -C bench/peers vet ./...
 	go -C bench/peers test ./...
-	timeout -k 10 300 scripts/bench.sh --quick
+	timeout --foreground -k 10 300 scripts/bench.sh --quick
 }
 
 # run_all runs the steps of CI. The integration tests mostly wait, so the linters and the race

@@ -5,7 +5,8 @@
 //   - `go test ./...` runs a small version of every kind of test.
 //   - `make test-long` sets ORRERY_TEST_LONG=1, which runs the full versions: gigabyte databases,
 //     every time zone, many random seeds.
-//   - `go test -short` also skips single-threaded tests. CI uses it with the race detector.
+//   - `go test -short` also skips the tests that are too slow for the race detector. CI uses it
+//     with -race.
 //
 // The size is an environment variable and not a build tag, so that all sizes share one build and
 // the linters see all the code.
