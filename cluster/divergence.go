@@ -34,8 +34,8 @@ const (
 	alarmRounds = 8
 )
 
-// inconsistentRows stands in for the hash of a node whose rows contradict each other. It never wins
-// a vote.
+// inconsistentRows stands in for the hash of a node whose rows contradict each other. It is never
+// chosen as the majority hash.
 const inconsistentRows = "inconsistent"
 
 // comparison holds the checksum of each node's state at one log entry, by node ID.

@@ -19,7 +19,8 @@ func (s *Server) openDisk(context.Context) (err error) {
 	return err
 }
 
-// diskCritical returns the scheduler's test for a critically full disk, or nil if the budget is disabled.
+// diskCritical returns a function that reports whether disk space is critically low, or nil if the
+// disk budget is disabled.
 func (s *Server) diskCritical() func() bool {
 	if s.cfg.DiskReserve < 0 {
 		return nil

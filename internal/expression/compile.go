@@ -175,8 +175,8 @@ func (t *Tree) wrap(function string, e ast.Expr) ast.Expr {
 	return factory.NewCall(t.lastID, function, e)
 }
 
-// Parse parses an expression. It spends the whole cost of Parse, Check and Plan from b, which may
-// be nil.
+// Parse parses an expression. It charges b in advance for parsing, checking and planning. The
+// budget may be nil.
 func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 	const exhausted = "there are too many expressions, or they are too large together"
 	if len(text) > MaxLength {

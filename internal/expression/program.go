@@ -233,7 +233,8 @@ func isAccumulator(e ast.Expr) bool {
 	return e.Kind() == ast.IdentKind && e.AsIdent() == factory.AccuIdentName()
 }
 
-// argument returns the hook for argument i of n. The last one spends the cost of the call.
+// argument returns the hook for the i-th argument of a call with n arguments. The hook of the
+// last argument charges the cost of the call.
 func argument(function string, slot, i, n int) hook {
 	return func(s *state, v ref.Val) ref.Val {
 		if function == operators.Add {

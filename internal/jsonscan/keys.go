@@ -36,7 +36,7 @@ func CheckKeys(data []byte, t reflect.Type) error {
 
 var errAmbiguous = errors.New("has an ambiguous key")
 
-// checkValue consumes one value that will be decoded into t. A nil t means that it is discarded.
+// checkValue consumes one value that will be decoded into t. If t is nil, the value is discarded.
 func checkValue(dec *jsontext.Decoder, t reflect.Type) error {
 	for t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()

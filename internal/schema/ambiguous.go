@@ -48,8 +48,8 @@ func propertyNamesOf(x *jsonschema.Schema) propertyNames {
 
 func fold(s string) string { return strings.ToLower(strings.ToUpper(s)) }
 
-// caseVariant describes a key of v that differs from one of the names only in case, or returns "".
-// The result does not depend on map order.
+// caseVariant returns an error detail if a key of v matches a property name except for case, and
+// "" otherwise. The result does not depend on map order.
 func (n propertyNames) caseVariant(v any) (detail string) {
 	object, ok := v.(map[string]any)
 	if !ok || len(n.exact) == 0 {
