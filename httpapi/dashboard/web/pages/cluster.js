@@ -27,7 +27,9 @@ async function verify() {
       change({
         kind: "error",
         text: `All nodes have the same rows. Anomalies: ${number(v.anomalies.count)}.${missing}`,
-        detail: v.anomalies.list.map((/** @type {any} */ a) => `${a.resource} ${a.problem}. Repair: ${a.repair}`).join("\n"),
+        detail: v.anomalies.list
+          .map((/** @type {any} */ a) => `${a.resource} ${a.problem}. Repair: ${a.repair}`)
+          .join("\n"),
       });
       return;
     }
