@@ -95,6 +95,10 @@ func difference(have, want *tree) JSON {
 	return to
 }
 
+// Equal reports whether two valid JSON documents have the same value. It ignores white space, the
+// order of keys, and the spelling of strings and numbers.
+func (j JSON) Equal(other JSON) bool { return same(parseTree(j, true), parseTree(other, true)) }
+
 // same reports whether two texts are the same value.
 func same(first, second *tree) bool {
 	a, b := first.text, second.text

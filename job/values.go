@@ -49,7 +49,11 @@ func (t Time) Sub(u Time) Duration { return Duration(t - u) }
 // IsZero reports whether t is unset; encoding/json's omitzero uses it.
 func (t Time) IsZero() bool { return t == 0 }
 
-// String returns RFC 3339 with milliseconds in UTC, or "" when unset.
+// lastFormattedTime is the end of the year 9999, the latest time that RFC 3339 can express.
+const lastFormattedTime Time = 253_402_300_799_999
+
+// String returns RFC 3339 with milliseconds in UTC, or "" when unset. A time after the year 9999
+// is formatted as the end of that year, so that clients can always parse it.
 func (t Time) String() string { return string(t.append(make([]byte, 0, 32))) }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -65,7 +69,7 @@ func (t Time) append(b []byte) []byte {
 		return b
 	}
 	const digits = "0123456789"
-	at := t.Time()
+	at := min(t, lastFormattedTime).Time()
 	ms := at.Nanosecond() / int(time.Millisecond)
 	b = at.AppendFormat(b, time.RFC3339)
 	return append(b[:len(b)-len("Z")], '.', digits[ms/100], digits[ms/10%10], digits[ms%10], 'Z')
@@ -81,7 +85,7 @@ func (t *Time) UnmarshalText(b []byte) error {
 	if err != nil {
 		return fmt.Errorf("%q is not an RFC 3339 time such as 2027-01-31T08:00:00Z", clip(b))
 	}
-	if y := v.Year(); y < 1970 || y > 9999 {
+	if y := v.UTC().Year(); y < 1970 || y > 9999 {
 		return fmt.Errorf("%q is outside the years 1970 to 9999", clip(b))
 	}
 	*t = At(v)

@@ -85,7 +85,7 @@ func TestTime(t *testing.T) {
 			t.Fatal("the zero Time must stay unset")
 		}
 	})
-	for _, bad := range []string{"yesterday", "2027-13-01T00:00:00Z", "1969-12-31T23:59:59Z", "1700000000"} {
+	for _, bad := range []string{"yesterday", "2027-13-01T00:00:00Z", "1969-12-31T23:59:59Z", "1700000000", "9999-12-31T23:59:59-23:00", "1970-01-01T00:00:00+23:00"} {
 		t.Run("refuses "+bad, func(t *testing.T) {
 			t.Parallel()
 			var x Time
@@ -214,9 +214,33 @@ func TestJSON_StringEnd(t *testing.T) {
 	}
 }
 
+func TestTimeAfterYear9999IsReadable(t *testing.T) {
+	t.Parallel()
+	if got, want := lastFormattedTime.Add(Hour).String(), "9999-12-31T23:59:59.999Z"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestJSONEqual(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		a, b string
+		want bool
+	}{
+		{`{"x":2.0,"y":[1]}`, ` {"y": [1], "x": 2}`, true},
+		{`{"x":2}`, `{"x":2,"y":null}`, false},
+		{`9007199254740993`, `9007199254740992`, false},
+		{`"2"`, `2`, false},
+	} {
+		if got := JSON(tt.a).Equal(JSON(tt.b)); got != tt.want {
+			t.Errorf("%s equals %s: got %v", tt.a, tt.b, got)
+		}
+	}
+}
+
 func TestTime_String(t *testing.T) {
 	t.Parallel()
-	for _, at := range []Time{-1, 1, 1_700_000_000_000, 1_700_000_000_120, 1_700_000_000_999, 1 << 50} {
+	for _, at := range []Time{-1, 1, 1_700_000_000_000, 1_700_000_000_120, 1_700_000_000_999, lastFormattedTime} {
 		if want := at.Time().Format("2006-01-02T15:04:05.000Z07:00"); at.String() != want {
 			t.Errorf("got %s, want %s", at, want)
 		}

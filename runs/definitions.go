@@ -3,10 +3,8 @@ package runs
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"regexp"
 	"slices"
 	"sync"
@@ -257,24 +255,11 @@ func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMess
 			WithHint("begin another run instead")
 	}
 	for i := range r.Steps {
-		if s := &r.Steps[i]; s.State == job.StepCompleted && def.Approval(s.ID) != nil && !equalJSON(spec.Input, r.Given()) {
+		if s := &r.Steps[i]; s.State == job.StepCompleted && def.Approval(s.ID) != nil && !spec.Input.Equal(r.Given()) {
 			return job.Errorf(job.Conflict, "input_approved", "step %s of run %d was approved for a different input", s.ID, r.ID).
 				WithHint("retry without changing the input, or start a new run")
 		}
 	}
 	m.Payload = spec.Input
 	return nil
-}
-
-// equalJSON reports whether two documents are equal apart from white space and the order of keys.
-func equalJSON(a, b job.JSON) bool {
-	decode := func(text job.JSON) (v any, err error) {
-		d := json.NewDecoder(bytes.NewReader(text))
-		d.UseNumber()
-		err = d.Decode(&v)
-		return v, err
-	}
-	x, errA := decode(a)
-	y, errB := decode(b)
-	return errA == nil && errB == nil && reflect.DeepEqual(x, y)
 }
