@@ -391,7 +391,7 @@ type RunTurn struct {
 	Steps []RunStep `msg:"s,omitempty"`
 	// Items are those that have ended.
 	Items []RunItem `msg:"i,omitempty"`
-	// Lists holds one item list for each foreach step that starts in this transition.
+	// Lists holds one item list for each foreach step that starts in this transition or had none stored.
 	Lists []ItemList `msg:"l,omitempty"`
 	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
 	Ended bool `msg:"e,omitempty"`

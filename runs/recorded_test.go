@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,6 +63,57 @@ func TestForeachWritesItsItemsOnce(t *testing.T) {
 		if lists != 1 {
 			b.t.Errorf("the list was written %d times", lists)
 		}
+	})
+}
+
+// dropFirstList stores the first foreach step without its list, as earlier versions did. It returns
+// the number of lists that are written after that.
+func (b *bundle) dropFirstList() *atomic.Int64 {
+	var written atomic.Int64
+	dropped := false
+	b.Refuse(func(items []command.Item) error {
+		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Change.Lists) > 0 {
+			if !dropped {
+				c.Change.Lists, dropped = nil, true
+			}
+			written.Add(int64(len(c.Change.Lists)))
+		}
+		return nil
+	})
+	return &written
+}
+
+func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
+	// With a limit of 3, all items start at once and only compensation needs the list again.
+	for _, limit := range []string{"limit: 1", "limit: 3"} {
+		t.Run(limit, func(t *testing.T) {
+			playOnce(t, strings.Replace(three, "limit: 2", limit, 1), false, func(b *bundle) {
+				written := b.dropFirstList()
+				b.fails["three"] = true
+				b.start("{}")
+				b.wantDone(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
+				if n := written.Load(); n != 1 {
+					b.t.Errorf("the list was written %d times", n)
+				}
+			})
+		})
+	}
+}
+
+func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
+	playOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *bundle) {
+		written := b.dropFirstList()
+		b.fails["visit"] = true
+		id := b.start(`{"hosts":[1,2,3]}`)
+		b.wantEnd(id, job.RunFailed, "")
+		b.fails["visit"] = false
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
+		b.wantDone("[]")
+		if r := b.run(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
+			b.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
+		}
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
+		b.wantDone("[visit 1 visit 2 visit 3]")
 	})
 }
 

@@ -84,8 +84,7 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 			fail(expressionKind, wrong.text)
 			return
 		}
-		t.out.Lists = append(t.out.Lists, job.ItemList{Step: s.id, Items: raw})
-		t.bytes -= len(raw)
+		t.recordItems(s, raw)
 	}
 	items, wrong := t.items(s, st)
 	if wrong != nil {
@@ -139,7 +138,30 @@ func (t *turn) recordedItems(s *step, st *job.RunStep) (job.JSON, *fault) {
 	if row := t.w.Item(s.id, job.ListItem); row != nil {
 		return row.Output, nil
 	}
-	return nil, faultf("the items of the step were not recorded; start a new run")
+	return t.recordMissingItems(s, st)
+}
+
+// recordMissingItems evaluates and records the list of a step that an earlier version of Orrery
+// started. Those versions stored only the number of items.
+func (t *turn) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *fault) {
+	raw, wrong := s.loop.items.render(&scope{view: t.view})
+	if wrong != nil {
+		return nil, wrong
+	}
+	switch l, ok := listOf(raw); {
+	case !ok:
+		return nil, faultf("foreach needs a list, and was given %s", wordOf(raw))
+	case int64(len(l.at)) != st.Loop.Total:
+		return nil, faultf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.at), st.Loop.Total)
+	}
+	t.recordItems(s, raw)
+	return raw, nil
+}
+
+// recordItems stores the list of a foreach step with this transition.
+func (t *turn) recordItems(s *step, raw job.JSON) {
+	t.out.Lists = append(t.out.Lists, job.ItemList{Step: s.id, Items: raw})
+	t.bytes -= len(raw)
 }
 
 // fill begins as many items as may run at once, and ends the step when there are none left.
