@@ -73,7 +73,9 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 	if known, ok := d.cached(key, row); ok {
 		return known.Definition, known.err
 	}
-	read, problems := workflow.Parse(row.Source, d.options)
+	options := d.options
+	options.Stored = true
+	read, problems := workflow.Parse(row.Source, options)
 	if read == nil {
 		err = job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}

@@ -177,3 +177,20 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 		})
 	})
 }
+
+func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
+	source := func(triggers int) string {
+		return "workflow: w\nsteps: [{log: x}]\ntriggers:\n" + strings.Repeat("- event: {type: queue.paused}\n", triggers)
+	}
+	playOnce(t, source(20), false, func(b *bundle) {
+		tooMany := []byte(source(21))
+		b.Record(&command.SetWorkflow{Name: "w", Source: tooMany, Triggered: true})
+		if d, err := b.defs.Of(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
+			b.t.Errorf("the stored definition did not load with all its triggers: %v", err)
+		}
+		_, problems := b.defs.Parse(b.t.Context(), tooMany)
+		if len(problems) != 1 || !strings.Contains(problems[0].Message, "21 triggers, and the limit is 20") {
+			b.t.Errorf("problems = %v", problems)
+		}
+	})
+}

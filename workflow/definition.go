@@ -82,6 +82,9 @@ type Options struct {
 	// Submission reads the fields that a job step has of a submission, as one JSON object with "type"
 	// and "payload". It has no clock and keeps nothing of what it is given. Nil is the function Submission.
 	Submission func(raw []byte) (*job.Template, []job.FieldError)
+	// Stored means that the cluster has already accepted the definition, so the limit on the number
+	// of triggers does not apply.
+	Stored bool
 }
 
 // Problem is something that is wrong with a definition.

@@ -27,6 +27,9 @@ const (
 	maxActSteps = 3_000_000
 )
 
+// maxTriggers limits the triggers of a new definition. Every event is compared with each of them.
+const maxTriggers = 20
+
 // The number of bytes of JSON that one step pays for.
 const (
 	scannedBytesPerStep = 64

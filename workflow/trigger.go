@@ -73,6 +73,10 @@ func (p *parser) triggers(n *yaml.Node, path string) {
 		p.bad(n, path, "triggers must be a list")
 		return
 	}
+	if len(n.Content) > maxTriggers && !p.o.Stored {
+		p.bad(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger", len(n.Content), maxTriggers)
+		return
+	}
 	names := make(map[string]bool)
 	for i, x := range n.Content {
 		at := path + "[" + itoa(i) + "]"
