@@ -203,6 +203,7 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 	if testenv.Long() { // these use most of their budget
 		comparisons := `{set: "${{ input.x.all(a, [` + strings.Repeat("a<a,", 1000) + `§] == []) }}"}`
 		definitions["untyped comparisons"] = "workflow: w\nsteps: [" + fill(comparisons, ",", 80_000) + "]"
+		schemas["tagged union for every item"] = [2]string{`{"items": {"oneOf": [` + fill(`{"properties": {"k": {"const": §}}}`, ",", 10_000) + `]}}`, "[" + fill(`{"k":7}`, ",", 1_000_000) + "]"}
 		schemas["bounds of every item"] = [2]string{`{"items": {"minimum": 5}}`, "[" + fill("1", ",", 1_000_000) + "]"}
 		schemas["subschemas for every item"] = [2]string{`{"items": {"allOf": [` + fill(`{"minProperties": 0}`, ",", 200) + `]}}`, "[" + fill(`{"a":1}`, ",", 1_000_000) + "]"}
 	}

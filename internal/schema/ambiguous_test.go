@@ -27,3 +27,20 @@ func TestAmbiguousKeysAreRejected(t *testing.T) {
 		}
 	}
 }
+
+// If a declaration in another subschema were enough, ARGV could bypass the constraint on argv.
+func TestEachSubschemaMustDeclareBothSpellings(t *testing.T) {
+	const both = `"properties": {"id": {}, "ID": {}}`
+	for _, tt := range []struct {
+		schema, value string
+		valid         bool
+	}{
+		{`{"oneOf": [{"required": ["id"], "properties": {"id": {}}}, {"required": ["ID"], "properties": {"ID": {}}}]}`, `{"ID":1}`, false},
+		{`{"oneOf": [{"required": ["id"], ` + both + `}, {"required": ["ID"], ` + both + `}]}`, `{"ID":1}`, true},
+		{`{"properties": {"argv": {"const": ["false"]}}, "anyOf": [{"properties": {"ARGV": {}}}]}`, `{"ARGV":["echo"]}`, false},
+	} {
+		if faults := compiled(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
+			t.Errorf("%s with %s: %q", tt.schema, tt.value, texts(faults))
+		}
+	}
+}

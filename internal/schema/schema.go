@@ -155,7 +155,7 @@ func (s *Schema) CheckWithin(value []byte, b *budget.Budget) (faults []Fault) {
 }
 
 func tooLong() []Fault {
-	return []Fault{{"", "takes too long to be checked against its schema; schemas with alternatives that contain themselves do"}}
+	return []Fault{{"", "takes too long to be checked against its schema; use a smaller value or a simpler schema"}}
 }
 
 // maxNumber bounds the text of a number, and maxExponent what stands behind its e: the

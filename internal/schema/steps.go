@@ -38,6 +38,7 @@ type part struct {
 	owner *Schema
 	// rest has the keywords that the library checks. It is nil if there are none.
 	rest   *jsonschema.Schema
+	union  *taggedUnion
 	types  []string
 	format *jsonschema.Format
 	// names is the number of property names that rest lists as required or as dependencies.
@@ -77,8 +78,12 @@ func (s *Schema) instrument() *Fault {
 	if hasCycle(all) {
 		return &Fault{"", "has a $ref cycle that never descends into a property or an item"}
 	}
-	for _, x := range all {
-		*x = jsonschema.Schema{DraftVersion: x.DraftVersion, Location: x.Location, Extensions: []jsonschema.SchemaExt{s.newPart(*x)}}
+	replacements := make([]*part, len(all))
+	for i, x := range all { // newPart reads other subschemas, so none is replaced yet
+		replacements[i] = s.newPart(*x)
+	}
+	for i, x := range all {
+		*x = jsonschema.Schema{DraftVersion: x.DraftVersion, Location: x.Location, Extensions: []jsonschema.SchemaExt{replacements[i]}}
 	}
 	return nil
 }
@@ -132,6 +137,7 @@ func (s *Schema) newPart(x jsonschema.Schema) *part {
 			p.rest = &x
 		}
 	}
+	p.union = taggedUnionOf(&x)
 	return p
 }
 
@@ -209,7 +215,7 @@ func (p *part) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	s.spend(cost)
 	// This is not reported as an error, because "not" and "if" would turn it into a success.
 	s.caseVariant = max(s.caseVariant, p.properties.caseVariant(v))
-	err := ctx.Validate(p.rest, v, nil)
+	err := ctx.Validate(cmp.Or(p.union.narrow(v), p.rest), v, nil)
 	s.nesting--
 	if err != nil {
 		s.spend(2 + len(ctx.ValueLocation())/8)

@@ -1,0 +1,109 @@
+package schema
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// maxTag limits the name and the value of a tag, in bytes, so that a lookup takes constant time.
+const maxTag = 256
+
+// taggedUnion is a oneOf or anyOf in which every alternative fixes one property, the tag, to a
+// different constant. An object with one of these constants fails all other alternatives, so they
+// are skipped, and the cost of a check does not grow with their number.
+type taggedUnion struct {
+	tag string
+	// narrowed maps each constant to a copy of the subschema with only that alternative.
+	narrowed map[any]*jsonschema.Schema
+}
+
+// taggedUnionOf returns the tagged union in x, or nil. The subschemas of x must not have been
+// replaced by parts yet.
+func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
+	alternatives := x.OneOf
+	if len(alternatives) == 0 {
+		alternatives = x.AnyOf
+	}
+	if len(alternatives) < 2 {
+		return nil
+	}
+	for _, tag := range slices.Sorted(maps.Keys(declaredProperties(alternatives[0]))) {
+		positions := tagPositions(alternatives, tag)
+		if positions == nil {
+			continue
+		}
+		u := &taggedUnion{tag, make(map[any]*jsonschema.Schema)}
+		for constant, i := range positions {
+			narrowed := *x
+			if len(x.OneOf) > 0 {
+				narrowed.OneOf = alternatives[i : i+1]
+			} else {
+				narrowed.AnyOf = alternatives[i : i+1]
+			}
+			u.narrowed[constant] = &narrowed
+		}
+		return u
+	}
+	return nil
+}
+
+// tagPositions maps the constant of each alternative to its index. It returns nil unless every
+// alternative has a different constant for the property.
+func tagPositions(alternatives []*jsonschema.Schema, name string) map[any]int {
+	if len(name) > maxTag {
+		return nil
+	}
+	positions := make(map[any]int)
+	for i, alternative := range alternatives {
+		var constant any
+		switch property := declaredProperties(alternative)[name]; {
+		case property == nil:
+		case property.Const != nil:
+			constant = *property.Const
+		case property.Enum != nil && len(property.Enum.Values) == 1:
+			constant = property.Enum.Values[0]
+		}
+		if !isTagValue(constant) {
+			return nil
+		}
+		if positions[constant] = i; len(positions) <= i {
+			return nil
+		}
+	}
+	return positions
+}
+
+// declaredProperties returns the properties of x or, if x is a reference, of its target.
+func declaredProperties(x *jsonschema.Schema) map[string]*jsonschema.Schema {
+	if x.Ref != nil && len(x.Properties) == 0 {
+		x = x.Ref
+	}
+	if x.Ref != nil && x.DraftVersion < 2019 { // these drafts ignore keywords next to $ref
+		return nil
+	}
+	return x.Properties
+}
+
+// isTagValue reports whether v is a short string or integer. Two such values are equal in JSON
+// Schema only if they are equal in Go.
+func isTagValue(v any) bool {
+	switch v := v.(type) {
+	case string:
+		return len(v) <= maxTag
+	case json.Number:
+		return len(v) <= maxTag && v != "-0" && !strings.ContainsAny(string(v), ".eE")
+	}
+	return false
+}
+
+// narrow returns the subschema for the tag of v, or nil if v has no known tag or u is nil.
+func (u *taggedUnion) narrow(v any) *jsonschema.Schema {
+	if object, ok := v.(map[string]any); ok && u != nil && isTagValue(object[u.tag]) {
+		return u.narrowed[object[u.tag]]
+	}
+	return nil
+}

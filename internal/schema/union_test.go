@@ -1,0 +1,72 @@
+package schema
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// numbered joins n copies of text, with § replaced by the index modulo period.
+func numbered(text string, n, period int) string {
+	items := make([]string, n)
+	for i := range items {
+		items[i] = strings.ReplaceAll(text, "§", fmt.Sprint(i%period))
+	}
+	return strings.Join(items, ",")
+}
+
+func TestLargeArraysOfTaggedUnionsAreAccepted(t *testing.T) {
+	const variant = `{"properties":{"k":{"const":"k§"},"v":{"type":"number"}},"required":["k"]}`
+	for _, size := range [][2]int{{20, 100}, {10, 500}, {8, 1000}, {100, 5000}} {
+		n := size[0]
+		for name, tt := range map[string]struct{ schema, item string }{
+			"oneOf":   {`{"items":{"oneOf":[` + numbered(variant, n, n) + `]}}`, `{"k":"k§","v":1}`},
+			"$ref":    {`{"items":{"anyOf":[` + numbered(`{"$ref":"#/$defs/d§"}`, n, n) + `]},"$defs":{` + numbered(`"d§":`+variant, n, n) + `}}`, `{"k":"k§","v":1}`},
+			"integer": {`{"items":{"oneOf":[` + numbered(`{"properties":{"a":{"const":0},"k":{"enum":[§]}}}`, n, n) + `]}}`, `{"k":§,"a":0}`},
+		} {
+			if faults := compiled(t, tt.schema).Check([]byte("[" + numbered(tt.item, size[1], n) + "]")); len(faults) > 0 {
+				t.Errorf("%s, %d variants, %d items: %q", name, n, size[1], texts(faults))
+			}
+		}
+	}
+}
+
+func TestTaggedUnionsKeepTheirMeaning(t *testing.T) {
+	const (
+		a     = `{"properties":{"k":{"const":"a"},"v":{"type":"number"}}}`
+		b     = `{"properties":{"k":{"const":"b"}},"required":["w"]}`
+		union = `{"oneOf":[` + a + `,` + b + `]`
+	)
+	for _, tt := range []struct {
+		schema, value string
+		valid         bool
+	}{
+		{union + `}`, `{"k":"b","w":1}`, true},
+		{union + `}`, `{"v":1}`, true},
+		{union + `}`, `{"w":1}`, false},
+		{union + `}`, `{"k":"a","v":"x"}`, false},
+		{union + `}`, `{"k":"c"}`, false},
+		{union + `}`, `{"k":[]}`, false},
+		{union + `}`, `{"k":"a","K":"b"}`, false},
+		{union + `}`, `{"k":"a","V":"x"}`, false},
+		{union + `,"anyOf":[false]}`, `{"k":"a"}`, false},
+		{union + `,"unevaluatedProperties":false}`, `{"k":"a","v":1}`, true},
+		{union + `,"unevaluatedProperties":false}`, `{"k":"a","x":1}`, false},
+		{`{"oneOf":[` + a + `,` + b + `,` + a + `]}`, `{"k":"a"}`, false},
+		{`{"oneOf":[` + a + `,` + b + `,{}]}`, `{"k":"a"}`, false},
+		{`{"oneOf":[{"properties":{"k":{"const":1}}},{"properties":{"k":{"const":1.0}}}]}`, `{"k":1}`, false},
+		{`{"oneOf":[{"properties":{"k":{"const":1}}},{"properties":{"k":{"const":2}}}]}`, `{"k":1.0}`, true},
+	} {
+		if faults := compiled(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
+			t.Errorf("%s with %s: %q", tt.schema, tt.value, texts(faults))
+		}
+	}
+}
+
+func TestLimitErrorFitsSchemasWithoutRecursion(t *testing.T) {
+	s := compiled(t, `{"items":{"allOf":[`+numbered(`{"minimum":0}`, 50, 1)+`]}}`)
+	const want = "takes too long to be checked against its schema; use a smaller value or a simpler schema"
+	if faults := s.Check([]byte("[" + numbered("1", 1000, 1) + "]")); len(faults) != 1 || faults[0].Detail != want {
+		t.Errorf("got %q, want %q", texts(faults), want)
+	}
+}
