@@ -54,6 +54,13 @@ func (a *API) submitBatch(w *response, r *http.Request, q *query) error {
 	return a.submitMany(w, r, q, addition{})
 }
 
+func batchBodyLimit(atomic bool) int64 {
+	if atomic {
+		return maxAtomic
+	}
+	return maxBatch
+}
+
 // submitMany records the jobs of a request, and answers for each of them.
 func (a *API) submitMany(w *response, r *http.Request, q *query, to addition) error {
 	atomic := q.boolean("atomic", false)
@@ -66,15 +73,11 @@ func (a *API) submitMany(w *response, r *http.Request, q *query, to addition) er
 	if r.Header.Get("Idempotency-Key") != "" {
 		return headerInvalid("Idempotency-Key", "is for one job; give each job of a batch its own idempotency_key, or send Orrery-Request-Id")
 	}
-	limit := int64(maxBatch)
-	if atomic {
-		limit = maxAtomic
-	}
 	media, err := contentType(r, typeJSON, typeNDJSON)
 	if err != nil {
 		return err
 	}
-	body, err := a.read(w, r, limit)
+	body, err := a.read(w, r, batchBodyLimit(atomic))
 	if err != nil {
 		return err
 	}
@@ -151,6 +154,7 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 	now := job.At(time.Now())
 	var wrong []job.FieldError
 	var first error
+	expanded := newExpansion(w, "jobs", batchBodyLimit(body.atomic))
 	for i := range raw {
 		// Each job may evaluate a schema and expressions.
 		if err := r.Context().Err(); err != nil {
@@ -171,6 +175,9 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 		}
 		if err != nil && submit != nil && a.knew(w, r, part(body.atomic, i), submit.Spec.IdempotencyKey) {
 			err = nil
+		}
+		if err := expanded.addJob(submit, err); err != nil {
+			return nil, err
 		}
 		switch {
 		case err == nil:

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -51,7 +52,7 @@ func (a *API) batchWriteRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/batches", id: "createBatch", tag: "batches", permission: access.Submit,
 			summary: "Make a batch of jobs",
-			doc:     "Up to 10,000 jobs and 4 MiB at once; more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
+			doc:     "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
 			params:  append(fromParams(), requestParam()),
 			body:    typeOf[BatchBody](),
 			answers: []answer{{status: http.StatusCreated, doc: "The batch was recorded with its jobs. Location says where it is.", body: typeOf[CreatedBatch]()}}, refusals: many,
@@ -217,10 +218,11 @@ func (a *API) decodeCallback(w *response, p path, raw []byte) (*job.Template, er
 // decodeJobs reads the jobs of a batch. late says what is wrong with those that are good but
 // for the time.
 func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
+	expanded := newExpansion(w, "jobs", maxAtomic)
+	var stopped error
 	d.list(p, raw, "jobs", job.MaxBatch, func(p path, raw []byte) {
 		// Each job may evaluate a schema and expressions.
-		if ctx.Err() != nil {
-			err = ctx.Err()
+		if stopped = cmp.Or(stopped, ctx.Err()); stopped != nil {
 			return
 		}
 		var c *command.Submit
@@ -230,6 +232,9 @@ func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, r
 		}
 		if wrong == nil {
 			c, wrong = a.command(w, s, p, now)
+		}
+		if stopped = expanded.addJob(c, wrong); stopped != nil {
+			return
 		}
 		switch {
 		case wrong == nil:
@@ -243,7 +248,7 @@ func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, r
 		}
 		jobs = append(jobs, *c)
 	})
-	return jobs, late, err
+	return jobs, late, cmp.Or(stopped, err)
 }
 
 // addition says where the jobs of a request with many go; the zero one is no batch.

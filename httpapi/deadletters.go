@@ -357,18 +357,18 @@ func (a *API) carryOut(ctx context.Context, w *response, c *deadChange) error {
 		return res, err
 	}
 	change := func(ids []job.ID) error {
-		if len(ids) == 0 {
-			return nil
-		}
-		changed := 0
-		if !c.s.dryRun {
-			res, err := record(ids)
-			if err != nil {
-				return err
+		// Each job receives a copy of the new payload.
+		for chunk := range slices.Chunk(ids, max(1, maxPageBytes/max(1, len(c.s.payload)))) {
+			changed := 0
+			if !c.s.dryRun {
+				res, err := record(chunk)
+				if err != nil {
+					return err
+				}
+				changed = res.Count
 			}
-			changed = res.Count
+			c.add(chunk, changed)
 		}
-		c.add(ids, changed)
 		return nil
 	}
 	each := a.eachDead

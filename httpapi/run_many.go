@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/orrery-io/orrery/access"
@@ -30,7 +31,7 @@ func (a *API) runManyRoute() route {
 	return route{
 		method: http.MethodPost, path: "/v1/workflows/{name}/runs/batch", id: "startRuns", tag: "runs", permission: access.Submit,
 		summary: "Begin many runs of a workflow",
-		doc:     "Up to 1000, each on its own: one that is refused leaves the others alone.",
+		doc:     "Up to 1000, each on its own: one that is refused leaves the others alone. The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied.",
 		params:  []param{requestParam()}, body: typeOf[[]RunBody](),
 		answers:  []answer{{status: http.StatusOK, doc: "What became of each run.", body: typeOf[RunsAnswer]()}},
 		refusals: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
@@ -62,17 +63,25 @@ func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
 	var d decoder
 	answer := RunsAnswer{Runs: []RunAnswer{}}
 	var items []command.Item
+	expanded := newExpansion(w, "runs", maxManyRuns)
+	var stopped error
 	d.list(path{}, b.Bytes(), "runs", maxRuns, func(p path, raw []byte) {
+		if stopped = cmp.Or(stopped, r.Context().Err()); stopped != nil {
+			return
+		}
 		place := len(answer.Runs)
 		answer.Runs = append(answer.Runs, RunAnswer{})
 		c, err := a.decodeRun(r.Context(), w, name, p, raw)
+		if stopped = expanded.addRun(c, err); stopped != nil {
+			return
+		}
 		if err != nil {
 			answer.Runs[place].Problem = a.problem(r.Context(), err)
 			return
 		}
 		items = append(items, command.Item{Request: request, Part: part(false, place), Command: c})
 	})
-	if err := d.err(); err != nil {
+	if err := cmp.Or(stopped, d.err()); err != nil {
 		return err
 	}
 	results, err := a.propose(r.Context(), w, items...)

@@ -29,7 +29,7 @@ type BackfillAnswer struct {
 }
 
 const (
-	// maxBackfillBytes bounds the payloads that one backfill copies.
+	// maxBackfillBytes bounds the jobs or runs that one backfill creates, with defaults applied.
 	maxBackfillBytes = 64 << 20
 	// maxTicksCounted is how far the ticks of a range that is too long are counted.
 	maxTicksCounted = 1_000_000
@@ -59,15 +59,17 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	most := job.MaxBackfill
-	if size := len(row.Template.Payload) + len(row.Template.PayloadBytes); size > 0 {
-		most = min(most, max(1, maxBackfillBytes/size))
-	}
-	times, err := plannedBetween(rule, b.from, b.to, most)
+	c, err := a.runScheduleCommand(r.Context(), w, row, b.reason)
 	if err != nil {
 		return err
 	}
-	c, err := a.runScheduleCommand(r.Context(), w, row, b.reason)
+	size := row.Template.Msgsize()
+	if c.Run != nil {
+		size = c.Run.Msgsize()
+	} else if defaults := a.defaultsOf(w.namespace, row.Template.Type); defaults != nil {
+		size += defaults.Msgsize()
+	}
+	times, err := plannedBetween(rule, b.from, b.to, min(job.MaxBackfill, max(1, maxBackfillBytes/size)))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,108 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+func arrayOf(item string, n int) string {
+	return "[" + strings.Repeat(item+",", n-1) + item + "]"
+}
+
+// putLargeDefault saves the workflow w, whose input has a default of 250 KB.
+func putLargeDefault(b *testBundle) {
+	b.put("/v1/workflows/w", `{"workflow":"w","input":{"a":{"default":"`+strings.Repeat("a", 250_000)+`"}},"steps":[{"log":"x"}]}`).want(201)
+}
+
+func wantExpansionError(b *testBundle, target, body, limit string) *Problem {
+	b.t.Helper()
+	before := b.node.proposed()
+	p := b.post(target, body).problem(413, "too_large")
+	if !strings.Contains(p.Detail, limit) || !strings.Contains(p.Hint, "send at most") {
+		b.t.Errorf("%s: %+v", target, p)
+	}
+	if b.node.proposed() != before {
+		b.t.Errorf("%s: a rejected request was proposed", target)
+	}
+	return p
+}
+
+func TestRunBatchLimitsExpandedSize(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	putLargeDefault(b)
+	p := wantExpansionError(b, "/v1/workflows/w/runs/batch", arrayOf("{}", maxRuns), "8 MiB")
+	if !strings.Contains(p.Hint, "at most 33 of these runs") {
+		t.Errorf("hint: %s", p.Hint)
+	}
+	var got RunsAnswer
+	b.post("/v1/workflows/w/runs/batch", arrayOf("{}", 33)).want(200).into(&got)
+	if len(got.Runs) != 33 || got.Runs[32].ID == 0 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
+	t.Parallel()
+	b, _ := roomy(t)
+	putLargeDefault(b)
+	b.post("/v1/workflows/w/runs/batch", arrayOf("{}", 20)).problem(429, "memory_full")
+}
+
+func TestRunBatchStopsWhenTheClientDisconnects(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	putLargeDefault(b)
+	before := b.node.proposed()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1:7700/v1/workflows/w/runs/batch", strings.NewReader("[{}]"))
+	r.Header.Set("Content-Type", typeJSON)
+	b.ServeHTTP(httptest.NewRecorder(), r)
+	if b.node.proposed() != before {
+		t.Error("the runs were proposed")
+	}
+}
+
+func TestJobBatchesLimitExpandedSize(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	tags := make([]string, job.MaxTags)
+	for i := range tags {
+		tags[i] = fmt.Sprintf(`"%0*d"`, job.MaxTag, i)
+	}
+	b.put("/v1/types/x", `{"defaults":{"tags":[`+strings.Join(tags, ",")+`],"requires":"a=`+strings.Repeat("b", 100)+`"}}`).want(201)
+	jobs := arrayOf(`{"type":"x"}`, job.MaxBatch)
+	wantExpansionError(b, "/v1/jobs/batch", jobs, "32 MiB")
+	wantExpansionError(b, "/v1/jobs/batch?atomic=true", jobs, "8 MiB")
+	wantExpansionError(b, "/v1/batches", `{"jobs":`+jobs+`}`, "8 MiB")
+}
+
+func TestBackfillCountsWorkflowInput(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	putLargeDefault(b)
+	b.put("/v1/schedules/s", `{"expressions":"@daily","workflow":"w"}`).want(201)
+	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2021-01-01T00:00:00Z","dry_run":true}`).problem(422, "too_many_ticks")
+}
+
+func TestRedriveSplitsCopiesOfALargePayload(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const n = maxPageBytes/job.MaxPayload + 1
+	for range n {
+		b.die()
+	}
+	before := b.node.proposed()
+	var got DeadAnswer
+	b.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayload-2)+`"}`).want(200).into(&got)
+	if commands := b.node.proposed() - before; got.Changed != n || commands != 2 {
+		t.Errorf("changed %d jobs in %d commands, want %d in 2", got.Changed, commands, n)
+	}
+}
