@@ -19,6 +19,9 @@ import (
 // delete its automatic backup first, keep serving, and recover when jobs are deleted.
 func TestDiskBudget(t *testing.T) {
 	t.Parallel()
+	if raceEnabled {
+		t.Skip("encoding hundreds of large payloads takes minutes with the race detector")
+	}
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount a small file system")
 	}
