@@ -71,7 +71,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	w.idle = append(w.idle, p)
+	w.put(p)
 	defer func() {
 		if v := recover(); v != nil { // a type that another handler has
 			w.Close()
