@@ -214,7 +214,7 @@ var mutants = []mutant{
 			{"runs/definitions.go", "	named bool\n", "	named bool\n	since job.ID\n"},
 			{"runs/definitions.go", `asksID.Match(row.Source),`, `asksID.Match(row.Source), d.since(name),`},
 			{
-				"runs/definitions.go", "bytes.Equal(known.source, row.Source)\n}\n", `known.since == d.since(key.workflow)
+				"runs/definitions.go", "bytes.Equal(known.source, row.Source)\n}\n", `known.since == d.since(key.workflow) && bytes.Equal(nil, nil)
 }
 
 func (d *Definitions) since(name job.Key) job.ID {
