@@ -6,7 +6,7 @@
 build:
 	CGO_ENABLED=0 go build -trimpath -o orrery .
 
-# Run the default tests (about three minutes on two cores).
+# Run the default tests (three to four minutes on two cores).
 test:
 	go test ./...
 
