@@ -60,11 +60,19 @@ func TestConnections_too_many_are_refused(t *testing.T) {
 	first := get(204)
 	get(204)
 	get(503)
+	// Silent clients that occupy every rejection slot delay the response but do not replace it.
+	for range maxRejecting {
+		silent, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", inner.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer silent.Close()
+	}
 	get(503)
 	first.CloseIdleConnections()
 	<-closed
 	get(204)
-	if s := l.Stats(); s.Rejected != 2 || s.Open != 2 {
+	if s := l.Stats(); s.Rejected != 2+maxRejecting || s.Open != 2 {
 		t.Errorf("%d refused, %d open", s.Rejected, s.Open)
 	}
 }

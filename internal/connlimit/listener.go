@@ -43,7 +43,7 @@ type Config struct {
 	// needs at least 8 MiB.
 	MaxBytes int64
 	// Reject receives a new connection when MaxConns authenticated connections are open. It must
-	// close the connection and must not block. If it is nil, the connection is closed.
+	// close the connection, and Accept waits until it returns. If it is nil, the connection is closed.
 	Reject func(net.Conn)
 }
 
