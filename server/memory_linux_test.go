@@ -3,6 +3,8 @@ package server
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -182,7 +184,12 @@ func many(times, atOnce int, f func(i int)) {
 	all.Wait()
 }
 
-func payload(n int) string { return `"` + strings.Repeat("x", n-2) + `"` }
+// payload returns a JSON string of n bytes. It is random, because the Raft log is compressed.
+func payload(n int) string {
+	random := make([]byte, n)
+	_, _ = rand.Read(random)
+	return `"` + base64.RawURLEncoding.EncodeToString(random)[:n-2] + `"`
+}
 
 // submission of a job with a payload of so many bytes.
 func submissionOf(typ string, n int) string {
