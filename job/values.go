@@ -88,7 +88,7 @@ func (t *Time) UnmarshalText(b []byte) error {
 	if y := v.UTC().Year(); y < 1970 || y > 9999 {
 		return fmt.Errorf("%q is outside the years 1970 to 9999", clip(b))
 	}
-	*t = At(v)
+	*t = max(At(v), 1) // zero means unset, so the epoch itself moves by a millisecond
 	return nil
 }
 

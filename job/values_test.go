@@ -85,6 +85,13 @@ func TestTime(t *testing.T) {
 			t.Fatal("the zero Time must stay unset")
 		}
 	})
+	t.Run("the epoch is not unset", func(t *testing.T) {
+		t.Parallel()
+		var x Time
+		if err := x.UnmarshalText([]byte("1970-01-01T00:00:00Z")); err != nil || x.IsZero() {
+			t.Fatalf("got %d, %v", x, err)
+		}
+	})
 	for _, bad := range []string{"yesterday", "2027-13-01T00:00:00Z", "1969-12-31T23:59:59Z", "1700000000", "9999-12-31T23:59:59-23:00", "1970-01-01T00:00:00+23:00"} {
 		t.Run("refuses "+bad, func(t *testing.T) {
 			t.Parallel()
