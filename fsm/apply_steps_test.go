@@ -84,6 +84,13 @@ func TestTwins(t *testing.T) {
 		t.Errorf("%s, version %d", x.Desired.State, x.Desired.Version)
 	}
 
+	for _, seen := range []uint64{now.Version, 1 << 32} {
+		b.do(&command.ChangeTwin{Agents: []job.Key{"a"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`), Seen: seen})
+		if got := b.m.Twin("a").Seen; got != now.Version {
+			t.Errorf("after the agent reported version %d, Seen = %d, want %d", seen, got, now.Version)
+		}
+	}
+
 	// What only an agent has said goes with it; what somebody desires stays.
 	b.do(&command.ChangeTwin{Agents: []job.Key{"b"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`)})
 	for _, id := range []string{"a", "b"} {

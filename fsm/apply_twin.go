@@ -67,7 +67,7 @@ func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) 
 	if !same {
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}
-	if c.Seen != 0 {
+	if c.Seen != 0 && c.Seen <= a.index { // the agent supplies Seen, so ignore a version that was never issued
 		same = same && next.Seen == c.Seen && next.Error == c.Error
 		next.Seen, next.Error = c.Seen, c.Error
 	}
