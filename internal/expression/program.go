@@ -73,8 +73,17 @@ func (p *Program) Eval(b *budget.Budget, variables Variables) (ref.Val, error) {
 type state struct {
 	budget    *budget.Budget
 	variables Variables
-	resolved  map[string]ref.Val // nil for a variable without a value
 	slots     []ref.Val
+	// The first variables that were resolved are in first[:count], which saves most evaluations
+	// from allocating a map. The value is nil for a variable without one.
+	first [4]binding
+	count int
+	rest  map[string]ref.Val
+}
+
+type binding struct {
+	name  string
+	value ref.Val
 }
 
 // Parent implements cel.Activation.
@@ -85,16 +94,26 @@ func (s *state) ResolveName(name string) (any, bool) {
 	if name == stateVariable {
 		return s, true
 	}
-	v, ok := s.resolved[name]
+	for _, b := range s.first[:s.count] {
+		if b.name == name {
+			return b.value, b.value != nil
+		}
+	}
+	v, ok := s.rest[name]
 	if !ok {
 		if native, found := s.variables(name); found {
 			v = types.DefaultTypeAdapter.NativeToValue(native)
 		}
 		s.spend(1)
-		if s.resolved == nil {
-			s.resolved = make(map[string]ref.Val)
+		switch {
+		case s.count < len(s.first):
+			s.first[s.count] = binding{name, v}
+			s.count++
+		case s.rest == nil:
+			s.rest = map[string]ref.Val{name: v}
+		default:
+			s.rest[name] = v
 		}
-		s.resolved[name] = v
 	}
 	return v, v != nil
 }
