@@ -154,6 +154,9 @@ func (x *Explanation) explainPause(j *job.Job) {
 // explainWaiting is about a job that is ready, and for which the leader has given reasons.
 func (x *Explanation) explainWaiting(j *job.Job, reasons []scheduler.Reason, err error) {
 	switch {
+	case err != nil && job.KindOf(err) == job.Invalid:
+		x.because("the cause can't be determined: %s", err)
+		return
 	case err != nil:
 		x.because("there is no leader to ask, and without one no job is dispatched")
 		return
@@ -186,6 +189,9 @@ func (x *Explanation) explainWaiting(j *job.Job, reasons []scheduler.Reason, err
 		case scheduler.AgentCordoned:
 			start, wait = start || r.Until == 0, wait || r.Until != 0
 			x.then("POST /v1/agents/%s/uncordon gives it jobs again", r.Agent)
+		case scheduler.InvalidSelector:
+			x.Stuck = true
+			x.act(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
 		case scheduler.NoAgent, scheduler.AgentDraining:
 			start = true
 		default:

@@ -38,6 +38,7 @@ func TestExplain(t *testing.T) {
 		next    string // how it begins
 	}{
 		{nil, false, free, ""},
+		{[]scheduler.Reason{{Kind: scheduler.InvalidSelector, Text: "invalid"}}, true, "invalid", "POST /v1/jobs/" + id.String() + "/cancel"},
 		{[]scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent"}}, true, "no agent", "start an agent that handles email.send"},
 		{[]scheduler.Reason{{Kind: scheduler.AgentDraining, Text: drains}}, true, drains, "start an agent"},
 		{[]scheduler.Reason{{Kind: scheduler.AgentBusy, Text: busy}, {Kind: scheduler.AgentDraining, Text: drains}}, false, busy + "; " + drains, "it begins when a slot is free"},

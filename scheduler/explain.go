@@ -36,6 +36,8 @@ const (
 	OthersTurn ReasonKind = "others_turn"
 	// NoAgent lasts until an agent comes that offers the type and serves the queue.
 	NoAgent ReasonKind = "no_agent"
+	// InvalidSelector is permanent: the job was stored with a selector that this version rejects.
+	InvalidSelector ReasonKind = "invalid_selector"
 	// AgentDraining, AgentCordoned, AgentHeldBack, AgentRejected and AgentBusy are about one agent that
 	// does.
 	AgentDraining ReasonKind = "agent_draining"
@@ -63,7 +65,7 @@ func (r *Reason) Lasts() bool {
 	switch r.Kind {
 	case QueuePaused, TypePaused, KeyPaused:
 		return r.Until == 0
-	case NoAgent:
+	case NoAgent, InvalidSelector:
 		return true
 	default:
 		return false
@@ -127,6 +129,9 @@ func (t *term) whyGates(g *group) (reasons []Reason) {
 // whyAgents says for each of the agents that could have a job why it does not get it; or
 // which one is free for it, the least loaded first.
 func (t *term) whyAgents(row *job.Job, matches selectorMatches) (about []Reason, free *agent) {
+	if matches.invalid != nil {
+		return []Reason{{Kind: InvalidSelector, Text: "its selector is no longer valid, so no agent can run it: requires " + matches.invalid.Error()}}, nil
+	}
 	var able []*agent
 	for _, a := range t.agents {
 		if a.connected && a.row.Namespace == row.Namespace && offers(&a.row, row.Spec) {
@@ -278,6 +283,8 @@ type selectorMatches struct {
 	fits map[string]bool // by agent ID
 	// why is the explanation if there are such agents and none matches.
 	why string
+	// invalid is set if the selector does not compile.
+	invalid error
 }
 
 // matchSelector evaluates a job's selector. It holds the mutex only to copy the agents.
@@ -287,7 +294,7 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 	}
 	s, invalid := t.pools.cache.Parse(row.Requires)
 	if invalid != nil {
-		return selectorMatches{why: "what it requires " + invalid.Error()}, nil //nolint:nilerr // it is the explanation
+		return selectorMatches{invalid: invalid}, nil //nolint:nilerr // it is the explanation
 	}
 	var able []selector.Agent
 	t.mu.Lock()

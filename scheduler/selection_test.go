@@ -84,6 +84,9 @@ func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 	play(t, Config{}, func(b *bundle) {
 		poison := b.submit(job.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
 		b.leadAgain()
+		if why, err := b.s.Explain(t.Context(), poison); err != nil || len(why) != 1 || why[0].Kind != InvalidSelector {
+			t.Errorf("explanation without agents: %+v, %v", why, err)
+		}
 		a := b.agent("a", 5)
 		if plain := b.submit(job.Spec{}); a.take().Job != plain {
 			t.Error("the plain job was not dispatched")

@@ -178,7 +178,7 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time) *targ
 	if row.Workflow == "" {
 		template := row.Template
 		if rejection := t.admitter.Template(row.Namespace, &template, now); rejection != nil {
-			x.problem = "the job was rejected: " + rejection.Error()
+			x.problem = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
 		x.keys = command.ChangedKeys(&row.Template, &template)
 	} else {

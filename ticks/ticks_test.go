@@ -515,3 +515,14 @@ func TestTickUsesLimitAddedToType(t *testing.T) {
 		}
 	})
 }
+
+func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
+	play(t, func(b *bundle) {
+		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
+		b.pass(10 * time.Second)
+		ticks, err := b.Machine.Ticks(b.t.Context(), "s", 0, 1)
+		if err != nil || len(ticks) != 1 || !strings.Contains(ticks[0].Reason, "map and filter") || !strings.Contains(ticks[0].Reason, "update the schedule") {
+			b.t.Errorf("history %+v, %v", ticks, err)
+		}
+	})
+}
