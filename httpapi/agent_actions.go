@@ -62,7 +62,7 @@ func (a *API) agentActionRoutes() []route {
 		x.doc = "All at once, or in steps of 1000. id=* takes every agent. " + about
 		x.params = []param{selectorParam, {name: "dry_run", kind: "boolean", def: false, doc: "Only say which agents it would be."}, requestParam()}
 		x.answers = []answer{{status: http.StatusOK, doc: "Which they were.", body: typeOf[InstructedAgents]()}}
-		x.curl, x.handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, a.instructAgents(read)
+		x.curl, x.handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, a.instructAgents(read, instructMost)
 		if curl == "" {
 			x.curl = `-X POST ` + x.curl
 		}
@@ -221,7 +221,7 @@ func (a *API) instructAgent(read instructions) handler {
 const instructMost = 1000
 
 // instructAgents records what is said of all agents that the selector takes.
-func (a *API) instructAgents(read instructions) handler {
+func (a *API) instructAgents(read instructions, perCommand int) handler {
 	return func(w *response, r *http.Request, q *query) error {
 		s, dry := q.selector(), q.boolean("dry_run", false)
 		if s == nil && len(q.fields) == 0 {
@@ -251,7 +251,7 @@ func (a *API) instructAgents(read instructions) handler {
 			return a.reply(w, http.StatusOK, said)
 		}
 		part := uint32(0)
-		for some := range slices.Chunk(keys, instructMost) {
+		for some := range slices.Chunk(keys, perCommand) {
 			item, err := w.item(r, of(some))
 			if err != nil {
 				return err

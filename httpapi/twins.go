@@ -87,14 +87,14 @@ func (a *API) twinRoutes() []route {
 		{
 			method: http.MethodPatch, path: "/v1/twins", id: "patchTwins", tag: "twins", permission: access.Operate,
 			summary: "Change parts of what many agents should be",
-			doc: "For all agents that the selector takes at this moment, in steps of 1000: those of a step change together. A JSON merge patch as for one agent. " +
+			doc: "For all agents that the selector takes at this moment, in steps of 100: those of a step change together. A JSON merge patch as for one agent. " +
 				"When an answer is missing the request can be repeated; what is as it should be stays. id=* takes every agent that is known.",
 			params: []param{selectorParam, {name: "dry_run", kind: "boolean", def: false, doc: "Only say which agents it would be."}, requestParam()},
 			body:   typeOf[twinState](), bodyTypes: []string{typeMergePatch, typeJSON},
 			answers:  []answer{{status: http.StatusOK, doc: "Which they were.", body: typeOf[InstructedAgents]()}},
 			refusals: []int{http.StatusUnsupportedMediaType},
 			curl:     `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
-			handle:   a.instructAgents(a.readDesired),
+			handle:   a.instructAgents(a.readDesired, twinsPerCommand),
 		},
 		{
 			method: http.MethodGet, path: "/v1/agents/{id}/twin", id: "getTwin", tag: "twins", permission: access.View,
@@ -253,6 +253,10 @@ func (a *API) changeTwin(side job.TwinSide, replace bool) handler {
 		return a.replyTwin(w, id, side)
 	}
 }
+
+// twinsPerCommand limits the twins that one command patches. Apply merges the patch into each of
+// them, which takes milliseconds for the largest documents.
+const twinsPerCommand = 100
 
 // readDesired reads a patch of what many agents should be.
 func (a *API) readDesired(w *response, r *http.Request) (func(ids []string) command.Command, error) {
