@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/selector"
@@ -20,14 +21,34 @@ type Types interface {
 // Admitter admits jobs, and caches compiled schemas, expressions and selectors. It is safe for
 // concurrent use.
 type Admitter struct {
-	types       Types
+	types Types
+	*caches
+	// work is nil unless the Admitter was returned by Within.
+	work *budget.Budget
+}
+
+type caches struct {
 	schemas     schemaCache
 	expressions expression.Cache
 	selectors   selector.Cache
 }
 
 // New returns an Admitter for the given job types.
-func New(types Types) *Admitter { return &Admitter{types: types} }
+func New(types Types) *Admitter { return &Admitter{types: types, caches: new(caches)} }
+
+// MaxRequestSteps limits admitting all jobs or runs of one request, in the steps of package budget.
+const MaxRequestSteps = 30_000_000
+
+// Within returns an Admitter that shares a's caches and spends its work from b, which may be nil.
+// It rejects every job once b is exhausted, and is not safe for concurrent use.
+func (a *Admitter) Within(b *budget.Budget) *Admitter {
+	return &Admitter{types: a.types, caches: a.caches, work: b}
+}
+
+// Selector returns the compiled selector of an admitted job.
+func (a *Admitter) Selector(text string) (*selector.Selector, error) {
+	return a.selectors.ParseWithin(text, a.work)
+}
 
 // The values of Rejection.Code.
 const (
@@ -147,10 +168,13 @@ func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness strin
 
 // admit implements Job. Every exported method that admits something ends here.
 func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
+	if a.work.Err() != nil {
+		return nil, overBudget()
+	}
 	c := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
 	var fairness string
 	c.Spec, fairness = withDefaults(typ, t)
-	computed := slices.Concat(complete(&c.Spec), computeKeys(&a.expressions, &c.Spec, fairness), a.checkRequires(c.Spec.Requires))
+	computed := slices.Concat(complete(&c.Spec), a.computeKeys(&c.Spec, fairness), a.checkRequires(c.Spec.Requires))
 
 	// The leader's clock determines the real times; now is an estimate of it.
 	spec := c.Spec
@@ -159,8 +183,15 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		faults = append(faults, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})
 	}
+	var mismatches []job.FieldError
 	if len(faults) == 0 {
-		return c, reject(CodeInvalidPayload, a.checkPayload(typ, &c.Spec))
+		mismatches = a.checkPayload(typ, &c.Spec)
+	}
+	if a.work.Err() != nil {
+		return nil, overBudget()
+	}
+	if len(faults) == 0 {
+		return c, reject(CodeInvalidPayload, mismatches)
 	}
 	spec.RunAt, spec.ExpiresAt = 0, 0
 	if len(spec.Check())+len(computed) > 0 {
@@ -169,11 +200,15 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 	return c, reject(CodeInvalidValue, faults)
 }
 
+func overBudget() *Rejection {
+	return reject(CodeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
+}
+
 func (a *Admitter) checkRequires(text string) []job.FieldError {
 	if text == "" {
 		return nil
 	}
-	if _, err := a.selectors.Parse(text); err != nil {
+	if _, err := a.Selector(text); err != nil {
 		return []job.FieldError{{Pointer: "/requires", Detail: err.Error()}}
 	}
 	return nil

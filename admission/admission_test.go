@@ -1,8 +1,11 @@
 package admission
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -73,5 +76,66 @@ func TestEditIgnoresStoredValues(t *testing.T) {
 func TestUnreadableSchemaRejects(t *testing.T) {
 	if New(oneType{Schema: job.JSON(`{"type":5}`)}).Payload("", "t", job.JSON(`1`), nil) == nil {
 		t.Error("a payload was admitted without being validated")
+	}
+}
+
+func TestJobsShareABudget(t *testing.T) {
+	key := func(text string) job.Spec {
+		return job.Spec{Concurrency: []job.Concurrency{{KeyFrom: text, Limit: 1}}}
+	}
+	list := job.JSON("[" + strings.Repeat("1,", 100) + "1]")
+	for name, tt := range map[string]struct {
+		typ  oneType
+		spec func(i string) job.Spec
+	}{
+		"compiling selectors": {spec: func(i string) job.Spec { return job.Spec{Requires: `(id == "` + i + `")`} }},
+		"compiling keys":      {spec: func(i string) job.Spec { return key(`"` + i + `"`) }},
+		"evaluating keys": {spec: func(string) job.Spec {
+			s := key(`string(payload.all(x, x > 0))`)
+			s.Payload = list
+			return s
+		}},
+		"checking payloads": {oneType{Schema: job.JSON(`{"items":{"type":"integer"}}`)}, func(string) job.Spec { return job.Spec{Payload: list} }},
+	} {
+		a := New(tt.typ)
+		limited := a.Within(budget.Of(20_000))
+		var rejection *Rejection
+		var template job.Template
+		admitted := 0
+		for ; admitted < 1000; admitted++ {
+			template.Spec = tt.spec(strconv.Itoa(admitted))
+			template.Type = "t"
+			if _, rejection = limited.Job("", &template, 1); rejection != nil {
+				break
+			}
+		}
+		if admitted == 0 || rejection == nil || !strings.Contains(rejection.Error(), "work limit") {
+			t.Errorf("%s: %d jobs were admitted, then: %v", name, admitted, rejection)
+		}
+		if _, rejection := a.Job("", &template, 1); rejection != nil {
+			t.Errorf("%s: the exhausted budget affects another request: %v", name, rejection)
+		}
+	}
+}
+
+// The largest batch of ordinary jobs, each with a selector of its own, must fit into a request.
+func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
+	a := New(oneType{Schema: job.JSON(`{"type":"object","required":["tenant"],"properties":{"tenant":{"type":"string"},
+		"lines":{"items":{"type":"object","properties":{"sku":{"type":"string","pattern":"^[a-z0-9-]+$"},"count":{"type":"integer"},"note":{"type":"string"}}}}}}`)})
+	line := `{"sku":"abc-123456","count":3,"note":"` + strings.Repeat("n", 30) + `"}`
+	payload := job.JSON(`{"tenant":"acme","lines":[` + strings.Repeat(line+",", 19) + line + `]}`)
+	const sample = 200
+	b := budget.Meter()
+	for i := range sample {
+		spec := job.Spec{
+			Type: "t", Payload: payload, Requires: `labels.host == "h` + strconv.Itoa(i) + `" && labels.env in ["dev", "test"]`,
+			Concurrency: []job.Concurrency{{KeyFrom: `"tenant:" + payload.tenant`, Limit: 1}},
+		}
+		if _, rejection := a.Within(b).Job("", &job.Template{Spec: spec}, 1); rejection != nil {
+			t.Fatal(rejection)
+		}
+	}
+	if total := b.Used() / sample * job.MaxBatch; total > MaxRequestSteps {
+		t.Errorf("a full batch takes %d steps; the limit is %d", total, MaxRequestSteps)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/job"
 )
@@ -23,9 +24,9 @@ type editTarget struct {
 	collected bool
 }
 
-// Edit returns an Edit for the change c.
+// Edit returns an Edit for the change c. All its validation shares MaxRequestSteps.
 func (a *Admitter) Edit(c *job.Change) *Edit {
-	return &Edit{admitter: a, change: c, results: make(map[editTarget]*Rejection)}
+	return &Edit{admitter: a.Within(budget.Of(MaxRequestSteps)), change: c, results: make(map[editTarget]*Rejection)}
 }
 
 // Admit returns nil if the change may be applied to j.

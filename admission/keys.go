@@ -45,14 +45,14 @@ func hasKeysFrom(s *job.Spec, fairness string) bool {
 
 // computeKeys replaces the expressions of a submission by the keys that they give. Those that
 // give none stay, and are returned as faults.
-func computeKeys(cache *expression.Cache, s *job.Spec, fairness string) []job.FieldError {
+func (a *Admitter) computeKeys(s *job.Spec, fairness string) []job.FieldError {
 	if !hasKeysFrom(s, fairness) {
 		return nil
 	}
 	// They may be those of the type.
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
 	list := keysFrom(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
-	faults := evaluate(cache, s, list)
+	faults := a.evaluate(s, list)
 	if len(faults) == 0 {
 		for _, x := range list {
 			*x.text = ""
@@ -62,7 +62,7 @@ func computeKeys(cache *expression.Cache, s *job.Spec, fairness string) []job.Fi
 }
 
 // evaluate sets the keys that expressions over s give.
-func evaluate(cache *expression.Cache, s *job.Spec, list []givenFrom) (faults []job.FieldError) {
+func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldError) {
 	vars := &expression.Vars{Type: s.Type, Queue: s.Queue, Priority: s.Priority, Payload: s.Payload, Tags: s.Tags}
 	for _, l := range s.Metadata {
 		if vars.Metadata == nil {
@@ -71,7 +71,7 @@ func evaluate(cache *expression.Cache, s *job.Spec, list []givenFrom) (faults []
 		vars.Metadata[l.Key] = l.Value
 	}
 	for _, x := range list {
-		key, fault := cache.Text(*x.text, vars)
+		key, fault := a.expressions.Text(*x.text, vars, a.work)
 		if fault == nil {
 			if wrong := job.CheckLimitKey(key); wrong != "" {
 				fault = &expression.Fault{Detail: fmt.Sprintf("gives %q, which %s", clip(key), wrong)}

@@ -3,6 +3,7 @@ package admission
 import (
 	"sync"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/job"
 )
@@ -19,7 +20,7 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldE
 	if len(s.PayloadBytes) > 0 {
 		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "can't be used: the type " + typ.Name + " has a schema, which is for JSON in payload"}}
 	}
-	compiled := a.schemas.of(typ)
+	compiled := a.schemas.of(typ, a.work)
 	if compiled == nil {
 		return []job.FieldError{{Pointer: "/payload", Detail: "cannot be validated, because this version of Orrery cannot compile the schema of type " + typ.Name + "; update the type"}}
 	}
@@ -27,7 +28,7 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldE
 	if len(payload) == 0 {
 		payload = job.JSON("null")
 	}
-	for _, f := range compiled.Check(payload) {
+	for _, f := range compiled.CheckWithin(payload, a.work) {
 		if faults = append(faults, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(faults) == maxPayloadFaults {
 			break
 		}
@@ -54,8 +55,8 @@ type readySchema struct {
 }
 
 // of returns the schema of a type that has one; nil for one that this version can't read,
-// which was recorded by another.
-func (c *schemaCache) of(row *job.Type) *schema.Schema {
+// which was recorded by another. Compilation is spent from b.
+func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
 	c.mu.Lock()
 	x := c.ready[row.Key()]
 	if x == nil || !sameText(x.text, row.Schema) {
@@ -69,7 +70,12 @@ func (c *schemaCache) of(row *job.Type) *schema.Schema {
 		c.ready[row.Key()] = x
 	}
 	c.mu.Unlock()
-	x.once.Do(func() { x.schema, _ = schema.New(x.text) })
+	x.once.Do(func() {
+		// The result is cached, so it must not depend on b's remaining steps.
+		work := budget.Meter()
+		x.schema, _ = schema.NewWithin(x.text, work)
+		b.Spend(work.Used())
+	})
 	return x.schema
 }
 

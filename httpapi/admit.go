@@ -22,7 +22,7 @@ func rejected(p path, r *admission.Rejection) error {
 // admission.Admitter.Job and API.knew.
 func (a *API) command(w *response, s *submission, p path, now job.Time) (*command.Submit, error) {
 	t := s.template()
-	c, rejection := a.admitter.Job(w.namespace, &t, now)
+	c, rejection := a.admitter.Within(w.work).Job(w.namespace, &t, now)
 	if c != nil && s.spec.IdempotencyKey != "" {
 		c.BodyHash = s.hash()
 	}

@@ -154,7 +154,7 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 	now := job.At(time.Now())
 	var wrong []job.FieldError
 	var first error
-	expanded := newExpansion(w, "jobs", batchBodyLimit(body.atomic))
+	expanded := a.newExpansion(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
 	for i := range raw {
 		// Each job may evaluate a schema and expressions.
 		if err := r.Context().Err(); err != nil {

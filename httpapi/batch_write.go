@@ -218,7 +218,7 @@ func (a *API) decodeCallback(w *response, p path, raw []byte) (*job.Template, er
 // decodeJobs reads the jobs of a batch. late says what is wrong with those that are good but
 // for the time.
 func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
-	expanded := newExpansion(w, "jobs", maxAtomic)
+	expanded := a.newExpansion(ctx, w, "jobs", maxAtomic)
 	var stopped error
 	d.list(p, raw, "jobs", job.MaxBatch, func(p path, raw []byte) {
 		// Each job may evaluate a schema and expressions.

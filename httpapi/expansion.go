@@ -1,10 +1,15 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/selector"
 )
 
 // expansionFactor is how many times its body limit a batch may measure with defaults applied.
@@ -13,19 +18,35 @@ const expansionFactor = 2
 // emptySubmitSize is the fixed part of Submit.Msgsize. Most of it is omitted from the encoding.
 var emptySubmitSize = new(command.Submit).Msgsize()
 
-// expansion bounds the memory that a batch request takes while it is decoded. The body limit is
-// not enough, because each item receives its own copy of stored defaults.
+// expansion bounds the memory and work that a batch request causes. The body limit is not enough,
+// because each item receives its own copy of stored defaults and is validated by stored schemas.
 type expansion struct {
+	api   *API
 	w     *response
 	noun  string // "jobs" or "runs"
 	limit int64
 
 	size  int64
 	items int
+
+	// pools has the distinct selectors so far, and members estimates the agents that they match.
+	pools   map[poolKey]bool
+	members int
+	// agents counts the namespace's agents by fact. The zero fact counts all of them.
+	agents map[selector.Fact]int
 }
 
-func newExpansion(w *response, noun string, bodyLimit int64) *expansion {
-	return &expansion{w: w, noun: noun, limit: expansionFactor * bodyLimit}
+// maxPoolMembers limits the matches of agents and distinct selectors in one request. The scheduler
+// keeps about 100 bytes for each match while the jobs are pending.
+const maxPoolMembers = 500_000
+
+// poolKey identifies the jobs for which the scheduler keeps one set of matching agents.
+type poolKey struct{ queue, jobType, requires string }
+
+// newExpansion also sets w.work, which ends when ctx is canceled.
+func (a *API) newExpansion(ctx context.Context, w *response, noun string, bodyLimit int64) *expansion {
+	w.work = budget.New(ctx, admission.MaxRequestSteps)
+	return &expansion{api: a, w: w, noun: noun, limit: expansionFactor * bodyLimit}
 }
 
 // addJob counts one job. Either c or rejection may be nil.
@@ -33,8 +54,39 @@ func (e *expansion) addJob(c *command.Submit, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize() - emptySubmitSize
+		e.addSelector(&c.Spec)
 	}
 	return e.add(size, rejection)
+}
+
+// addSelector counts the agents that a job's selector can match, judging by its equality tests.
+func (e *expansion) addSelector(spec *job.Spec) {
+	key := poolKey{spec.Queue, spec.Type, spec.Requires}
+	if spec.Requires == "" || e.pools[key] {
+		return
+	}
+	if e.pools == nil {
+		e.pools = make(map[poolKey]bool)
+	}
+	if e.pools[key] = true; len(e.pools) == 1 {
+		return // the common case of one selector does not need the agents
+	}
+	if e.agents == nil {
+		agents := e.api.agentsIn(e.w.namespace)
+		e.agents = map[selector.Fact]int{{}: len(agents)}
+		for _, agent := range agents {
+			selector.EachFact(agent, func(f selector.Fact) { e.agents[f]++ })
+		}
+	}
+	s, err := e.api.admitter.Within(e.w.work).Selector(spec.Requires)
+	if err != nil {
+		return // the budget is exhausted, which add reports
+	}
+	members := e.agents[selector.Fact{}]
+	for _, f := range s.Facts() {
+		members = min(members, e.agents[f])
+	}
+	e.members += members
 }
 
 // addRun counts one run. Either c or rejection may be nil.
@@ -56,14 +108,24 @@ func (e *expansion) add(size int, rejection error) error {
 		}
 	}
 	e.items++
-	if e.size += int64(size); e.size > e.limit {
-		f := errTooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %d MiB for one request, including their defaults and validation errors",
-			e.items, e.noun, e.limit>>20))
-		f.public = f.public.WithHint("nothing was created; send at most %d of these %s per request, or make the defaults smaller", max(1, e.items-1), e.noun)
-		return f
-	}
-	if e.size > freeBody && !e.w.growBody(e.size) {
+	e.size += int64(size)
+	switch err := e.w.work.Err(); {
+	case errors.Is(err, budget.ErrExceeded):
+		return e.tooLarge(fmt.Sprintf("%d work units for one request", admission.MaxRequestSteps), "simplify their schemas, key expressions and selectors")
+	case err != nil:
+		return err
+	case e.members > maxPoolMembers:
+		return e.tooLarge(fmt.Sprintf("%d matches of agents and distinct selectors for one request", maxPoolMembers), "use fewer distinct selectors")
+	case e.size > e.limit:
+		return e.tooLarge(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.limit>>20), "make the defaults smaller")
+	case e.size > freeBody && !e.w.growBody(e.size):
 		return errNoMemory
 	}
 	return nil
+}
+
+func (e *expansion) tooLarge(limit, fix string) error {
+	f := errTooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.items, e.noun, limit))
+	f.public = f.public.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.items-1), e.noun, fix)
+	return f
 }

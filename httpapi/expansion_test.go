@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -104,5 +105,56 @@ func TestRedriveSplitsCopiesOfALargePayload(t *testing.T) {
 	b.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayload-2)+`"}`).want(200).into(&got)
 	if commands := b.node.proposed() - before; got.Changed != n || commands != 2 {
 		t.Errorf("changed %d jobs in %d commands, want %d in 2", got.Changed, commands, n)
+	}
+}
+
+func TestBatchesLimitWork(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	// Each check uses up its own limit without taking the time, because patterns are charged in advance.
+	const schema = `{"type":"string","pattern":"a{1000}b{1000}"}`
+	text := `"` + strings.Repeat("a", 3500) + `"`
+	b.put("/v1/types/x", `{"schema":`+schema+`}`).want(201)
+	jobs := arrayOf(`{"type":"x","payload":`+text+`}`, 1000)
+	wantExpansionError(b, "/v1/jobs/batch", jobs, "work units")
+	wantExpansionError(b, "/v1/batches", `{"jobs":`+jobs+`}`, "work units")
+	b.put("/v1/workflows/w", `{"workflow":"w","input":{"a":`+schema+`},"steps":[{"log":"x"}]}`).want(201)
+	wantExpansionError(b, "/v1/workflows/w/runs/batch", arrayOf(`{"input":{"a":`+text+`}}`, 1000), "work units")
+}
+
+// addAgents registers n agents whose IDs are a0, a1 and so on.
+func addAgents(b *testBundle, n int) {
+	var fleet []command.Command
+	for i := range n {
+		fleet = append(fleet, &command.SetAgent{Agent: job.Agent{ID: fmt.Sprint("a", i), Slots: 1, Status: job.AgentReady, Session: "s"}})
+	}
+	b.propose(fleet...)
+}
+
+func TestBatchLimitsSelectorMatches(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const agents = 500
+	addAgents(b, agents)
+	batch := func(selector string) string {
+		jobs := make([]string, maxPoolMembers/agents+2)
+		for i := range jobs {
+			jobs[i] = fmt.Sprintf(`{"type":"x","requires":"%s%d"}`, selector, i)
+		}
+		return "[" + strings.Join(jobs, ",") + "]"
+	}
+	wantExpansionError(b, "/v1/jobs/batch", batch("id!=a"), "distinct selectors")
+	b.post("/v1/jobs/batch", batch("id=a")).want(200)
+}
+
+func TestTwinPatchIsSplit(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	addAgents(b, twinsPerCommand+1)
+	before := b.node.proposed()
+	var got InstructedAgents
+	b.send("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).want(200).into(&got)
+	if commands := b.node.proposed() - before; got.Changed != twinsPerCommand+1 || commands != 2 {
+		t.Errorf("changed %d twins in %d commands", got.Changed, commands)
 	}
 }

@@ -84,7 +84,7 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	spec, err := a.definitions.Because(r.Context(), w.namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())))
+	spec, err := a.definitions.Because(r.Context(), w.namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
 	if err != nil {
 		return invalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}

@@ -181,7 +181,7 @@ func (a *API) submitRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/jobs/batch", id: "submitBatch", tag: "jobs", permission: access.Submit,
 			summary: "Submit many jobs",
-			doc:     "Up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is recorded or refused on its own, and answered for in order; with atomic=true all are recorded (up to 4 MiB) or, when one is refused, none. With type defaults applied, the jobs may take twice these sizes.",
+			doc:     "Up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is recorded or refused on its own, and answered for in order; with atomic=true all are recorded (up to 4 MiB) or, when one is refused, none. With type defaults applied, the jobs may take twice these sizes. The whole request is rejected with 413 if its schemas, key expressions and selectors exceed the work limit of a request.",
 			params: []param{
 				{name: "atomic", kind: "boolean", def: false, doc: "All jobs or none."},
 				{name: "Prefer", in: "header", kind: "string", doc: "return=representation has the jobs in the answer.", example: "return=representation"},

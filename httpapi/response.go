@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/job"
 )
@@ -45,6 +46,8 @@ type response struct {
 	bodyRead bool
 	// current means that this node knows what was acknowledged before the request.
 	current bool
+	// work is the budget for admitting the items of a batch request. It is nil for other requests.
+	work *budget.Budget
 }
 
 // statusClientGone is what is counted when the client left before the answer. It

@@ -31,7 +31,7 @@ func (a *API) runManyRoute() route {
 	return route{
 		method: http.MethodPost, path: "/v1/workflows/{name}/runs/batch", id: "startRuns", tag: "runs", permission: access.Submit,
 		summary: "Begin many runs of a workflow",
-		doc:     "Up to 1000, each on its own: one that is refused leaves the others alone. The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied.",
+		doc:     "Up to 1000, each on its own: one that is refused leaves the others alone. The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied, or if validating them exceeds the work limit of a request.",
 		params:  []param{requestParam()}, body: typeOf[[]RunBody](),
 		answers:  []answer{{status: http.StatusOK, doc: "What became of each run.", body: typeOf[RunsAnswer]()}},
 		refusals: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
@@ -63,7 +63,7 @@ func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
 	var d decoder
 	answer := RunsAnswer{Runs: []RunAnswer{}}
 	var items []command.Item
-	expanded := newExpansion(w, "runs", maxManyRuns)
+	expanded := a.newExpansion(r.Context(), w, "runs", maxManyRuns)
 	var stopped error
 	d.list(path{}, b.Bytes(), "runs", maxRuns, func(p path, raw []byte) {
 		if stopped = cmp.Or(stopped, r.Context().Err()); stopped != nil {

@@ -89,7 +89,7 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, r
 	if err := d.err(); err != nil {
 		return nil, err
 	}
-	spec, err := a.definitions.Begin(ctx, w.namespace, name, version, input)
+	spec, err := a.definitions.BeginWithin(ctx, w.namespace, name, version, input, w.work)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
 		return nil, invalidFields("invalid_input", below(path{parent, "input"}, wrong.Fields))
 	}

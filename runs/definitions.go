@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
@@ -135,6 +136,12 @@ func (d *Definitions) OfRun(ctx context.Context, r *job.Run) (*workflow.Definiti
 // Begin returns what a run of a workflow is begun with, in its newest version when version is zero.
 // The input has been checked then, and has its defaults.
 func (d *Definitions) Begin(ctx context.Context, namespace, name string, version int, input job.JSON) (*job.RunSpec, error) {
+	return d.BeginWithin(ctx, namespace, name, version, input, nil)
+}
+
+// BeginWithin is like Begin and spends the work from b, which may be nil. The result is meaningless
+// if b.Err() is not nil afterwards.
+func (d *Definitions) BeginWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*job.RunSpec, error) {
 	key := job.KeyOf(namespace, name)
 	row := d.machine.Workflow(key)
 	if row == nil {
@@ -152,11 +159,11 @@ func (d *Definitions) Begin(ctx context.Context, namespace, name string, version
 	}
 	spec := &job.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention}
 	var faults []job.FieldError
-	if spec.Input, faults = def.Input(input); len(faults) > 0 {
+	if spec.Input, faults = def.InputWithin(input, b); len(faults) > 0 {
 		return nil, &InputError{faults}
 	}
 	var failed *job.RunError
-	if spec.Key, failed = def.Key(spec.Input); failed != nil {
+	if spec.Key, failed = def.Key(spec.Input, b); failed != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_key", "the key of the run can't be computed: %s", failed.Message)
 	}
 	return spec, nil

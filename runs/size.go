@@ -1,6 +1,11 @@
 package runs
 
-import "github.com/orrery-io/orrery/job"
+import (
+	"math"
+
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/job"
+)
 
 // Size limits of transitions, in encoded bytes.
 const (
@@ -19,22 +24,28 @@ const (
 // messageOverhead estimates what consuming a message adds to a transition, apart from its payload.
 const messageOverhead = 512
 
+// admissionSteps is the work on schemas, keys and selectors after which a transition is split.
+const admissionSteps = 1_000_000
+
 // sizeLimit tracks the size of one transition.
 type sizeLimit struct {
 	total   int // limit of the whole command
 	left    int // bytes left for jobs and runs
 	started int
+	// work measures the admission of jobs and runs, which may take up to maxWork steps.
+	work    *budget.Budget
+	maxWork int
 }
 
 func sizeLimitFor(w *world, starts int) sizeLimit {
+	limit := sizeLimit{total: maxTransitionBytes, left: startBytes, work: budget.Meter(), maxWork: admissionSteps}
 	switch {
 	case w.quick:
-		return sizeLimit{total: preparedBytes, left: preparedBytes}
+		limit.total, limit.left = preparedBytes, preparedBytes
 	case starts == 1: // it cannot be split further
-		return sizeLimit{total: maxTransitionBytes, left: maxTransitionBytes}
-	default:
-		return sizeLimit{total: maxTransitionBytes, left: startBytes}
+		limit.left, limit.maxWork = maxTransitionBytes, math.MaxInt
 	}
+	return limit
 }
 
 // spend accounts for one job or run.
@@ -43,6 +54,14 @@ func (b *sizeLimit) spend(size int) error {
 		return &overBudget{fit: b.started}
 	}
 	b.started++
+	return nil
+}
+
+// checkWork returns an error if the first n jobs and runs have left no work for another.
+func (b *sizeLimit) checkWork(n int) error {
+	if b.work.Used() > b.maxWork {
+		return &overBudget{fit: n}
+	}
 	return nil
 }
 

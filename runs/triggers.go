@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/leader"
@@ -99,6 +100,7 @@ func (t *term) followTriggers(ctx context.Context) error {
 	list, from, types := t.triggers(ctx)
 	feed := t.Machine.SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
 	out := &triggerOutput{term: t, limits: make(map[job.Key]string)}
+	var work triggerWork
 	for recorded := time.Now(); ; {
 		// The position must also advance while no event matches: it holds back trimming.
 		wait, cancel := context.WithTimeout(ctx, seenEvery)
@@ -124,7 +126,7 @@ func (t *term) followTriggers(ctx context.Context) error {
 			if !changed && slices.Contains(changesTriggers, e.Type) {
 				through, changed = e.ID.Index, true
 			}
-			t.triggered(ctx, list, e, out)
+			t.triggered(ctx, list, e, &work, out)
 		}
 		if out.dirty || (changed || time.Since(recorded) >= seenEvery) && t.Machine.TriggersSeen() < through {
 			if !out.flush(ctx, through) {
@@ -209,7 +211,7 @@ func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
 }
 
 // triggered adds the runs that an event starts to out, or the reasons why they cannot start.
-func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, out *triggerOutput) {
+func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work *triggerWork, out *triggerOutput) {
 	var text job.JSON
 	for _, x := range list {
 		namespace, name := x.workflow.Split()
@@ -227,10 +229,17 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, out 
 		if origin != nil {
 			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterFault
 		}
-		switch spec, err := t.because(ctx, namespace, name, x.of, text); {
+		b := work.budget(x.workflow, e)
+		if b.Err() != nil {
+			continue // an earlier trigger of the workflow has reported it
+		}
+		switch spec, err := t.because(ctx, namespace, name, x.of, text, b); {
+		case b.Err() != nil:
+			out.fail(f, errTriggerWork)
 		case err != nil:
 			out.fail(f, err)
 		case spec != nil:
+			work.refund(spec)
 			spec.Cause = job.RunCause{Kind: "event", Name: x.of.Name, ID: e.ID.String()}
 			out.start(f, &command.StartRun{
 				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.of.Name + "/" + e.ID.String(), Origin: f.origin, AfterFault: f.afterFault,
@@ -243,24 +252,25 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, out 
 }
 
 // because returns what a trigger begins because of an event, nil when it doesn't want it.
-func (t *term) because(ctx context.Context, namespace, name string, of *workflow.Trigger, event job.JSON) (*job.RunSpec, error) {
-	fits, failed := of.Event.Matches(event)
+func (t *term) because(ctx context.Context, namespace, name string, of *workflow.Trigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	fits, failed := of.Event.Matches(event, b)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
 	}
 	if !fits {
 		return nil, nil //nolint:nilnil // it wants others
 	}
-	return t.Definitions.Because(ctx, namespace, name, of, event)
+	return t.Definitions.Because(ctx, namespace, name, of, event, b)
 }
 
 // Because returns what a trigger begins a run with, because of an event or the body of a request.
-func (d *Definitions) Because(ctx context.Context, namespace, name string, of *workflow.Trigger, cause job.JSON) (*job.RunSpec, error) {
-	input, failed := of.Input(cause)
+// The work is spent from b, which may be nil.
+func (d *Definitions) Because(ctx context.Context, namespace, name string, of *workflow.Trigger, cause job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	input, failed := of.Input(cause, b)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
 	}
-	spec, err := d.Begin(ctx, namespace, name, 0, input)
+	spec, err := d.BeginWithin(ctx, namespace, name, 0, input, b)
 	if err == nil && spec.Retention > 0 {
 		spec.Retention = max(spec.Retention, leastRetention)
 	}

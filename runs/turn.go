@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/leader"
@@ -261,7 +262,10 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 	}
 	for i := range what.Jobs {
 		j := &what.Jobs[i]
-		submit, err := t.admitStep(r, j.Template, w)
+		if err := limit.checkWork(i); err != nil {
+			return err
+		}
+		submit, err := t.admitStep(r, j.Template, w, limit.work)
 		if err != nil {
 			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
 			continue
@@ -277,7 +281,10 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 		if w.quick && child.Body == "" {
 			return errLater // it parses another definition and evaluates its schema and key
 		}
-		spec, e := t.child(ctx, r, child)
+		if err := limit.checkWork(len(what.Jobs) + i); err != nil {
+			return err
+		}
+		spec, e := t.child(ctx, r, child, limit.work)
 		if e != nil {
 			fail(child.Step, child.Item, e)
 			continue
@@ -326,7 +333,7 @@ func (t *term) stop(c *command.AdvanceRun, x *workflow.Stop, w *world) {
 
 // admitStep returns the command that submits the job of a step. In the proposer, a job that needs a
 // schema, expression or selector evaluated defers the whole transition to the run's shard.
-func (t *term) admitStep(r *job.Run, template *job.Template, w *world) (*command.Submit, error) {
+func (t *term) admitStep(r *job.Run, template *job.Template, w *world, work *budget.Budget) (*command.Submit, error) {
 	if w.quick {
 		if c := t.Admitter.SimpleJob(r.Namespace, template, w.now); c != nil {
 			return c, nil
@@ -334,7 +341,7 @@ func (t *term) admitStep(r *job.Run, template *job.Template, w *world) (*command
 		w.failed(errLater)
 		return nil, errLater
 	}
-	c, rejection := t.Admitter.Job(r.Namespace, template, w.now)
+	c, rejection := t.Admitter.Within(work).Job(r.Namespace, template, w.now)
 	if rejection != nil {
 		return nil, rejection
 	}
@@ -342,7 +349,7 @@ func (t *term) admitStep(r *job.Run, template *job.Template, w *world) (*command
 }
 
 // child is the spec of a run that a run begins.
-func (t *term) child(ctx context.Context, r *job.Run, c *workflow.Child) (*job.RunSpec, *job.RunError) {
+func (t *term) child(ctx context.Context, r *job.Run, c *workflow.Child, work *budget.Budget) (*job.RunSpec, *job.RunError) {
 	spec := &job.RunSpec{Workflow: r.Workflow, Version: r.Version, Body: c.Body, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
 	if spec.Depth > job.MaxRunDepth {
 		return nil, &job.RunError{Kind: "run", Message: fmt.Sprintf("runs are nested %d levels deep, which is the limit", job.MaxRunDepth)}
@@ -355,7 +362,7 @@ func (t *term) child(ctx context.Context, r *job.Run, c *workflow.Child) (*job.R
 	if c.Body != "" {
 		return spec, nil
 	}
-	asked, err := t.Definitions.Begin(ctx, r.Namespace, c.Workflow, c.Version, c.Input)
+	asked, err := t.Definitions.BeginWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
 	if err != nil {
 		return nil, &job.RunError{Kind: "run", Message: err.Error()}
 	}

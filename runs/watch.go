@@ -184,7 +184,7 @@ func (t *term) heard(ctx context.Context, e *job.Event) {
 	}
 	var items []command.Item
 	for _, x := range list {
-		fits, failed := x.event.Matches(text)
+		fits, failed := x.event.Matches(text, nil)
 		switch {
 		case failed != nil:
 			t.tellEnd(ctx, x.run, &workflow.Act{Step: x.step, Times: x.times}, nil, failed)

@@ -58,12 +58,12 @@ func isCEL(text string) bool {
 }
 
 // compile reads an expression.
-func (s *Selector) compile() error {
+func (s *Selector) compile(b *budget.Budget) error {
 	env, err := environment()
 	if err != nil {
 		return fault(0, "can't be used: %v", err) // a test would see it
 	}
-	tree, invalid := env.Parse(s.text, nil)
+	tree, invalid := env.Parse(s.text, b)
 	if invalid == nil {
 		invalid = restrict(tree)
 	}
@@ -96,7 +96,7 @@ func restrict(tree *expression.Tree) (err *expression.Error) {
 	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if err == nil && (e.Kind() == ast.MapKind || e.Kind() == ast.ListKind && slices.ContainsFunc(e.AsList().Elements(), computed)) {
-			err = tree.ErrorAt(e, `a selector can't build lists or maps; use all, exists, or a list of literals such as ["a", "b"]`)
+			err = tree.ErrorAt(e, `a selector can't build lists or maps, as map and filter do; use all, exists, or a list of literals such as ["a", "b"]`)
 		}
 	}))
 	return err

@@ -50,7 +50,9 @@ type Selector struct {
 
 // Parse reads a selector in the short form or in CEL; nothing is nil. What is wrong is told as an
 // *expression.Fault, whose text goes on after the name of the place.
-func Parse(text string) (*Selector, error) {
+func Parse(text string) (*Selector, error) { return parse(text, nil) }
+
+func parse(text string, b *budget.Budget) (*Selector, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, nil //nolint:nilnil // nil takes every agent
 	}
@@ -63,8 +65,9 @@ func Parse(text string) (*Selector, error) {
 	s := &Selector{text: text}
 	var err error
 	if isCEL(text) {
-		err = s.compile()
+		err = s.compile(b)
 	} else {
+		b.Spend(len(text))
 		err = s.read()
 	}
 	if err != nil {
@@ -175,9 +178,13 @@ const most = 1000
 const maxCachedBytes = 64 << 10
 
 // Parse is the function Parse for texts that come again and again.
-func (c *Cache) Parse(text string) (*Selector, error) {
+func (c *Cache) Parse(text string) (*Selector, error) { return c.ParseWithin(text, nil) }
+
+// ParseWithin is like Parse and spends the work from b, which may be nil. A cached selector is free.
+// The result is meaningless if b.Err() is not nil afterwards.
+func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 	if c == nil {
-		return Parse(text)
+		return parse(text, b)
 	}
 	c.mu.Lock()
 	s, ok := c.ready[text]
@@ -185,7 +192,7 @@ func (c *Cache) Parse(text string) (*Selector, error) {
 	if ok {
 		return s, nil
 	}
-	s, err := Parse(text)
+	s, err := parse(text, b)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // Advance returns what comes next for a run that was told something, that has begun, or whose Wake has
-// come. It takes all messages that are there. A turn that changes nothing is one, too: it takes them.
+// come. It takes the messages that are there, up to its work limit. A turn that changes nothing is one, too: it takes them.
 func Advance(d *Definition, r *job.Run, w World) *Turn { return AdvanceUpTo(d, r, w, MaxStarts) }
 
 // AdvanceUpTo is like Advance, but leaves further steps and items to the next transition once it has
@@ -27,6 +27,11 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 	}
 	t.look()
 	for i := range r.Inbox {
+		// A run that waits for admission takes all messages, because the last one may admit it.
+		if i > 0 && t.total.Used() >= yieldSteps && before != job.RunPending && !before.Ended() {
+			t.out.Seen, t.again = i, true
+			break
+		}
 		t.told(&r.Inbox[i])
 	}
 	t.timers()

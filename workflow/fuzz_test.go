@@ -45,7 +45,7 @@ func FuzzParse(f *testing.F) {
 		if len(faults) > 0 {
 			return
 		}
-		if _, wrong := d.Key(in); wrong != nil && wrong.Message == "" {
+		if _, wrong := d.Key(in, nil); wrong != nil && wrong.Message == "" {
 			t.Error("the key can't be computed, and nobody says why")
 		}
 		m := &workflowtest.Machine{Play: func(w workflowtest.Work) workflowtest.Outcome {
@@ -119,7 +119,7 @@ steps: [{log: "${{ input.ref }}"}]`), workflow.Options{})
 		if !json.Valid([]byte(body)) {
 			return // the API refuses it
 		}
-		mapped, failed := d.Triggers[0].Input(job.JSON(strings.TrimSpace(body)))
+		mapped, failed := d.Triggers[0].Input(job.JSON(strings.TrimSpace(body)), nil)
 		if failed != nil {
 			return
 		}

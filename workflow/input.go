@@ -9,6 +9,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
@@ -192,6 +193,11 @@ const maxSuggestions = 10
 // Input returns the input of a run with its defaults, and what is wrong with it. The pointers are
 // those within the input.
 func (d *Definition) Input(given job.JSON) (job.JSON, []job.FieldError) {
+	return d.InputWithin(given, nil)
+}
+
+// InputWithin is like Input and spends the work from b, which may be nil.
+func (d *Definition) InputWithin(given job.JSON, b *budget.Budget) (job.JSON, []job.FieldError) {
 	if len(given) > job.MaxPayload {
 		return nil, []job.FieldError{{Detail: "is larger than 1 MiB"}}
 	}
@@ -207,7 +213,7 @@ func (d *Definition) Input(given job.JSON) (job.JSON, []job.FieldError) {
 	}
 	filled := in.fill(given)
 	var faults []job.FieldError
-	for i, f := range in.schema.Check(filled) {
+	for i, f := range in.schema.CheckWithin(filled, b) {
 		detail := f.Detail
 		if detail == "is not a field here" && i < maxSuggestions {
 			detail += spelling.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.names)

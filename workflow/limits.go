@@ -18,7 +18,7 @@ const (
 	maxValueSteps = 500_000
 	// maxTriggerSteps limits the condition of a trigger, which runs for every event of its type.
 	maxTriggerSteps = 20_000
-	// yieldSteps is the work after which a transition leaves further steps and items to the next one.
+	// yieldSteps is the work after which a transition leaves further messages, steps and items to the next one.
 	yieldSteps = 1_000_000
 	// maxTransitionSteps limits a transition or a plan. Expressions beyond it fail.
 	maxTransitionSteps = 3_000_000
@@ -53,7 +53,7 @@ func inlineBudget(w World) *budget.Budget {
 
 // metered returns a copy of the scope with a budget for one condition or template.
 func (sc *scope) metered(steps int) *scope {
-	var total *budget.Budget
+	total := sc.triggerTotal
 	if sc.view != nil {
 		total = sc.total
 	}

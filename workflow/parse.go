@@ -294,7 +294,8 @@ func (p *parser) concurrency(n *yaml.Node, path string, at place) {
 
 // Key returns the key that a run with an input shares with others: the name of the workflow, unless the
 // definition says another one. "" is none.
-func (d *Definition) Key(input job.JSON) (string, *job.RunError) {
+// The work is spent from b, which may be nil.
+func (d *Definition) Key(input job.JSON, b *budget.Budget) (string, *job.RunError) {
 	if d.Concurrency == nil {
 		return "", nil
 	}
@@ -302,7 +303,9 @@ func (d *Definition) Key(input job.JSON) (string, *job.RunError) {
 		return d.Name, nil
 	}
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
-	text, wrong := d.key.text(&scope{view: viewOf(d, r, nil)})
+	v := viewOf(d, r, nil)
+	v.total = b
+	text, wrong := d.key.text(&scope{view: v})
 	if wrong == nil && len(text) > job.MaxKey {
 		wrong = faultf("it has %d bytes; the limit is %d", len(text), job.MaxKey)
 	}

@@ -90,6 +90,8 @@ type scope struct {
 	// output is that of the step itself, cause the event or the body that has begun the run.
 	output job.JSON
 	cause  job.JSON
+	// triggerTotal replaces view.total in the scope of a trigger, which has no view.
+	triggerTotal *budget.Budget
 	// budget is that of the condition or template being evaluated; see metered.
 	budget *budget.Budget
 	// decoded has the variables that it has paid for.

@@ -7,6 +7,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
@@ -40,7 +41,8 @@ type Event struct {
 }
 
 // Matches reports whether an event, as the API shows it, is meant.
-func (e *Event) Matches(event job.JSON) (bool, *job.RunError) {
+// The condition of a trigger spends its work from b, which may be nil.
+func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
 	raw, _ := fieldOf(event, "type")
 	if typ, _ := textOf(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
 		return false, nil
@@ -48,7 +50,7 @@ func (e *Event) Matches(event job.JSON) (bool, *job.RunError) {
 	if e.cond == nil {
 		return true, nil
 	}
-	yes, wrong := e.cond.yes(&scope{view: e.of, cause: event})
+	yes, wrong := e.cond.yes(&scope{view: e.of, cause: event, triggerTotal: b})
 	if wrong != nil {
 		return false, &job.RunError{Kind: expressionKind, Message: wrong.text}
 	}
@@ -56,12 +58,12 @@ func (e *Event) Matches(event job.JSON) (bool, *job.RunError) {
 }
 
 // Input returns what a run is begun with because of an event or the body of a request. It has yet to be checked
-// by Definition.Input.
-func (t *Trigger) Input(cause job.JSON) (job.JSON, *job.RunError) {
+// by Definition.Input. The work is spent from b, which may be nil.
+func (t *Trigger) Input(cause job.JSON, b *budget.Budget) (job.JSON, *job.RunError) {
 	if t.input == nil {
 		return nil, nil
 	}
-	raw, wrong := t.input.render(&scope{cause: cause})
+	raw, wrong := t.input.render(&scope{cause: cause, triggerTotal: b})
 	if wrong != nil {
 		return nil, &job.RunError{Kind: expressionKind, Message: "the input of the trigger " + t.Name + ": " + wrong.text}
 	}

@@ -210,7 +210,11 @@ func (t *turn) unlike(s *step, output job.JSON) string {
 	if s.returns == nil {
 		return ""
 	}
-	faults := s.returns.schema.CheckWithin(orNull(output), inlineBudget(t.w))
+	check := s.returns.schema.CheckWithin
+	if inlineBudget(t.w) != nil {
+		check = s.returns.schema.TryCheck
+	}
+	faults := check(orNull(output), t.total)
 	if len(faults) == 0 {
 		return ""
 	}

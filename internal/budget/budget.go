@@ -3,6 +3,7 @@ package budget
 import (
 	"context"
 	"errors"
+	"math"
 )
 
 // ErrExceeded is the error of a budget that has run out of steps.
@@ -26,6 +27,9 @@ func New(ctx context.Context, steps int) *Budget { return &Budget{limit: steps, 
 
 // Of returns a budget of the given number of steps, for work that is too short to be canceled.
 func Of(steps int) *Budget { return &Budget{limit: steps} }
+
+// Meter returns a budget without a limit, for measuring work that is limited by other means.
+func Meter() *Budget { return Of(math.MaxInt) }
 
 // Sub returns a budget with a limit of its own whose steps are also spent from b.
 func (b *Budget) Sub(steps int) *Budget { return &Budget{limit: steps, parent: b} }

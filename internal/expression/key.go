@@ -63,16 +63,17 @@ var environment = sync.OnceValues(func() (*Env, error) {
 })
 
 // Check returns what is wrong with an expression, as far as that can be told without a job.
-func (c *Cache) Check(text string) *Fault { return c.of(text).fault }
+func (c *Cache) Check(text string) *Fault { return c.of(text, nil).fault }
 
 // Text returns the text that an expression gives for a job. It reads the payload of v once for
-// all expressions.
-func (c *Cache) Text(text string, v *Vars) (string, *Fault) {
-	p := c.of(text)
+// all expressions. It spends the work, including any compilation, from b, which may be nil. The
+// result is meaningless if b.Err() is not nil afterwards.
+func (c *Cache) Text(text string, v *Vars, b *budget.Budget) (string, *Fault) {
+	p := c.of(text, b)
 	if p.fault != nil {
 		return "", p.fault
 	}
-	out, err := p.run.Eval(budget.Of(maxKeySteps), v.lookup)
+	out, err := p.run.Eval(b.Sub(maxKeySteps), v.lookup)
 	if err != nil {
 		return "", evaluationFault(text, err)
 	}
@@ -83,7 +84,7 @@ func (c *Cache) Text(text string, v *Vars) (string, *Fault) {
 	return string(s), nil
 }
 
-func (c *Cache) of(text string) *program {
+func (c *Cache) of(text string, b *budget.Budget) *program {
 	c.mu.Lock()
 	p := c.ready[text]
 	if p == nil {
@@ -94,17 +95,22 @@ func (c *Cache) of(text string) *program {
 		c.ready[text] = p
 	}
 	c.mu.Unlock()
-	p.once.Do(func() { p.compile(text) })
+	p.once.Do(func() {
+		// The result is cached, so it must not depend on b's remaining steps.
+		work := budget.Meter()
+		p.compile(text, work)
+		b.Spend(work.Used())
+	})
 	return p
 }
 
-func (p *program) compile(text string) {
+func (p *program) compile(text string, b *budget.Budget) {
 	env, err := environment()
 	if err != nil {
 		p.fault = &Fault{Detail: "can't be used: " + err.Error()} // a test would see it
 		return
 	}
-	tree, invalid := env.Parse(text, nil)
+	tree, invalid := env.Parse(text, b)
 	if invalid == nil {
 		invalid = env.Check(tree)
 	}

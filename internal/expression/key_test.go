@@ -28,11 +28,11 @@ func TestText(t *testing.T) {
 		"payload.tenant +\n  payload['of']['region']":  "acmeeu",
 		`payload.list.exists(n, n > 2) ? "big" : "sm"`: "big",
 	} {
-		if got, fault := c.Text(text, vars()); got != want || fault != nil {
+		if got, fault := c.Text(text, vars(), nil); got != want || fault != nil {
 			t.Errorf("%s: %q, %v, want %q", text, got, fault, want)
 		}
 	}
-	if got, fault := c.Text(`payload == null ? "none" : "some"`, &Vars{}); got != "none" || fault != nil {
+	if got, fault := c.Text(`payload == null ? "none" : "some"`, &Vars{}, nil); got != "none" || fault != nil {
 		t.Errorf("without a payload: %q, %v", got, fault)
 	}
 }
@@ -60,7 +60,7 @@ func TestFaults(t *testing.T) {
 		if early := c.Check(tt.text); (early != nil) != tt.early {
 			t.Errorf("%s: without a job %v", tt.text, early)
 		}
-		got, fault := c.Text(tt.text, vars())
+		got, fault := c.Text(tt.text, vars(), nil)
 		if fault == nil || !strings.Contains(fault.Detail, tt.want) || fault.Position != tt.position {
 			t.Errorf("%s: %q, %+v, want %q at %d", tt.text, got, fault, tt.want, tt.position)
 		}
@@ -72,7 +72,7 @@ func TestCache_is_bounded(t *testing.T) {
 	const length = 400
 	for i := range maxCachedBytes/length + 10 {
 		want := fmt.Sprintf("%0*d", length, i)
-		if got, fault := c.Text(`"`+want+`"`, vars()); got != want || fault != nil {
+		if got, fault := c.Text(`"`+want+`"`, vars(), nil); got != want || fault != nil {
 			t.Fatalf("%q, %v", got, fault)
 		}
 		if len(c.ready) > maxCachedBytes/length {
@@ -84,7 +84,7 @@ func TestCache_is_bounded(t *testing.T) {
 func BenchmarkText(b *testing.B) {
 	var c Cache
 	for b.Loop() {
-		if _, fault := c.Text(`"tenant:" + payload.tenant`, vars()); fault != nil {
+		if _, fault := c.Text(`"tenant:" + payload.tenant`, vars(), nil); fault != nil {
 			b.Fatal(fault)
 		}
 	}

@@ -88,7 +88,7 @@ func (c *checker) workflow(source, input string) {
 
 func (c *checker) key(text, payload string) {
 	c.run("key", func() string {
-		if _, fault := new(expression.Cache).Text(text, &expression.Vars{Payload: []byte(payload)}); fault != nil {
+		if _, fault := new(expression.Cache).Text(text, &expression.Vars{Payload: []byte(payload)}, nil); fault != nil {
 			return fault.Detail
 		}
 		return ""

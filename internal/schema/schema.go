@@ -113,9 +113,14 @@ func unfit(err error) []Fault {
 // Check returns what is wrong with a value, which must be valid JSON.
 func (s *Schema) Check(value []byte) []Fault { return s.CheckWithin(value, nil) }
 
-// CheckWithin is like Check and spends the work from b, which may be nil. With a budget, it does
-// not wait for another check with the same schema, but exhausts the budget.
-func (s *Schema) CheckWithin(value []byte, b *budget.Budget) (faults []Fault) {
+// CheckWithin is like Check and spends the work from b, which may be nil.
+func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []Fault { return s.check(value, b, true) }
+
+// TryCheck is like CheckWithin, but exhausts b instead of waiting for another check with the same
+// schema. b must not be nil.
+func (s *Schema) TryCheck(value []byte, b *budget.Budget) []Fault { return s.check(value, b, false) }
+
+func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fault) {
 	if !b.Spend(len(value) / 4) {
 		return tooLong()
 	}
@@ -126,7 +131,7 @@ func (s *Schema) CheckWithin(value []byte, b *budget.Budget) (faults []Fault) {
 	if faults := duplicateKey(value); len(faults) > 0 {
 		return faults
 	}
-	if b == nil {
+	if wait {
 		s.mu.Lock()
 	} else if !s.mu.TryLock() {
 		b.Spend(b.Left() + 1)

@@ -447,7 +447,7 @@ func (m *Machine) Event(e job.JSON) {
 			if a.Event == nil {
 				continue
 			}
-			if yes, wrong := a.Event.Matches(e); yes && wrong == nil {
+			if yes, wrong := a.Event.Matches(e, nil); yes && wrong == nil {
 				m.Tell(id, job.RunMessage{Word: job.RunEvent, Step: a.Step, Payload: e})
 			}
 		}
