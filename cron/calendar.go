@@ -17,6 +17,7 @@ type calendar struct {
 	exclusions *exclusions
 	// gone are the weekdays on which exclusions leave no time of the day.
 	gone weekdays
+	last *lastSearch
 }
 
 // monthDays is the day-of-month field.
@@ -174,7 +175,7 @@ func (c *calendar) freeTime(weekday int, second int64) int64 {
 
 // ready computes what next needs; called once, when all fields are set.
 func (c *calendar) ready() {
-	c.gone = 0
+	c.gone, c.last = 0, new(lastSearch)
 	for d := range 7 {
 		if c.freeTime(d, 0) < 0 {
 			c.gone |= 1 << d

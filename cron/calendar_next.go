@@ -9,6 +9,11 @@ import (
 const horizon = 100
 
 func (c *calendar) next(after int64) (tick, planned int64, ok bool) {
+	return c.last.next(after, c.search)
+}
+
+// search returns the first tick later than after, without using the cache.
+func (c *calendar) search(after int64) (tick, planned int64, ok bool) {
 	if c.fixed() {
 		return c.nextFixed(after)
 	}

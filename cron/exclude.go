@@ -129,13 +129,10 @@ func (x *exclusions) dated(number int64) (last int64, ok bool) {
 // window returns the end of the window that a second of a weekday is in, or the
 // second itself.
 func (x *exclusions) window(weekday int, second int64) int64 {
-	for _, w := range x.weekly[weekday] {
-		if second < w.from {
-			break
-		}
-		if second < w.to {
-			return w.to
-		}
+	list := x.weekly[weekday]
+	i := sort.Search(len(list), func(i int) bool { return list[i].to > second })
+	if i < len(list) && list[i].from <= second {
+		return list[i].to
 	}
 	return second
 }

@@ -16,12 +16,23 @@ type interval struct {
 	last       *lastSearch
 }
 
-// lastSearch caches the last search of an interval that has exclusions. A search may skip up to
+// lastSearch caches the last search of a term. A search may skip a century of months or up to
 // patience ticks, and a rule asks each of its terms again for every tick of any other term.
 type lastSearch struct {
 	mu                   sync.Mutex
 	after, tick, planned int64
 	done, ok             bool
+}
+
+// next returns search(after), from the cache if the last result still applies.
+func (l *lastSearch) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.done || after < l.after || l.ok && after >= l.tick {
+		l.tick, l.planned, l.ok = search(after)
+		l.after, l.done = after, true
+	}
+	return l.tick, l.planned, l.ok
 }
 
 // longestEvery bounds the seconds between two ticks to a hundred years.
@@ -36,14 +47,7 @@ func (i *interval) next(after int64) (tick, planned int64, ok bool) {
 		t := i.from(after + 1)
 		return t, t, t <= latest
 	}
-	l := i.last
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.done || after < l.after || l.ok && after >= l.tick {
-		l.tick, l.planned, l.ok = i.search(after)
-		l.after, l.done = after, true
-	}
-	return l.tick, l.planned, l.ok
+	return i.last.next(after, i.search)
 }
 
 // search returns the first tick later than after that is not excluded.

@@ -140,3 +140,18 @@ func TestExcludedIntervalIsSearchedOnce(t *testing.T) {
 		t.Errorf("reached %v; the last search started at %d and found a tick: %t", at, last.after, last.ok)
 	}
 }
+
+func TestExcludedCalendarIsSearchedOnce(t *testing.T) {
+	r, err := New(Config{Expressions: []string{"* * * * * *", "0 3 * * *"}, Exclude: []string{"* 03:00-03:01"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	at := start
+	for range 100 {
+		at, _ = r.Next(at)
+	}
+	if last := r.terms[1].(*calendar).last; at != start.Add(100*time.Second) || last.ok || last.after != start.Unix() {
+		t.Errorf("reached %s; the last search started at %d, want %d", at, last.after, start.Unix())
+	}
+}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strconv"
@@ -32,7 +33,9 @@ const (
 	// maxBackfillBytes bounds the jobs or runs that one backfill creates, with defaults applied.
 	maxBackfillBytes = 64 << 20
 	// maxTicksCounted is how far the ticks of a range that is too long are counted.
-	maxTicksCounted = 1_000_000
+	maxTicksCounted = 100_000
+	// maxBackfillSearch bounds the time spent finding the ticks of one backfill.
+	maxBackfillSearch = 2 * time.Second
 )
 
 func (a *API) backfill(w *response, r *http.Request, _ *query) error {
@@ -69,7 +72,7 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 	} else if defaults := a.defaultsOf(w.namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
-	times, err := plannedBetween(rule, b.from, b.to, min(job.MaxBackfill, max(1, maxBackfillBytes/size)))
+	times, err := plannedBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfill, max(1, maxBackfillBytes/size)), maxBackfillSearch)
 	if err != nil {
 		return err
 	}
@@ -158,11 +161,27 @@ func (a *API) readBackfill(w *response, r *http.Request) (*backfillRange, error)
 
 // plannedBetween returns the planned times from one moment up to another, itself not
 // included. More than most of them are refused.
-func plannedBetween(rule *cron.Rule, from, to job.Time, most int) ([]job.Time, error) {
+// The search stops when ctx is canceled or after timeout.
+func plannedBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, most int, timeout time.Duration) ([]job.Time, error) {
 	var times []job.Time
 	n := 0
 	var over job.Time // the first one too many
-	for t := due.Next(rule, from-1); t != 0 && t < to && n <= maxTicksCounted; t = due.Next(rule, t) {
+	start, partial := time.Now(), false
+	for t := due.Next(rule, from-1); t != 0 && t < to; t = due.Next(rule, t) {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		late := n > 0 && time.Since(start) >= timeout
+		if late && over == 0 {
+			return nil, &fault{
+				public: job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
+					WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t),
+				status: http.StatusUnprocessableEntity,
+			}
+		}
+		if partial = late || n == maxTicksCounted; partial {
+			break
+		}
 		switch {
 		case n < most:
 			times = append(times, t)
@@ -175,8 +194,8 @@ func plannedBetween(rule *cron.Rule, from, to job.Time, most int) ([]job.Time, e
 		return times, nil
 	}
 	count := strconv.Itoa(n)
-	if n > maxTicksCounted {
-		count = "more than " + strconv.Itoa(maxTicksCounted)
+	if partial {
+		count = "more than " + count
 	}
 	return nil, &fault{
 		public: job.Errorf(job.Invalid, "too_many_ticks", "there are %s planned times in this range; one backfill makes at most %d jobs of this schedule", count, most).

@@ -1,13 +1,16 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/cron"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -105,7 +108,7 @@ func TestBackfill_limits(t *testing.T) {
 	if !strings.Contains(p.Detail, "25000 planned times") || !strings.Contains(p.Detail, "at most 10000") || !strings.Contains(p.Hint, `"2020-01-01T02:46:40.000Z" it has 10000`) {
 		t.Errorf("%+v", p)
 	}
-	if p := b.post("/v1/schedules/s/backfill", body(2_000_000, "")).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 1000000 planned times") {
+	if p := b.post("/v1/schedules/s/backfill", body(2_000_000, "")).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 100000 planned times") {
 		t.Errorf("%+v", p)
 	}
 	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfill, "")).want(200).backfill()
@@ -135,5 +138,34 @@ func TestBackfill_fits_one_request(t *testing.T) {
 	res := command.Result{Jobs: ids}
 	if n, m := item.Size(), res.Msgsize(); n > 512<<10 || m > 512<<10 {
 		t.Errorf("the command has %d bytes, its result %d", n, m)
+	}
+}
+
+func TestBackfillSearchIsBounded(t *testing.T) {
+	t.Parallel()
+	// All expressions but the first are excluded entirely.
+	cfg := cron.Config{Expressions: []string{"* * * * * *"}, Zone: "Europe/Berlin"}
+	for i := range 19 {
+		cfg.Expressions = append(cfg.Expressions, fmt.Sprintf("%d */20 * * * *", i))
+	}
+	for m := 0; m < 24*60; m += 20 {
+		cfg.Exclude = append(cfg.Exclude, fmt.Sprintf("* %02d:%02d-%02[1]d:%02[3]d", m/60, m%60, m%60+1))
+	}
+	rule, err := cron.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	from := job.At(time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC))
+	to := job.At(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
+	for timeout, want := range map[time.Duration]string{time.Minute: "more than 100000 planned times", 0: "takes longer than"} {
+		_, err := plannedBetween(t.Context(), rule, from, to, job.MaxBackfill, timeout)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("timeout %s: got %v, want %q", timeout, err, want)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := plannedBetween(ctx, rule, from, to, job.MaxBackfill, time.Minute); !errors.Is(err, context.Canceled) {
+		t.Errorf("after a disconnect: got %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package due
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/orrery-io/orrery/cron"
 	"github.com/orrery-io/orrery/job"
@@ -91,8 +92,13 @@ func missedReason(c job.CatchUp) string {
 	return fmt.Sprintf("it could not be decided in time, and catch_up takes the newest one of the last %s", c.Window)
 }
 
+// rule is the part of a *cron.Rule that iterates over ticks.
+type rule interface {
+	Next(after time.Time) (time.Time, bool)
+}
+
 // Next returns the first planned time of a rule behind a moment, 0 when there is none.
-func Next(r *cron.Rule, after job.Time) job.Time {
+func Next(r rule, after job.Time) job.Time {
 	next, ok := r.Next(after.Time())
 	if !ok {
 		return 0
@@ -100,23 +106,23 @@ func Next(r *cron.Rule, after job.Time) job.Time {
 	return job.At(next)
 }
 
-// newest returns up to n of the newest ticks in (after, through], oldest first. A rule
-// only tells what comes next: it is asked from twice as far back each time, until
-// there are enough, so about 2n ticks are looked at.
-func newest(r *cron.Rule, after, through job.Time, n int) []job.Time {
-	for back := job.Time(job.Second); ; back *= 2 {
-		from := max(after, through-back)
-		var list []job.Time
-		for t := Next(r, from); t != 0 && t <= through; t = Next(r, t) {
-			list = append(list, t)
+// newest returns up to n of the newest ticks in (after, through], oldest first. A rule can only
+// be iterated forward, so a range with more than n ticks is bisected. That visits O(n log range)
+// ticks, however unevenly they are distributed.
+func newest(r rule, after, through job.Time, n int) []job.Time {
+	var list []job.Time
+	for t := Next(r, after); n > 0 && t != 0 && t <= through; t = Next(r, t) {
+		if len(list) == n {
+			middle := list[0] + (through-list[0])/2
+			later := newest(r, middle, through, n)
+			if len(later) == n {
+				return later
+			}
+			return append(newest(r, after, middle, n-len(later)), later...)
 		}
-		if len(list) >= n {
-			return list[len(list)-n:]
-		}
-		if from == after {
-			return list
-		}
+		list = append(list, t)
 	}
+	return list
 }
 
 // FireAt is when a planned time fires.
