@@ -158,13 +158,10 @@ func (m *Machine) CountJobsFor(ctx context.Context, f JobFilter, most time.Durat
 // count counts the next part of a source.
 func (x *search) count(ctx context.Context, s *stream) (n int64, err error) {
 	if s.blocks != nil || x.inDoc() {
-		err = x.read(ctx, s)
-		for err == nil {
-			if err = x.unpack(s); len(s.found) == 0 {
-				break
-			}
-			n, s.found = n+int64(len(s.found)), nil
+		if err = x.read(ctx, s); err == nil {
+			err = x.unpack(s)
 		}
+		n, s.found = int64(len(s.found)), nil
 		return n, err
 	}
 	began := time.Now()

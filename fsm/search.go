@@ -36,6 +36,8 @@ type search struct {
 	streams []*stream
 	// scanned counts the jobs that were looked at one by one.
 	scanned int64
+	// folded is a reusable buffer for hasFold.
+	folded []byte
 }
 
 // stream is one source being read.
@@ -53,7 +55,12 @@ type stream struct {
 	// want is how many jobs are read at a time, and each how many rows are looked at before
 	// the clock is.
 	want, each int
+	// unchecked counts the document bytes scanned since the deadline and context were checked.
+	unchecked int
 }
+
+// checkBytes is how many document bytes a stream scans between checks of the deadline and context.
+const checkBytes = 1 << 20
 
 // How many rows are looked at in one go, where an index does not answer for all of the
 // filter: as many as take 10 to 40 ms.
@@ -183,8 +190,15 @@ func (x *search) over() bool { return !x.until.IsZero() && !time.Now().Before(x.
 
 // read reads the next part of a source.
 func (x *search) read(ctx context.Context, s *stream) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	s.unchecked = 0
 	if s.blocks == nil {
 		return x.readRows(ctx, s)
+	}
+	if len(s.block) > 0 {
+		return nil // unpack resumes the current block
 	}
 	if err := s.blocks.load(ctx); err != nil {
 		return err
@@ -215,10 +229,14 @@ func (x *search) skip(s *stream) (err error) {
 }
 
 // unpack looks at the jobs of a segment until one is found.
+// It pauses after checkBytes until read is called.
 func (x *search) unpack(s *stream) error {
-	for len(s.found) == 0 && len(s.block) > 0 {
+	for len(s.found) == 0 && len(s.block) > 0 && s.unchecked < checkBytes {
 		p := s.block[0]
-		s.block = s.block[1:]
+		s.block, s.at = s.block[1:], p.id
+		if len(s.block) == 0 {
+			s.at = s.blocks.from
+		}
 		if p.id <= x.low || p.id >= x.high {
 			continue
 		}
@@ -229,6 +247,7 @@ func (x *search) unpack(s *stream) error {
 		if err != nil {
 			return err
 		}
+		s.unchecked += len(doc)
 		if !x.mayHave(doc) {
 			continue
 		}
@@ -296,11 +315,18 @@ func (x *search) readRows(ctx context.Context, s *stream) error {
 	if err != nil {
 		return err
 	}
-	size, full := 0, false
+	size, stopped := 0, false
+	var id job.ID // the last row scanned
 	query := "SELECT id, doc" + s.sql + s.where + x.way()
 	err = selectRows(ctx, x.q, query, slices.Concat(s.args, s.left, []any{int64(s.at), int64(end)}), func(r row) (bool, error) {
-		var id job.ID
+		if s.unchecked >= checkBytes {
+			s.unchecked = 0
+			if stopped = x.over() || ctx.Err() != nil; stopped {
+				return false, context.Cause(ctx)
+			}
+		}
 		doc, err := r.scanDoc(&id)
+		s.unchecked += len(doc)
 		if err != nil || !x.mayHave(doc) {
 			return true, err
 		}
@@ -310,8 +336,8 @@ func (x *search) readRows(ctx context.Context, s *stream) error {
 		}
 		s.found = append(s.found, j)
 		size += jobWeight(j)
-		full = len(s.found) >= s.want || size >= x.bytes
-		return !full, nil
+		stopped = len(s.found) >= s.want || size >= x.bytes
+		return !stopped, nil
 	})
 	if err != nil {
 		return err
@@ -319,12 +345,12 @@ func (x *search) readRows(ctx context.Context, s *stream) error {
 	if s.want < x.most/2 {
 		s.want *= 2
 	}
-	if !full {
+	if !stopped {
 		s.at, s.done = end, all
 		s.pace(time.Since(began))
 		return nil
 	}
-	s.at = s.found[len(s.found)-1].ID
+	s.at = id
 	if x.scans(s) { // the rest of the chunk was not looked at
 		left, _, err := x.part(ctx, s, s.at, end, math.MaxInt32)
 		x.scanned -= left
@@ -348,7 +374,7 @@ func (s *stream) pace(took time.Duration) {
 func (x *search) mayHave(doc []byte) bool {
 	f := x.filter
 	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
-	if !has(f.CorrelationID) || !hasFold(doc, f.Text) {
+	if !has(f.CorrelationID) || !x.hasFold(doc, f.Text) {
 		return false
 	}
 	if len(f.Types) > 0 && !slices.ContainsFunc(f.Types, has) {
@@ -369,7 +395,7 @@ func (x *search) mayHave(doc []byte) bool {
 
 // hasFold reports whether a text may be in a document, without regard to the case of the
 // letters a to z. Of a text with others it does not know.
-func hasFold(doc []byte, text string) bool {
+func (x *search) hasFold(doc []byte, text string) bool {
 	for i := range len(text) {
 		if text[i] >= 0x80 {
 			return true
@@ -378,20 +404,12 @@ func hasFold(doc []byte, text string) bool {
 	if text == "" {
 		return true
 	}
-	first := lower(text[0])
-	for i := 0; i+len(text) <= len(doc); i++ {
-		if lower(doc[i]) != first {
-			continue
-		}
-		n := 1
-		for n < len(text) && lower(doc[i+n]) == lower(text[n]) {
-			n++
-		}
-		if n == len(text) {
-			return true
-		}
+	b := append(append(x.folded[:0], text...), doc...)
+	for i, c := range b {
+		b[i] = lower(c)
 	}
-	return false
+	x.folded = b
+	return bytes.Contains(b[len(text):], b[:len(text)])
 }
 
 func lower(c byte) byte {

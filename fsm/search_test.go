@@ -1,9 +1,12 @@
 package fsm
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -251,8 +254,66 @@ func TestHasFold(t *testing.T) {
 		{"aab", "ab", true},
 		{"x", "ü", true}, // it does not know
 	} {
-		if got := hasFold([]byte(tt.doc), tt.text); got != tt.want {
+		if got := new(search).hasFold([]byte(tt.doc), tt.text); got != tt.want {
 			t.Errorf("%q in %q: %t", tt.text, tt.doc, got)
+		}
+	}
+}
+
+func TestSearchChecksDeadlineByBytes(t *testing.T) {
+	t.Parallel()
+	single(t)
+	for name, tt := range map[string]struct {
+		jobs, size int
+		complete   bool
+	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
+		b := setupNewest(t)
+		f := JobFilter{Text: strings.Repeat("a", 199) + "b"}
+		var submits, dispatches, ends []command.Command
+		for i := range tt.jobs {
+			text := strings.Repeat("A", tt.size)
+			if i == 0 {
+				text += "B"
+			}
+			submits = append(submits, submission(func(s *job.Spec) { s.Payload = job.JSON(`"` + text + `"`) }))
+			dispatches = append(dispatches, &command.Dispatch{Job: job.ID(i + 1), Assign: command.Assign{Agent: "a"}})
+		}
+		b.apply(submits...)
+		if tt.complete {
+			fence := job.Fence(b.apply(dispatches...)[0].Index)
+			for i := range tt.jobs {
+				ends = append(ends, &command.Finish{Job: job.ID(i + 1), Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed})
+			}
+			b.apply(ends...)
+		}
+		b.flush()
+
+		page, err := b.m.ListJobs(t.Context(), f, 0, 10, time.Nanosecond)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*checkBytes {
+			t.Errorf("%s: scanned %d jobs after the deadline, next is %d", name, page.Scanned, page.Next)
+		}
+		for _, got := range [][]job.ID{b.listed(f, time.Nanosecond), b.listed(f, 0), b.selected(f)} {
+			if !slices.Equal(got, []job.ID{1}) {
+				t.Errorf("%s: found %v, want job 1", name, got)
+			}
+		}
+		if n, err := b.m.CountJobs(t.Context(), JobFilter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
+			t.Errorf("%s: counted %d jobs, %v", name, n, err)
+		}
+
+		ctx, cancel := context.WithCancel(t.Context())
+		x := &search{filter: &f, most: 10, bytes: pageBytes}
+		err = b.m.searching(ctx, x, func() error {
+			cancel()
+			_, _, _, err := x.next(ctx)
+			return err
+		})
+		cancel()
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: got %v after cancellation", name, err)
 		}
 	}
 }
