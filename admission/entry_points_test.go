@@ -40,7 +40,7 @@ var entryPoints = map[string]string{
 	"runs.commands":              "TestRejectedStepFailsAlone",
 
 	"runs.abort":              "ends a run and submits no jobs",
-	"scheduler.ticksReported": "records jobs that an agent has already run",
+	"scheduler.ticksReported": "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
 	"fsm.live":                "submits a fixed job to a throwaway copy of a backup",
 	"fsm.operate":             "applies the change that operations.change admitted",
 	"fsm.add":                 "creates the job of an admitted Submit",

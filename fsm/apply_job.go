@@ -106,6 +106,9 @@ func (a *apply) retry(c *command.Retry, r *command.Result) error {
 	if old.Of != nil && old.State.Terminal() {
 		return errStepOfRun(old)
 	}
+	if old.Unadmitted {
+		return errUnadmitted(old)
+	}
 	other, err := a.successor(old)
 	if err == nil && other != 0 {
 		err = errNotUnique(other, "has taken the place of job %d", old.ID)
@@ -165,6 +168,7 @@ func (a *apply) promote(c *command.Promote, r *command.Result) error {
 }
 
 // redrive takes jobs out of the dead letters. It passes over steps of runs: see errStepOfRun.
+// It also skips unadmitted jobs: see errUnadmitted.
 func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
 	r.Jobs = c.Jobs // of use to a request that is repeated
 	for _, id := range c.Jobs {
@@ -172,7 +176,7 @@ func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || old.Namespace != a.namespace || old.Of != nil || !job.Allowed(old.State, job.ActRedrive, job.Pending) {
+		if old == nil || old.Namespace != a.namespace || old.Of != nil || old.Unadmitted || !job.Allowed(old.State, job.ActRedrive, job.Pending) {
 			continue
 		}
 		if other, err := a.successor(old); err != nil || other != 0 {

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"bytes"
+	"encoding/json"
 	"slices"
 
 	"github.com/orrery-io/orrery/command"
@@ -91,6 +93,7 @@ func (a *apply) localTick(s *job.Schedule, c *command.LocalTick) error {
 // localJob stores the job of a tick, which has ended already.
 func (a *apply) localJob(s *job.Schedule, c *command.LocalTick) (*job.Job, error) {
 	born := a.newOf(s, c.Tick.Planned)
+	born.Unadmitted = c.Type != born.Type || !samePayload(c.Payload, born.Payload) || !bytes.Equal(c.PayloadBytes, born.PayloadBytes)
 	born.Type, born.Payload, born.PayloadBytes, born.MaxAttempts = c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts
 	a.move(nil, born)
 
@@ -118,4 +121,17 @@ func (a *apply) localJob(s *job.Schedule, c *command.LocalTick) (*job.Job, error
 	a.move(born, j)
 	a.jobs.Insert(j.ID, j)
 	return j, nil
+}
+
+// samePayload reports whether two payloads are equal apart from whitespace, which is removed when a
+// schedule is sent to its agent.
+func samePayload(a, b job.JSON) bool {
+	var x, y bytes.Buffer
+	return bytes.Equal(a, b) || json.Compact(&x, a) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
+}
+
+// errUnadmitted rejects a retry of a job whose input came from an agent. See job.Job.Unadmitted.
+func errUnadmitted(j *job.Job) error {
+	return refuse(job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: its agent reported a type or payload that differs from schedule %s", j.ID, j.Schedule).
+		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule))
 }

@@ -60,3 +60,42 @@ func TestLocalSchedule(t *testing.T) {
 	}
 	b.refused(set("more", "edge", 0, 10), "too_many_schedules")
 }
+
+func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	set := &command.SetSchedule{Name: "s", Cursor: 10, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
+	set.Spec.Template.Type, set.Spec.Template.Payload = "measure", job.JSON(`{"a": 1}`)
+	set.Spec.Normalize()
+	b.do(set)
+	for name, tt := range map[string]struct {
+		edit    func(*command.LocalTick)
+		allowed bool
+	}{
+		"same input":    {func(*command.LocalTick) {}, true},
+		"other type":    {func(c *command.LocalTick) { c.Type = "exec" }, false},
+		"other payload": {func(c *command.LocalTick) { c.Payload = job.JSON(`{"a":2}`) }, false},
+		"binary":        {func(c *command.LocalTick) { c.Payload, c.PayloadBytes = nil, []byte("x") }, false},
+	} {
+		report := func() job.ID {
+			s, _ := b.m.Schedule("s")
+			tick := executedTick(s.Cursor, s.Cursor+10, job.Failed)
+			tick.Payload = job.JSON(`{"a":1}`)
+			tt.edit(&tick)
+			b.do(&command.ReportTicks{Schedule: "s", ID: s.ID, Agent: "edge", Rev: s.Rev, Ticks: []command.LocalTick{tick}})
+			b.flush()
+			s, _ = b.m.Schedule("s")
+			return s.LastJob
+		}
+		if retry := (&command.Retry{Job: report()}); tt.allowed {
+			b.do(retry)
+		} else {
+			b.refused(retry, "schedule_mismatch")
+		}
+		id := report()
+		b.do(&command.Redrive{Jobs: []job.ID{id}})
+		if state := b.job(id).State; (state == job.Pending) != tt.allowed {
+			t.Errorf("%s: state is %s after a redrive", name, state)
+		}
+	}
+}

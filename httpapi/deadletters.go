@@ -178,7 +178,7 @@ type selection struct {
 
 // admit returns an error if the request may not be applied to j.
 func (s *selection) admit(j *job.Job) error {
-	if s.edit == nil || j.Of != nil { // jobs of workflow steps are never redriven
+	if s.edit == nil || j.Of != nil || j.Unadmitted { // these jobs are never redriven
 		return nil
 	}
 	return admitEdit(s.edit, j)

@@ -204,6 +204,10 @@ type Job struct {
 	// too many types.
 	Uncounted bool `json:"-" msg:"uc,omitempty"`
 
+	// Unadmitted means that an agent reported the job for a local schedule with a type or payload
+	// other than the schedule's. That input was not validated, so the job cannot run again.
+	Unadmitted bool `json:"-" msg:"ua,omitempty"`
+
 	// Trail holds the log indexes at which the job changed, the newest
 	// MaxTrail of them, oldest first: where its events are in the feed.
 	Trail []uint64 `json:"-" msg:"tr,omitempty"`

@@ -455,8 +455,8 @@ func (z ID) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(36)
-	var zb0001Mask uint64 /* 36 bits */
+	zb0001Len := uint32(37)
+	var zb0001Mask uint64 /* 37 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -578,9 +578,13 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if len(z.Trail) == 0 {
+	if z.Unadmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
+	}
+	if len(z.Trail) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -835,6 +839,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Uncounted)
 		}
 		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+			// string "ua"
+			o = append(o, 0xa2, 0x75, 0x61)
+			o = msgp.AppendBool(o, z.Unadmitted)
+		}
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Trail)))
@@ -1243,6 +1252,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Uncounted")
 				return
 			}
+		case "ua":
+			z.Unadmitted, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unadmitted")
+				return
+			}
 		case "tr":
 			var zb0015 uint32
 			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -1334,7 +1349,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += z.Ties.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.Trail) * (msgp.Uint64Size))
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.Trail) * (msgp.Uint64Size))
 	return
 }
 

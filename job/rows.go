@@ -26,7 +26,7 @@ func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
 // public returns the job without the fields that JSON leaves out.
 func (j *Job) public() Job {
 	p := *j
-	p.Ties, p.Moved, p.Uncounted, p.Trail = nil, false, false, nil
+	p.Ties, p.Moved, p.Uncounted, p.Unadmitted, p.Trail = nil, false, false, false, nil
 	if p.Checkpoint != nil {
 		p.Checkpoint = new(*p.Checkpoint)
 		p.Checkpoint.Seq, p.Checkpoint.Data = 0, nil
