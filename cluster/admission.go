@@ -355,6 +355,8 @@ func (s screen) refusal(it *command.Item) *job.Error {
 		return command.ErrTooNew(k)
 	case s.full != nil && k.Creates():
 		return s.full
+	case s.full == errDiskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
+		return s.full
 	case s.crowded != nil && s.crowded.Stays(it):
 		return errCrowded
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
@@ -11,6 +12,30 @@ import (
 // errDiskLow rejects new work while the cluster's disk level is not OK.
 var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
 	WithHint("delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
+
+// maxPayloadOnLowDisk is the largest payload, in bytes, that a client can attach to an existing job
+// or run while disk space is low. Small signals and approvals let accepted work finish.
+const maxPayloadOnLowDisk = 1 << 10
+
+// attachedPayload returns the size of the client-supplied payload that c stores in existing jobs
+// or runs. Results and logs of running work do not count: the reserve exists for them.
+func attachedPayload(c command.Command) int {
+	switch c := c.(type) {
+	case *command.SetJob:
+		return len(c.Set.Payload) + len(c.Set.PayloadBytes)
+	case *command.StartOperation:
+		return len(c.Set.Payload) + len(c.Set.PayloadBytes)
+	case *command.Redrive:
+		return len(c.Payload) * len(c.Jobs)
+	case *command.SignalJob:
+		return len(c.Payload)
+	case *command.TellRun:
+		if w := c.Message.Word; w == job.RunSignal || w == job.RunVote || w == job.RunRetry {
+			return len(c.Message.Payload)
+		}
+	}
+	return 0
+}
 
 // DiskLevel returns the disk level of the cluster as a whole while this node is the leader, and
 // disk.OK otherwise.

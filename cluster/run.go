@@ -179,8 +179,9 @@ func (n *Node) electAlone(r *raft.Raft) {
 
 // Bounds on how far the log reaches back.
 const (
-	checkMarker = time.Second
+	checkMarker = 250 * time.Millisecond
 	trailAlone  = 64 // entries; there is no follower, but a start compares terms
+	minTrailing = 4  // entries that are kept even if they are large
 )
 
 // keepMarkers sets a marker when enough log was written or enough time has passed.
@@ -226,9 +227,10 @@ func (n *Node) snapshot(r *raft.Raft) error {
 	conf := r.ReloadableConfig()
 	conf.TrailingLogs = trailAlone
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {
-		average := max(size/max(entries, 1), 1)
-		conf.TrailingLogs = min(n.cfg.TrailingLogs, max(trailAlone, uint64(n.cfg.SnapshotThreshold/2/average))) //nolint:gosec // positive
+		conf.TrailingLogs = n.cfg.TrailingLogs
 	}
+	average := max(size/max(entries, 1), 1)
+	conf.TrailingLogs = min(conf.TrailingLogs, max(minTrailing, uint64(n.cfg.SnapshotThreshold/2/average))) //nolint:gosec // positive
 	if err := r.ReloadConfig(conf); err != nil {
 		return err
 	}

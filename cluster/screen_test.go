@@ -104,3 +104,26 @@ func TestActor(t *testing.T) {
 		}
 	})
 }
+
+func TestLowDiskRejectsLargePayloads(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{maxPayloadOnLowDisk, maxPayloadOnLowDisk + 1} {
+		payload := make(job.JSON, size)
+		for _, c := range []command.Command{
+			&command.SetJob{Set: job.Change{Payload: payload}},
+			&command.StartOperation{Set: job.Change{PayloadBytes: payload}},
+			&command.Redrive{Jobs: []job.ID{1}, Payload: payload},
+			&command.SignalJob{Payload: payload},
+			&command.TellRun{Message: job.RunMessage{Word: job.RunSignal, Payload: payload}},
+		} {
+			rejected := screen{full: errDiskLow}.refusal(&command.Item{Command: c}) != nil
+			if rejected != (size > maxPayloadOnLowDisk) {
+				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
+			}
+		}
+		result := &command.TellRun{Message: job.RunMessage{Word: job.RunStepEnded, Payload: payload}}
+		if err := (screen{full: errDiskLow}).refusal(&command.Item{Command: result}); err != nil {
+			t.Errorf("a step's result of %d bytes: %v", size, err)
+		}
+	}
+}

@@ -304,3 +304,26 @@ func TestPermanentErrorFailsTheOperation(t *testing.T) {
 		}
 	})
 }
+
+func TestPayloadEditWaitsForDiskSpace(t *testing.T) {
+	logtest.Play(t, func(t *testing.T, l *logtest.Log) {
+		var low atomic.Bool
+		low.Store(true)
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
+		submit(l, 3, nil)
+		submit(l, 2, func(s *job.Spec) { s.Type = "other" })
+		edit := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, job.Filter{Types: []string{"work"}})
+		cancel := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{Types: []string{"other"}})
+		if o := ended(t, l, cancel); o.Done != 2 {
+			t.Errorf("cancellation = %+v", o)
+		}
+		time.Sleep(time.Minute)
+		if o := get(t, l, edit); o.State != job.OperationRunning || o.Done != 0 {
+			t.Errorf("edit on a low disk = %+v", o)
+		}
+		low.Store(false)
+		if o := ended(t, l, edit); o.Done != 3 {
+			t.Errorf("edit after recovery = %+v", o)
+		}
+	})
+}

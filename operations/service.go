@@ -39,6 +39,8 @@ type Config struct {
 	Admitter *admission.Admitter
 	// Propose hands decisions to the log.
 	Propose leader.Propose
+	// DiskLow reports whether the cluster is low on disk space. Nil means never.
+	DiskLow func() bool
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -50,6 +52,7 @@ type Service struct {
 	machine  Machine
 	admitter *admission.Admitter
 	propose  leader.Propose
+	diskLow  func() bool
 	log      *slog.Logger
 	jobs     *prometheus.CounterVec
 }
@@ -58,7 +61,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	f := promauto.With(cfg.Registerer)
-	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.Retrying(cfg.Propose, log), log: log}
+	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.Retrying(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
 	s.jobs = f.NewCounterVec(prometheus.CounterOpts{
 		Name: "orrery_scheduler_operation_jobs_total", Help: "Jobs that operations came to, by what became of them: done, skipped, failed.",
 	}, []string{"outcome"})

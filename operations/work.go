@@ -80,6 +80,9 @@ func (w *work) step(ctx context.Context) (pace time.Duration, err error) {
 	if err != nil || o.State != job.OperationRunning {
 		return 0, errGone
 	}
+	if o.Set.SetsPayload() && w.s.diskLow != nil && w.s.diskLow() {
+		return idle, nil // every job would receive a copy of the payload
+	}
 	if w.filter == nil {
 		f, err := job.ParseFilter(o.Filter)
 		if err != nil {

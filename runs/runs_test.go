@@ -30,6 +30,8 @@ type bundle struct {
 	fails map[string]bool
 	// away means that the one agent is not connected.
 	away atomic.Bool
+	// diskLow is returned by Config.DiskLow.
+	diskLow atomic.Bool
 	// ahead is the time.Duration by which the leader's clock is wrong.
 	ahead atomic.Int64
 }
@@ -68,7 +70,7 @@ func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
 }
 
 func (b *bundle) lead() {
-	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, Agents: func(string, string) []string {
+	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, DiskLow: b.diskLow.Load, Agents: func(string, string) []string {
 		if b.away.Load() {
 			return nil
 		}

@@ -35,6 +35,8 @@ type Config struct {
 	Call func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
 	// Notify sends a request. Nil refuses all.
 	Notify func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
+	// DiskLow reports whether the cluster is low on disk space. Nil means never.
+	DiskLow func() bool
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.

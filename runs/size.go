@@ -2,6 +2,7 @@ package runs
 
 import (
 	"math"
+	"slices"
 
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
@@ -19,6 +20,8 @@ const (
 	preparedBytes = 1 << 20
 	// batchBytes is the size at which a shard proposes the transitions that it has computed.
 	batchBytes = 4 << 20
+	// lowDiskBytes is the largest transition that is proposed while disk space is low.
+	lowDiskBytes = 32 << 10
 )
 
 // messageOverhead estimates what consuming a message adds to a transition, apart from its payload.
@@ -87,4 +90,13 @@ func withInboxPrefix(r *job.Run) *job.Run {
 		size += len(r.Inbox[i].Payload) + messageOverhead
 	}
 	return r
+}
+
+// waitsForDisk reports whether x must wait until the cluster has disk space again. One run can
+// otherwise write thousands of large jobs. Cancellations and aborts never wait.
+func (t *term) waitsForDisk(x *turn) bool {
+	if t.DiskLow == nil || !t.DiskLow() || x.aborts || x.command.Msgsize() <= lowDiskBytes {
+		return false
+	}
+	return !slices.ContainsFunc(x.run.Inbox, func(m job.RunMessage) bool { return m.Word == job.RunCancel })
 }

@@ -49,6 +49,8 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
 			t.lookLater(id)
+		case err == nil && x != nil && t.waitsForDisk(x):
+			t.lookLater(id)
 		case err == nil && x != nil:
 			batch, size = append(batch, x), size+x.command.Msgsize()
 		}

@@ -19,6 +19,9 @@ func (s *Server) openDisk(context.Context) (err error) {
 	return err
 }
 
+// diskLow reports whether the cluster is low on disk space.
+func (s *Server) diskLow() bool { return s.node.DiskLevel() != disk.OK }
+
 // diskCritical returns a function that reports whether disk space is critically low, or nil if the
 // disk budget is disabled.
 func (s *Server) diskCritical() func() bool {

@@ -36,7 +36,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
-			Machine: s.machine, Admitter: s.admitter, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Admitter: s.admitter, Propose: s.propose, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 	}
 }

@@ -25,6 +25,7 @@ func (s *Server) runs() (*runs.Service, error) {
 		Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
 		Definitions: runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.StepTemplate}),
 		Admitter:    s.admitter,
+		DiskLow:     s.diskLow,
 		Agents:      func(namespace, selector string) []string { return s.api.NamedAgents(namespace, selector) },
 		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.api.CallForRun(ctx, namespace, c)

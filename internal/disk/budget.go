@@ -181,7 +181,7 @@ func classify(free, available, reserve int64, old Level) Level {
 	switch {
 	case available < reserve/2+margin(Critical), free < reserve/16:
 		return Critical
-	case available < reserve+margin(Low):
+	case available < reserve+margin(Low), free < reserve/4:
 		return Low
 	default:
 		return OK

@@ -37,6 +37,7 @@ func TestLevels(t *testing.T) {
 		{"half of the reserve is used", 390, 0, 0, Critical, 0},
 		{"some space was added", 600, 0, 0, Low, 0},
 		{"deleted rows make space in the database", 600, 400, 0, OK, 0},
+		{"new work stops before the logs run out of space", 190, 2000, 0, Low, 0},
 		{"the logs cannot use space in the database", 40, 2000, 0, Critical, 0},
 	} {
 		free, reusable, unflushed = step.free, step.reusable, step.unflushed
