@@ -59,8 +59,10 @@ const (
 // be read by anybody.
 type admission struct {
 	shared
-	closed    atomic.Bool
-	diskLevel atomic.Int32 // a disk.Level; see quorumDiskLevel
+	closed atomic.Bool
+	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
+	// that a change of the leader's level takes effect immediately.
+	diskLevels [disk.Critical + 1]atomic.Int32
 
 	samples []sample         // oldest first
 	paces   map[string]*pace // of each server
@@ -92,7 +94,9 @@ func newAdmission(part shared) *admission {
 // reset forgets everything: another node leads.
 func (a *admission) reset() {
 	a.closed.Store(false)
-	a.diskLevel.Store(int32(disk.OK))
+	for own := range a.diskLevels {
+		a.diskLevels[own].Store(int32(disk.OK))
+	}
 	a.samples, a.why = nil, ""
 	clear(a.paces)
 }
@@ -297,7 +301,9 @@ func (a *admission) watchFollowers(ctx context.Context) {
 			first = a.samples[0]
 		}
 		followers := a.node.members.Followers()
-		a.diskLevel.Store(int32(quorumDiskLevel(a.cfg.DiskLevel(), followers)))
+		for own := range disk.Critical + 1 {
+			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
+		}
 		a.look(now, waits, followers, a.limits(now, first))
 		for _, id := range a.left {
 			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Took(holdFor))

@@ -39,7 +39,9 @@ func attachedPayload(c command.Command) int {
 
 // DiskLevel returns the disk level of the cluster as a whole while this node is the leader, and
 // disk.OK otherwise.
-func (n *Node) DiskLevel() disk.Level { return disk.Level(n.admission.diskLevel.Load()) }
+func (n *Node) DiskLevel() disk.Level {
+	return disk.Level(n.admission.diskLevels[n.cfg.DiskLevel()].Load())
+}
 
 // quorumDiskLevel returns the best level at which a majority of voters can operate. A minority
 // with full disks therefore does not stop the cluster, just as a minority of failed nodes doesn't.

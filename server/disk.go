@@ -11,7 +11,7 @@ func (s *Server) openDisk(context.Context) (err error) {
 	s.disk, err = disk.New(disk.Config{
 		Dir:        s.data.path,
 		Reserve:    s.cfg.DiskReserve,
-		Database:   s.machine.DiskUsage,
+		Database:   func(ctx context.Context) (int64, int64) { return s.machine.DiskUsage(ctx) },
 		Reclaim:    func(ctx context.Context, target int64) { s.backups.Prune(ctx, target) },
 		Log:        s.log,
 		Registerer: s.metrics,
@@ -36,11 +36,19 @@ func (s *Server) backupSpace() int64 {
 	return s.machine.Stats().DatabaseBytes + s.disk.BackupHeadroom()
 }
 
-// snapshotThreshold lowers the default size of the Raft log on a small disk, so that the log
-// fits into the reserve.
+// snapshotThreshold returns the size of the Raft log that triggers a snapshot.
 func (s *Server) snapshotThreshold(byMemory int64) int64 {
-	if s.cfg.SnapshotThreshold != 0 || s.disk.Reserve() == 0 {
+	if s.cfg.SnapshotThreshold != 0 {
 		return byMemory
 	}
-	return min(byMemory, max(s.disk.Reserve()/8, mib))
+	return s.fitReserve(byMemory)
+}
+
+// fitReserve lowers a limit on data that is waiting to be written or truncated to an eighth of the
+// disk reserve, so that all such data fits into the reserve of a small disk.
+func (s *Server) fitReserve(limit int64) int64 {
+	if s.disk.Reserve() == 0 {
+		return limit
+	}
+	return min(limit, max(s.disk.Reserve()/8, mib))
 }

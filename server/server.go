@@ -74,7 +74,7 @@ func New(cfg Config) (_ *Server, err error) {
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openNode, s.openAgents, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openMachine, s.openNode, s.openAgents, s.openBackups} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}
@@ -107,16 +107,20 @@ func (s *Server) openHTTP(ctx context.Context) (err error) {
 	return nil
 }
 
-// openData takes the data folder, and opens the state machine that is in it.
-func (s *Server) openData(ctx context.Context) (err error) {
-	if s.data, err = openDataDir(s.cfg.Data, s.cfg.Version); err != nil {
-		return err
-	}
+// openData locks the data directory.
+func (s *Server) openData(context.Context) (err error) {
+	s.data, err = openDataDir(s.cfg.Data, s.cfg.Version)
+	return err
+}
+
+// openMachine opens the state machine.
+func (s *Server) openMachine(ctx context.Context) (err error) {
 	// What the heap has in use includes the headroom of the collector; this does not.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if s.machine, err = cluster.OpenMachine(ctx, fsmMemory(s.budget, fsm.Config{Dir: s.data.sub("db"), OnDamage: s.damaged, Log: s.log, Registerer: s.metrics}),
-		s.data.sub("raft"), s.data.id.Node, s.alone()); err != nil {
+	conf := fsmMemory(s.budget, fsm.Config{Dir: s.data.sub("db"), OnDamage: s.damaged, Log: s.log, Registerer: s.metrics})
+	conf.DirtyBytes = int(s.fitReserve(int64(conf.DirtyBytes)))
+	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.sub("raft"), s.data.id.Node, s.alone()); err != nil {
 		return err
 	}
 	if err = s.data.setCluster(s.machine.ClusterID(), s.cfg.Version); err != nil {

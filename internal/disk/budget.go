@@ -146,7 +146,7 @@ func (b *Budget) check(ctx context.Context) {
 	available := free
 	if free < 2*reserve && b.cfg.Database != nil {
 		reusable, unflushed := b.cfg.Database(ctx)
-		available += reusable - unflushed
+		available += reusable - 2*unflushed // once for the write-ahead log and once for the database
 	}
 	old := b.Level()
 	level := classify(free, available, reserve, old)

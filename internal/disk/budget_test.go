@@ -32,7 +32,7 @@ func TestLevels(t *testing.T) {
 		{"plenty of space", 1200, 0, 0, OK, 5},
 		{"only as many backups are deleted as necessary", 1050, 0, 0, OK, 3},
 		{"backups are deleted before work is rejected", 700, 0, 0, OK, 0},
-		{"unflushed rows count as written", 850, 0, 100, Low, 0},
+		{"unflushed rows count as written", 850, 0, 50, Low, 0},
 		{"the level does not flap", 850, 0, 0, Low, 0},
 		{"half of the reserve is used", 390, 0, 0, Critical, 0},
 		{"some space was added", 600, 0, 0, Low, 0},
