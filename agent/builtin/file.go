@@ -27,7 +27,8 @@ type FileConfig struct {
 
 // jail is a folder that nothing leads out of.
 type jail struct {
-	root *os.Root
+	root    *os.Root
+	syncDir func(root *os.Root, name string) // replaced in tests
 	// putting is held while something is added to a file that is being put.
 	putting sync.Mutex
 }
@@ -39,7 +40,7 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 	if err != nil {
 		return err
 	}
-	f := &jail{root: root}
+	f := &jail{root: root, syncDir: syncDir}
 	agent.Handle(a, "file.info", f.info)
 	agent.Handle(a, "file.list", f.list)
 	agent.Handle(a, "file.get", f.get)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -134,5 +135,32 @@ func TestFileListGoesOn(t *testing.T) {
 	}
 	if len(seen) != want+3 || after != "" {
 		t.Errorf("got %d, want %d and 3 links; next is %q", len(seen), want, after)
+	}
+}
+
+func TestFilePutSyncsNewDirectories(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	var synced []string
+	f := &jail{root: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
+	for _, tt := range []struct {
+		put  put
+		want string
+	}{
+		{put{Path: "a/b/file"}, "[. a a/b]"},
+		{put{Path: "a/b/other"}, "[a/b]"},
+		{put{Path: "a/c/d", Folder: true}, "[a a/c]"},
+	} {
+		synced = nil
+		mode, err := tt.put.check()
+		if err == nil {
+			_, err = f.add(t.Context(), &tt.put, mode)
+		}
+		if slices.Sort(synced); err != nil || fmt.Sprint(synced) != tt.want {
+			t.Errorf("%s: synced %v, want %s; error %v", tt.put.Path, synced, tt.want, err)
+		}
 	}
 }

@@ -124,10 +124,10 @@ func (p *put) check() (fs.FileMode, error) {
 // add writes a part, and gives the file its name when nothing is missing.
 func (f *jail) add(ctx context.Context, p *put, mode fs.FileMode) (*FilePut, error) {
 	if p.Folder {
-		return &FilePut{Path: p.Path, Done: true}, f.root.MkdirAll(p.Path, 0o755)
+		return &FilePut{Path: p.Path, Done: true}, f.mkdirAll(p.Path)
 	}
 	dir := path.Dir(p.Path)
-	if err := f.root.MkdirAll(dir, 0o755); err != nil {
+	if err := f.mkdirAll(dir); err != nil {
 		return nil, err
 	}
 	name := path.Join(dir, partsOf(p.Path)+p.SHA256[:32]+partSuffix)
@@ -161,6 +161,34 @@ func (f *jail) add(ctx context.Context, p *put, mode fs.FileMode) (*FilePut, err
 	return r, f.finish(ctx, p, file, name, mode, r)
 }
 
+// mkdirAll creates dir and any missing parents. It syncs the parent of each directory it creates,
+// so that the directories survive a power failure.
+func (f *jail) mkdirAll(dir string) error {
+	var missing []string
+	for d := dir; d != path.Dir(d); d = path.Dir(d) {
+		if _, err := f.root.Stat(d); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		missing = append(missing, d)
+	}
+	if err := f.root.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	for _, d := range missing {
+		f.syncDir(f.root, path.Dir(d))
+	}
+	return nil
+}
+
+// syncDir flushes a directory's entries to disk. It ignores errors, because some systems cannot
+// sync directories.
+func syncDir(root *os.Root, name string) {
+	if dir, err := root.Open(name); err == nil {
+		_ = dir.Sync()
+		_ = dir.Close()
+	}
+}
+
 // finish checks a file whose parts are all there, and puts it in place of the one before.
 func (f *jail) finish(ctx context.Context, p *put, file *os.File, name string, mode fs.FileMode, r *FilePut) error {
 	if err := file.Truncate(*p.Size); err != nil {
@@ -189,10 +217,7 @@ func (f *jail) finish(ctx context.Context, p *put, file *os.File, name string, m
 	if err := f.root.Rename(name, p.Path); err != nil {
 		return err
 	}
-	if dir, err := f.root.Open(path.Dir(p.Path)); err == nil {
-		_ = dir.Sync() // some systems can't
-		_ = dir.Close()
-	}
+	f.syncDir(f.root, path.Dir(p.Path))
 	r.Done, r.SHA256 = true, sum
 	return nil
 }
