@@ -9,7 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/machinetest"
+	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
 )
 
 // blocker blocks the first goroutine that passes it after arm, until release.
@@ -145,6 +149,49 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 
 		if st := leader.Status(); st.Term != term || w.lines.count("the write path is stuck") > 0 {
 			t.Errorf("the status is %+v, and the term was %d", st, term)
+		}
+	})
+}
+
+// blockedFuture is a log entry that is not committed until the channel is closed.
+type blockedFuture chan struct{}
+
+func (f blockedFuture) Error() error { <-f; return raft.ErrNotLeader }
+func (blockedFuture) Index() uint64  { return 0 }
+func (blockedFuture) Response() any  { return nil }
+
+func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cfg, err := Config{ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil)}.withDefaults()
+		check(t, err)
+		n, commit := &Node{}, make(blockedFuture)
+		d := &stallDetector{shared: shared{node: n, cfg: &cfg, log: cfg.Log}}
+		n.proposer = proposer.New(proposer.Config{
+			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, Touches: func([]command.Item) int { return 0 },
+			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
+		})
+		n.proposer.Open()
+		defer n.proposer.End(job.ErrClosed)
+		defer close(commit)
+		go d.run(t.Context(), new(raft.Raft))
+		expect := func(when, want string) {
+			t.Helper()
+			time.Sleep(stallLimit)
+			if got := d.cause(); got != want {
+				t.Errorf("%s: the cause is %q, want %q", when, got, want)
+			}
+		}
+		expect("with an empty queue", "")
+
+		go n.proposer.Propose(t.Context(), []command.Item{submit("1"), submit("2")})
+		expect("before the proposer runs", "the proposer does not take queued commands")
+
+		// The second command stays queued behind an entry that waits for followers.
+		go n.proposer.Run()
+		expect("with an entry in flight", "")
+		if queued := n.proposer.Queued(); queued != 1 {
+			t.Errorf("%d commands are queued, want 1", queued)
 		}
 	})
 }
