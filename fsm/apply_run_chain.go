@@ -43,6 +43,9 @@ func (a *apply) chainOf(origin *job.Run) (*chain, error) {
 	return c, nil
 }
 
+// cycleAdvice ends the error for a chain that is too deep or too recursive.
+const cycleAdvice = "check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach within one run, or a schedule"
+
 // admit counts a new run and returns its position, or the limit that it would exceed.
 func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Error) {
 	if c.restarts(spec, now) {
@@ -56,9 +59,9 @@ func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Erro
 	recursive := spec.Body == "" && slices.Contains(c.link.Workflows, spec.Workflow)
 	switch {
 	case c.link.Depth > job.MaxChainDepth:
-		return nil, exceeds(job.MaxChainDepth, "runs in sequence; check for a cycle of steps and triggers")
+		return nil, exceeds(job.MaxChainDepth, "runs in sequence; "+cycleAdvice)
 	case recursive && c.totals.Recursive >= job.MaxChainRecursion:
-		return nil, exceeds(job.MaxChainRecursion, "recursive runs; check for a cycle of steps and triggers")
+		return nil, exceeds(job.MaxChainRecursion, "recursive runs; "+cycleAdvice)
 	case c.totals.Runs >= job.MaxChainRuns:
 		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs")
 	}

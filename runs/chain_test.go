@@ -61,7 +61,7 @@ func TestChainDepthIsBounded(t *testing.T) {
 				synctest.Wait()
 				b.start("{}")
 				b.work()
-				b.wantChain(1+job.MaxChainDepth, "in sequence")
+				b.wantChain(1+job.MaxChainDepth, "in sequence; check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach")
 			})
 		})
 	}
@@ -77,6 +77,28 @@ func TestChainRecursionIsBounded(t *testing.T) {
 			playOnce(t, "{workflow: w, steps: "+steps+"}", false, func(b *bundle) {
 				b.start("{}")
 				b.wantChain(1+job.MaxChainRecursion, "recursive runs")
+			})
+		})
+	}
+}
+
+// The chain_limit error recommends repeat and foreach, so they must not hit the same limits.
+func TestLoopsExceedChainLimits(t *testing.T) {
+	for name, step := range map[string]string{
+		"repeat":  fmt.Sprintf(`{steps: [{job: page, with: "${{ index }}"}], repeat: {until: "${{ output >= %d }}", delay: 1s}}`, job.MaxChainDepth+1),
+		"foreach": fmt.Sprintf(`{steps: [{log: x}], foreach: "${{ range(%d) }}"}`, job.MaxChainRecursion+1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			playOnce(t, "{workflow: w, steps: ["+step+", {job: one}]}", false, func(b *bundle) {
+				b.start("{}")
+				var done []string
+				for range 2 * job.MaxChainDepth {
+					done = append(done, b.work()...)
+					time.Sleep(time.Second)
+				}
+				if len(done) == 0 || done[len(done)-1] != "one " {
+					b.t.Errorf("the loop did not finish: %v", done)
+				}
 			})
 		})
 	}
