@@ -56,6 +56,8 @@ const (
 	CodeInvalidValue = "invalid_value"
 	// CodeInvalidPayload means that the payload does not match the schema of the job's type.
 	CodeInvalidPayload = "invalid_payload"
+	// CodeKeyChanged means that an edit would change a job's uniqueness digest or a computed key.
+	CodeKeyChanged = "key_changed"
 )
 
 // Rejection explains why a job was not admitted. Retrying the same job does not help.

@@ -139,3 +139,49 @@ func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
 		t.Errorf("a full batch takes %d steps; the limit is %d", total, MaxRequestSteps)
 	}
 }
+
+func TestEditCannotChangeKeys(t *testing.T) {
+	payload := func(text string) job.Change { return job.Change{Payload: job.JSON(text)} }
+	other, same := payload(`{"tenant":"b","n":1}`), payload(`{"tenant":"a","n":2}`)
+	byTenant := []job.Concurrency{{KeyFrom: "payload.tenant", Limit: 1}}
+	for name, tt := range map[string]struct {
+		template           job.Template
+		defaults           *job.Defaults
+		rejected, admitted job.Change
+	}{
+		"unique payload": {template: job.Template{Spec: job.Spec{Unique: &job.Unique{}}}, rejected: same, admitted: job.Change{Queue: "q"}},
+		"unique field":   {template: job.Template{Spec: job.Spec{Unique: &job.Unique{By: []string{"/tenant"}}}}, rejected: other, admitted: same},
+		"unique queue":   {template: job.Template{Spec: job.Spec{Unique: &job.Unique{By: []string{"queue"}}}}, rejected: job.Change{Queue: "q"}, admitted: other},
+		"concurrency":    {template: job.Template{Spec: job.Spec{Concurrency: byTenant}}, rejected: other, admitted: same},
+		"missing field":  {template: job.Template{Spec: job.Spec{Concurrency: byTenant}}, rejected: payload(`{}`), admitted: same},
+		"rate":           {template: job.Template{Spec: job.Spec{Rate: []job.Rate{{KeyFrom: "string(priority)"}}}}, rejected: job.Change{Priority: new(9)}, admitted: other},
+		"fairness":       {template: job.Template{FairnessKeyFrom: "payload.tenant"}, rejected: other, admitted: same},
+		"type default":   {template: job.Template{Unsaid: job.FieldConcurrency}, defaults: &job.Defaults{Concurrency: byTenant}, rejected: other, admitted: same},
+	} {
+		a, template := New(oneType{Defaults: tt.defaults}), &tt.template
+		template.Type, template.Payload = "t", job.JSON(`{"tenant":"a","n":1}`)
+		submit, rejection := a.Job("", template, 1)
+		if rejection != nil || a.Template("", template, 1) != nil {
+			t.Fatalf("%s: %v", name, rejection)
+		}
+		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": template.Job(1, tt.defaults)} {
+			j := &job.Job{Spec: &spec}
+			if r := a.Edit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
+				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)
+			}
+			if r := a.Edit(&tt.admitted).Admit(j); r != nil {
+				t.Errorf("%s, from a %s: %v", name, origin, r)
+			}
+		}
+	}
+}
+
+func TestKeysOfCollectedJobComeFromFirstPayload(t *testing.T) {
+	a := New(oneType{})
+	j := &job.Job{Spec: &job.Spec{Type: "t", Payload: job.JSON(`["a","b"]`), Collect: &job.Collect{}, KeyExpressions: []string{"payload"}}}
+	for payload, want := range map[string]bool{`["a"]`: true, `["b"]`: false} {
+		if r := a.Edit(&job.Change{Payload: job.JSON(payload)}).Admit(j); (r == nil) != want {
+			t.Errorf("%s: got %v, want admitted %t", payload, r, want)
+		}
+	}
+}

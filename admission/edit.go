@@ -37,7 +37,51 @@ func (e *Edit) Admit(j *job.Job) *Rejection {
 		rejection = e.admit(j)
 		e.results[target] = rejection
 	}
-	return rejection
+	if rejection != nil {
+		return rejection
+	}
+	return e.checkKeys(j.Spec)
+}
+
+// checkKeys rejects a change after which the job would have a different uniqueness digest or
+// computed key. The job keeps the stored ones, so it would bypass its uniqueness or a limit.
+func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
+	c := e.change
+	if !c.MayChangeKeys() || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
+		return nil
+	}
+	before, after, pointer := *stored, *stored, ""
+	if c.Priority != nil {
+		after.Priority, pointer = *c.Priority, "/priority"
+	}
+	if c.Queue != "" {
+		after.Queue, pointer = c.Queue, "/queue"
+	}
+	if c.SetsPayload() {
+		after.Payload, after.PayloadBytes, pointer = c.Payload, c.PayloadBytes, "/payload"
+	}
+	changes := func(what string) *Rejection {
+		return reject(CodeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + what + "; submit a new job instead"}})
+	}
+	if stored.Unique != nil {
+		old, _ := uniqueDigest(&before)
+		if digest, _ := uniqueDigest(&after); digest != old {
+			return changes("a value by which the job is unique")
+		}
+	}
+	if stored.Collect != nil { // its keys come from the first submission
+		before.Payload, _ = pointed(before.Payload, "/0")
+		after.Payload, _ = pointed(after.Payload, "/0")
+	}
+	oldVars, newVars := keyVars(&before), keyVars(&after)
+	for _, text := range stored.KeyExpressions {
+		// An expression that fails returns "", which is not a valid key.
+		old, _ := e.admitter.expressions.Text(text, oldVars, nil)
+		if key, _ := e.admitter.expressions.Text(text, newVars, nil); key != old {
+			return changes("the key " + strconv.Quote(clip(old)) + ", which is computed from " + clip(text))
+		}
+	}
+	return nil
 }
 
 func (e *Edit) admit(j *job.Job) *Rejection {

@@ -55,14 +55,14 @@ func (a *Admitter) computeKeys(s *job.Spec, fairness string) []job.FieldError {
 	faults := a.evaluate(s, list)
 	if len(faults) == 0 {
 		for _, x := range list {
-			*x.text = ""
+			s.KeyExpressions, *x.text = append(s.KeyExpressions, *x.text), ""
 		}
 	}
 	return faults
 }
 
-// evaluate sets the keys that expressions over s give.
-func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldError) {
+// keyVars returns the variables that key expressions see for s.
+func keyVars(s *job.Spec) *expression.Vars {
 	vars := &expression.Vars{Type: s.Type, Queue: s.Queue, Priority: s.Priority, Payload: s.Payload, Tags: s.Tags}
 	for _, l := range s.Metadata {
 		if vars.Metadata == nil {
@@ -70,6 +70,12 @@ func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldEr
 		}
 		vars.Metadata[l.Key] = l.Value
 	}
+	return vars
+}
+
+// evaluate sets the keys that expressions over s give.
+func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldError) {
+	vars := keyVars(s)
 	for _, x := range list {
 		key, fault := a.expressions.Text(*x.text, vars, a.work)
 		if fault == nil {

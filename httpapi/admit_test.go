@@ -130,3 +130,23 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 		t.Error("some jobs were redriven")
 	}
 }
+
+func TestNoEditChangesComputedKey(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.lead()
+	id := b.post("/v1/jobs", `{"type":"keyed","delay":"1h","payload":{"tenant":"a"},"concurrency":[{"key_from":"queue + payload.tenant","limit":1}]}`).job().ID
+	path := "/v1/jobs/" + id.String()
+	b.send(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).problem(400, "key_changed")
+	b.send(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).want(200)
+
+	var o Operation
+	b.post("/v1/operations", `{"action":"set","filter":{},"set":{"queue":"other"}}`).want(202).into(&o)
+	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").want(200).into(&o)
+	if o.Done != 0 || o.Failed != 1 {
+		t.Errorf("bulk edit: %+v", o)
+	}
+
+	dead := b.die(func(s *job.Spec) { s.KeyExpressions = []string{"queue"} })
+	b.post("/v1/dead-letters/redrive", `{"ids":[`+dead.String()+`],"queue":"other"}`).problem(400, "key_changed")
+}

@@ -245,8 +245,8 @@ func (a *API) redrive(w *response, r *http.Request, q *query) error {
 	if many, err := a.changeMany(w, r, s, job.BulkRedrive); many || err != nil {
 		return err
 	}
-	if len(s.payload) > 0 {
-		s.edit = a.admitter.Edit(&job.Change{Payload: s.payload, Queue: s.queue})
+	if c := (&job.Change{Payload: s.payload, Queue: s.queue}); c.MayChangeKeys() {
+		s.edit = a.admitter.Edit(c)
 	}
 	return a.changeDead(w, r, s, func(ids []job.ID) command.Command {
 		return &command.Redrive{Jobs: ids, Payload: s.payload, Queue: s.queue}
@@ -376,7 +376,7 @@ func (a *API) carryOut(ctx context.Context, w *response, c *deadChange) error {
 		each = a.eachDeadID
 	}
 	if c.s.edit != nil {
-		// Admit the payload for the whole selection first, so that a rejection changes nothing.
+		// Admit the edit for the whole selection first, so that a rejection changes nothing.
 		if err := each(ctx, c.s, c.after, func([]job.ID) error { return nil }); err != nil {
 			return err
 		}

@@ -28,7 +28,8 @@ func (a *API) changeRoutes() []route {
 			summary: "Change a job that waits",
 			doc: "What is named is changed, at once: priority, queue, time, payload. A job that an agent has, or that has ended, is refused (409, wrong_state); " +
 				"a dead letter gets another payload or queue when it is redriven. A job that was put into another queue keeps its age. " +
-				"A new payload must match the schema of the job's type (400, invalid_payload).",
+				"A new payload must match the schema of the job's type (400, invalid_payload). " +
+				"An edit must not change a value by which the job is unique, or a key that was computed from an expression (400, key_changed).",
 			params: []param{jobMatchParam(), requestParam()},
 			body:   typeOf[JobPatch](), bodyTypes: []string{typeMergePatch, typeJSON},
 			answers:  []answer{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}},

@@ -91,6 +91,9 @@ type Spec struct {
 	Concurrency []Concurrency `json:"concurrency,omitempty" msg:"cc,omitempty"`
 	Rate        []Rate        `json:"rate,omitempty" msg:"rl,omitempty"`
 	FairnessKey string        `json:"fairness_key,omitempty" msg:"fk,omitempty"`
+	// KeyExpressions are the expressions that produced any of those keys. They are stored so that
+	// admission can reject an edit that would change a key.
+	KeyExpressions []string `json:"-" msg:"kx,omitempty"`
 	// Requires selects the agents that may have the job (package selector); "" is all.
 	Requires string `json:"requires,omitempty" msg:"rq,omitempty"`
 	// Placement says which of them gets it, see PlacementOf; "" is the least loaded.

@@ -2113,8 +2113,8 @@ func (z *Retry) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(27)
-	var zb0001Mask uint32 /* 27 bits */
+	zb0001Len := uint32(28)
+	var zb0001Mask uint32 /* 28 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -2180,33 +2180,37 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Requires == "" {
+	if len(z.KeyExpressions) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Placement == "" {
+	if z.Requires == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Unique == nil {
+	if z.Placement == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Debounce == nil {
+	if z.Unique == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Collect == nil {
+	if z.Debounce == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.DependsOn == nil {
+	if z.Collect == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Batch == 0 {
+	if z.DependsOn == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
+	}
+	if z.Batch == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2331,16 +2335,24 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.FairnessKey)
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "kx"
+			o = append(o, 0xa2, 0x6b, 0x78)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.KeyExpressions)))
+			for za0004 := range z.KeyExpressions {
+				o = msgp.AppendString(o, z.KeyExpressions[za0004])
+			}
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "rq"
 			o = append(o, 0xa2, 0x72, 0x71)
 			o = msgp.AppendString(o, z.Requires)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "pc"
 			o = append(o, 0xa2, 0x70, 0x63)
 			o = msgp.AppendString(o, z.Placement)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "uq"
 			o = append(o, 0xa2, 0x75, 0x71)
 			if z.Unique == nil {
@@ -2353,7 +2365,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "db"
 			o = append(o, 0xa2, 0x64, 0x62)
 			if z.Debounce == nil {
@@ -2366,7 +2378,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Collect == nil {
@@ -2379,7 +2391,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "do"
 			o = append(o, 0xa2, 0x64, 0x6f)
 			if z.DependsOn == nil {
@@ -2392,7 +2404,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "ba"
 			o = append(o, 0xa2, 0x62, 0x61)
 			o = msgp.AppendInt64(o, int64(z.Batch))
@@ -2602,6 +2614,25 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "FairnessKey")
 				return
 			}
+		case "kx":
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "KeyExpressions")
+				return
+			}
+			if cap(z.KeyExpressions) >= int(zb0011) {
+				z.KeyExpressions = (z.KeyExpressions)[:zb0011]
+			} else {
+				z.KeyExpressions = make([]string, zb0011)
+			}
+			for za0004 := range z.KeyExpressions {
+				z.KeyExpressions[za0004], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "KeyExpressions", za0004)
+					return
+				}
+			}
 		case "rq":
 			z.Requires, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2684,13 +2715,13 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ba":
 			{
-				var zb0011 int64
-				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Batch")
 					return
 				}
-				z.Batch = ID(zb0011)
+				z.Batch = ID(zb0012)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -2718,7 +2749,11 @@ func (z *Spec) Msgsize() (s int) {
 	for za0003 := range z.Rate {
 		s += z.Rate[za0003].Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.StringPrefixSize + len(z.Requires) + 3 + msgp.StringPrefixSize + len(z.Placement) + 3
+	s += 3 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.ArrayHeaderSize
+	for za0004 := range z.KeyExpressions {
+		s += msgp.StringPrefixSize + len(z.KeyExpressions[za0004])
+	}
+	s += 3 + msgp.StringPrefixSize + len(z.Requires) + 3 + msgp.StringPrefixSize + len(z.Placement) + 3
 	if z.Unique == nil {
 		s += msgp.NilSize
 	} else {

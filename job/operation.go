@@ -101,6 +101,10 @@ func (c *Change) IsZero() bool {
 // SetsPayload reports whether the change replaces the job's payload.
 func (c *Change) SetsPayload() bool { return len(c.Payload)+len(c.PayloadBytes) > 0 }
 
+// MayChangeKeys reports whether the change sets a field from which a job's uniqueness digest or
+// limit keys can be computed.
+func (c *Change) MayChangeKeys() bool { return c.SetsPayload() || c.Queue != "" || c.Priority != nil }
+
 // Check returns everything that is wrong with a change.
 func (c *Change) Check() []FieldError {
 	// What may be is what a submission may have.

@@ -10,16 +10,26 @@ func (t *Template) Job(now Time, defaults *Defaults) Spec {
 	if slices.ContainsFunc(s.Concurrency, func(c Concurrency) bool { return c.KeyFrom != "" }) {
 		s.Concurrency = slices.Clone(s.Concurrency)
 		for i := range s.Concurrency {
-			s.Concurrency[i].KeyFrom = ""
+			s.moveKeyExpression(&s.Concurrency[i].KeyFrom)
 		}
 	}
 	if slices.ContainsFunc(s.Rate, func(r Rate) bool { return r.KeyFrom != "" }) {
 		s.Rate = slices.Clone(s.Rate)
 		for i := range s.Rate {
-			s.Rate[i].KeyFrom = ""
+			s.moveKeyExpression(&s.Rate[i].KeyFrom)
 		}
 	}
+	if t.FairnessKeyFrom != "" && s.FairnessKey == t.FairnessKey {
+		s.KeyExpressions = append(s.KeyExpressions, t.FairnessKeyFrom)
+	}
 	return s
+}
+
+// moveKeyExpression moves an expression, unless it is empty, to s.KeyExpressions.
+func (s *Spec) moveKeyExpression(text *string) {
+	if *text != "" {
+		s.KeyExpressions, *text = append(s.KeyExpressions, *text), ""
+	}
 }
 
 // Count sets the moments of a job that are given as durations from now; zero ones say nothing.

@@ -17,7 +17,7 @@ func TestTemplate_has_the_limits_of_its_type(t *testing.T) {
 		Type: "x", FairnessKey: "B", Concurrency: []Concurrency{{KeyFrom: "a", Key: "A", Limit: 1}},
 	}}
 	want := Spec{
-		Type: "x", FairnessKey: "B",
+		Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "a", "b"},
 		Concurrency: []Concurrency{{Key: "A", Limit: 3}, {Key: "plain", Limit: 4}}, Rate: []Rate{{Key: "A", N: 1, Per: Second}},
 	}
 	if got := x.Job(0, d); !reflect.DeepEqual(got, want) {
@@ -28,7 +28,7 @@ func TestTemplate_has_the_limits_of_its_type(t *testing.T) {
 	}
 	// What it says itself stays.
 	x.Unsaid = 0
-	want = Spec{Type: "x", FairnessKey: "B", Concurrency: []Concurrency{{Key: "A", Limit: 1}}}
+	want = Spec{Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "b"}, Concurrency: []Concurrency{{Key: "A", Limit: 1}}}
 	if got := x.Job(0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}

@@ -174,12 +174,12 @@ func (w *work) change(ctx context.Context, o *job.Operation, again []fsm.Selecte
 }
 
 // admit adds the selected jobs to a step: to Jobs if the operation's change is admitted for them,
-// and to Rejected otherwise. Only a new payload depends on the job; the other fields were validated
-// when the operation started.
+// and to Rejected otherwise. A new time does not depend on the job; it was validated when the
+// operation started.
 func (w *work) admit(ctx context.Context, o *job.Operation, selected []fsm.Selected, c *command.StepOperation) error {
 	edit := w.s.admitter.Edit(&o.Set)
 	for _, x := range selected {
-		if o.Set.SetsPayload() {
+		if o.Set.MayChangeKeys() {
 			j, err := w.s.machine.Job(ctx, x.ID)
 			switch {
 			case errors.Is(err, job.ErrJobNotFound): // apply counts it as skipped
