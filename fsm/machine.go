@@ -35,6 +35,7 @@ type Machine struct {
 	applied   atomic.Uint64            // index of position, for those who need no more
 	position  atomic.Pointer[position] // changed under applyMu
 	trimmed   atomic.Uint64
+	loads     atomic.Uint64 // see Loads
 	schema    atomic.Int64
 	clusterID atomic.Pointer[string]
 	advanced  signal      // applied has moved
@@ -185,6 +186,7 @@ func (m *Machine) open(ctx context.Context) error {
 	id := s.clusterID // apply writes to the state
 	m.clusterID.Store(&id)
 	m.feedSize.Store(feedBytes)
+	m.loads.Add(1)
 	m.ring.reset(s.index)
 	m.flushDone.broadcast()
 	return nil
@@ -236,6 +238,10 @@ func (m *Machine) Applied() (index, term uint64) {
 	p := m.position.Load()
 	return p.index, p.term
 }
+
+// Loads returns how many times the whole state was loaded. It increases with every restore, snapshot
+// installation and reset, so a cache of query results must be dropped when it changes.
+func (m *Machine) Loads() uint64 { return m.loads.Load() }
 
 // moveTo says which entry was applied. The caller holds applyMu.
 func (m *Machine) moveTo(index, term uint64) {

@@ -19,10 +19,12 @@ const (
 	approvalScanRest = 10 * time.Millisecond
 )
 
-// approvalCache has the latest scan of each namespace until it expires. Safe for concurrent use.
+// approvalCache has the latest scan of each namespace until it expires or the state is replaced.
+// Safe for concurrent use.
 type approvalCache struct {
 	mu    sync.Mutex
 	scans map[string]approvalScan
+	loads uint64 // fsm.Machine.Loads before the scans
 }
 
 type approvalScan struct {
@@ -35,6 +37,9 @@ func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]Attenti
 	c := &a.approvals
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if loads := a.machine.Loads(); loads != c.loads {
+		c.scans, c.loads = nil, loads
+	}
 	now := time.Now()
 	maps.DeleteFunc(c.scans, func(_ string, s approvalScan) bool { return !now.Before(s.expires) })
 	if s, ok := c.scans[namespace]; ok {

@@ -1,0 +1,36 @@
+package httpapi
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/job"
+)
+
+func TestRestoreDropsCachedApprovals(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.submit()
+	ctx, m := t.Context(), b.API.machine
+	wantApprovals := func(when string, want int) {
+		t.Helper()
+		if found, err := b.pendingApprovals(ctx, job.DefaultNamespace); err != nil || len(found) != want {
+			t.Fatalf("%s: got %v, %v; want %d entries", when, found, err, want)
+		}
+	}
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	if _, err := m.Backup(ctx, backup, time.Now(), "test"); err != nil {
+		t.Fatal(err)
+	}
+	wantApprovals("without runs", 0)
+	b.approvals.scans[job.DefaultNamespace] = approvalScan{found: []Attention{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
+	wantApprovals("while cached", 1)
+
+	index, term := m.Applied()
+	if _, err := m.Install(ctx, backup, fsm.Marker{Index: index + 1, Term: term}); err != nil {
+		t.Fatal(err)
+	}
+	wantApprovals("after the restore", 0)
+}
