@@ -3,6 +3,7 @@ package fsm
 import (
 	"context"
 	"errors"
+	"math"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -80,7 +81,7 @@ func TestReaders(t *testing.T) {
 		b.m.Agents()
 		b.m.Synced()
 		b.m.Marker()
-		b.m.FeedToTrim()
+		b.m.FeedToTrim(math.MaxUint64)
 		return b.m.WaitApplied(ctx, index)
 	})
 	feed := b.m.Subscribe(job.EventID{})

@@ -86,16 +86,16 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 }
 
 // triggerBacklogFactor is how many times its configured size the feed may reach while it keeps
-// events that triggers have not processed.
+// events that triggers or wait steps have not processed.
 const triggerBacklogFactor = 4
 
 // FeedToTrim tells the leader that the stored feed is over its bound, and up to
-// which entry it should be dropped (TrimFeed). Events that triggers have not processed are
-// kept, within triggerBacklogFactor.
-func (m *Machine) FeedToTrim() (through uint64, ok bool) {
+// which entry it should be dropped (TrimFeed). Events that triggers have not processed, and
+// those after the log index waitsSeen, are kept within triggerBacklogFactor.
+func (m *Machine) FeedToTrim(waitsSeen uint64) (through uint64, ok bool) {
 	limit := m.Settings().Settings().FeedSize
 	through = m.feedCut(limit)
-	if seen := m.TriggersSeen(); seen < through {
+	if seen := min(m.TriggersSeen(), waitsSeen); seen < through {
 		through = max(seen, m.feedCut(triggerBacklogFactor*limit))
 	}
 	return through, through > m.trimmed.Load()

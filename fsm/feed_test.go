@@ -179,13 +179,13 @@ func TestFeed(t *testing.T) {
 	t.Run("the leader is asked to trim when it is over its size", func(t *testing.T) {
 		b := setup(t, Config{})
 		b.configure("event_feed_size", 2000)
-		if _, ok := b.m.FeedToTrim(); ok {
+		if _, ok := b.m.FeedToTrim(math.MaxUint64); ok {
 			t.Error("an empty feed is to be trimmed")
 		}
 		fill(b, 200)
 		b.flush()
 		size := b.m.Stats().FeedBytes
-		through, ok := b.m.FeedToTrim()
+		through, ok := b.m.FeedToTrim(math.MaxUint64)
 		if !ok || through == 0 || through >= b.index {
 			t.Fatalf("through %d, %v; the feed has %d bytes", through, ok, size)
 		}
@@ -198,7 +198,7 @@ func TestFeed(t *testing.T) {
 		if err := b.m.store.lists.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
 			t.Errorf("the size is kept as %d, and is %d, %v", b.m.Stats().FeedBytes, sum, err)
 		}
-		if _, ok := b.m.FeedToTrim(); ok {
+		if _, ok := b.m.FeedToTrim(math.MaxUint64); ok {
 			t.Error("it is to be trimmed again")
 		}
 	})

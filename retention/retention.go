@@ -150,7 +150,7 @@ func (s *Service) forgetSticky(ctx context.Context) error {
 // trimLoop keeps the stored feed at its size.
 func (s *Service) trimLoop(ctx context.Context, _ uint64) error {
 	for leader.Sleep(ctx, trimEvery) {
-		through, ok := s.machine.FeedToTrim()
+		through, ok := s.machine.FeedToTrim(s.waitsSeen())
 		// What the scheduler has not heard of yet is kept: without it the term would end.
 		through = min(through, max(s.heard(), 1)-1)
 		if !ok || through == 0 {

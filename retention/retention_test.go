@@ -141,7 +141,7 @@ func TestAnAgentGoneForMoreThanADayIsForgotten(t *testing.T) {
 // large is a state machine whose feed is always too large.
 type large struct{ *fsm.Machine }
 
-func (large) FeedToTrim() (uint64, bool) { return 1000, true }
+func (large) FeedToTrim(uint64) (uint64, bool) { return 1000, true }
 
 func TestTheFeedIsNeverCutBeforeTheLeaderHasHeardOfIt(t *testing.T) {
 	logtest.Play(t, func(t *testing.T, l *logtest.Log) {

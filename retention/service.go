@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
@@ -25,7 +26,7 @@ type Machine interface {
 	Types() []*job.Type
 	Queues() []fsm.QueueInfo
 	Namespaces() []fsm.Namespace
-	FeedToTrim() (through uint64, ok bool)
+	FeedToTrim(waitsSeen uint64) (through uint64, ok bool)
 	HasStickyBefore(at job.Time) bool
 }
 
@@ -37,6 +38,9 @@ type Config struct {
 	// Heard is the log index up to which the leader has followed the feed: what comes
 	// after it is not trimmed.
 	Heard func() uint64
+	// WaitsSeen returns the log index up to which workflow steps that wait for events have processed
+	// the feed. Nil means that no step waits.
+	WaitsSeen func() uint64
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -45,18 +49,22 @@ type Config struct {
 
 // Service forgets what has been kept for long enough.
 type Service struct {
-	machine Machine
-	propose leader.Propose
-	heard   func() uint64
-	log     *slog.Logger
-	deleted prometheus.Counter
+	machine   Machine
+	propose   leader.Propose
+	heard     func() uint64
+	waitsSeen func() uint64
+	log       *slog.Logger
+	deleted   prometheus.Counter
 }
 
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	if cfg.WaitsSeen == nil {
+		cfg.WaitsSeen = func() uint64 { return math.MaxUint64 }
+	}
 	return &Service{
-		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), heard: cfg.Heard, log: log,
+		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), heard: cfg.Heard, waitsSeen: cfg.WaitsSeen, log: log,
 		deleted: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_scheduler_deleted_jobs_total", Help: "Ended jobs removed at the end of their retention.",
 		}),

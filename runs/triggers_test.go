@@ -2,6 +2,7 @@ package runs
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -121,9 +122,9 @@ func (b *bundle) growFeed(size int64) {
 }
 
 // trimFeed trims the feed as the retention service does, and returns the feed's size.
-func (b *bundle) trimFeed() int64 {
+func (b *bundle) trimFeed(waitsSeen uint64) int64 {
 	b.t.Helper()
-	if through, ok := b.Machine.FeedToTrim(); ok {
+	if through, ok := b.Machine.FeedToTrim(waitsSeen); ok {
 		b.Record(&command.TrimFeed{Through: through})
 	}
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
@@ -148,13 +149,13 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 				if restore {
 					b.Restore(b.Backup())
 				}
-				b.trimFeed()
+				b.trimFeed(math.MaxUint64)
 				b.lead()
 				b.wantDone("[one ]")
 
 				b.growFeed(1)
 				time.Sleep(2 * seenEvery)
-				if size := b.trimFeed(); size > limit {
+				if size := b.trimFeed(math.MaxUint64); size > limit {
 					b.t.Errorf("the feed still has %d bytes after the trigger caught up", size)
 				}
 			})
@@ -166,7 +167,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 			b.Restore(b.Backup()) // empties the in-memory feed
 			b.growFeed(1)
 			b.growFeed(1) // the newest entry is never trimmed
-			if size := b.trimFeed(); size > 4*limit {
+			if size := b.trimFeed(math.MaxUint64); size > 4*limit {
 				b.t.Errorf("the feed has %d bytes", size)
 			}
 			b.lead()
@@ -175,6 +176,34 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 				b.t.Errorf("trigger error = %q", fault)
 			}
 		})
+	})
+}
+
+func TestFeedIsKeptForWaitSteps(t *testing.T) {
+	const limit = 1 << 20
+	source := "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}, {wait: {event: {type: queue.resumed}}}]}"
+	playOnce(t, source, false, func(b *bundle) {
+		b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		b.start("{}")
+		synctest.Wait()
+		b.stop()
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.growFeed(limit + 1)
+		b.Restore(b.Backup()) // empties the in-memory feed
+		b.trimFeed(b.service.WaitsSeen())
+		b.lead()
+		b.wantDone("[one ]")
+
+		// A step that has processed the feed does not hold it back, however long it waits.
+		last, _ := b.Machine.Applied()
+		b.growFeed(limit + 1)
+		if seen := b.service.WaitsSeen(); seen > last {
+			b.t.Errorf("the position is %d before it was updated, want at most %d", seen, last)
+		}
+		time.Sleep(2 * seenEvery)
+		if size := b.trimFeed(b.service.WaitsSeen()); size > limit {
+			b.t.Errorf("the feed still has %d bytes after the step caught up", size)
+		}
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -26,6 +27,8 @@ type watch struct {
 	listeners map[heard]map[*wait]struct{}
 	// from is where the feed has to be read again; zero when it hasn't.
 	from job.EventID
+	// at is the position up to which listeners have received their events.
+	at   job.EventID
 	kick context.CancelFunc // ends what waits for the next event
 }
 
@@ -114,16 +117,42 @@ func (w *watch) forget(x *wait) {
 func (w *watch) listening(ctx context.Context, at job.EventID) (context.Context, []job.EventType, job.EventID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	ctx, w.kick = context.WithCancel(ctx)
+	w.kick() // releases the previous context
+	if len(w.listeners) == 0 {
+		ctx, w.kick = context.WithCancel(ctx)
+	} else {
+		// The position must also advance while no event matches: it holds back trimming.
+		ctx, w.kick = context.WithTimeout(ctx, seenEvery)
+	}
 	if w.from != (job.EventID{}) && w.from.Less(at) {
 		at = w.from
 	}
-	w.from = job.EventID{}
+	w.from, w.at = job.EventID{}, at
 	types := make(map[job.EventType]struct{}, len(w.listeners))
 	for to := range w.listeners {
 		types[to.event] = struct{}{}
 	}
 	return ctx, slices.Collect(maps.Keys(types)), at
+}
+
+// WaitsSeen returns the log index up to which steps that wait for events have processed the feed,
+// or math.MaxUint64 if no step waits. It returns 0 until the leader has loaded the waiting steps.
+func (s *Service) WaitsSeen() uint64 {
+	t := s.term.Load()
+	if t == nil {
+		return 0
+	}
+	w := t.watch
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.listeners) == 0 {
+		return math.MaxUint64
+	}
+	seen := max(w.at.Index, 1) - 1 // the position may be inside an entry
+	if w.from != (job.EventID{}) {
+		seen = min(seen, w.from.Index)
+	}
+	return seen
 }
 
 // those returns who waits for such an event, and had begun to before it came.
@@ -159,6 +188,8 @@ func (t *term) listen(ctx context.Context, _ uint64) error {
 					}
 					t.log.WarnContext(ctx, "events that runs wait for are no longer kept; what came before is not seen", obs.Err(err))
 					at = t.Machine.FirstEvent()
+				} else {
+					at = feed.Cursor()
 				}
 				break
 			}

@@ -32,7 +32,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		}).Lead},
 		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.propose, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: retention.New(retention.Config{
-			Machine: s.machine, Propose: s.propose, Heard: s.sched.Heard, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Propose: s.propose, Heard: s.sched.Heard, WaitsSeen: workflows.WaitsSeen, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
