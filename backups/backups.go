@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/prometheus/client_golang/prometheus"
@@ -36,7 +37,7 @@ type Config struct {
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
 
-	free func(dir string) (int64, error) // replaces fsm.FreeRoom in tests
+	free func(dir string) (int64, error) // replaces disk.Free in tests
 }
 
 // Service makes backups on schedule and removes old ones.
@@ -59,7 +60,7 @@ func New(cfg Config) (*Service, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	if cfg.free == nil {
-		cfg.free = fsm.FreeRoom
+		cfg.free = disk.Free
 	}
 	b := &Service{
 		cfg: cfg,

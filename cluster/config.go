@@ -165,6 +165,8 @@ type Config struct {
 	Full func() bool
 	// DiskLevel returns the level of this node's disk space. Nil means always disk.OK.
 	DiskLevel func() disk.Level
+	// DiskReserve returns the bytes that this node reserves on its disk. Nil means none.
+	DiskReserve func() int64
 
 	// Log gets what the node has to tell; nil means nowhere.
 	Log *slog.Logger
@@ -177,7 +179,7 @@ type Config struct {
 
 	logFile func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
 
-	free  func(folder string) (int64, error) // for tests: in the place of fsm.FreeRoom
+	free  func(folder string) (int64, error) // for tests: in the place of disk.Free
 	fault func(step string) error            // for tests: called between two steps; an error ends the work there
 }
 
@@ -202,11 +204,14 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
+	if cfg.DiskReserve == nil {
+		cfg.DiskReserve = func() int64 { return 0 }
+	}
 	if cfg.OnHang == nil {
 		cfg.OnHang = func(error) {}
 	}
 	if cfg.free == nil {
-		cfg.free = fsm.FreeRoom
+		cfg.free = disk.Free
 	}
 	if cfg.fault == nil {
 		cfg.fault = func(string) error { return nil }

@@ -186,7 +186,7 @@ func (n *Node) report() membership.Report {
 		rep.Memory = &m
 	}
 	if free, err := n.cfg.free(n.cfg.Dir); err == nil {
-		rep.Free = max(free, 1)
+		rep.Free, rep.Reserve = max(free, 1), n.cfg.DiskReserve()
 	}
 	if rep.Disk = n.cfg.DiskLevel(); rep.Disk != disk.OK {
 		rep.Trouble = fmt.Sprintf("low on disk space (%d MiB free); delete finished jobs, shorten retention or add space", rep.Free>>20)

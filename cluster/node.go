@@ -88,7 +88,7 @@ func New(cfg Config) (*Node, error) {
 	})
 	n.snaps = snapshot.New(snapshot.Config{
 		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: watchedMachine{cfg.Machine, &n.life.stalls.applying}, Log: cfg.Log, Store: n.store, Grace: cfg.PinGrace,
-		Context: n.runCtx, Gate: n.awaitNeed, Registerer: cfg.Registerer,
+		Context: n.runCtx, Gate: n.awaitNeed, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
 	})
 	n.applier = snapshot.NewApplier(n.snaps, snapshot.ApplierConfig{Fail: n.life.fail, Damaged: func(err error) error {
 		if n.damaged() {

@@ -20,19 +20,27 @@ import (
 // can't take it after all, it gives up what it has restored: nobody else could lead, since
 // its log is the longest, and nothing that it proposes would be committed.
 
-// checkRoom refuses a backup of that size for which a living server has no room.
+// checkRoom rejects a backup of the given size if it would use the disk reserve of a live node.
+// Followers need the space to receive the backup, and the leader needs it for the trial copy.
 func (s *restorer) checkRoom(size int64) error {
-	need := fsm.RoomFor(size)
 	var full []string
+	check := func(id string, free, reserve int64) {
+		if need := fsm.RoomFor(size, reserve); free < need {
+			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, need>>20))
+		}
+	}
+	if free, err := s.cfg.free(s.cfg.Dir); err == nil {
+		check(s.cfg.ID, free, s.cfg.DiskReserve())
+	}
 	for _, f := range s.node.members.Followers() {
-		if f.Alive && f.Report.Free > 0 && f.Report.Free < need {
-			full = append(full, fmt.Sprintf("%s (%d MiB free)", f.ID, f.Report.Free>>20))
+		if f.Alive && f.Report.Free > 0 {
+			check(f.ID, f.Report.Free, f.Report.Reserve)
 		}
 	}
 	if len(full) == 0 {
 		return nil
 	}
-	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored: it needs %d MiB on every node, and there is no room for it on %s", need>>20, strings.Join(full, ", ")).
+	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored, because the backup and the disk reserve do not fit on every node: %s", strings.Join(full, ", ")).
 		WithHint("free some space there, or take the node out with `orrery cluster remove`")
 }
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
@@ -28,7 +27,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 					if int(full.Load()) == i+1 {
 						return 20 << 20, nil
 					}
-					return fsm.FreeRoom(folder)
+					return disk.Free(folder)
 				}
 				cfg.DiskLevel = func() disk.Level {
 					if int(full.Load()) == i+1 {
@@ -102,5 +101,26 @@ func TestRestoreWithoutRoom(t *testing.T) {
 				}
 			}
 		})
+	})
+}
+
+func TestRestoreRespectsDiskReserveOfEveryNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var reserves [3]atomic.Int64
+		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
+			cfg.free = func(string) (int64, error) { return 64 << 20, nil }
+			cfg.DiskReserve = reserves[i].Load
+		})
+		path, _, _ := backedUp(t, c)
+		for i := range reserves {
+			reserves[i].Store(64 << 20)
+			time.Sleep(time.Second) // until the leader has the node's report
+			err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{})
+			if err == nil || !strings.Contains(err.Error(), string(dbNodeID(i))+" (64 MiB free)") {
+				t.Errorf("node %d has only its reserve free: %v", i, err)
+			}
+			reserves[i].Store(0)
+		}
 	})
 }

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -159,9 +161,9 @@ func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone 
 	if failed != nil {
 		return nil, errors.Join(err, failed)
 	}
-	if cfg.Log != nil {
-		cfg.Log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Err(err), obs.Path(quarantined))
-	}
+	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Err(err), obs.Path(quarantined))
+	fsm.PruneQuarantine(ctx, cfg.Dir, log)
 	return fsm.Open(ctx, cfg)
 }
 

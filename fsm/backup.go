@@ -13,10 +13,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
-
-	"golang.org/x/sys/unix"
 )
 
 // BackupInfo is what a backup says of itself.
@@ -118,34 +117,26 @@ func (m *Machine) checkRoom(path string) error {
 	if err != nil {
 		return err
 	}
-	return CheckRoom(path, info.Size())
+	return CheckRoom(path, info.Size(), m.cfg.DiskReserve())
 }
 
 // CheckRoom returns an error of code "disk_full" when the disk of path has no room
-// for a file of that size.
-func CheckRoom(path string, size int64) error {
-	free, err := FreeRoom(filepath.Dir(path))
+// for a file of that size in addition to the reserve.
+func CheckRoom(path string, size, reserve int64) error {
+	free, err := disk.Free(filepath.Dir(path))
 	if err != nil {
 		return job.Errorf(job.Invalid, "backup_folder", "the folder %s cannot be used (%v)", filepath.Dir(path), err)
 	}
-	if need := RoomFor(size); free < need {
+	if need := RoomFor(size, reserve); free < need {
 		return job.Errorf(job.Unavailable, "disk_full", "the disk that holds %s has %d MiB free, and %d MiB are needed; free some space, or choose another folder",
 			path, free>>20, need>>20)
 	}
 	return nil
 }
 
-// FreeRoom returns how many bytes the disk that holds a folder has free.
-func FreeRoom(folder string) (int64, error) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(folder, &s); err != nil {
-		return 0, err
-	}
-	return int64(s.Bavail) * int64(s.Bsize), nil //nolint:gosec // sizes of a disk
-}
-
-// RoomFor returns how many bytes must be free for a file of that size.
-func RoomFor(size int64) int64 { return size + backupRoom }
+// RoomFor returns the free bytes that a file of the given size needs in order to leave the disk
+// reserve unused. A small margin applies even if the reserve is zero.
+func RoomFor(size, reserve int64) int64 { return size + max(reserve, backupRoom) }
 
 func makeBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
 	return rewrite(ctx, path, sqlMakeBackup, int64(job.At(madeAt)), version)

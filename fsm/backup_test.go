@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -256,7 +257,7 @@ func TestBackupRefuses(t *testing.T) {
 	t.Run("no folder, no room", func(t *testing.T) {
 		_, err := b.m.Backup(t.Context(), filepath.Join(t.TempDir(), "none", "b"), time.Now(), "")
 		wantCode(t, err, "backup_folder")
-		wantCode(t, CheckRoom(good, 1<<60), "disk_full")
+		wantCode(t, CheckRoom(good, 1<<60, 0), "disk_full")
 	})
 }
 
@@ -461,5 +462,25 @@ func TestRestoreRemembersLeases(t *testing.T) {
 	b.configure("cancel_grace", 20_000)
 	if got := b.m.Settings().SilentFor; got != job.Minute {
 		t.Errorf("after a change of the settings agents may be silent for %s", got)
+	}
+}
+
+func TestCopiesRespectDiskReserve(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	free, err := disk.Free(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reserve := 2 * free
+	b := setup(t, Config{DiskReserve: func() int64 { return reserve }})
+	_, err = b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
+	wantCode(t, err, "disk_full")
+	if _, err := b.m.CopyTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
+		t.Errorf("snapshot with half of the reserve free: %v", err)
+	}
+	reserve = 8 * free
+	if _, err := b.m.CopyTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
+		t.Error("a snapshot may use the space of the Raft log")
 	}
 }

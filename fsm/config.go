@@ -41,6 +41,8 @@ type Config struct {
 	// OnDamage is told when a read meets a row that is damaged, each time; the reader
 	// gets the error. It must not wait or ask the machine. Nil does nothing.
 	OnDamage func(error)
+	// DiskReserve returns the bytes of disk space that backups must leave free. Nil means none.
+	DiskReserve func() int64
 
 	migrations   []migration // for tests; nil means those of this program
 	requestBytes int64       // for tests; how much room remembered requests may take
@@ -52,6 +54,9 @@ func (c *Config) normalize() {
 	}
 	if c.OnDamage == nil {
 		c.OnDamage = func(error) {}
+	}
+	if c.DiskReserve == nil {
+		c.DiskReserve = func() int64 { return 0 }
 	}
 	c.FlushEvery = cmp.Or(c.FlushEvery, 20*time.Millisecond)
 	c.DirtyRows = cmp.Or(c.DirtyRows, 1<<16)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,9 +52,7 @@ func Quarantine(dir string) (path string, err error) {
 	last := 0
 	for _, e := range entries {
 		name := e.Name()
-		if n, err := strconv.Atoi(strings.TrimPrefix(name, quarantinePrefix)); err == nil && strings.HasPrefix(name, quarantinePrefix) {
-			last = max(last, n)
-		}
+		last = max(last, quarantineNumber(name))
 		if name == currentFile || name == currentFile+".new" || genNumber(name) > 0 {
 			move = append(move, name)
 		}
@@ -78,8 +77,38 @@ func Quarantine(dir string) (path string, err error) {
 	return path, nil
 }
 
+// quarantineNumber returns N for "quarantine-N", and 0 for any other name.
+func quarantineNumber(name string) int {
+	text, ok := strings.CutPrefix(name, quarantinePrefix)
+	if n, err := strconv.Atoi(text); ok && err == nil && n > 0 {
+		return n
+	}
+	return 0
+}
+
+// PruneQuarantine deletes the quarantined databases in dir except the first and the latest, so that
+// repeated failures cannot fill the disk. It logs each deletion and each error.
+func PruneQuarantine(ctx context.Context, dir string, log *slog.Logger) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		log.WarnContext(ctx, "cannot list quarantined databases", obs.Err(err))
+		return
+	}
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return quarantineNumber(e.Name()) == 0 })
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return quarantineNumber(a.Name()) - quarantineNumber(b.Name()) })
+	for i := 1; i < len(entries)-1; i++ {
+		path := filepath.Join(dir, entries[i].Name())
+		if err := os.RemoveAll(path); err != nil {
+			log.WarnContext(ctx, "cannot delete a quarantined database", obs.Path(path), obs.Err(err))
+			continue
+		}
+		log.WarnContext(ctx, "deleted a quarantined database; only the first and the latest are kept", obs.Path(path))
+	}
+}
+
 // Reset quarantines the database, returns where it is now, and goes on with an empty
-// one. Nobody calls Apply meanwhile; readers wait.
+// one. Nobody calls Apply meanwhile; readers wait. A database that was already empty is deleted
+// instead, and the path is "".
 func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
@@ -105,6 +134,15 @@ func (m *Machine) restart(ctx context.Context) (quarantined string, err error) {
 	if quarantined, err = Quarantine(m.cfg.Dir); err != nil {
 		return "", err
 	}
+	// A node resets the empty database that replaced a damaged one. That must not displace the
+	// damaged one as the latest.
+	if m.applied.Load() == 0 && m.ClusterID() == "" {
+		if err := os.RemoveAll(quarantined); err != nil {
+			return "", err
+		}
+		quarantined = ""
+	}
+	PruneQuarantine(ctx, m.cfg.Dir, m.log)
 	if m.dir, err = openGenerations(m.cfg.Dir); err != nil {
 		return "", err
 	}

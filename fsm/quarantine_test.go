@@ -3,6 +3,7 @@ package fsm
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,5 +120,26 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	b.do(&command.SetQueue{Queue: "q"})
 	if got := b.m.LastTime(); got != b.now || got <= first {
 		t.Errorf("the time is %v", got)
+	}
+}
+
+func TestOnlyFirstAndLatestQuarantineAreKept(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	b := setup(t, Config{Dir: dir})
+	for _, name := range []string{"quarantine-2", "quarantine-9"} {
+		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.do(submission(nil))
+	for range 2 { // the second time, the database is empty
+		if _, err := b.m.Reset(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		got, _ := filepath.Glob(filepath.Join(dir, "quarantine-*"))
+		if want := []string{filepath.Join(dir, "quarantine-10"), filepath.Join(dir, "quarantine-2")}; !slices.Equal(got, want) {
+			t.Errorf("kept %v, want %v", got, want)
+		}
 	}
 }

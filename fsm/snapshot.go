@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 
@@ -48,6 +50,8 @@ func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err erro
 	}
 	defer func() { err = errors.Join(err, done()) }()
 	if before, err := os.Stat(m.store.path); err != nil {
+		return 0, err
+	} else if err := disk.CheckSnapshot(filepath.Dir(path), before.Size(), m.cfg.DiskReserve()); err != nil {
 		return 0, err
 	} else if err := reserve(path, before.Size()); err != nil {
 		_ = os.Remove(path)

@@ -28,7 +28,7 @@ import (
 // Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
 // the caller must own the file.
 func Trial(ctx context.Context, path string, info BackupInfo) (anomalies job.AnomalyReport, err error) {
-	if err := CheckRoom(path, info.Size); err != nil {
+	if err := CheckRoom(path, info.Size, 0); err != nil {
 		return anomalies, err
 	}
 	folder := path + ".trial"

@@ -92,6 +92,8 @@ type Config struct {
 	// Scratch is a folder for bodies that are too large for memory, on the disk of the
 	// data folder; "" means the system's. What is found in it at a start can be removed.
 	Scratch string
+	// DiskReserve returns the bytes that backups and restores must leave free. Nil means none.
+	DiskReserve func() int64
 	// Tokens are those of which one must come with every request but those for health
 	// and documentation. With nil the node answers to loopback names only.
 	Tokens *token.Set
@@ -149,9 +151,10 @@ type API struct {
 
 // nodeStatus is what the server knows of this node beside Raft; see Config.
 type nodeStatus struct {
-	draining func() bool
-	waiting  func() string
-	expiry   func() time.Time
+	draining    func() bool
+	waiting     func() string
+	expiry      func() time.Time
+	diskReserve func() int64
 }
 
 // oneAtATime are locks on what takes the whole node.
@@ -170,7 +173,7 @@ func New(cfg Config) *API {
 		caller:     cfg.Caller,
 		admitter:   cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
 		cluster:    cfg.Cluster,
-		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, expiry: cfg.Expiry},
+		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, expiry: cfg.Expiry, diskReserve: cfg.DiskReserve},
 		scratch:    cfg.Scratch,
 		version:    cfg.Version,
 		memory:     cfg.Room,
@@ -189,6 +192,9 @@ func New(cfg Config) *API {
 	}
 	if a.draining == nil {
 		a.draining = func() bool { return false }
+	}
+	if a.diskReserve == nil {
+		a.diskReserve = func() int64 { return 0 }
 	}
 	if a.gatherer == nil {
 		a.gatherer = prometheus.NewRegistry()

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -18,21 +19,17 @@ import (
 
 	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/until"
 	"github.com/orrery-io/orrery/job"
-	"golang.org/x/sys/unix"
 )
 
 const (
 	typeBinary = "application/octet-stream"
 	// maxRestore bounds the body of a restore, in bytes; the disk bounds it first.
 	maxRestore = 1 << 40
-	// keepFree is what a body leaves free on the disk of the data folder, because a
-	// node that can't write its log stops.
-	keepFree = 256 << 20
-	// roomEvery is after how many bytes the disk is looked at again.
-	roomEvery = 64 << 20
 	// pieceTime bounds how long a client may take for each piece of a file, and
 	// slowest, in bytes a second, for all of it: whoever is slower keeps the disk full
 	// for nothing.
@@ -259,11 +256,14 @@ func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, 
 	rc := http.NewResponseController(w.ResponseWriter)
 	piece := make([]byte, pieceSize)
 	begun := time.Now()
-	for looked := int64(0); ; {
+	for {
 		_ = rc.SetReadDeadline(pieceDeadline(begun, size))
 		n, err := r.Body.Read(piece)
 		size += int64(n)
 		if n > 0 {
+			if err := a.room(max(r.ContentLength-size, 0) + int64(n)); err != nil {
+				return size, err
+			}
 			if _, err := to.Write(piece[:n]); err != nil {
 				return size, fmt.Errorf("take a restore: %w", err)
 			}
@@ -278,27 +278,16 @@ func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, 
 		case size > maxRestore:
 			return size, errTooLarge("", "the body is longer than the limit of "+byteText(maxRestore))
 		}
-		if size-looked >= roomEvery {
-			looked = size
-			if err := a.room(max(r.ContentLength-size, 0)); err != nil {
-				return size, err
-			}
-		}
 	}
 }
 
-// room refuses what would fill the disk of the data folder.
+// room returns an error if writing more bytes to the scratch directory would use the disk reserve.
 func (a *API) room(more int64) error {
-	var st unix.Statfs_t
-	dir := a.scratch
-	if dir == "" {
-		dir = os.TempDir()
+	free, err := disk.Free(cmp.Or(a.scratch, os.TempDir()))
+	if err != nil {
+		return err
 	}
-	if err := unix.Statfs(dir, &st); err != nil {
-		return fmt.Errorf("look at the disk: %w", err)
-	}
-	free := int64(st.Bavail) * int64(st.Bsize) //nolint:gosec,unconvert // no disk has 2^63 bytes; the types differ between systems
-	if max(more, 0)+keepFree > free {
+	if free < fsm.RoomFor(max(more, 0), a.diskReserve()) {
 		return errNoRoom(more, free)
 	}
 	return nil
@@ -306,8 +295,8 @@ func (a *API) room(more int64) error {
 
 func errNoRoom(more, free int64) error {
 	return &fault{
-		public: job.Errorf(job.Unavailable, "disk_full", "the disk of this node has no room for a file of %s and what the node itself needs: %s are free", byteText(max(more, 0)), byteText(free)).
-			WithHint("make room, or send it to a node that has some"),
+		public: job.Errorf(job.Unavailable, "disk_full", "the disk of this node has no room for a file of %s in addition to its reserve: %s are free", byteText(max(more, 0)), byteText(free)).
+			WithHint("add disk space, lower --disk-reserve, or send the request to another node"),
 		status: http.StatusInsufficientStorage,
 	}
 }

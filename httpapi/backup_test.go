@@ -252,3 +252,26 @@ func TestByteText(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
+	t.Parallel()
+	b, c := withCluster(t)
+	b.diskReserve = func() int64 { return 1 << 60 }
+	b.post("/v1/cluster/backup", "").problem(507, "disk_full")
+
+	// The reserve is reached during an upload of unknown length.
+	var reserve int64
+	b.diskReserve = func() int64 {
+		defer func() { reserve = 1 << 60 }()
+		return reserve
+	}
+	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
+	r.Host, r.ContentLength = "localhost", -1
+	w := httptest.NewRecorder()
+	b.ServeHTTP(w, r)
+	(&reply{t, w.Code, w.Header(), w.Body.Bytes()}).problem(507, "disk_full")
+	if c.seen() != "" {
+		t.Errorf("the cluster received %s", c.seen())
+	}
+	leftOver(t, b.scratch)
+}

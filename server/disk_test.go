@@ -35,6 +35,10 @@ func TestDiskBudget(t *testing.T) {
 	v.data = filepath.Join(mount, "data")
 	v.spawn(clusterEnv+"=", keyEnv+"=")
 	mustBeReady(t, v)
+	requested := filepath.Join(t.TempDir(), "backup.db")
+	if _, err := v.client.Backup(ctx, requested, nil); err != nil {
+		t.Errorf("backup on a small, empty disk: %v", err)
+	}
 	backup := filepath.Join(v.data, "backups", "orrery-20260101T000000Z.db")
 	if err := os.MkdirAll(filepath.Dir(backup), 0o700); err != nil {
 		t.Fatal(err)

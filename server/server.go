@@ -118,7 +118,7 @@ func (s *Server) openMachine(ctx context.Context) (err error) {
 	// What the heap has in use includes the headroom of the collector; this does not.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := fsmMemory(s.budget, fsm.Config{Dir: s.data.sub("db"), OnDamage: s.damaged, Log: s.log, Registerer: s.metrics})
+	conf := fsmMemory(s.budget, fsm.Config{Dir: s.data.sub("db"), OnDamage: s.damaged, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
 	conf.DirtyBytes = int(s.fitReserve(int64(conf.DirtyBytes)))
 	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.sub("raft"), s.data.id.Node, s.alone()); err != nil {
 		return err
@@ -158,6 +158,7 @@ func (s *Server) openNode(context.Context) (err error) {
 	}
 	s.services = s.leaderServices(workflows)
 	conf := clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))
+	conf.DiskReserve = s.disk.Reserve
 	conf.DiskLevel, conf.SnapshotThreshold = s.disk.Level, s.snapshotThreshold(conf.SnapshotThreshold)
 	if s.node, err = s.newNode(conf); err != nil {
 		return err
@@ -236,23 +237,24 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		expiry = func() time.Time { return s.certs.pair.Load().Leaf.NotAfter }
 	}
 	return httpapi.New(httpapi.Config{
-		Machine:    s.machine,
-		Node:       s.node,
-		Admitter:   s.admitter,
-		Cluster:    admin{s},
-		Scheduler:  s.relay,
-		Hub:        s.relay,
-		Caller:     s.relay,
-		Tokens:     s.tokens,
-		Secret:     s.webhookSecret,
-		Version:    s.cfg.Version,
-		Draining:   s.draining.Load,
-		Waiting:    waiting,
-		Expiry:     expiry,
-		Scratch:    s.data.sub(scratchName),
-		Room:       room,
-		Gatherer:   s.metrics,
-		Registerer: s.metrics,
-		Log:        s.log,
+		Machine:     s.machine,
+		Node:        s.node,
+		Admitter:    s.admitter,
+		Cluster:     admin{s},
+		Scheduler:   s.relay,
+		Hub:         s.relay,
+		Caller:      s.relay,
+		Tokens:      s.tokens,
+		Secret:      s.webhookSecret,
+		Version:     s.cfg.Version,
+		Draining:    s.draining.Load,
+		Waiting:     waiting,
+		Expiry:      expiry,
+		Scratch:     s.data.sub(scratchName),
+		DiskReserve: s.disk.Reserve,
+		Room:        room,
+		Gatherer:    s.metrics,
+		Registerer:  s.metrics,
+		Log:         s.log,
 	})
 }

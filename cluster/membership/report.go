@@ -48,6 +48,8 @@ type Report struct {
 	Stuck string `json:"stuck,omitempty"`
 	// Free is how much room its disk has, in bytes; zero when it doesn't say.
 	Free int64 `json:"free,omitempty"`
+	// Reserve is the size of the node's disk reserve in bytes. Free includes it.
+	Reserve int64 `json:"reserve,omitempty"`
 	// Disk is the level of the node's disk space.
 	Disk disk.Level `json:"disk,omitempty"`
 	// Memory is what it may have and uses.

@@ -51,7 +51,7 @@ func (s *Store) Spare(size int64) (*os.File, error) {
 	s.serial++
 	path := filepath.Join(s.dir, "backup-"+strconv.FormatUint(s.serial, 10)+".db")
 	s.mu.Unlock()
-	if err := fsm.CheckRoom(path, size); err != nil {
+	if err := fsm.CheckRoom(path, size, s.cfg.DiskReserve()); err != nil {
 		return nil, err
 	}
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)

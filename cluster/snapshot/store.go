@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -48,6 +49,8 @@ type Config struct {
 	Context func() context.Context
 	// Gate waits for a node that needs a copy of the database; nil doesn't wait.
 	Gate func(context.Context) error
+	// DiskReserve returns the bytes that this node reserves on its disk.
+	DiskReserve func() int64
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
 }
@@ -295,6 +298,10 @@ func (s *sink) ID() string { return s.meta.ID }
 
 // Write implements raft.SnapshotSink for a database that is received.
 func (s *sink) Write(b []byte) (int, error) {
+	// Raft does not pass the total size to the sink, so check every write.
+	if err := disk.CheckSnapshot(s.snaps.dir, int64(len(b)), s.snaps.cfg.DiskReserve()); err != nil {
+		return 0, err
+	}
 	if s.file == nil {
 		f, err := os.OpenFile(s.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {

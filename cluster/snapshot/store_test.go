@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 )
 
 // testSnapshots makes a snapshot store over a machine that has applied 10.
@@ -44,7 +45,7 @@ func testSnapshots(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	}
 	s = New(Config{
 		Dir: t.TempDir(), Machine: m, Store: store, Grace: time.Hour, Context: func() context.Context { return t.Context() },
-		Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Log: slog.New(slog.NewTextHandler(t.Output(), nil)), DiskReserve: func() int64 { return 0 },
 	})
 	if err := s.Prepare(); err != nil {
 		t.Fatal(err)
@@ -369,3 +370,31 @@ func TestSentMarkerIsKnown(t *testing.T) {
 
 // foreignSink is a sink of another store.
 type foreignSink struct{ raft.SnapshotSink }
+
+func TestReceivedFilesRespectDiskReserve(t *testing.T) {
+	t.Parallel()
+	s, _, _ := testSnapshots(t)
+	free, err := disk.Free(s.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reserve := 2 * free
+	s.cfg.DiskReserve = func() int64 { return reserve }
+	if _, err := s.Spare(1); err == nil {
+		t.Error("an uploaded backup may use the reserve")
+	}
+	sink, err := s.Create(1, 30, 1, raft.Configuration{}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := sink.Write([]byte("x")); err != nil {
+		t.Errorf("with half of the reserve free: %v", err)
+	}
+	reserve = 8 * free
+	if _, err := sink.Write([]byte("x")); err == nil {
+		t.Error("a snapshot may use the space of the Raft log")
+	}
+	if err := sink.Cancel(); err != nil {
+		t.Error(err)
+	}
+}

@@ -38,6 +38,27 @@ func Usage(dir string) (free, total int64, err error) {
 	return int64(s.Bavail) * int64(s.Bsize), int64(s.Blocks) * int64(s.Bsize), nil //nolint:gosec,unconvert // the types differ between systems
 }
 
+// Free returns the bytes available to this process on the file system that holds dir.
+func Free(dir string) (int64, error) {
+	free, _, err := Usage(dir)
+	return free, err
+}
+
+// CheckSnapshot returns an error if writing size bytes of a Raft snapshot to dir would leave less
+// than a quarter of the reserve. A follower cannot catch up without the snapshot, so it may use
+// the rest of the reserve, but the Raft log must still fit.
+func CheckSnapshot(dir string, size, reserve int64) error {
+	if reserve == 0 {
+		return nil
+	}
+	free, err := Free(dir)
+	if keep := reserve / 4; err == nil && free-size < keep {
+		return fmt.Errorf("not enough disk space for a copy of the database: %s has %d MiB free, and %d MiB must remain for the Raft log; add space",
+			dir, free>>20, keep>>20)
+	}
+	return err
+}
+
 // Config describes a budget. Dir is required.
 type Config struct {
 	// Dir is the data directory.

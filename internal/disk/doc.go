@@ -8,6 +8,9 @@
 //	below 1   × the reserve   [Low]: the cluster rejects new work
 //	below 0.5 × the reserve   [Critical]: the cluster also stops dispatching jobs
 //
+// Requested backups and restores are rejected if they would use any of the reserve. Raft snapshots
+// may use part of it: see [CheckSnapshot].
+//
 // Results, cancellation, deletion and retention work at every level, and each restriction ends
 // by itself when space is available again.
 package disk
