@@ -86,6 +86,39 @@ func runCommand(role string) error {
 // stampsOfCommands is the file to which all commands of a run write.
 func (e *env) stampsOfCommands() string { return filepath.Join(e.folder, "commands.jsonl") }
 
+// command returns a job whose command runs for the given number of steps.
+func (e *env) command(steps int) client.Submission {
+	return client.Submission{
+		Type: "exec", Retry: client.Retry{Backoff: job.Fixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
+		Payload: map[string]any{"argv": []string{os.Args[0]}, "env": map[string]any{
+			roleEnv: commandRole, commandEnv: e.stampsOfCommands(), commandSteps: steps,
+		}},
+	}
+}
+
+// startOverdueCommand submits a command that will outlast its timeout and returns the agent that
+// started it, or nil if none did within two seconds. Pausing a random agent rarely hits the short
+// window in which such a command runs.
+func (e *env) startOverdueCommand(ctx context.Context, r *rand.Rand) *worker {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	s, c := e.command(300), e.jobs.client(r)
+	s.Lease, s.Timeout, s.MaxAttempts = 8*time.Second, time.Second, 4
+	j, err := c.Submit(ctx, s)
+	for err == nil && j.State != job.Running && pauseFor(ctx, 50*time.Millisecond) {
+		j, err = c.Get(ctx, j.ID)
+	}
+	if err != nil || j.State != job.Running || !pauseFor(ctx, 200*time.Millisecond) { // time for the process to start
+		return nil
+	}
+	for _, w := range e.workers {
+		if w.setup.ID == j.Attempts[len(j.Attempts)-1].Agent {
+			return w
+		}
+	}
+	return nil
+}
+
 // submitCommands goes on until ctx ends.
 func (e *env) submitCommands(ctx context.Context) {
 	r := rand.New(rand.NewPCG(e.seed, 8000))
@@ -93,12 +126,7 @@ func (e *env) submitCommands(ctx context.Context) {
 	var again sync.WaitGroup
 	defer again.Wait()
 	for pauseFor(ctx, time.Second) {
-		s := client.Submission{
-			Type: "exec", Retry: client.Retry{Backoff: job.Fixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
-			Payload: map[string]any{"argv": []string{os.Args[0]}, "env": map[string]any{
-				roleEnv: commandRole, commandEnv: e.stampsOfCommands(), commandSteps: 50 + r.IntN(200),
-			}},
-		}
+		s := e.command(50 + r.IntN(200))
 		how := r.IntN(4)
 		if how < 2 {
 			s.Lease = 8 * time.Second // their agent may be silent for longer than they may take

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -324,6 +325,9 @@ func agentFaults() []fault {
 		{name: "agent-pause", hold: 5 * time.Second, lease: true, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
 			// For longer than its lease: its work is given away meanwhile.
 			w := pick(e, r)
+			if isInside() {
+				w = cmp.Or(e.startOverdueCommand(ctx, r), w)
+			}
 			w.pause()
 			defer w.resume()
 			pauseFor(ctx, hold)
