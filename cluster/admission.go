@@ -88,14 +88,16 @@ type limits struct {
 }
 
 func newAdmission(part shared) *admission {
-	return &admission{shared: part, paces: map[string]*pace{}}
+	a := &admission{shared: part, paces: map[string]*pace{}}
+	a.reset()
+	return a
 }
 
 // reset forgets everything: another node leads.
 func (a *admission) reset() {
 	a.closed.Store(false)
-	for own := range a.diskLevels {
-		a.diskLevels[own].Store(int32(disk.OK))
+	for own := range disk.Critical + 1 {
+		a.diskLevels[own].Store(int32(own)) // until the followers' levels are known
 	}
 	a.samples, a.why = nil, ""
 	clear(a.paces)

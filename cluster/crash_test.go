@@ -153,17 +153,25 @@ func TestKilledRestore(t *testing.T) {
 // TestLostDatabase spoils the database of one node of three in every way.
 func TestLostDatabase(t *testing.T) {
 	t.Parallel()
+	// The generation depends on whether the node has installed a snapshot.
+	file := func(t *testing.T, db string) string {
+		files, err := filepath.Glob(filepath.Join(db, "gen-*", "state.db"))
+		if err != nil || len(files) != 1 {
+			t.Fatalf("database files: %v, %v", files, err)
+		}
+		return files[0]
+	}
 	for i, tt := range []struct {
 		name  string
 		spoil func(t *testing.T, db string)
 	}{
 		{"removed", func(t *testing.T, db string) { check(t, os.RemoveAll(db)) }},
-		{"the file removed", func(t *testing.T, db string) { check(t, os.Remove(filepath.Join(db, "gen-1", "state.db"))) }},
+		{"the file removed", func(t *testing.T, db string) { check(t, os.Remove(file(t, db))) }},
 		{"overwritten", func(t *testing.T, db string) {
-			check(t, os.WriteFile(filepath.Join(db, "gen-1", "state.db"), make([]byte, 100_000), 0o600))
+			check(t, os.WriteFile(file(t, db), make([]byte, 100_000), 0o600))
 		}},
-		{"cut", func(t *testing.T, db string) { check(t, os.Truncate(filepath.Join(db, "gen-1", "state.db"), 9000)) }},
-		{"empty", func(t *testing.T, db string) { check(t, os.Truncate(filepath.Join(db, "gen-1", "state.db"), 0)) }},
+		{"cut", func(t *testing.T, db string) { check(t, os.Truncate(file(t, db), 9000)) }},
+		{"empty", func(t *testing.T, db string) { check(t, os.Truncate(file(t, db), 0)) }},
 		{"CURRENT removed", func(t *testing.T, db string) { check(t, os.Remove(filepath.Join(db, "CURRENT"))) }},
 		{"CURRENT overwritten", func(t *testing.T, db string) {
 			check(t, os.WriteFile(filepath.Join(db, "CURRENT"), []byte("x"), 0o600))

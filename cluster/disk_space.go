@@ -38,7 +38,7 @@ func attachedPayload(c command.Command) int {
 }
 
 // DiskLevel returns the disk level of the cluster as a whole while this node is the leader, and
-// disk.OK otherwise.
+// this node's own level otherwise.
 func (n *Node) DiskLevel() disk.Level {
 	return disk.Level(n.admission.diskLevels[n.cfg.DiskLevel()].Load())
 }

@@ -94,6 +94,8 @@ type Config struct {
 	Scratch string
 	// DiskReserve returns the bytes that backups and restores must leave free. Nil means none.
 	DiskReserve func() int64
+	// DiskLow reports whether disk space is low. Nil means never.
+	DiskLow func() bool
 	// Tokens are those of which one must come with every request but those for health
 	// and documentation. With nil the node answers to loopback names only.
 	Tokens *token.Set
@@ -155,6 +157,7 @@ type nodeStatus struct {
 	waiting     func() string
 	expiry      func() time.Time
 	diskReserve func() int64
+	diskLow     func() bool
 }
 
 // oneAtATime are locks on what takes the whole node.
@@ -173,7 +176,7 @@ func New(cfg Config) *API {
 		caller:     cfg.Caller,
 		admitter:   cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
 		cluster:    cfg.Cluster,
-		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, expiry: cfg.Expiry, diskReserve: cfg.DiskReserve},
+		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, expiry: cfg.Expiry, diskReserve: cfg.DiskReserve, diskLow: cfg.DiskLow},
 		scratch:    cfg.Scratch,
 		version:    cfg.Version,
 		memory:     cfg.Room,

@@ -312,6 +312,9 @@ func (a *API) changeDead(w *response, r *http.Request, s *selection, make func([
 		if errors.Is(err, errOvertaken) {
 			continue
 		}
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && c.answer.Changed > 0 {
+			return e.WithHint("%d jobs were already changed; repeat the request for the rest. %s", c.answer.Changed, e.Hint)
+		}
 		if err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ type BackfillAnswer struct {
 
 const (
 	// maxBackfillBytes bounds the jobs or runs that one backfill creates, with defaults applied.
-	maxBackfillBytes = 64 << 20
+	maxBackfillBytes = 16 << 20
 	// maxTicksCounted is how far the ticks of a range that is too long are counted.
 	maxTicksCounted = 100_000
 	// maxBackfillSearch bounds the time spent finding the ticks of one backfill.

@@ -121,7 +121,7 @@ func TestBackfill_limits(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.put("/v1/schedules/s", fmt.Sprintf(`{"expressions":"@every 1s from 2020-01-01T00:00:00Z","template":{"type":"echo","payload":%s}}`, payload)).want(200)
-	if p := b.post("/v1/schedules/s/backfill", body(65, `,"dry_run":true`)).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "at most 63 jobs of this schedule") {
+	if p := b.post("/v1/schedules/s/backfill", body(65, `,"dry_run":true`)).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "at most 15 jobs of this schedule") {
 		t.Errorf("%+v", p)
 	}
 }

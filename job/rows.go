@@ -35,6 +35,9 @@ func (j *Job) public() Job {
 		p.Collected = new(*p.Collected)
 		p.Collected.Bytes = 0
 	}
+	if p.KeyExpressions != nil {
+		p.OwnSpec().KeyExpressions = nil
+	}
 	if p.Unique != nil {
 		p.OwnSpec().Unique = new(*j.Unique)
 		p.Unique.Digest = ""

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/logtest"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
@@ -30,8 +31,8 @@ type bundle struct {
 	fails map[string]bool
 	// away means that the one agent is not connected.
 	away atomic.Bool
-	// diskLow is returned by Config.DiskLow.
-	diskLow atomic.Bool
+	// diskLevel holds a disk.Level.
+	diskLevel atomic.Int32
 	// ahead is the time.Duration by which the leader's clock is wrong.
 	ahead atomic.Int64
 }
@@ -70,12 +71,13 @@ func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
 }
 
 func (b *bundle) lead() {
-	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, DiskLow: b.diskLow.Load, Agents: func(string, string) []string {
+	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, Agents: func(string, string) []string {
 		if b.away.Load() {
 			return nil
 		}
 		return []string{"a"}
 	}})
+	s.DiskLevel = func() disk.Level { return disk.Level(b.diskLevel.Load()) }
 	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }
 	if b.prepared {
 		b.Prepare(s.Prepare)

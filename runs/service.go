@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
@@ -35,8 +36,8 @@ type Config struct {
 	Call func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
 	// Notify sends a request. Nil refuses all.
 	Notify func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
-	// DiskLow reports whether the cluster is low on disk space. Nil means never.
-	DiskLow func() bool
+	// DiskLevel returns the disk level of the cluster. Nil means always disk.OK.
+	DiskLevel func() disk.Level
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.

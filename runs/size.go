@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -92,11 +93,18 @@ func withInboxPrefix(r *job.Run) *job.Run {
 	return r
 }
 
-// waitsForDisk reports whether x must wait until the cluster has disk space again. One run can
-// otherwise write thousands of large jobs. Cancellations and aborts never wait.
+// waitsForDisk reports whether x must wait until the cluster has disk space again. Large
+// transitions wait at the low level and all others at the critical level, because one run can
+// write any amount of data. Transitions that only wind a run down never wait.
 func (t *term) waitsForDisk(x *turn) bool {
-	if t.DiskLow == nil || !t.DiskLow() || x.aborts || x.command.Msgsize() <= lowDiskBytes {
+	if t.DiskLevel == nil {
 		return false
 	}
-	return !slices.ContainsFunc(x.run.Inbox, func(m job.RunMessage) bool { return m.Word == job.RunCancel })
+	level, c := t.DiskLevel(), x.command
+	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes {
+		return false
+	}
+	cancels := slices.ContainsFunc(x.run.Inbox, func(m job.RunMessage) bool { return m.Word == job.RunCancel })
+	windsDown := x.run.State == job.RunStopping && len(c.Jobs)+len(c.Runs)+len(c.Change.Lists) == 0
+	return !x.aborts && !cancels && !windsDown
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/runs"
 	"github.com/orrery-io/orrery/workflow"
@@ -25,7 +26,7 @@ func (s *Server) runs() (*runs.Service, error) {
 		Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
 		Definitions: runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.StepTemplate}),
 		Admitter:    s.admitter,
-		DiskLow:     s.diskLow,
+		DiskLevel:   func() disk.Level { return s.node.DiskLevel() },
 		Agents:      func(namespace, selector string) []string { return s.api.NamedAgents(namespace, selector) },
 		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.api.CallForRun(ctx, namespace, c)

@@ -252,6 +252,7 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		Expiry:      expiry,
 		Scratch:     s.data.sub(scratchName),
 		DiskReserve: s.disk.Reserve,
+		DiskLow:     s.diskLow,
 		Room:        room,
 		Gatherer:    s.metrics,
 		Registerer:  s.metrics,

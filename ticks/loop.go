@@ -18,6 +18,9 @@ const (
 	// are proposed at once.
 	page     = 1000
 	maxItems = 2000
+	// maxPassBytes limits the jobs or runs that one schedule creates in one proposal, so that the
+	// memory and disk limits can take effect during a long catch-up.
+	maxPassBytes = 4 << 20
 	// sleepMost bounds how long a loop sleeps: the wall clock may be set.
 	sleepMost = time.Second
 	// pause is how long to wait after decisions were not recorded.
@@ -109,7 +112,11 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
 	}
 	d := deciding{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
 	var admitted *target // shared by all ticks of this pass
+	size := 0
 	for _, c := range d.decide() {
+		if size > maxPassBytes {
+			break // the schedule is still due, so the next pass continues
+		}
 		at := job.Time(0)
 		if cancel, ok := c.(*command.Cancel); ok {
 			if admitted != nil && admitted.problem != "" {
@@ -123,6 +130,9 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
 					admitted = t.admit(ctx, row, now)
 				}
 				admitted.addTo(tick)
+			}
+			if tick.Action.Fires() {
+				size += row.Template.Msgsize() + tick.Msgsize()
 			}
 			switch tick.Action {
 			case job.TickFired:

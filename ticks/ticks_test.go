@@ -526,3 +526,24 @@ func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeCatchUpIsSplit(t *testing.T) {
+	play(t, func(b *bundle) {
+		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+			s.CatchUp.Policy = job.CatchUpAll
+			s.Template.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
+		})
+		b.stop()
+		time.Sleep(125 * time.Second)
+		b.Refuse(func(items []command.Item) error {
+			if len(items)*job.MaxPayload > maxPassBytes+job.MaxPayload {
+				t.Errorf("%d ticks were proposed together", len(items))
+			}
+			return nil
+		})
+		b.lead()
+		if n := b.Machine.Stats().Jobs[job.Pending]; n != 12 {
+			t.Errorf("%d jobs were created, want 12", n)
+		}
+	})
+}

@@ -86,9 +86,11 @@ type Budget struct {
 	reserve atomic.Int64
 	free    atomic.Int64
 	level   atomic.Int32
+	checked Level // the result of the latest full check; used only by Run
 }
 
-// New returns a budget at level OK. Call Run to keep it up to date.
+// New returns a budget whose level reflects the free space of the file system, so that no work
+// starts before the first full check. Call Run to keep it up to date.
 func New(cfg Config) (*Budget, error) {
 	if cfg.usage == nil {
 		cfg.usage = Usage
@@ -97,9 +99,11 @@ func New(cfg Config) (*Budget, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	b := &Budget{cfg: cfg}
-	if _, err := b.measure(); err != nil {
+	free, err := b.measure()
+	if err != nil {
 		return nil, err
 	}
+	b.level.Store(int32(classify(free, free, b.Reserve(), OK)))
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
 			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
@@ -169,12 +173,12 @@ func (b *Budget) check(ctx context.Context) {
 		reusable, unflushed := b.cfg.Database(ctx)
 		available += reusable - 2*unflushed // once for the write-ahead log and once for the database
 	}
-	old := b.Level()
-	level := classify(free, available, reserve, old)
-	if level == old {
+	level := classify(free, available, reserve, b.checked)
+	b.level.Store(int32(level))
+	if level == b.checked {
 		return
 	}
-	b.level.Store(int32(level))
+	b.checked = level
 	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", reserve)}
 	switch level {
 	case OK:

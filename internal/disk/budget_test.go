@@ -62,7 +62,6 @@ func TestReserve(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.check(t.Context())
 		if b.Reserve() != tt.want || (b.Level() == OK) != (tt.want == 0) {
 			t.Errorf("%s: reserve %d and level %d on a full disk, want reserve %d", tt.name, b.Reserve(), b.Level(), tt.want)
 		}
