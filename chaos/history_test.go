@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -19,6 +20,9 @@ func since() int64 { return int64(time.Since(began)) }
 
 // findings are the violations of a run.
 type findings struct {
+	// abandoned is set when the cluster did not recover from a fault. Clients then stop retrying.
+	abandoned atomic.Bool
+
 	mu   sync.Mutex
 	list []string
 	by   map[int]int

@@ -218,8 +218,11 @@ func (e *env) load(ctx context.Context) (stop func()) {
 }
 
 // breakThings carries out the schedule. Its error means that going on is useless.
-func (e *env) breakThings(ctx context.Context, plan []planned) error {
-	defer func() { e.quiesce() }()
+func (e *env) breakThings(ctx context.Context, plan []planned) (err error) {
+	defer func() {
+		e.found.abandoned.Store(err != nil)
+		e.quiesce()
+	}()
 	if e.mode == "failover" {
 		return e.failover(ctx)
 	}

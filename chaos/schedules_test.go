@@ -121,6 +121,8 @@ func (l *scheduleLoad) certainly(ctx context.Context, r *rand.Rand, what string,
 		case known && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusTooManyRequests && e.Status != http.StatusConflict:
 			l.found.violated(8, "%s was refused: %v", what, err)
 			return false
+		case l.found.abandoned.Load():
+			return false
 		}
 		if !pauseFor(ctx, 100*time.Millisecond) {
 			l.found.violated(8, "%s was not done within %s: %v", what, opLimit, err)

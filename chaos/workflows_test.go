@@ -49,6 +49,9 @@ func (l *flowLoad) certainly(ctx context.Context, r *rand.Rand, what string, do 
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusConflict {
 			return
 		}
+		if l.found.abandoned.Load() {
+			return
+		}
 		if !pauseFor(ctx, 100*time.Millisecond) {
 			l.found.violated(20, "%s was not done within %s: %v", what, opLimit, err)
 			return
