@@ -19,6 +19,13 @@ import (
 // how many of them it has begun.
 const maxInbox = 1000
 
+// The output of a step is spilled (see job.SpillRef) if it is larger than maxInlineOutput bytes and
+// the inbox already has inlineMessages messages.
+const (
+	inlineMessages  = 8
+	maxInlineOutput = 1 << 10
+)
+
 // ErrNoRun says that there is no such run.
 func ErrNoRun(id job.ID) *job.Error {
 	return job.Errorf(job.NotFound, "run_not_found", "there is no run %d", id)
@@ -167,10 +174,25 @@ func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
 	}
 	next := new(*old)
 	m.At = a.now
+	if m.Word == job.RunStepEnded && len(m.Payload) > maxInlineOutput && len(old.Inbox) >= inlineMessages {
+		m = a.spill(old, *m)
+	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
 	a.runs.Put(id, next)
 	a.emitRun(job.RunTold, next, text)
 	return nil
+}
+
+// spill stores the payload of m in a row of its own and returns a message that refers to it.
+func (a *apply) spill(run *job.Run, m job.RunMessage) *job.RunMessage {
+	m.Spilled = 1
+	for i := len(run.Inbox) - 1; i >= 0 && m.Spilled == 1; i-- {
+		m.Spilled = run.Inbox[i].Spilled + 1
+	}
+	ref := job.SpillRef(run.ID, m.Spilled)
+	a.items.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
+	m.Payload = nil
+	return &m
 }
 
 // tellRun tells a run what somebody says.
@@ -200,6 +222,11 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 		return refuse(job.Errorf(job.Conflict, "run_advanced", "run %d has had another turn since", old.ID))
 	}
 	next := old.After(&c.Change)
+	for i := range len(old.Inbox) - len(next.Inbox) {
+		if n := old.Inbox[i].Spilled; n != 0 {
+			a.items.Remove(job.SpillRef(old.ID, n))
+		}
+	}
 	for i := range next.Steps {
 		if s := &next.Steps[i]; s.State == job.StepWaiting && s.Since == 0 {
 			s.Since = a.index

@@ -378,7 +378,14 @@ type RunMessage struct {
 	Error   *RunError `msg:"e,omitempty"`
 	// Inner are the steps in code of the job that has ended; nil for none.
 	Inner *Steps `msg:"in,omitempty"`
+	// Spilled is nonzero if Payload is stored in a row of its own: see [SpillRef].
+	Spilled int64 `msg:"sl,omitempty"`
 }
+
+// SpillRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
+// is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.
+// The row is deleted when the message is consumed.
+func SpillRef(run ID, spilled int64) StepRef { return StepRef{Run: run, Item: spilled} }
 
 // RunTurn is what was decided for a run after it had been looked at: its part of what changes.
 // What it begins and stops stands beside it.

@@ -48,9 +48,21 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 			end.Result = result
 			b.Record(end)
 		}
+		if size := b.run(id).Msgsize(); size > 10*len(result) {
+			b.t.Errorf("the run's row has %d bytes", size)
+		}
 		largest := b.trackLargest()
 		b.lead()
 		b.wantEnd(id, job.RunCompleted, "")
+		for item := range int64(30) {
+			row, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: b.run(id).Steps[0].ID, Item: item + 1})
+			if err != nil || len(row.Output) != len(result) {
+				b.t.Fatalf("item %d lost its output: %v", item+1, err)
+			}
+			if row, err := b.Machine.RunItem(b.t.Context(), job.SpillRef(id, item+1)); row != nil || err != nil {
+				b.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
+			}
+		}
 		if *largest > inboxBytes+job.MaxOutput {
 			b.t.Errorf("the largest transition had %d bytes", *largest)
 		}

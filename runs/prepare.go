@@ -39,20 +39,27 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 	}
 	var made []prepared
 	b := budget.Of(prepareSteps + prepareStepsPerItem*len(items))
+	size := 0
 	for i := range items {
 		var x *turn
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
-			if x, c.First = t.first(items[i].Namespace, &c.Spec, b), nil; x != nil {
+			if c.First = nil; size < preparedBytes {
+				x = t.first(items[i].Namespace, &c.Spec, b)
+			}
+			if x != nil {
 				c.First = x.command
 			}
 		case *command.Finish:
-			if x, c.Then = t.then(c, made, b), nil; x != nil {
+			if c.Then = nil; size < preparedBytes {
+				x = t.then(c, made, b)
+			}
+			if x != nil {
 				c.Then = x.command
 			}
 		}
 		if x != nil {
-			made = append(made, prepared{i, x})
+			made, size = append(made, prepared{i, x}), size+x.command.Msgsize()
 		}
 	}
 	return func(results []command.Result, err error) {
@@ -113,7 +120,7 @@ func (t *term) quickly(r *job.Run, b *budget.Budget) *turn {
 	}
 	ctx := context.Background()
 	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: t.wall(), quick: true, inline: b})
-	if err != nil || b.Err() != nil || x != nil && t.waitsForDisk(x) {
+	if err != nil || b.Err() != nil || x == nil || t.waitsForDisk(x) || len(x.command.StopJobs)+len(x.command.StopRuns) > stopsPerEntry {
 		return nil
 	}
 	return x

@@ -1,9 +1,12 @@
 package runs
 
 import (
+	"context"
+	"fmt"
 	"math"
 	"slices"
 
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
@@ -17,12 +20,22 @@ const (
 	// that it consumes. The rest is left to the next transition.
 	startBytes = 4 << 20
 	inboxBytes = 4 << 20
-	// preparedBytes limits a transition that Prepare adds to an entry that has already been sized.
+	// preparedBytes limits the transitions that Prepare adds to an entry that has already been sized.
 	preparedBytes = 1 << 20
 	// batchBytes is the size at which a shard proposes the transitions that it has computed.
 	batchBytes = 4 << 20
 	// lowDiskBytes is the largest transition that is proposed while disk space is low.
 	lowDiskBytes = 32 << 10
+	// A transition that stops a run stores no new data if it needs at most stopBytes, plus
+	// stopBytesPerRow for each step, item, job or run that it changes.
+	stopBytes       = 8 << 10
+	stopBytesPerRow = 1 << 10
+)
+
+// One log entry stops at most stopsPerEntry jobs and runs, or any number of up to stoppedBytes in total.
+const (
+	stopsPerEntry = 16
+	stoppedBytes  = 8 << 20
 )
 
 // messageOverhead estimates what consuming a message adds to a transition, apart from its payload.
@@ -75,36 +88,97 @@ type overBudget struct{ fit int }
 // Error implements error.
 func (*overBudget) Error() string { return "the transition exceeds its size budget" }
 
-// withInboxPrefix returns r with only the messages that fit into one transition. A run that waits
-// for admission keeps all of them, because the last one may admit it.
-func withInboxPrefix(r *job.Run) *job.Run {
-	if r.State == job.RunPending || r.State.Ended() {
-		return r
-	}
-	size := 0
-	for i := range r.Inbox {
-		if size > inboxBytes {
-			prefix := *r
-			prefix.Inbox = r.Inbox[:i]
-			return &prefix
+// withInboxPrefix returns r with only the messages that fit into one transition, and with their
+// spilled payloads loaded. A run that waits for admission keeps all of its messages, because the
+// last one may admit it.
+func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error) {
+	keepAll := r.State == job.RunPending || r.State.Ended()
+	prefix, size := *r, 0
+	prefix.Inbox = slices.Clone(r.Inbox)
+	for i := range prefix.Inbox {
+		if size > inboxBytes && !keepAll {
+			prefix.Inbox = prefix.Inbox[:i]
+			break
 		}
-		size += len(r.Inbox[i].Payload) + messageOverhead
+		m := &prefix.Inbox[i]
+		if m.Spilled != 0 {
+			row, err := t.Machine.RunItem(ctx, job.SpillRef(r.ID, m.Spilled))
+			if err != nil {
+				return nil, err
+			}
+			if row == nil { // an earlier leader's transition has consumed the message since r was read
+				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", m.Step)
+			}
+			m.Payload, m.Spilled = row.Output, 0
+		}
+		size += len(m.Payload) + messageOverhead
 	}
-	return r
+	return &prefix, nil
 }
 
 // waitsForDisk reports whether x must wait until the cluster has disk space again. Large
 // transitions wait at the low level and all others at the critical level, because one run can
-// write any amount of data. Transitions that only wind a run down never wait.
+// write any amount of data. Transitions that stop a run and store no new data never wait.
 func (t *term) waitsForDisk(x *turn) bool {
 	if t.DiskLevel == nil {
 		return false
 	}
 	level, c := t.DiskLevel(), x.command
-	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes {
+	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes || x.aborts {
 		return false
 	}
-	cancels := slices.ContainsFunc(x.run.Inbox, func(m job.RunMessage) bool { return m.Word == job.RunCancel })
-	windsDown := x.run.State == job.RunStopping && len(c.Jobs)+len(c.Runs)+len(c.Change.Lists) == 0
-	return !x.aborts && !cancels && !windsDown
+	stops := x.run.State == job.RunStopping || slices.ContainsFunc(x.run.Inbox, func(m job.RunMessage) bool { return m.Word == job.RunCancel })
+	rows := len(c.Change.Steps) + len(c.Change.Items) + len(c.StopJobs) + len(c.StopRuns)
+	return !stops || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopBytes+rows*stopBytesPerRow
+}
+
+// stopsTooMuch reports whether the jobs and runs that c stops are too large to be rewritten by one
+// log entry.
+func (t *term) stopsTooMuch(ctx context.Context, c *command.AdvanceRun) bool {
+	if len(c.StopJobs)+len(c.StopRuns) <= stopsPerEntry {
+		return false
+	}
+	size := 0
+	for i := 0; i < len(c.StopJobs) && size <= stoppedBytes; i++ {
+		if j, err := t.Machine.Job(ctx, c.StopJobs[i]); err == nil {
+			size += j.Msgsize()
+		}
+	}
+	for i := 0; i < len(c.StopRuns) && size <= stoppedBytes; i++ {
+		if r, err := t.Machine.WorkflowRun(ctx, c.StopRuns[i].Run); err == nil {
+			size += r.Msgsize()
+		}
+	}
+	return size > stoppedBytes
+}
+
+// stopInParts removes the cancellations and other messages from a transition that stops too much,
+// and proposes them ahead of it in small entries. If leadership changes before the transition is
+// committed, the next leader sees its cause followed by the cancellations. The result is false if
+// the outcome of a proposal is unknown.
+func (t *term) stopInParts(ctx context.Context, x *turn) bool {
+	c := x.command
+	if !t.stopsTooMuch(ctx, c) {
+		return true
+	}
+	var items []command.Item
+	add := func(c command.Command) { items = append(items, command.Item{Namespace: x.run.Namespace, Command: c}) }
+	for _, id := range c.StopJobs {
+		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)})
+	}
+	c.StopJobs = nil
+	c.StopRuns = slices.DeleteFunc(c.StopRuns, func(s command.RunStop) bool {
+		if s.Of == nil { // others become the child of a step, atomically with the transition
+			add(&command.TellRun{Run: s.Run, Message: job.RunMessage{Word: s.Word, Text: s.Text}})
+		}
+		return s.Of == nil
+	})
+	for part := range slices.Chunk(items, stopsPerEntry) {
+		results, err := t.Propose(ctx, part...)
+		// Other errors mean that the job or run has already ended.
+		if err != nil || slices.ContainsFunc(results, func(r command.Result) bool { return r.Err != nil && r.Err.Kind == job.Overloaded }) {
+			return false
+		}
+	}
+	return true
 }

@@ -3,6 +3,7 @@ package runs
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
@@ -50,5 +51,58 @@ func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 		b.diskLevel.Store(int32(disk.Critical))
 		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
+	})
+}
+
+func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
+	play(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		b.diskLevel.Store(int32(disk.Low))
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		time.Sleep(time.Minute)
+		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
+			b.t.Errorf("%d jobs were created while disk space was low", n)
+		}
+	})
+}
+
+func TestManyJobsAreCancelledInParts(t *testing.T) {
+	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		b.Refuse(func(items []command.Item) error {
+			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > stopsPerEntry || ok && len(c.StopJobs) > stopsPerEntry {
+				b.t.Errorf("too many jobs are cancelled in one entry")
+			}
+			return nil
+		})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.wantEnd(id, job.RunCancelled, "")
+		if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
+			b.t.Errorf("%d jobs were cancelled, want 100", n)
+		}
+	})
+}
+
+func TestPrepareLimitsTheWholeEntry(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{job: a, with: "`+strings.Repeat("x", 400<<10)+`"}]}`, true, func(b *bundle) {
+		spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON("{}"))
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		synctest.Wait()
+		items := make([]command.Item, 20)
+		for i := range items {
+			items[i].Command = &command.StartRun{Spec: *spec}
+		}
+		b.service.Prepare(items)
+		size := 0
+		for i := range items {
+			size += items[i].Size()
+		}
+		if size < 400<<10 || size > 2*preparedBytes {
+			b.t.Errorf("the prepared entry has %d bytes", size)
+		}
 	})
 }

@@ -71,6 +71,9 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*turn) bool {
 	}
 	items := make([]command.Item, len(batch))
 	for i, x := range batch {
+		if !t.stopInParts(ctx, x) {
+			return ctx.Err() != nil
+		}
 		items[i] = x.item()
 	}
 	results, err := t.Propose(ctx, items...)
@@ -226,7 +229,11 @@ func (t *term) turnOf(ctx context.Context, r *job.Run, w *world) (x *turn, err e
 // if nothing changes.
 func (t *term) transition(ctx context.Context, d *workflow.Definition, w *world, starts int) (*turn, error) {
 	r := w.run
-	what := workflow.AdvanceUpTo(d, withInboxPrefix(r), w, starts)
+	prefix, err := t.withInboxPrefix(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	what := workflow.AdvanceUpTo(d, prefix, w, starts)
 	if w.fault != nil {
 		return nil, w.fault
 	}
