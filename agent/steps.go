@@ -115,6 +115,13 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	if result, err = json.Marshal(out); err != nil {
 		return out, Permanent(fmt.Errorf("agent: encode the result of step %s: %w", name, err))
 	}
+	// A node disconnects an agent that sends a result beyond these limits.
+	if len(result) > job.MaxStepsSize {
+		return out, Permanent(fmt.Errorf("agent: the result of step %s has %d bytes, and the limit is %d; store it elsewhere and return a reference", name, len(result), job.MaxStepsSize))
+	}
+	if !result.Valid() || result.Depth() > job.MaxDepth {
+		return out, Permanent(fmt.Errorf("agent: the result of step %s must be valid UTF-8 and nested at most %d levels deep", name, job.MaxDepth))
+	}
 	return out, at.saveStep(ctx, name, result)
 }
 

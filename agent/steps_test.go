@@ -48,3 +48,17 @@ func TestStepReplaysNullResult(t *testing.T) {
 		t.Errorf("got %v, %v; want the recorded null", out, err)
 	}
 }
+
+func TestStepRejectsResultThatNodeWouldReject(t *testing.T) {
+	for want, result := range map[string]string{
+		"the limit is": `"` + strings.Repeat("x", job.MaxStepsSize) + `"`,
+		"levels deep":  strings.Repeat("[", job.MaxDepth+1) + strings.Repeat("]", job.MaxDepth+1),
+		"UTF-8":        "\"\xff\"",
+	} {
+		ctx := context.WithValue(t.Context(), attemptKeyOfContext{}, new(attempt))
+		_, err := Step(ctx, "fetch", func(context.Context) (job.JSON, error) { return job.JSON(result), nil })
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+}
