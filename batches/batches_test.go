@@ -92,6 +92,26 @@ func TestCancel_nested(t *testing.T) {
 	})
 }
 
+// A job that is retried after the cancellation has passed it is cancelled by the next scan.
+func TestCancelFindsRetriedJobs(t *testing.T) {
+	logtest.Play(t, func(t *testing.T, l *logtest.Log) {
+		defer lead(l)()
+		r := fill(l, 2, 0)
+		l.Record(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+		l.Record(&command.CancelBatch{Batch: r.Job})
+		synctest.Wait()
+		l.Record(&command.Retry{Job: r.Jobs[1]})
+		if b := state(t, l, r.Job); b.Jobs[job.Pending] != 1 {
+			t.Fatalf("counts after the retry: %v", b.Jobs)
+		}
+		time.Sleep(againAfter + time.Second)
+		synctest.Wait()
+		if b := state(t, l, r.Job); b.Jobs[job.Cancelled] != 1 {
+			t.Errorf("counts after the next scan: %v", b.Jobs)
+		}
+	})
+}
+
 // TestCancel_later: a leader that fails leaves the rest to itself, or to the next one.
 func TestCancel_later(t *testing.T) {
 	logtest.Play(t, func(t *testing.T, l *logtest.Log) {

@@ -64,7 +64,7 @@ func (a *API) explainOpen(ctx context.Context, x *BatchExplanation, b *job.Batch
 		x.then("POST /v1/batches/%d/close closes it", b.ID)
 		x.Stuck = b.Unfinished() == 0
 	case job.BatchCancelling:
-		x.because("its jobs are being cancelled")
+		x.because("its jobs are being cancelled, except for callbacks of nested batches")
 	default:
 	}
 	for _, s := range job.States {
@@ -85,6 +85,10 @@ func (a *API) explainOpen(ctx context.Context, x *BatchExplanation, b *job.Batch
 	some, _, err := a.machine.Jobs(ctx, f, 0, 1)
 	if err != nil || len(some) == 0 {
 		return err
+	}
+	if j := some[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
+		x.because("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
+		x.then("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &Explanation{}
 	a.explain(ctx, one, some[0], job.At(time.Now()))

@@ -157,6 +157,32 @@ func TestBatches_list(t *testing.T) {
 }
 
 // TestBatches_explain: every reason names what to change, and after the change it is gone.
+func TestBatches_explainCancellationBlockedByCallback(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	outer := b.post("/v1/batches", `{"open":true}`).want(201).batch()
+	at := fmt.Sprintf("/v1/batches/%d", outer.ID)
+	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true,"on_complete":{"type":"echo"}}`, outer.ID)).want(201).batch()
+	b.propose(&command.CancelBatch{Batch: outer.ID})
+	b.propose(&command.CancelBatch{Batch: nested.ID})
+	callback := b.get(fmt.Sprintf("/v1/batches/%d", nested.ID)).want(200).batch().Callbacks.Complete
+	b.machine.Flush(t.Context())
+
+	var e BatchExplanation
+	b.get(at + "/explain").want(200).into(&e)
+	text := strings.Join(append(e.Reasons, e.Next...), "\n")
+	cancel := fmt.Sprintf("/v1/jobs/%d/cancel", callback)
+	for _, want := range []string{fmt.Sprintf("job %d is a callback of batch %d", callback, nested.ID), cancel} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing in %s", want, text)
+		}
+	}
+	b.post(cancel, "").want(200)
+	if got := b.get(at).want(200).batch().State; got != job.BatchCancelled {
+		t.Errorf("the batch is %s after its callback was cancelled", got)
+	}
+}
+
 func TestBatches_explain(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
