@@ -59,9 +59,8 @@ func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
 			return nil
 		}
 	}
-	w, _ := a.workflows.Peek(a.named(c.Spec.Workflow))
-	if w == nil || c.Spec.Version > w.Version {
-		return refuse(ErrNoWorkflow(c.Spec.Workflow))
+	if missing := a.checkStart(&c.Spec); missing != nil {
+		return refuse(missing)
 	}
 	link, err := a.joinChain(c)
 	if err != nil {
@@ -85,7 +84,7 @@ func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) err
 		return nil
 	}
 	run, err := a.runs.Get(context.Background(), id)
-	if err != nil || run == nil || run.Turn != c.Turn || len(run.Inbox) != c.Change.Seen {
+	if err != nil || run == nil || run.Turn != c.Turn || len(run.Inbox) != c.Change.Seen || a.reopensOrphan(run, c) {
 		return err
 	}
 	c.Run = id
@@ -131,14 +130,14 @@ func (a *apply) newRun(spec *job.RunSpec, key string) *job.Run {
 // storeRun makes next the newest version of the run that was old; either may be nil.
 func (a *apply) storeRun(old, next *job.Run) {
 	run := cmp.Or(next, old)
-	if run.Parent == nil && (old == nil || next == nil || old.State != next.State) {
-		if w, _ := a.workflows.Peek(job.KeyOf(run.Namespace, run.Workflow)); w != nil && w.Has(run) {
+	if old == nil || next == nil || old.State != next.State {
+		if w := a.workflowOf(run); w != nil {
 			w = new(*w)
 			if old != nil {
-				w.Runs[old.State]--
+				w.Count(old, -1)
 			}
 			if next != nil {
-				w.Runs[next.State]++
+				w.Count(next, 1)
 			}
 			a.workflows.Put(w.Key(), w)
 		}
@@ -155,6 +154,28 @@ func (a *apply) storeRun(old, next *job.Run) {
 	default:
 		a.runs.Put(next.ID, next)
 	}
+}
+
+// workflowOf returns the workflow of a run, or nil if it was deleted.
+func (a *apply) workflowOf(r *job.Run) *job.Workflow {
+	if w, _ := a.workflows.Peek(job.KeyOf(r.Namespace, r.Workflow)); w != nil && w.Has(r) {
+		return w
+	}
+	return nil
+}
+
+// reopensOrphan reports whether c would reopen a finished run whose workflow was deleted after the
+// leader computed c.
+func (a *apply) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
+	return r.State.Ended() && !c.Change.Head.State.Ended() && a.workflowOf(r) == nil
+}
+
+// checkStart returns an error if the workflow version that spec names does not exist.
+func (a *apply) checkStart(spec *job.RunSpec) *job.Error {
+	if w, _ := a.workflows.Peek(a.named(spec.Workflow)); w == nil || spec.Version > w.Version {
+		return ErrNoWorkflow(spec.Workflow)
+	}
+	return nil
 }
 
 // causeSchedule is the kind of cause of runs that a tick has begun.
@@ -220,6 +241,9 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	}
 	if old.Turn != c.Turn {
 		return refuse(job.Errorf(job.Conflict, "run_advanced", "run %d has had another turn since", old.ID))
+	}
+	if a.reopensOrphan(old, c) {
+		return refuse(ErrNoWorkflow(old.Workflow))
 	}
 	next := old.After(&c.Change)
 	for i := range len(old.Inbox) - len(next.Inbox) {

@@ -148,7 +148,8 @@ func (a *apply) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
 }
 
 // newChildren creates, but does not store, the runs that a transition of parent starts. It returns
-// them with the updated chain and with c.Ended, in which the steps whose runs exceed a limit fail.
+// them with the updated chain and with c.Ended, in which a step fails if its run exceeds a limit or
+// its workflow was deleted after the leader computed c.
 func (a *apply) newChildren(parent *job.Run, c *command.AdvanceRun) (ch *chain, children []*job.Run, ended []job.RunMessage, err error) {
 	if len(c.Runs) == 0 {
 		return nil, nil, c.Ended, nil
@@ -159,9 +160,13 @@ func (a *apply) newChildren(parent *job.Run, c *command.AdvanceRun) (ch *chain, 
 	ended = slices.Clone(c.Ended)
 	for i := range c.Runs {
 		spec := &c.Runs[i]
+		if missing := a.checkStart(spec); missing != nil {
+			ended = failStart(ended, spec, "run", missing.Message)
+			continue
+		}
 		link, limit := ch.admit(spec, a.clock)
 		if limit != nil {
-			ended = failStart(ended, spec, limit)
+			ended = failStart(ended, spec, limit.Code, limit.Message)
 			continue
 		}
 		child := a.newRun(spec, "")
@@ -174,7 +179,7 @@ func (a *apply) newChildren(parent *job.Run, c *command.AdvanceRun) (ch *chain, 
 }
 
 // failStart adds the failure of the step that tried to start spec to ended.
-func failStart(ended []job.RunMessage, spec *job.RunSpec, why *job.Error) []job.RunMessage {
+func failStart(ended []job.RunMessage, spec *job.RunSpec, kind, message string) []job.RunMessage {
 	ref := job.StepRef{Step: spec.Cause.Name}
 	if spec.Parent != nil {
 		ref = *spec.Parent
@@ -184,6 +189,6 @@ func failStart(ended []job.RunMessage, spec *job.RunSpec, why *job.Error) []job.
 	}
 	return append(ended, job.RunMessage{
 		Word: job.RunStepEnded, Step: ref.Step, Item: ref.Item, State: job.StepFailed,
-		Error: &job.RunError{Step: ref.Step, Item: ref.Item, Kind: why.Code, Message: why.Message},
+		Error: &job.RunError{Step: ref.Step, Item: ref.Item, Kind: kind, Message: message},
 	})
 }

@@ -80,9 +80,9 @@ func (a *apply) deleteWorkflow(c *command.DeleteWorkflow) error {
 	if err != nil {
 		return err
 	}
-	if n := old.Runs.Open(); n > 0 {
+	if n := old.Runs.Open() + old.OpenChildren; n > 0 {
 		return refuse(job.Errorf(job.Conflict, "runs_open", "workflow %s has %d runs that have not ended", c.Name, n).
-			WithHint("cancel them, or wait for their end"))
+			WithHint("cancel them or wait until they finish; the count includes child runs of other runs"))
 	}
 	for v := 1; v <= old.Version; v++ {
 		a.definitions.Remove(job.VersionKey(old.Key(), v))

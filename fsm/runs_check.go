@@ -78,8 +78,8 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 				s.found = append(s.found, run.ID)
 			}
 		}
-		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && run.Parent == nil && w.Has(run) {
-			w.Runs[run.State]--
+		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.Has(run) {
+			w.Count(run, -1)
 		}
 		return nil
 	})
@@ -136,15 +136,16 @@ func (c *crossCheck) runAnomaly(r *job.Run) string {
 // balanceRuns reports workflows with wrong run counts.
 func (c *crossCheck) balanceRuns() {
 	for _, key := range slices.Sorted(maps.Keys(c.workflows)) {
-		excess := c.workflows[key].Runs
-		if excess == (job.RunCounts{}) {
+		excess := c.workflows[key]
+		if excess.Runs == (job.RunCounts{}) && excess.OpenChildren == 0 {
 			continue
 		}
 		c.reportKey("workflow", key, "has wrong run counts", repairByRestore)
 		correct(&c.findings, "workflows", "name", []any{key}, func(w *job.Workflow) bool {
-			for state, n := range excess {
+			for state, n := range excess.Runs {
 				w.Runs[state] -= n
 			}
+			w.OpenChildren -= excess.OpenChildren
 			return true
 		})
 	}

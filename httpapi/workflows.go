@@ -208,7 +208,7 @@ func (a *API) workflowWriteRoutes() []route {
 		{
 			method: http.MethodDelete, path: "/v1/workflows/{name}", id: "deleteWorkflow", tag: "workflows", permission: access.Operate,
 			summary: "Remove a workflow with all versions",
-			doc:     "It must have no open runs; those that have ended stay.",
+			doc:     "It must have no open runs, including child runs of other runs. Finished runs are kept.",
 			params:  []param{match, requestParam()},
 			answers: []answer{{status: http.StatusNoContent, doc: "It is there no more."}}, refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
 			curl:   `-X DELETE $ORRERY/v1/workflows/deploy-app`,

@@ -43,6 +43,18 @@ type Workflow struct {
 	Since ID `json:"-" msg:"si,omitempty"`
 	// Runs counts its runs by state, but for those that are a part of another one.
 	Runs RunCounts `json:"runs" msg:"r"`
+	// OpenChildren counts the open runs that Runs omits because they have a parent.
+	OpenChildren int64 `json:"-" msg:"oc,omitempty"`
+}
+
+// Count adds n to the counter that includes r, if there is one.
+func (w *Workflow) Count(r *Run, n int64) {
+	switch {
+	case r.Parent == nil:
+		w.Runs[r.State] += n
+	case !r.State.Ended():
+		w.OpenChildren += n
+	}
 }
 
 // Key names the workflow in the whole cluster.

@@ -49,8 +49,8 @@ func (z *RunCounts) Msgsize() (s int) {
 func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -83,6 +83,10 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Since == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.OpenChildren == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -149,6 +153,11 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendArrayHeader(o, uint32(11))
 		for za0001 := range z.Runs {
 			o = msgp.AppendInt64(o, z.Runs[za0001])
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "oc"
+			o = append(o, 0xa2, 0x6f, 0x63)
+			o = msgp.AppendInt64(o, z.OpenChildren)
 		}
 	}
 	return
@@ -284,6 +293,12 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "oc":
+			z.OpenChildren, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OpenChildren")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -298,7 +313,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Fault) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size))
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Fault) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
 	return
 }
 

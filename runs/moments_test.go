@@ -93,22 +93,6 @@ func TestDeleted_workflow(t *testing.T) {
 	})
 }
 
-// TestDeleted_definition: a run whose workflow is there no more ends, and tells the run that has begun it.
-func TestDeleted_definition(t *testing.T) {
-	play(t, "workflow: w\nsteps: [{id: a, workflow: other}]\n", func(b *bundle) {
-		b.Record(&command.SetWorkflow{Name: "other", Source: []byte("workflow: other\nsteps: [{job: one}, {job: two}]\n")})
-		id := b.start("{}")
-		synctest.Wait()
-		b.Record(&command.DeleteWorkflow{Name: "other"})
-		if got, want := fmt.Sprint(b.work()), "[one ]"; got != want {
-			b.t.Errorf("done %s, want %s", got, want)
-		}
-		if r := b.run(id); r.State != job.RunFailed || r.Error == nil {
-			b.t.Errorf("the run is %s, %+v", r.State, r.Error)
-		}
-	})
-}
-
 // TestLookedAgain: a run that can't be looked at is looked at again.
 func TestLookedAgain(t *testing.T) {
 	playOnce(t, "workflow: w\nsteps: [{id: a, job: one, agents: {match: x=y}}]\n", false, func(b *bundle) {

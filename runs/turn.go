@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"runtime/debug"
 	"time"
@@ -93,7 +94,7 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*turn) bool {
 				s.add(x.run.ID) // see inboxBytes
 			}
 			continue
-		case e.Code == "run_advanced", e.Code == "run_not_found":
+		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
 			s.add(x.run.ID) // it is another one now
 			continue
 		case leader.Permanent(e) && !x.aborts:
@@ -113,7 +114,11 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*turn) bool {
 func (t *term) report(ctx context.Context, x *turn) {
 	if x.aborts && x.command.Change.Ended {
 		t.metrics.aborted.Inc()
-		t.log.ErrorContext(ctx, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
+		level := slog.LevelError
+		if x.run.State.Ended() && x.next.Error.Kind == "definition" {
+			level = slog.LevelWarn // a retry or compensation can follow the deletion of the workflow
+		}
+		t.log.Log(ctx, level, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
 	}
 	for i := range x.run.Inbox[:x.command.Change.Seen] {
 		// A message from a child run only passes the child's error on.

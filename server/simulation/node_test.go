@@ -65,7 +65,7 @@ func (h errorLog) Handle(_ context.Context, r slog.Record) error {
 	for a := range r.Attrs {
 		text += " " + a.String()
 	}
-	if r.Level >= slog.LevelError && !expectedError.MatchString(text) {
+	if r.Level >= slog.LevelError {
 		h.e.failf("the server logged an error: %s", text)
 	} else if protocolError.MatchString(text) && !strings.Contains(text, "agent="+rawAgent) {
 		h.e.failf("the server rejected a message from the Go SDK: %s", text)
@@ -76,10 +76,6 @@ func (h errorLog) Handle(_ context.Context, r slog.Record) error {
 }
 
 var protocolError = regexp.MustCompile(`code=(invalid_message|malformed_frame|unexpected_message)`)
-
-// expectedError matches the one error that valid requests can cause: deleting a workflow aborts its
-// runs that are nested in another workflow.
-var expectedError = regexp.MustCompile(`^run aborted .*(there is no workflow|was deleted)`)
 
 func (h errorLog) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h errorLog) WithGroup(string) slog.Handler      { return h }
