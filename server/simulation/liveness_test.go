@@ -314,6 +314,14 @@ func (v *view) batchCauses(b *job.Batch) (causes []string) {
 	if b.State != job.BatchCancelling && slices.ContainsFunc(v.jobs, func(j *job.Job) bool { return j.Batch == b.ID }) {
 		causes = append(causes, "jobs")
 	}
+	// Cancellation spares the callbacks of nested batches. They are a cause only if no other job is left.
+	if b.State == job.BatchCancelling && !slices.ContainsFunc(v.jobs, func(j *job.Job) bool { return j.Batch == b.ID && j.CallbackOf == 0 }) {
+		for _, j := range v.jobs {
+			if j.Batch == b.ID {
+				causes = append(causes, fmt.Sprintf("job %d is a callback of batch %d", j.ID, j.CallbackOf))
+			}
+		}
+	}
 	if slices.ContainsFunc(v.batches, func(o *job.Batch) bool { return o.Parent == b.ID }) {
 		causes = append(causes, "batches")
 	}
