@@ -64,8 +64,11 @@ func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Erro
 		return nil, exceeds(job.MaxChainRecursion, "recursive runs; "+cycleAdvice)
 	case c.totals.Runs >= job.MaxChainRuns:
 		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs")
+	case c.totals.Open >= job.MaxChainOpen:
+		return nil, exceeds(job.MaxChainOpen, "open runs; lower the `limit` of its loops")
 	}
 	c.totals.Runs++
+	c.totals.Open++ // only for the next call: storing the run updates the root's row
 	if recursive {
 		c.totals.Recursive++
 	}
@@ -92,7 +95,7 @@ func (a *apply) saveChain(c *chain) {
 // countOpenInChain maintains job.ChainTotals.Open when a run changes. Either version may be nil.
 func (a *apply) countOpenInChain(old, next *job.Run) {
 	open := func(r *job.Run) bool {
-		return r != nil && r.Chain != nil && r.Chain.Root != 0 && r.Parent == nil && !r.State.Ended()
+		return r != nil && r.Chain != nil && r.Chain.Root != 0 && !r.State.Ended()
 	}
 	switch was, is := open(old), open(next); {
 	case is && !was:

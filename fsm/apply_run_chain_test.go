@@ -18,3 +18,15 @@ func TestChainSizeIsBounded(t *testing.T) {
 		t.Errorf("run beyond the limit: %v", err)
 	}
 }
+
+func TestOpenRunsOfChainAreBounded(t *testing.T) {
+	t.Parallel()
+	c := &chain{origin: &job.Run{ID: 1}, link: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{Open: job.MaxChainOpen - 1}}
+	spec := &job.RunSpec{Workflow: "w", Body: "each"}
+	if _, err := c.admit(spec, 0); err != nil {
+		t.Errorf("last run: %v", err)
+	}
+	if _, err := c.admit(spec, 0); err == nil || err.Code != job.CodeChainLimit {
+		t.Errorf("run beyond the limit: %v", err)
+	}
+}

@@ -33,6 +33,9 @@ const (
 	MaxChainRecursion = 1000
 	// MaxChainRuns is the number of runs of any kind.
 	MaxChainRuns = 1_000_000
+	// MaxChainOpen is the number of runs that have not ended. It keeps nested loops from starting
+	// more runs than a node can cancel within its disk reserve.
+	MaxChainOpen = 50_000
 	// ChainRestartAfter is how long a root run must have been running before it can start one
 	// successor of the same workflow as the root of a new chain. This permits slow, endless loops.
 	ChainRestartAfter = Minute
@@ -58,8 +61,8 @@ type ChainTotals struct {
 	// Runs and Recursive are compared with MaxChainRuns and MaxChainRecursion.
 	Runs      int64 `msg:"n,omitempty"`
 	Recursive int64 `msg:"r,omitempty"`
-	// Open counts the runs without a parent that have not ended. The root is not deleted while there
-	// are any, because that would reset the totals.
+	// Open counts the runs that have not ended, and is compared with MaxChainOpen. The root is not
+	// deleted while there are any, because that would reset the totals.
 	Open int64 `msg:"o,omitempty"`
 }
 

@@ -120,7 +120,7 @@ func (t *term) quickly(r *job.Run, b *budget.Budget) *turn {
 	}
 	ctx := context.Background()
 	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: t.wall(), quick: true, inline: b})
-	if err != nil || b.Err() != nil || x == nil || t.waitsForDisk(x) || len(x.command.StopJobs)+len(x.command.StopRuns) > stopsPerEntry {
+	if err != nil || b.Err() != nil || x == nil || waitsForDisk(x, t.DiskLevel()) || len(x.command.StopJobs)+len(x.command.StopRuns) > stopsPerEntry {
 		return nil
 	}
 	return x

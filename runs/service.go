@@ -58,6 +58,9 @@ type Service struct {
 func New(cfg Config) *Service {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
+	if cfg.DiskLevel == nil {
+		cfg.DiskLevel = func() disk.Level { return disk.OK }
+	}
 	cfg.Propose = leader.Retrying(cfg.Propose, cfg.Log)
 	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), clock: wallclock.Now}
 }
@@ -100,6 +103,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		{Name: "acts", Lead: t.act},
 		{Name: "events", Lead: t.listen},
 		{Name: "triggers", Lead: t.trigger},
+		{Name: "parked", Lead: t.resumeParked},
 	}
 	for i := range t.shards {
 		t.shards[i] = newShard()

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
@@ -30,6 +31,8 @@ type shard struct {
 	// resting are runs that make way for others (fair.go).
 	resting map[job.ID]struct{}
 
+	// parked holds the runs that wait for disk space, by the level at which they were parked.
+	parked [disk.Critical + 1]map[job.ID]struct{}
 	// memories are of runs that were looked at lately, and kept is how large they are together; the goroutine's.
 	memories map[job.ID]*workflow.Memory
 	kept     int

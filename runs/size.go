@@ -8,8 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/workflow"
 )
 
 // Size limits of transitions, in encoded bytes.
@@ -24,12 +24,6 @@ const (
 	preparedBytes = 1 << 20
 	// batchBytes is the size at which a shard proposes the transitions that it has computed.
 	batchBytes = 4 << 20
-	// lowDiskBytes is the largest transition that is proposed while disk space is low.
-	lowDiskBytes = 32 << 10
-	// A transition that stops a run stores no new data if it needs at most stopBytes, plus
-	// stopBytesPerRow for each step, item, job or run that it changes.
-	stopBytes       = 8 << 10
-	stopBytesPerRow = 1 << 10
 )
 
 // One log entry stops at most stopsPerEntry jobs and runs, or any number of up to stoppedBytes in total.
@@ -88,6 +82,17 @@ type overBudget struct{ fit int }
 // Error implements error.
 func (*overBudget) Error() string { return "the transition exceeds its size budget" }
 
+// startsFor returns the number of jobs and runs that the next transition of r may start. In a chain
+// that is at its limit, one failed start ends a loop, so there is no need to store a thousand.
+func (t *term) startsFor(r *job.Run) int {
+	if r.Chain != nil && r.Chain.Root != 0 {
+		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.Caused != nil && root.Caused.Open >= job.MaxChainOpen {
+			return 1
+		}
+	}
+	return workflow.MaxStarts
+}
+
 // withInboxPrefix returns r with only the messages that fit into one transition, and with their
 // spilled payloads loaded. A run that waits for admission keeps all of its messages, because the
 // last one may admit it.
@@ -114,22 +119,6 @@ func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error
 		size += len(m.Payload) + messageOverhead
 	}
 	return &prefix, nil
-}
-
-// waitsForDisk reports whether x must wait until the cluster has disk space again. Large
-// transitions wait at the low level and all others at the critical level, because one run can
-// write any amount of data. Transitions that stop a run and store no new data never wait.
-func (t *term) waitsForDisk(x *turn) bool {
-	if t.DiskLevel == nil {
-		return false
-	}
-	level, c := t.DiskLevel(), x.command
-	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes || x.aborts {
-		return false
-	}
-	stops := x.run.State == job.RunStopping || slices.ContainsFunc(x.run.Inbox, func(m job.RunMessage) bool { return m.Word == job.RunCancel })
-	rows := len(c.Change.Steps) + len(c.Change.Items) + len(c.StopJobs) + len(c.StopRuns)
-	return !stops || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopBytes+rows*stopBytesPerRow
 }
 
 // stopsTooMuch reports whether the jobs and runs that c stops are too large to be rewritten by one

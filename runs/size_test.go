@@ -106,3 +106,19 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 		}
 	})
 }
+
+func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(200) }}", limit: 200, steps: [{foreach: "${{ range(2) }}", steps: [{delay: 1h}]}]}]}`, false, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		if open := b.run(id).Caused.Open; open != 600 {
+			b.t.Errorf("the chain has %d open runs, want 600", open)
+		}
+		b.diskLevel.Store(int32(disk.Critical))
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.wantEnd(id, job.RunCancelled, "")
+		if open := b.run(id).Caused.Open; open != 0 {
+			b.t.Errorf("the chain still has %d open runs", open)
+		}
+	})
+}

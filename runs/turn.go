@@ -46,12 +46,12 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 			continue
 		}
 		x, err := t.decide(ctx, s, id)
-		switch {
+		switch level := t.DiskLevel(); {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
 			t.lookLater(id)
-		case err == nil && x != nil && t.waitsForDisk(x):
-			t.lookLater(id)
+		case err == nil && x != nil && waitsForDisk(x, level):
+			s.park(id, level)
 		case err == nil && x != nil:
 			batch, size = append(batch, x), size+x.command.Msgsize()
 		}
@@ -217,7 +217,7 @@ func (t *term) turnOf(ctx context.Context, r *job.Run, w *world) (x *turn, err e
 	}
 	// Defaults are added to jobs and inputs after Advance has counted their size. If that makes the
 	// transition too large, compute it again with fewer starts.
-	for starts := workflow.MaxStarts; ; {
+	for starts := t.startsFor(r); ; {
 		x, err = t.transition(ctx, d, w, starts)
 		over, ok := errors.AsType[*overBudget](err)
 		if !ok || w.quick {
