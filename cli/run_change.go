@@ -23,7 +23,7 @@ func (a *app) runActions() []*cobra.Command {
 			_, err := c.CancelRun(ctx, id, reason)
 			return err
 		}),
-		a.reasoned("rm ID...", "Forget runs that have ended", "is removed", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
+		a.reasoned("rm ID...", "Delete finished runs and their child runs", "is removed", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
 			return c.DeleteRun(ctx, id)
 		}),
 		newRunRetry(a), newRunSignal(a),

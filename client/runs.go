@@ -141,7 +141,7 @@ func (c *Client) Reject(ctx context.Context, id job.ID, step string, v Vote) (*R
 	return c.tell(ctx, id, "steps/"+url.PathEscape(step)+"/reject", v)
 }
 
-// DeleteRun forgets a run that has ended. Its jobs stay.
+// DeleteRun deletes a finished run. Its child runs are deleted in the background. Its jobs stay.
 func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
 	return c.call(ctx, request{method: http.MethodDelete, path: runPath(id), repeat: true}, nil)
 }

@@ -11,7 +11,7 @@ import (
 
 // errDiskLow rejects new work while the cluster's disk level is not OK.
 var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
-	WithHint("delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
+	WithHint("cancel and delete runs, delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
 
 // maxPayloadOnLowDisk is the largest payload, in bytes, that a client can attach to an existing job
 // or run while disk space is low. Small signals and approvals let accepted work finish.

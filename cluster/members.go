@@ -189,7 +189,7 @@ func (n *Node) report() membership.Report {
 		rep.Free, rep.Reserve = max(free, 1), n.cfg.DiskReserve()
 	}
 	if rep.Disk = n.cfg.DiskLevel(); rep.Disk != disk.OK {
-		rep.Trouble = fmt.Sprintf("low on disk space (%d MiB free); delete finished jobs, shorten retention or add space", rep.Free>>20)
+		rep.Trouble = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.Free>>20)
 	}
 	return rep
 }

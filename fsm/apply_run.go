@@ -427,6 +427,11 @@ func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 				break
 			}
 		}
+		for i := range run.Inbox {
+			if n := run.Inbox[i].Spilled; n != 0 {
+				a.items.Remove(job.SpillRef(id, n))
+			}
+		}
 		a.storeRun(run, nil)
 		a.emitRun(job.RunDeleted, run, "")
 		r.Count++

@@ -296,7 +296,7 @@ func (a *API) room(more int64) error {
 func errNoRoom(more, free int64) error {
 	return &fault{
 		public: job.Errorf(job.Unavailable, "disk_full", "the disk of this node has no room for a file of %s in addition to its reserve: %s are free", byteText(max(more, 0)), byteText(free)).
-			WithHint("add disk space, lower --disk-reserve, or send the request to another node"),
+			WithHint("add disk space, or send the request to a node that has more; deleting runs and finished jobs makes a backup smaller"),
 		status: http.StatusInsufficientStorage,
 	}
 }

@@ -54,7 +54,7 @@ func (a *API) runWriteRoutes() []route {
 		{
 			method: http.MethodDelete, path: "/v1/runs/{id}", id: "deleteRun", tag: "runs", permission: access.Operate,
 			summary: "Delete a run that has ended",
-			doc:     "Its jobs stay. One that does a step of another run can be deleted once that is gone.",
+			doc:     "Its child runs and their descendants are deleted in the background. Its jobs stay. A child run cannot be deleted while its parent exists.",
 			params:  []param{requestParam()},
 			answers: []answer{{status: http.StatusNoContent, doc: "It is there no more."}}, refusals: []int{http.StatusNotFound, http.StatusConflict},
 			curl:   `-X DELETE $ORRERY/v1/runs/42`,

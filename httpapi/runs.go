@@ -306,7 +306,7 @@ func (a *API) explainRun(w *response, r *http.Request, q *query) error {
 	}
 	if a.diskLow != nil && a.diskLow() && !run.State.Ended() {
 		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused with signals and results that it has not processed yet. "+
-			"Delete finished jobs or add disk space; `orrery cluster status` names the nodes.")
+			"Cancel and delete runs, delete finished jobs or add disk space; `orrery cluster status` names the nodes.")
 	}
 	return a.reply(w, http.StatusOK, &RunExplanation{State: run.State, Reasons: reasons})
 }

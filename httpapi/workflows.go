@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -425,10 +427,38 @@ func (a *API) deleteWorkflow(w *response, r *http.Request, _ *query) error {
 	}
 	c := &command.DeleteWorkflow{Name: name, When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev}}
 	if _, err := a.changeWorkflow(w, r, name, when, c); err != nil {
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "runs_open" {
+			return a.withOpenRuns(r.Context(), e, job.KeyOf(w.namespace, name))
+		}
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// withOpenRuns adds a few open runs of a workflow to the hint of e, because run lists omit child
+// runs. It returns e unchanged if it finds none.
+func (a *API) withOpenRuns(ctx context.Context, e *job.Error, workflow job.Key) *job.Error {
+	const examples = 5
+	open, err := a.machine.OpenRuns(ctx, workflow, examples)
+	if err != nil || len(open) == 0 {
+		return e
+	}
+	names := make([]string, len(open))
+	for i, run := range open {
+		root := run
+		for root.Parent != nil {
+			parent, err := a.machine.WorkflowRun(ctx, root.Parent.Run)
+			if err != nil {
+				break
+			}
+			root = parent
+		}
+		if names[i] = run.ID.String(); root != run {
+			names[i] += " (part of run " + root.ID.String() + ")"
+		}
+	}
+	return e.WithHint("cancel them or wait until they finish; open runs include %s", strings.Join(names, ", "))
 }
 
 // changeWorkflow proposes a command about a workflow, on the request's condition.

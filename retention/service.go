@@ -18,6 +18,11 @@ type Machine interface {
 	AllBatches(ctx context.Context, after job.ID, limit int) ([]*job.Batch, error)
 	AllRuns(ctx context.Context, after job.ID, limit int) ([]*job.Run, error)
 	WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error)
+	DeletedParents(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error)
+	ChildRuns(ctx context.Context, parent, after job.ID, limit int) ([]fsm.ChildRun, error)
+	Flush(ctx context.Context) error
+	LastEvent() job.EventID
+	SubscribeTo(after job.EventID, types ...job.EventType) *fsm.Subscription
 	HasNamespace(name string) bool
 	EndedJobs(ctx context.Context, q fsm.EndedQuery) (rows []fsm.Ended, next job.ID, err error)
 	Agents() []*job.Agent
@@ -73,5 +78,7 @@ func New(cfg Config) *Service {
 
 // Lead works for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
-	return leader.Run(ctx, term, []leader.Service{{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimLoop}})
+	return leader.Run(ctx, term, []leader.Service{
+		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimLoop}, {Name: "orphans", Lead: s.orphanLoop},
+	})
 }

@@ -30,7 +30,7 @@ func (d *diskGate) expire(t *term, now time.Duration, _ *effects) {
 	switch critical := t.s.cfg.DiskCritical(); {
 	case critical && d.blocked == nil:
 		d.blocked = newRefusal(func() Reason {
-			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; delete jobs or add space"}
+			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; cancel and delete runs, delete jobs or add space"}
 		})
 	case !critical && d.blocked != nil:
 		was := d.blocked

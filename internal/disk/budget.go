@@ -184,9 +184,9 @@ func (b *Budget) check(ctx context.Context) {
 	case OK:
 		b.cfg.Log.InfoContext(ctx, "disk space is sufficient again", attrs...)
 	case Low:
-		b.cfg.Log.WarnContext(ctx, "disk space is low; delete finished jobs, shorten retention or add space", attrs...)
+		b.cfg.Log.WarnContext(ctx, "disk space is low; cancel and delete runs, delete finished jobs, shorten retention or add space", attrs...)
 	case Critical:
-		b.cfg.Log.ErrorContext(ctx, "disk space is critically low; delete jobs or add space", attrs...)
+		b.cfg.Log.ErrorContext(ctx, "disk space is critically low; cancel and delete runs, delete jobs or add space", attrs...)
 	}
 }
 
