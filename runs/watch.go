@@ -196,7 +196,6 @@ func (t *term) listen(ctx context.Context, _ uint64) error {
 			for i := range events {
 				t.heard(ctx, &events[i])
 			}
-			at = feed.Cursor()
 		}
 	}
 	return nil
