@@ -59,7 +59,7 @@ func (a *apply) startRun(c *command.StartRun, r *command.Result) error {
 			return nil
 		}
 	}
-	if missing := a.checkStart(&c.Spec); missing != nil {
+	if missing := a.checkStart(a.namespace, &c.Spec); missing != nil {
 		return refuse(missing)
 	}
 	link, err := a.joinChain(c)
@@ -171,8 +171,8 @@ func (a *apply) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
 }
 
 // checkStart returns an error if the workflow version that spec names does not exist.
-func (a *apply) checkStart(spec *job.RunSpec) *job.Error {
-	if w, _ := a.workflows.Peek(a.named(spec.Workflow)); w == nil || spec.Version > w.Version {
+func (a *apply) checkStart(namespace string, spec *job.RunSpec) *job.Error {
+	if w, _ := a.workflows.Peek(job.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version > w.Version {
 		return ErrNoWorkflow(spec.Workflow)
 	}
 	return nil

@@ -163,7 +163,7 @@ func (a *apply) newChildren(parent *job.Run, c *command.AdvanceRun) (ch *chain, 
 	ended = slices.Clone(c.Ended)
 	for i := range c.Runs {
 		spec := &c.Runs[i]
-		if missing := a.checkStart(spec); missing != nil {
+		if missing := a.checkStart(parent.Namespace, spec); missing != nil {
 			ended = failStart(ended, spec, "run", missing.Message)
 			continue
 		}

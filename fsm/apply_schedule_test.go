@@ -429,3 +429,25 @@ func TestScheduleChangedToWorkflow(t *testing.T) {
 		t.Errorf("history %v, row %+v", got, s)
 	}
 }
+
+// The leader decides a tick before it is applied, and a queued tick long before.
+func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	b.do(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	b.do(&command.SetSchedule{Name: "s", Cursor: b.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
+	b.do(&command.DeleteWorkflow{Name: "w"})
+	run := &job.RunSpec{Workflow: "w", Version: 1}
+
+	for _, action := range []job.TickAction{job.TickFired, job.TickCaughtUp, job.TickQueued} {
+		c := b.tick("s", 10, action)
+		c.Run = run
+		b.do(c)
+	}
+	want := []job.TickAction{job.TickSkipped, job.TickSkipped, job.TickQueued, job.TickSkipped}
+	if s, got := b.row("s"), b.ticks("s"); s.Open != 0 || !slices.Equal(got, want) {
+		t.Errorf("history %v, want %v; row %+v", got, want, s)
+	}
+	b.refused(&command.RunSchedule{Schedule: "s", Run: run}, ErrNoWorkflow("w").Code)
+	b.refused(&command.RunSchedule{Schedule: "s", Run: run, Times: []job.Time{5}}, ErrNoWorkflow("w").Code)
+}

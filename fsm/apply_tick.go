@@ -22,8 +22,13 @@ func (a *apply) tick(c *command.Tick, r *command.Result) error {
 		return refuse(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d open jobs", c.Schedule, old.Open))
 	}
 	if fires {
-		if c, err = a.skipSame(c, old); err != nil {
+		reason, err := a.skipReason(old, c.Run)
+		if err != nil {
 			return err
+		}
+		if reason != "" {
+			c = new(*c)
+			c.Action, c.Reason = job.TickSkipped, reason
 		}
 	}
 	s := new(*old)
@@ -66,19 +71,23 @@ func (a *apply) passed(s *job.Schedule, t job.Tick) {
 	a.history(s, t)
 }
 
-// skipSame returns a tick that is skipped instead when its job is unique, and another one is
-// in its way.
-func (a *apply) skipSame(c *command.Tick, s *job.Schedule) (*command.Tick, error) {
+// skipReason returns why a tick of s cannot create its job or start run, or "" if it can. The
+// leader's decision may be out of date, in particular for a tick that was queued.
+func (a *apply) skipReason(s *job.Schedule, run *job.RunSpec) (string, error) {
+	if !matchesTarget(s, run) {
+		return "the schedule's target changed while the tick was queued", nil
+	}
+	if run != nil {
+		if missing := a.checkStart(s.Namespace, run); missing != nil {
+			return missing.Message, nil
+		}
+	}
 	other, err := a.holder(s.Namespace, &s.Template.Spec)
 	if err != nil || other == 0 {
-		return c, err
+		return "", err
 	}
-	skip := *c
-	skip.Action, skip.Reason = job.TickSkipped, reasonSame(other)
-	return &skip, nil
+	return fmt.Sprintf("job %d is the same, and in the way", other), nil
 }
-
-func reasonSame(other job.ID) string { return fmt.Sprintf("job %d is the same, and in the way", other) }
 
 // queueTick has a planned time wait for open jobs to end. When none is open any more
 // it fires with this very command.
@@ -123,7 +132,7 @@ func (a *apply) fireQueued() error {
 		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
 			continue
 		}
-		other, err := a.holder(old.Namespace, &old.Template.Spec)
+		reason, err := a.skipReason(old, old.QueuedRun)
 		if err != nil {
 			return err
 		}
@@ -131,14 +140,10 @@ func (a *apply) fireQueued() error {
 		t := job.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: "the jobs that it waited for have ended"}
 		run := s.QueuedRun
 		s.Queued, s.QueuedRun = 0, nil
-		switch {
-		case !matchesTarget(s, run):
-			t.Action, t.Reason = job.TickSkipped, "the schedule's target changed while the tick was queued"
+		if reason != "" {
+			t.Action, t.Reason = job.TickSkipped, reason
 			a.passed(s, t)
-		case other != 0:
-			t.Action, t.Reason = job.TickSkipped, reasonSame(other)
-			a.passed(s, t)
-		default:
+		} else {
 			a.fire(s, &t, run)
 			a.history(s, t)
 		}
@@ -232,6 +237,11 @@ func (a *apply) runSchedule(c *command.RunSchedule, r *command.Result) error {
 	}
 	if !matchesTarget(old, c.Run) {
 		return refuse(errRevision(old))
+	}
+	if c.Run != nil {
+		if missing := a.checkStart(old.Namespace, c.Run); missing != nil {
+			return refuse(missing)
+		}
 	}
 	if other, err := a.holder(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
 		if err == nil {

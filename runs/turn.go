@@ -115,8 +115,8 @@ func (t *term) report(ctx context.Context, x *turn) {
 	if x.aborts && x.command.Change.Ended {
 		t.metrics.aborted.Inc()
 		level := slog.LevelError
-		if (x.run.State.Ended() || x.run.Turn == 0) && x.next.Error.Kind == "definition" {
-			level = slog.LevelWarn // a start, retry or compensation can follow the deletion of the workflow
+		if x.run.State.Ended() && x.next.Error.Kind == "definition" {
+			level = slog.LevelWarn // a retry or compensation can follow the deletion of the workflow
 		}
 		t.log.Log(ctx, level, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
 	}

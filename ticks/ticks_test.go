@@ -458,6 +458,7 @@ func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 		}
 		spec := row.ScheduleSpec
 		spec.Template, spec.Workflow = job.Template{}, "w"
+		b.record(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
 		b.record(&command.SetSchedule{Name: "s", Rev: row.Rev, Spec: spec})
 
 		b.pass(10 * time.Second)
