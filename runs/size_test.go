@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -121,4 +122,38 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 			b.t.Errorf("the chain still has %d open runs", open)
 		}
 	})
+}
+
+// The cancellations of a large timeout are committed ahead of its transition. A leader that takes
+// over in between must still report the timeout.
+func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
+	loop := `foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 100<<10) + `"`
+	for _, tc := range []struct {
+		name, source string
+		state        job.RunState
+	}{
+		{"run", `{workflow: w, timeout: 1h, steps: [{id: each, ` + loop + `}]}`, job.RunTimedOut},
+		{"step", `{workflow: w, steps: [{id: group, timeout: 1h, steps: [{id: each, ` + loop + `}]}]}`, job.RunFailed},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			playOnce(t, tc.source, false, func(b *bundle) {
+				id := b.start("{}")
+				time.Sleep(time.Minute)
+				b.Refuse(func(items []command.Item) error {
+					if _, ok := items[0].Command.(*command.AdvanceRun); ok {
+						return errors.New("leadership lost")
+					}
+					return nil
+				})
+				time.Sleep(time.Hour)
+				b.stop()
+				if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
+					b.t.Fatalf("%d jobs were cancelled ahead of the transition, want 100", n)
+				}
+				b.Refuse(nil)
+				b.lead()
+				b.wantEnd(id, tc.state, "took longer than 1h")
+			})
+		})
+	}
 }

@@ -26,11 +26,17 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 		t.begin()
 	}
 	t.look()
+	timersChecked := false
 	for i := range r.Inbox {
 		// A run that waits for admission takes all messages, because the last one may admit it.
 		if i > 0 && t.total.Used() >= yieldSteps && before != job.RunPending && !before.Ended() {
 			t.out.Seen, t.again = i, true
 			break
+		}
+		// An earlier leader may have cancelled the jobs of a timeout without recording the timeout.
+		if !timersChecked && r.Inbox[i].State == job.StepCancelled {
+			t.timers()
+			timersChecked = true
 		}
 		t.told(&r.Inbox[i])
 	}

@@ -245,6 +245,10 @@ func (t *turn) broken(s *step, st *job.RunStep) {
 			return
 		}
 		t.closed[s.within.index] = true
+		group := t.stands[s.within.index]
+		if st.State == job.StepCancelled && group != nil && (group.Stopping == job.StepTimedOut || group.State == job.StepTimedOut) {
+			return // the cause is the group's timeout, which is reported when the group ends
+		}
 	}
 }
 
