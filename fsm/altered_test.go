@@ -186,6 +186,7 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "a key is another job's", want: refused, query: "UPDATE keys SET job = 1 WHERE key = 'k1'"},
 		{name: "a key is no text", want: refused, query: "UPDATE keys SET key = CAST(key AS BLOB) WHERE key = 'k1'"},
 		{name: "a key too many", want: refused, query: "INSERT INTO keys (key, job) VALUES ('more', 1)"},
+		{name: "the first row of the type counts is gone", want: harmless, query: "DELETE FROM type_counts WHERE queue = ''"},
 		{name: "a job is gone", want: reported, query: "DELETE FROM jobs WHERE id = (SELECT max(id) FROM jobs)"},
 		{name: "a segment is gone", want: reported, query: "DELETE FROM segments"},
 		{name: "a segment twice", want: refused, query: "INSERT INTO segments SELECT id + 1, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words FROM segments"},

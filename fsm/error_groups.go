@@ -130,6 +130,7 @@ func (c *crossCheck) readCounters(ctx context.Context, s *contents) error {
 	if s.version < schemaPolicies {
 		return nil
 	}
+	c.counters.after = 0 // as in typeTable.load, if the row that holds it is missing
 	err := s.each(ctx, "SELECT queue, type, doc FROM type_counts", func(r row) error {
 		var key typeKey
 		doc, err := r.scanDoc(&key.queue, &key.typ)
