@@ -181,7 +181,7 @@ func (a *API) submitRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/jobs/batch", id: "submitBatch", tag: "jobs", permission: access.Submit,
 			summary: "Submit many jobs",
-			doc:     "Up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is recorded or refused on its own, and answered for in order; with atomic=true all are recorded (up to 4 MiB) or, when one is refused, none. With type defaults applied, the jobs may take twice these sizes. The whole request is rejected with 413 if its schemas, key expressions and selectors exceed the work limit of a request.",
+			doc:     "Send up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is accepted or rejected independently, and the response lists the results in request order. With atomic=true the limit is 4 MiB, and one rejected job rejects them all. With type defaults applied, the jobs may take twice these sizes. The whole request is rejected with 413 if its schemas, key expressions and selectors exceed the work limit of a request.",
 			params: []param{
 				{name: "atomic", kind: "boolean", def: false, doc: "All jobs or none."},
 				{name: "Prefer", in: "header", kind: "string", doc: "return=representation has the jobs in the answer.", example: "return=representation"},
@@ -238,7 +238,7 @@ func (a *API) jobRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/jobs/{id}/retry", id: "retryJob", tag: "jobs", permission: access.Submit,
 			summary: "Run an ended job again, or the next attempt now",
-			doc:     "A job without attempts left gets a full set again.",
+			doc:     "A job that has exhausted its attempts gets a full set again. Returns 409 schedule_mismatch for a job of a local schedule whose type or payload differs from the schedule's template.",
 			params:  []param{jobMatchParam(), requestParam()},
 			answers: oneJob, refusals: actRefusals,
 			curl:   `-X POST $ORRERY/v1/jobs/42/retry`,

@@ -60,7 +60,7 @@ func (a *API) scheduleActionRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/schedules/{name}/backfill", id: "backfillSchedule", tag: "schedules", permission: access.Operate,
 			summary:  "Make the jobs of a range of the past",
-			doc:      fmt.Sprintf("One job for each planned time from from up to to, whether it has fired or not, all of them or none; at most %d. The overlap policy does not count.", job.MaxBackfill),
+			doc:      fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfill),
 			params:   []param{requestParam()},
 			body:     typeOf[Backfill](),
 			answers:  []answer{{status: http.StatusOK, doc: "How many, and which jobs.", body: typeOf[BackfillAnswer]()}},
