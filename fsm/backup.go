@@ -344,7 +344,8 @@ func (m *Machine) silentFor(ctx context.Context) (longest job.Duration, err erro
 // carryLeases has a backup remember what agents were granted since it was made: the settings
 // say with which lease the leader reckons for agents that it doesn't hear, and for how long
 // from now on they may execute what the backup doesn't know of. A backup from before there
-// were settings is brought to schema, that of the cluster, for it.
+// were settings is migrated just far enough to store them, if the cluster's schema allows that.
+// The leader proposes the later migrations, which also change rows.
 func carryLeases(ctx context.Context, tx *sql.Tx, schema int, longest job.Duration, now job.Time, silent job.Duration) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
@@ -379,7 +380,7 @@ func carryLeases(ctx context.Context, tx *sql.Tx, schema int, longest job.Durati
 	}
 	if version < schemaSettings {
 		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
-		if err := migrateTo(exec, migrations(), version, schema); err != nil {
+		if err := migrateTo(exec, migrations(), version, schemaSettings); err != nil {
 			return err
 		}
 	}
