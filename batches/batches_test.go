@@ -2,7 +2,6 @@ package batches
 
 import (
 	"errors"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -159,29 +158,6 @@ func TestCancelOutlastsTheFeed(t *testing.T) {
 		time.Sleep(2 * againAfter)
 		if b := state(t, l, second.Job); b.State != job.BatchCancelled {
 			t.Errorf("second batch is %s", b.State)
-		}
-	})
-}
-
-func TestNestedBatchWithLargeCallbackWaitsForDiskSpace(t *testing.T) {
-	logtest.Play(t, func(t *testing.T, l *logtest.Log) {
-		var low atomic.Bool
-		low.Store(true)
-		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
-		callback := &job.Template{Spec: job.Spec{Type: "clean", Priority: job.DefaultPriority, PayloadBytes: make([]byte, lowDiskCallbackBytes+1)}}
-		callback.Normalize()
-		outer := fill(l, 0, 0).Job
-		small := fill(l, 1, outer).Job
-		large := l.Record(&command.CreateBatch{Open: true, Spec: job.BatchSpec{Parent: outer, OnComplete: callback}})[0].Job
-		l.Record(&command.CancelBatch{Batch: outer})
-		time.Sleep(time.Minute)
-		if a, b := state(t, l, small).State, state(t, l, large).State; a != job.BatchCancelled || b != job.BatchOpen {
-			t.Errorf("on a low disk, the batch without a callback is %s and the other is %s", a, b)
-		}
-		low.Store(false)
-		time.Sleep(time.Minute)
-		if got := state(t, l, large).State; got != job.BatchCancelled {
-			t.Errorf("after recovery, the batch is %s", got)
 		}
 	})
 }

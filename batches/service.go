@@ -22,8 +22,6 @@ type Config struct {
 	Machine *fsm.Machine
 	// Propose hands decisions to the log.
 	Propose leader.Propose
-	// DiskLow reports whether the cluster is low on disk space. Nil means never.
-	DiskLow func() bool
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -34,7 +32,6 @@ type Config struct {
 type Service struct {
 	machine   *fsm.Machine
 	propose   leader.Propose
-	diskLow   func() bool
 	log       *slog.Logger
 	cancelled prometheus.Counter
 }
@@ -43,7 +40,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	return &Service{
-		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), diskLow: cfg.DiskLow, log: log,
+		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), log: log,
 		cancelled: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_batches_cancelled_jobs_total", Help: "Jobs that were cancelled, or asked to stop, because their batch was cancelled.",
 		}),
@@ -107,27 +104,8 @@ func (s *Service) try(ctx context.Context, id job.ID) {
 // pageSize is how many rows are read at once, and commands proposed.
 const pageSize = 500
 
-const (
-	// entryBytes limits the rows that one proposal rewrites.
-	entryBytes = 4 << 20
-	// lowDiskCallbackBytes is the size of callbacks above which a nested batch waits for disk space.
-	lowDiskCallbackBytes = 4 << 10
-)
-
-// waitsForDisk reports whether the cancellation of b must wait for disk space. A batch that ends
-// stores its callbacks again as jobs, and one request can cancel thousands of nested batches.
-func (s *Service) waitsForDisk(b *job.Batch) bool {
-	if b.Parent == 0 || s.diskLow == nil || !s.diskLow() {
-		return false
-	}
-	size := 0
-	for _, callback := range []*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
-		if callback != nil {
-			size += len(callback.Payload) + len(callback.PayloadBytes)
-		}
-	}
-	return size > lowDiskCallbackBytes
-}
+// entryBytes limits the rows that one proposal rewrites.
+const entryBytes = 4 << 20
 
 // cancel cancels all that has not ended of a batch that is being cancelled. It takes no jobs
 // any more, so all of them are found once what was applied is flushed. The callbacks of batches
@@ -136,9 +114,6 @@ func (s *Service) cancel(ctx context.Context, id job.ID) error {
 	b, err := s.machine.Batch(ctx, id)
 	if job.KindOf(err) == job.NotFound || err == nil && b.State != job.BatchCancelling {
 		return nil // it has ended since
-	}
-	if err == nil && s.waitsForDisk(b) {
-		return nil // goOn tries again
 	}
 	if err == nil {
 		err = s.machine.Flush(ctx)
@@ -178,10 +153,8 @@ func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
 		var items []command.Item
 		size := 0
 		for i, child := range list {
-			if !s.waitsForDisk(child) {
-				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: b.CancelReason}})
-				size += child.Msgsize()
-			}
+			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: b.CancelReason}})
+			size += child.Msgsize()
 			if size > entryBytes || i == len(list)-1 {
 				if _, err := s.record(ctx, items); err != nil {
 					return err

@@ -81,7 +81,7 @@ func (a *apply) allNew(batch job.ID, jobs []command.Submit) error {
 func (a *apply) newBatch(b *job.Batch) error {
 	a.saveTally()
 	a.tally = b
-	a.batches.counts[b.State].Add(1)
+	a.batches.count(b, 1)
 	a.emitBatch(job.BatchSubmitted, b, b.Description)
 	a.mayHaveEnded(b)
 	if b.Parent == 0 {
@@ -228,7 +228,7 @@ func (a *apply) deleteBatches(c *command.DeleteBatches, r *command.Result) error
 			continue
 		}
 		a.batches.Remove(id)
-		a.batches.counts[b.State].Add(-1)
+		a.batches.count(b, -1)
 		a.emitBatch(job.BatchDeleted, b, "")
 		r.Count++
 	}

@@ -32,6 +32,7 @@ func (a *apply) changing(id job.ID) (*job.Batch, error) {
 	}
 	a.saveTally()
 	a.tally = new(*old)
+	a.told += 2 * batchWeight(old) / toldBytes // the row and its callbacks
 	return a.tally, nil
 }
 
@@ -45,9 +46,9 @@ func (a *apply) saveTally() {
 
 // turn gives a batch that is changed another state.
 func (a *apply) turn(b *job.Batch, next job.BatchState) {
-	a.batches.counts[b.State].Add(-1)
-	a.batches.counts[next].Add(1)
+	a.batches.count(b, -1)
 	b.State = next
+	a.batches.count(b, 1)
 }
 
 // countJob keeps the counts of a batch: a job of it was old, nil for a new one, and is next.

@@ -155,6 +155,9 @@ func (a *apply) tell(id job.ID) error {
 		next := ties.Dependents[0]
 		ties.Dependents = ties.Dependents[1:]
 		waits, err := a.hear(next, done)
+		if err == nil {
+			err = a.endBatches() // now, so that the batches and their parents count toward toldMost
+		}
 		if err != nil {
 			return err
 		}

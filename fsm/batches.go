@@ -3,6 +3,7 @@ package fsm
 import (
 	"context"
 	"database/sql/driver"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
@@ -19,6 +20,30 @@ type batchRows struct {
 	*rowcache.Table[job.ID, job.Batch]
 	rowKind
 	counts [job.BatchCancelled + 1]atomic.Int64
+	// callbackBytes estimates the jobs that the callbacks of all batches may still create.
+	callbackBytes atomic.Int64
+}
+
+// callbackOverhead allows for the defaults of a callback's type, which its template does not include.
+const callbackOverhead = 4 << 10
+
+// callbackBytes estimates the jobs that b may still create. A failed batch can succeed later.
+func callbackBytes(b *job.Batch) (n int64) {
+	if b.State == job.BatchSucceeded || b.State == job.BatchCancelled {
+		return 0
+	}
+	for _, c := range [...]*job.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
+		if c != nil && (b.State != job.BatchFailed || c == b.OnSuccess) {
+			n += int64(c.Msgsize()) + callbackOverhead
+		}
+	}
+	return n
+}
+
+// count adds b to the totals if sign is 1, and subtracts it if sign is -1.
+func (r *batchRows) count(b *job.Batch, sign int64) {
+	r.counts[b.State].Add(sign)
+	r.callbackBytes.Add(sign * callbackBytes(b))
 }
 
 func beginBatches(s *state, k *kind, m *memory) rowKind {
@@ -41,6 +66,21 @@ func batchWeight(b *job.Batch) int { return 500 + b.Msgsize() }
 
 // load counts the batches that there are.
 func (r *batchRows) load(ctx context.Context, st *store) error {
+	query := fmt.Sprintf("SELECT doc FROM batches WHERE state IN (%d, %d, %d, %d)", job.BatchOpen, job.BatchRunning, job.BatchCancelling, job.BatchFailed)
+	err := st.each(ctx, query, func(x row) error {
+		doc, err := x.scanDoc()
+		if err != nil {
+			return err
+		}
+		b, err := decodeDoc[job.Batch](doc)
+		if err == nil {
+			r.callbackBytes.Add(callbackBytes(b))
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	return st.each(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(x row) error {
 		var state job.BatchState
 		var n int64

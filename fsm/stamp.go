@@ -3,6 +3,7 @@ package fsm
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -47,8 +48,9 @@ func (s stamp) next() stamp {
 const (
 	sqlStamp     = "UPDATE meta SET stamp = ?"
 	sqlReadStamp = "SELECT stamp FROM meta"
-	// metaPage is the page with the row of meta, the first table of the schema.
-	metaPage = 2
+	// The row of meta, the first table of the schema, is on page 2. With auto_vacuum, page 2 is a
+	// pointer map and the row is on page 3.
+	firstMetaPage, lastMetaPage = 2, 3
 )
 
 // readStamp reads the stamp as SQLite sees it, with the log.
@@ -121,10 +123,15 @@ func fileStamp(path string) (stamp, error) {
 		size = 1 << 16
 	}
 	page := make([]byte, size)
-	if _, err := f.ReadAt(page, (metaPage-1)*size); err != nil {
-		return stamp{}, notEOF(err)
+	for n := int64(firstMetaPage); n <= lastMetaPage; n++ {
+		if _, err := f.ReadAt(page, (n-1)*size); err != nil {
+			return stamp{}, notEOF(err)
+		}
+		if s := pageStamp(page); s != (stamp{}) {
+			return s, nil
+		}
 	}
-	return pageStamp(page), nil
+	return stamp{}, nil
 }
 
 // notEOF makes no error of a file that is too short.
@@ -173,8 +180,8 @@ func logStamps(path string) (first, last stamp, ok bool, err error) {
 		if !bytes.Equal(frame[8:16], header[16:24]) || !sum.is(frame[16:]) {
 			return first, last, ok, nil
 		}
-		if binary.BigEndian.Uint32(frame) == metaPage {
-			now = pageStamp(frame[24:])
+		if n := binary.BigEndian.Uint32(frame); n >= firstMetaPage && n <= lastMetaPage {
+			now = cmp.Or(pageStamp(frame[24:]), now)
 		}
 		if binary.BigEndian.Uint32(frame[4:]) == 0 {
 			continue

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"context"
 	"os"
 
 	"github.com/orrery-io/orrery/job"
@@ -52,19 +51,6 @@ func (m *Machine) Stats() Stats {
 	s.DirtyJobs, s.DirtyBytes = m.state.weight()
 	m.applyMu.Unlock()
 	return s
-}
-
-// DiskUsage returns the bytes of free pages in the database file, which SQLite reuses before it
-// grows the file, and an estimate of the bytes that the next flush will write. Reusable is zero
-// if it cannot be read.
-func (m *Machine) DiskUsage(ctx context.Context) (reusable, unflushed int64) {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	_ = m.store.keyed.QueryRowContext(ctx, "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size").Scan(&reusable)
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
-	_, bytes := m.state.weight()
-	return reusable, int64(bytes)
 }
 
 // walBytes is what the write-ahead log of the database takes on disk; zero when there

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -62,21 +63,27 @@ func dsn(path, mode string, pragmas ...string) (string, error) {
 	return u.String(), nil
 }
 
+const busyTimeout = "busy_timeout(10000)"
+
 func writerDSN(path string) (string, error) {
-	return dsn(
-		path, "rwc",
-		"busy_timeout(10000)",
+	pragmas := []string{
+		busyTimeout,
 		"cache_size(-8000)",
 		"foreign_keys(0)",
 		"journal_mode(WAL)",
 		"journal_size_limit(67108864)",
 		"synchronous(NORMAL)",
 		"temp_store(MEMORY)",
-	)
+	}
+	// Only for a new file: in an existing one, the pragma would commit a transaction without a stamp.
+	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
+		pragmas = slices.Insert(pragmas, 1, "auto_vacuum(INCREMENTAL)")
+	}
+	return dsn(path, "rwc", pragmas...)
 }
 
 func readerDSN(path string) (string, error) {
-	return dsn(path, "rw", "busy_timeout(10000)", "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
+	return dsn(path, "rw", busyTimeout, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
 }
 
 // openStore opens the database at path and makes one there when the file is

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"math"
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -12,11 +13,39 @@ import (
 // largeRow is from when on a row is worth asking how large it is, in bytes.
 const largeRow = 64 << 10
 
-// Weigh returns roughly what the row of a job keeps in memory, in bytes, whether it is
-// there or not; 0 for one that does not exist, and for every one while none was large.
+// manyCallbackBytes is the total size of callbacks above which they count toward a job's weight.
+const manyCallbackBytes = 8 << 20
+
+// Weigh estimates the bytes that a change to a job loads into memory. It returns 0 for a job that
+// does not exist, and for every job as long as all rows are small.
 func (m *Machine) Weigh(id job.ID) int {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
+	return m.weighRow(id) + m.weighBatches(id)
+}
+
+// weighBatches returns a job's share of the batches that may end with it, and of their callbacks.
+func (m *Machine) weighBatches(id job.ID) (n int) {
+	if m.state.batches.callbackBytes.Load() <= manyCallbackBytes {
+		return 0
+	}
+	j, _ := m.state.jobs.Peek(id)
+	if j == nil {
+		return 0
+	}
+	for batch, share := j.Batch, int64(1); batch != 0; {
+		b, err := m.state.batches.Get(context.Background(), batch)
+		if err != nil || b == nil {
+			break
+		}
+		share = min(share*max(b.Unfinished(), 1), math.MaxInt32)
+		n += 2 * batchWeight(b) / int(share)
+		batch = b.Parent
+	}
+	return n
+}
+
+func (m *Machine) weighRow(id job.ID) int {
 	t := m.state.jobs
 	if t.Stats.LargestRow() <= largeRow {
 		return 0

@@ -61,8 +61,9 @@ type Config struct {
 	BackupEvery time.Duration
 	BackupKeep  int
 	// DiskReserve is the disk space in bytes that is reserved for work that has already been
-	// accepted. With less space available, new work is rejected. Zero means a quarter of the file
-	// system, but at most 512 MiB. A negative value disables the reserve.
+	// accepted. New work is rejected when less than this plus the size of the database is
+	// available. Zero means a quarter of the file system, but at most 512 MiB. A negative value
+	// disables the disk budget.
 	DiskReserve int64
 	// Memory is how many bytes of memory the node may have. Near them it refuses new
 	// jobs. Zero means the limit of the control group, or three quarters of the machine's.

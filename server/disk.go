@@ -11,7 +11,8 @@ func (s *Server) openDisk(context.Context) (err error) {
 	s.disk, err = disk.New(disk.Config{
 		Dir:        s.data.path,
 		Reserve:    s.cfg.DiskReserve,
-		Database:   func(ctx context.Context) (int64, int64) { return s.machine.DiskUsage(ctx) },
+		Database:   func(ctx context.Context) (disk.Database, error) { return s.machine.DiskUsage(ctx) },
+		Shrink:     func() error { return s.machine.Shrink() },
 		Reclaim:    func(ctx context.Context, target int64) { s.backups.Prune(ctx, target) },
 		Log:        s.log,
 		Registerer: s.metrics,

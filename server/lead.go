@@ -28,7 +28,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 			},
 		}).Lead},
 		{Name: "batches", Lead: batches.New(batches.Config{
-			Machine: s.machine, Propose: s.propose, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.propose, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: retention.New(retention.Config{

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 )
@@ -59,6 +60,21 @@ func CheckSnapshot(dir string, size, reserve int64) error {
 	return err
 }
 
+// Database describes the space that the database needs, in bytes.
+type Database struct {
+	// Used is the size of the pages that hold data, and Reusable the size of the free pages.
+	Used, Reusable int64
+	// Unflushed estimates the rows that are about to be written.
+	Unflushed int64
+	// Promised estimates the rows that accepted work will create without any further check.
+	Promised int64
+}
+
+// headroom returns the space that must stay available in addition to the reserve. It is enough for
+// a backup, and for a transaction that rewrites every row and creates the promised ones. New rows
+// are written twice: to the write-ahead log and to the database.
+func (d Database) headroom() int64 { return d.Used + d.Unflushed + 2*d.Promised }
+
 // Config describes a budget. Dir is required.
 type Config struct {
 	// Dir is the data directory.
@@ -66,9 +82,10 @@ type Config struct {
 	// Reserve is the reserved space in bytes. Zero means a quarter of the file system, but at
 	// most 512 MiB. A negative value disables the budget.
 	Reserve int64
-	// Database returns the bytes that are free inside the database file, which never shrinks,
-	// and the bytes that are about to be written to it. Nil means zero for both.
-	Database func(context.Context) (reusable, unflushed int64)
+	// Database measures the database. Nil means that there is none.
+	Database func(context.Context) (Database, error)
+	// Shrink returns some of the database's free pages to the file system. It may be nil.
+	Shrink func() error
 	// Reclaim deletes expendable files until the given number of bytes is free or none are left.
 	// It may be nil.
 	Reclaim func(ctx context.Context, target int64)
@@ -85,8 +102,10 @@ type Budget struct {
 	cfg     Config
 	reserve atomic.Int64
 	free    atomic.Int64
+	needed  atomic.Int64 // the reserve plus the database's headroom
 	level   atomic.Int32
-	checked Level // the result of the latest full check; used only by Run
+	checked Level    // the result of the latest full check; used only by Run
+	shrunk  Database // the database at the latest call of Shrink; used only by Run
 }
 
 // New returns a budget whose level reflects the free space of the file system, so that no work
@@ -103,13 +122,14 @@ func New(cfg Config) (*Budget, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.level.Store(int32(classify(free, free, b.Reserve(), OK)))
+	b.level.Store(int32(classify(free, free, b.Reserve(), b.Reserve(), OK)))
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
 			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 		}
 		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.free.Load)
 		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.Reserve)
+		gauge("orrery_disk_needed_bytes", "Available space below which new work is rejected: the reserve plus room for a copy of the database.", b.needed.Load)
 		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical.", func() int64 { return int64(b.Level()) })
 	}
 	return b, nil
@@ -122,7 +142,7 @@ func (b *Budget) Level() Level { return Level(b.level.Load()) }
 func (b *Budget) Reserve() int64 { return b.reserve.Load() }
 
 // BackupHeadroom returns the bytes that must remain free after an automatic backup.
-func (b *Budget) BackupHeadroom() int64 { return 2 * b.Reserve() }
+func (b *Budget) BackupHeadroom() int64 { return b.needed.Load() + b.Reserve() }
 
 // Run checks the disk ten times a second until ctx is cancelled, and then returns nil.
 func (b *Budget) Run(ctx context.Context) error {
@@ -161,25 +181,32 @@ func (b *Budget) measure() (int64, error) {
 func (b *Budget) check(ctx context.Context) {
 	free, err := b.measure()
 	reserve := b.Reserve()
-	if target := reserve * 3 / 2; err == nil && free < target && b.cfg.Reclaim != nil {
+	var db Database
+	if err == nil && reserve > 0 && b.cfg.Database != nil {
+		db, err = b.cfg.Database(ctx)
+	}
+	needed := reserve + db.headroom()
+	// A backup copies the free pages too, so release them before they would prevent one.
+	if err == nil && free < needed+db.Reusable+reserve && b.shrink(ctx, db, free) {
+		if db, err = b.cfg.Database(ctx); err == nil {
+			free, err = b.measure()
+		}
+	}
+	if target := max(needed+reserve/2-db.Reusable, reserve); err == nil && free < target && b.cfg.Reclaim != nil {
 		b.cfg.Reclaim(ctx, target)
 		free, err = b.measure()
 	}
 	if err != nil {
 		return // keep the last level; writes report a broken disk
 	}
-	available := free
-	if free < 2*reserve && b.cfg.Database != nil {
-		reusable, unflushed := b.cfg.Database(ctx)
-		available += reusable - 2*unflushed // once for the write-ahead log and once for the database
-	}
-	level := classify(free, available, reserve, b.checked)
+	b.needed.Store(needed)
+	level := classify(free, free+db.Reusable-2*db.Unflushed, needed, reserve, b.checked)
 	b.level.Store(int32(level))
 	if level == b.checked {
 		return
 	}
 	b.checked = level
-	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", reserve)}
+	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("needed_bytes", needed)}
 	switch level {
 	case OK:
 		b.cfg.Log.InfoContext(ctx, "disk space is sufficient again", attrs...)
@@ -190,9 +217,22 @@ func (b *Budget) check(ctx context.Context) {
 	}
 }
 
+// shrink calls Shrink if that is worthwhile, and reports whether it did. While the reserve is in
+// use, truncating the write-ahead log is worthwhile even without free pages.
+func (b *Budget) shrink(ctx context.Context, db Database, free int64) bool {
+	if b.cfg.Shrink == nil || db == b.shrunk || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {
+		return false
+	}
+	b.shrunk = db
+	if err := b.cfg.Shrink(); err != nil {
+		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", obs.Err(err))
+	}
+	return true
+}
+
 // classify returns the level for the given space. Available includes free pages in the database.
 // The logs cannot use those pages, so the file system itself must keep a minimum too.
-func classify(free, available, reserve int64, old Level) Level {
+func classify(free, available, needed, reserve int64, old Level) Level {
 	if reserve == 0 {
 		return OK
 	}
@@ -204,9 +244,9 @@ func classify(free, available, reserve int64, old Level) Level {
 		return 0
 	}
 	switch {
-	case available < reserve/2+margin(Critical), free < reserve/16:
+	case available < needed/2+margin(Critical), free < reserve/16:
 		return Critical
-	case available < reserve+margin(Low), free < reserve/4:
+	case available < needed+margin(Low), free < reserve/4:
 		return Low
 	default:
 		return OK

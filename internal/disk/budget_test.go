@@ -8,8 +8,10 @@ import (
 func TestLevels(t *testing.T) {
 	var free, reusable, unflushed, backups int64
 	b, err := New(Config{
-		usage:    func(string) (int64, int64, error) { return free, 3200, nil },
-		Database: func(context.Context) (int64, int64) { return reusable, unflushed },
+		usage: func(string) (int64, int64, error) { return free, 3200, nil },
+		Database: func(context.Context) (Database, error) {
+			return Database{Reusable: reusable, Unflushed: unflushed}, nil
+		},
 		Reclaim: func(_ context.Context, target int64) {
 			for ; backups > 0 && free < target; backups-- {
 				free += 100
@@ -44,6 +46,42 @@ func TestLevels(t *testing.T) {
 		b.check(t.Context())
 		if b.Level() != step.want || backups != step.wantBackups {
 			t.Errorf("%s: level %d with %d backups, want level %d with %d", step.name, b.Level(), backups, step.want, step.wantBackups)
+		}
+	}
+}
+
+func TestDatabaseNeedsHeadroom(t *testing.T) {
+	const total = 10_000
+	var db Database
+	b, err := New(Config{
+		Reserve:  1000,
+		usage:    func(string) (int64, int64, error) { return total - db.Used - db.Reusable, total, nil },
+		Database: func(context.Context) (Database, error) { return db, nil },
+		Shrink: func() error {
+			db.Reusable -= min(db.Reusable, 2000)
+			return nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		name         string
+		db           Database
+		want         Level
+		wantReusable int64
+	}{
+		{"a copy of the database and the reserve fit", Database{Used: 4400}, OK, 0},
+		{"they no longer fit", Database{Used: 4600}, Low, 0},
+		{"half of that space is used", Database{Used: 6400}, Critical, 0},
+		{"callbacks count before they are created", Database{Used: 2500, Promised: 2500}, Low, 0},
+		{"free pages that prevent a backup are released", Database{Used: 100, Reusable: 6000}, OK, 4000},
+		{"other free pages are kept", Database{Used: 100, Reusable: 2000}, OK, 2000},
+	} {
+		db = step.db
+		b.check(t.Context())
+		if b.Level() != step.want || db.Reusable != step.wantReusable {
+			t.Errorf("%s: level %d with %d reusable bytes, want level %d with %d", step.name, b.Level(), db.Reusable, step.want, step.wantReusable)
 		}
 	}
 }

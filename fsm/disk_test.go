@@ -1,0 +1,93 @@
+package fsm
+
+import (
+	"os"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/job"
+)
+
+func (b *bundle) diskUsage() disk.Database {
+	b.t.Helper()
+	d, err := b.m.DiskUsage(b.t.Context())
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return d
+}
+
+func TestShrinkReturnsFreePages(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	var ids []job.ID
+	for range 50 {
+		ids = append(ids, b.do(submission(func(s *job.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
+	}
+	kept := b.do(submission(nil)).Job
+	b.flush()
+	for _, id := range ids {
+		b.do(&command.Cancel{Job: id})
+	}
+	b.do(&command.Delete{Jobs: ids})
+	b.flush()
+	if d := b.diskUsage(); d.Reusable < 6<<20 {
+		t.Fatalf("before shrinking: %+v", d)
+	}
+	for range 2 {
+		if err := b.m.Shrink(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if d, size := b.diskUsage(), b.m.Stats().DatabaseBytes; d.Reusable != 0 || size != d.Used || size > 1<<20 {
+		t.Errorf("after shrinking, the files have %d bytes: %+v", size, d)
+	}
+	if info, err := os.Stat(b.backup()); err != nil || info.Size() > 1<<20 {
+		t.Errorf("backup: %v, %v", info, err)
+	}
+	b.reopen()
+	b.job(kept)
+	b.verify()
+}
+
+// largeCallbacks creates n batches whose only job depends on gate.
+func (b *bundle) largeCallbacks(n int, gate job.ID) (jobs []job.ID) {
+	large := callback("large")
+	large.PayloadBytes = make([]byte, 512<<10)
+	for range n {
+		c := &command.CreateBatch{Spec: job.BatchSpec{OnComplete: large}, Jobs: []command.Submit{*after(gate)}}
+		jobs = append(jobs, b.do(c).Jobs...)
+	}
+	return jobs
+}
+
+func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
+	t.Parallel()
+	const n = 20
+	b := setupNewest(t)
+	gate := b.do(submission(nil)).Job
+	jobs := b.largeCallbacks(n, gate)
+	promised := b.diskUsage().Promised
+	if promised < n*512<<10 {
+		t.Errorf("%d bytes are promised", promised)
+	}
+	if got := b.m.Weigh(jobs[n-1]); got < 1<<20 {
+		t.Errorf("the last job of a batch weighs %d bytes", got)
+	}
+	b.reopen()
+	if got := b.diskUsage().Promised; got != promised {
+		t.Errorf("%d bytes are promised after a restart, want %d", got, promised)
+	}
+
+	b.do(&command.Cancel{Job: gate})
+	if got := b.diskUsage().Promised; got < promised/2 || got == promised {
+		t.Errorf("one entry left %d of %d bytes; it should create some callbacks but not most", got, promised)
+	}
+	for range n {
+		b.do(&command.Release{Job: gate})
+	}
+	if got := b.diskUsage().Promised; got != 0 {
+		t.Errorf("%d bytes are promised after all batches ended", got)
+	}
+}
