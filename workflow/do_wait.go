@@ -132,7 +132,7 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) action {
 
 // endless refuses what could keep a run from its end for ever, after all else has ended.
 func (p *parser) endless(s *step, v *yaml.Node, path string, timeout job.Duration) {
-	if s.last && timeout == 0 {
+	if s.inFinally() && timeout == 0 {
 		p.bad(v, path, "in finally a step that waits needs a timeout: a run has to end")
 	}
 }

@@ -78,6 +78,15 @@ func (s *step) parent() *step {
 	return s.scope.owner
 }
 
+// inFinally reports whether s is under finally at any depth. Unlike s.last, it includes the bodies of
+// loops, whose steps are the ordinary steps of a child run.
+func (s *step) inFinally() bool {
+	for s.scope.owner != nil {
+		s = s.scope.owner
+	}
+	return s.last
+}
+
 // cycles finds steps that wait for each other.
 func (p *parser) cycles(b *branch, n *yaml.Node) {
 	if b.straight {
@@ -188,11 +197,11 @@ func seen(at place, s *step, b *budget.Budget) string {
 				return "the step \"" + s.id + "\" may not have ended then; add needs: [" + other.id + "]"
 			}
 		}
-		if own.last && !s.last && own.within == nil {
+		if own.last && !s.inFinally() && own.within == nil {
 			return ""
 		}
 	}
-	if s.last {
+	if s.inFinally() {
 		return "the step \"" + s.id + "\" comes later, in finally"
 	}
 	return "the step \"" + s.id + "\" belongs to another branch and may not have ended then"

@@ -152,7 +152,7 @@ func (p *parser) step(n *yaml.Node, path, auto string) *step {
 		}
 		return nil
 	}
-	s := &step{kind: k.word, scope: p.d, index: len(p.d.steps), last: p.last}
+	s := &step{kind: k.word, scope: p.d, index: len(p.d.steps), last: p.last && p.d.owner == nil}
 	s.id = p.id(n, path, k.word+"_"+auto)
 	p.steps[s.id] = s
 	p.names++

@@ -37,7 +37,8 @@ type step struct {
 	returns *input
 	// undo is the step that undoes this one, and undoes the other way; nil for none.
 	undo, undoes *step
-	last         bool // it belongs to what is done last
+	// last is set for the finally steps of the step's own definition. See also inFinally.
+	last bool
 }
 
 // branch is a list of steps.

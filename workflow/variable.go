@@ -208,7 +208,7 @@ func (p *parser) runNamed(at place, names []string) (*variable, int, string) {
 		return nil, 0, "the run has not begun here: only input is known"
 	case field != "id" && field != "workflow" && field != "version" && field != "state" && field != "error" && field != "started_at":
 		return nil, 0, "a run has no \"" + field + "\"" + orWords(spelling.DidYouMean(field, runFields), "; it has "+strings.Join(runFields, ", "))
-	case !at.last && (at.step == nil || !at.step.last) && (field == "state" || field == "error"):
+	case !at.last && (at.step == nil || !at.step.inFinally()) && (field == "state" || field == "error"):
 		return nil, 0, "run." + field + " is only known in finally: before, the run is running"
 	}
 	return p.variable("run."+field, variable{root: runRoot, name: field, typ: typeOf(field)}), 2, ""
