@@ -84,6 +84,17 @@ type AdvanceRun struct {
 	// StopJobs are cancelled, and StopRuns are told Word.
 	StopJobs []job.ID  `msg:"sj,omitempty"`
 	StopRuns []RunStop `msg:"sr,omitempty"`
+	// Outputs lists the outputs that were left out of Change to keep the log entry small.
+	Outputs []InboxOutput `msg:"o,omitempty"`
+}
+
+// InboxOutput specifies that the output of a step or item is the payload of a message in the run's inbox.
+type InboxOutput struct {
+	// Message is an index into the inbox.
+	Message int `msg:"m,omitempty"`
+	// Index is an index into Change.Items if Item is set, and into Change.Steps otherwise.
+	Index int  `msg:"i,omitempty"`
+	Item  bool `msg:"t,omitempty"`
 }
 
 // RunStop is what a run says to one that it has begun: to end, or to undo what it did.

@@ -11,8 +11,8 @@ import (
 func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.Turn == 0 {
 		zb0001Len--
@@ -37,6 +37,10 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.StopRuns) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if len(z.Outputs) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -111,6 +115,50 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 				if err != nil {
 					err = msgp.WrapError(err, "StopRuns", za0005)
 					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Outputs)))
+			for za0006 := range z.Outputs {
+				// check for omitted fields
+				zb0002Len := uint32(3)
+				var zb0002Mask uint8 /* 3 bits */
+				_ = zb0002Mask
+				if z.Outputs[za0006].Message == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x1
+				}
+				if z.Outputs[za0006].Index == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				if z.Outputs[za0006].Item == false {
+					zb0002Len--
+					zb0002Mask |= 0x4
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					if (zb0002Mask & 0x1) == 0 { // if not omitted
+						// string "m"
+						o = append(o, 0xa1, 0x6d)
+						o = msgp.AppendInt(o, z.Outputs[za0006].Message)
+					}
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "i"
+						o = append(o, 0xa1, 0x69)
+						o = msgp.AppendInt(o, z.Outputs[za0006].Index)
+					}
+					if (zb0002Mask & 0x4) == 0 { // if not omitted
+						// string "t"
+						o = append(o, 0xa1, 0x74)
+						o = msgp.AppendBool(o, z.Outputs[za0006].Item)
+					}
 				}
 			}
 		}
@@ -257,6 +305,60 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "o":
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Outputs")
+				return
+			}
+			if cap(z.Outputs) >= int(zb0009) {
+				z.Outputs = (z.Outputs)[:zb0009]
+			} else {
+				z.Outputs = make([]InboxOutput, zb0009)
+			}
+			for za0006 := range z.Outputs {
+				var zb0010 uint32
+				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Outputs", za0006)
+					return
+				}
+				for zb0010 > 0 {
+					zb0010--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Outputs", za0006)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "m":
+						z.Outputs[za0006].Message, bts, err = msgp.ReadIntBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Outputs", za0006, "Message")
+							return
+						}
+					case "i":
+						z.Outputs[za0006].Index, bts, err = msgp.ReadIntBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Outputs", za0006, "Index")
+							return
+						}
+					case "t":
+						z.Outputs[za0006].Item, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Outputs", za0006, "Item")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Outputs", za0006)
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -287,6 +389,7 @@ func (z *AdvanceRun) Msgsize() (s int) {
 	for za0005 := range z.StopRuns {
 		s += z.StopRuns[za0005].Msgsize()
 	}
+	s += 2 + msgp.ArrayHeaderSize + (len(z.Outputs) * (7 + msgp.IntSize + msgp.IntSize + msgp.BoolSize))
 	return
 }
 
@@ -457,6 +560,103 @@ func (z *DeleteWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *DeleteWorkflow) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.When.Msgsize()
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z InboxOutput) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Message == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Index == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Item == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "m"
+			o = append(o, 0xa1, 0x6d)
+			o = msgp.AppendInt(o, z.Message)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendInt(o, z.Index)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendBool(o, z.Item)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *InboxOutput) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "m":
+			z.Message, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Message")
+				return
+			}
+		case "i":
+			z.Index, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Index")
+				return
+			}
+		case "t":
+			z.Item, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Item")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z InboxOutput) Msgsize() (s int) {
+	s = 1 + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize
 	return
 }
 

@@ -170,6 +170,23 @@ func (a *apply) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
 	return r.State.Ended() && !c.Change.Head.State.Ended() && a.workflowOf(r) == nil
 }
 
+// checkAncestors returns a rejection if an ancestor of r was deleted. Descendants are deleted in the
+// background, and reopening one in the meantime would leave it without a parent.
+func (a *apply) checkAncestors(r *job.Run) error {
+	for ref := r.Parent; ref != nil; {
+		parent, err := a.runs.Get(context.Background(), ref.Run)
+		if err != nil {
+			return err
+		}
+		if parent == nil {
+			return refuse(job.Errorf(job.NotFound, "parent_deleted", "run %d is part of run %d, which was deleted", r.ID, ref.Run).
+				WithHint("start a new run instead"))
+		}
+		ref = parent.Parent
+	}
+	return nil
+}
+
 // checkStart returns an error if the workflow version that spec names does not exist.
 func (a *apply) checkStart(namespace string, spec *job.RunSpec) *job.Error {
 	if w, _ := a.workflows.Peek(job.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version > w.Version {
@@ -190,7 +207,7 @@ func (a *apply) emitRun(t job.EventType, r *job.Run, text string) {
 // inform puts something into the inbox of a run. One that was deleted hears nothing.
 func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
 	old, err := a.runs.Get(context.Background(), id)
-	if err != nil || old == nil {
+	if err != nil || old == nil || redundant(old.Inbox, m.Word) {
 		return err
 	}
 	next := new(*old)
@@ -202,6 +219,40 @@ func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
 	a.runs.Put(id, next)
 	a.emitRun(job.RunTold, next, text)
 	return nil
+}
+
+// redundant reports whether word is a cancellation or pause that is already in the inbox, with no
+// later message that could resume the run.
+func redundant(inbox []job.RunMessage, word job.RunWord) bool {
+	if word != job.RunCancel && word != job.RunPause {
+		return false
+	}
+	for i := len(inbox) - 1; i >= 0; i-- {
+		switch inbox[i].Word {
+		case word:
+			return true
+		case job.RunResume, job.RunRetry, job.RunUndo, job.RunAdmit:
+			return false
+		default:
+		}
+	}
+	return false
+}
+
+// limited reports whether a message counts toward maxInbox. The others have bounds of their own:
+// a step ends once, a run is admitted once, and redundant cancellations and pauses are dropped.
+func limited(word job.RunWord) bool {
+	return word == job.RunSignal || word == job.RunVote || word == job.RunResume || word == job.RunRetry || word == job.RunUndo
+}
+
+func inboxFull(inbox []job.RunMessage) bool {
+	n := 0
+	for i := range inbox {
+		if limited(inbox[i].Word) {
+			n++
+		}
+	}
+	return n >= maxInbox
 }
 
 // spill stores the payload of m in a row of its own and returns a message that refers to it.
@@ -222,8 +273,12 @@ func (a *apply) tellRun(c *command.TellRun, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	endsStep := c.Message.Word == job.RunStepEnded || c.Message.Word == job.RunEvent
-	if len(old.Inbox) >= maxInbox && !endsStep {
+	if c.Message.Word == job.RunRetry {
+		if err := a.checkAncestors(old); err != nil {
+			return err
+		}
+	}
+	if limited(c.Message.Word) && inboxFull(old.Inbox) {
 		return refuse(job.Errorf(job.Overloaded, "run_busy", "run %d has not heard yet what it was told before", old.ID).
 			WithHint("try again in a moment"))
 	}
@@ -244,6 +299,14 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	}
 	if a.reopensOrphan(old, c) {
 		return refuse(ErrNoWorkflow(old.Workflow))
+	}
+	if old.State.Ended() && !c.Change.Head.State.Ended() {
+		if err := a.checkAncestors(old); err != nil {
+			return err
+		}
+	}
+	if err := a.resolveOutputs(old, c); err != nil {
+		return err
 	}
 	next := old.After(&c.Change)
 	for i := range len(old.Inbox) - len(next.Inbox) {
@@ -306,6 +369,34 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	}
 	a.emitRun(job.RunEnded, next, text)
 	return a.tellParentRun(next)
+}
+
+// resolveOutputs copies the payloads that c.Outputs refers to into c.Change.
+func (a *apply) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
+	for _, ref := range c.Outputs {
+		var output *job.JSON
+		switch {
+		case ref.Index < 0:
+		case ref.Item && ref.Index < len(c.Change.Items):
+			output = &c.Change.Items[ref.Index].Output
+		case !ref.Item && ref.Index < len(c.Change.Steps):
+			output = &c.Change.Steps[ref.Index].Output
+		}
+		if output == nil || ref.Message < 0 || ref.Message >= len(run.Inbox) {
+			return refuse(job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref))
+		}
+		m := &run.Inbox[ref.Message]
+		if *output = m.Payload; m.Spilled != 0 {
+			row, err := a.items.Get(context.Background(), job.SpillRef(run.ID, m.Spilled))
+			if err != nil {
+				return err
+			}
+			if row != nil {
+				*output = row.Output
+			}
+		}
+	}
+	return nil
 }
 
 // does notes which job or run does a step. The run is being stored: nobody else has seen it yet.

@@ -52,7 +52,7 @@ func (a *API) runToldRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/runs/{id}/retry", id: "retryRun", tag: "runs", permission: access.Submit,
 			summary: "Have a run go on where it failed",
-			doc:     "Steps and items that have completed keep their results; only the others are done again.",
+			doc:     "Steps and items that have completed keep their results; only the others are done again. A descendant of a deleted run returns 404 parent_deleted.",
 			params:  []param{requestParam()}, body: typeOf[RetryBody](), optional: true,
 			answers: oneRun(), refusals: refusals,
 			curl:   `-X POST $ORRERY/v1/runs/42/retry`,

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -29,7 +30,7 @@ func TestClock_atOnce(t *testing.T) {
 		b.setClock(time.Hour)
 		b.stop()
 		b.round()
-		last, err := (&term{Service: b.service}).decide(b.t.Context(), newShard(), id)
+		last, err := (&term{Service: b.service}).decide(b.t.Context(), newShard(), id, disk.OK)
 		if err != nil || last == nil || last.next.State.Ended() {
 			b.t.Fatalf("no turn after which another one follows: %+v, %v", last, err)
 		}

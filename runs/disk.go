@@ -2,12 +2,14 @@ package runs
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"time"
 
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/workflow"
 )
 
 const (
@@ -24,12 +26,61 @@ const (
 // write any amount of data. Transitions that stop a run and store no new data never wait.
 func waitsForDisk(x *turn, level disk.Level) bool {
 	c := x.command
-	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes || x.aborts {
+	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes || x.aborts || x.minimal {
 		return false
 	}
-	stops := x.run.State == job.RunStopping || slices.ContainsFunc(x.run.Inbox, func(m job.RunMessage) bool { return m.Word == job.RunCancel })
 	rows := len(c.Change.Steps) + len(c.Change.Items) + len(c.StopJobs) + len(c.StopRuns)
-	return !stops || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopBytes+rows*stopBytesPerRow
+	return !stopping(x.run) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopBytes+rows*stopBytesPerRow
+}
+
+// stopping reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
+// steps cannot be cancelled.
+func stopping(r *job.Run) bool {
+	return r.State == job.RunStopping || r.State != job.RunCompensating && r.State != job.RunFinishing && r.Told(job.RunCancel)
+}
+
+// minimalStop replaces full, a transition of a stopping run that would wait for disk space, with
+// one that never waits. It starts no new steps or items, and it records the results in the inbox
+// by reference, because compensation and retries need them.
+func (t *term) minimalStop(ctx context.Context, d *workflow.Definition, w *world, full *turn) (*turn, error) {
+	x, err := t.transition(ctx, d, w, 0)
+	if _, ok := errors.AsType[*overBudget](err); ok {
+		return nil, errTooLarge
+	}
+	if err != nil {
+		return nil, err
+	}
+	if x == nil {
+		return full, nil
+	}
+	x.minimal = true
+	return x, nil
+}
+
+// referToInbox replaces each output in c that is the payload of a consumed message with a reference
+// to that message.
+func referToInbox(c *command.AdvanceRun, inbox []job.RunMessage) {
+	messages := make(map[*byte]int) // a transition passes payloads on without copying them
+	for i := range inbox[:c.Change.Seen] {
+		if p := inbox[i].Payload; len(p) > 0 {
+			messages[&p[0]] = i
+		}
+	}
+	refer := func(output *job.JSON, ref command.InboxOutput) {
+		if len(*output) == 0 {
+			return
+		}
+		if i, ok := messages[&(*output)[0]]; ok && len(*output) == len(inbox[i].Payload) {
+			ref.Message, *output = i, nil
+			c.Outputs = append(c.Outputs, ref)
+		}
+	}
+	for i := range c.Change.Steps {
+		refer(&c.Change.Steps[i].Output, command.InboxOutput{Index: i})
+	}
+	for i := range c.Change.Items {
+		refer(&c.Change.Items[i].Output, command.InboxOutput{Index: i, Item: true})
+	}
 }
 
 // park sets a run aside until the disk level is better than level, or the run receives a message.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -140,7 +141,7 @@ func TestTurn_again(t *testing.T) {
 		x := &term{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs}), due: newDue()}
 		var turns []*turn
 		for range 2 {
-			next, err := x.decide(b.t.Context(), newShard(), id)
+			next, err := x.decide(b.t.Context(), newShard(), id, disk.OK)
 			if err != nil || next == nil {
 				b.t.Fatal(next, err)
 			}

@@ -53,7 +53,7 @@ func sizeLimitFor(w *world, starts int) sizeLimit {
 	switch {
 	case w.quick:
 		limit.total, limit.left = preparedBytes, preparedBytes
-	case starts == 1: // it cannot be split further
+	case starts <= 1: // it cannot be split further
 		limit.left, limit.maxWork = maxTransitionBytes, math.MaxInt
 	}
 	return limit

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/leader"
@@ -45,8 +46,9 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 		if s.rests(id) {
 			continue
 		}
-		x, err := t.decide(ctx, s, id)
-		switch level := t.DiskLevel(); {
+		level := t.DiskLevel()
+		x, err := t.decide(ctx, s, id, level)
+		switch {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
 			t.lookLater(id)
@@ -97,7 +99,7 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*turn) bool {
 		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
 			s.add(x.run.ID) // it is another one now
 			continue
-		case leader.Permanent(e) && !x.aborts:
+		case (leader.Permanent(e) || e.Code == "parent_deleted") && !x.aborts:
 			var abort *turn
 			if abort, err = t.abort(ctx, x.run, e); err == nil {
 				aborts = append(aborts, abort)
@@ -145,6 +147,8 @@ type turn struct {
 	command *command.AdvanceRun
 	// aborts is set if the transition fails the run because of a permanent error.
 	aborts bool
+	// minimal is set if the transition was reduced to what stops the run: see minimalStop.
+	minimal bool
 }
 
 func (x *turn) item() command.Item {
@@ -160,7 +164,7 @@ func (t *term) recorded(ctx context.Context, x *turn) {
 }
 
 // decide returns the next turn of a run, nil when there is none.
-func (t *term) decide(ctx context.Context, s *shard, id job.ID) (x *turn, err error) {
+func (t *term) decide(ctx context.Context, s *shard, id job.ID, level disk.Level) (x *turn, err error) {
 	r, err := t.Machine.WorkflowRun(ctx, id)
 	if err != nil {
 		if job.KindOf(err) == job.NotFound {
@@ -180,7 +184,7 @@ func (t *term) decide(ctx context.Context, s *shard, id job.ID) (x *turn, err er
 		return nil, nil //nolint:nilnil // others with its key may go on
 	}
 	memory := s.memory(id)
-	if x, err = t.turnOf(ctx, r, &world{term: t, ctx: ctx, memory: memory, run: r, now: now}); x != nil && !x.next.State.Ended() {
+	if x, err = t.turnOf(ctx, r, &world{term: t, ctx: ctx, memory: memory, run: r, now: now, diskLevel: level}); x != nil && !x.next.State.Ended() {
 		s.keep(id, memory)
 	}
 	if s.panicsRepeatedly(id, err) || permanent(err) {
@@ -219,6 +223,9 @@ func (t *term) turnOf(ctx context.Context, r *job.Run, w *world) (x *turn, err e
 	// transition too large, compute it again with fewer starts.
 	for starts := t.startsFor(r); ; {
 		x, err = t.transition(ctx, d, w, starts)
+		if x != nil && stopping(r) && waitsForDisk(x, w.diskLevel) {
+			return t.minimalStop(ctx, d, w, x)
+		}
 		over, ok := errors.AsType[*overBudget](err)
 		if !ok || w.quick {
 			return x, err
@@ -230,8 +237,8 @@ func (t *term) turnOf(ctx context.Context, r *job.Run, w *world) (x *turn, err e
 	}
 }
 
-// transition computes the next transition of w.run with a limited number of starts. It returns nil
-// if nothing changes.
+// transition computes the next transition of w.run with a limited number of starts, which is zero
+// for minimalStop. It returns nil if nothing changes.
 func (t *term) transition(ctx context.Context, d *workflow.Definition, w *world, starts int) (*turn, error) {
 	r := w.run
 	prefix, err := t.withInboxPrefix(ctx, r)
@@ -254,6 +261,9 @@ func (t *term) transition(ctx context.Context, d *workflow.Definition, w *world,
 	}
 	if x.command.Msgsize() > limit.total {
 		return nil, &overBudget{}
+	}
+	if starts == 0 {
+		referToInbox(x.command, prefix.Inbox)
 	}
 	t.noteOther(x, w.now)
 	return x, nil
@@ -319,8 +329,12 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 		t.stop(c, &what.Cancel[i], w)
 	}
 	if what.Pass != 0 {
+		reason := "" // never the user's text, because every descendant would store it
+		if what.Pass == job.RunPause {
+			reason = fmt.Sprintf("run %d was paused", r.ID)
+		}
 		for _, id := range w.children() {
-			c.StopRuns = append(c.StopRuns, command.RunStop{Run: id, Word: what.Pass, Text: what.Head.Reason})
+			c.StopRuns = append(c.StopRuns, command.RunStop{Run: id, Word: what.Pass, Text: reason})
 		}
 	}
 	return w.fault

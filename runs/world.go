@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
@@ -18,6 +19,8 @@ type world struct {
 	now     job.Time
 	fault   error
 	flushed bool
+	// diskLevel is the level for which the transition is computed.
+	diskLevel disk.Level
 	// quick means that nothing may be read but what is in memory.
 	quick bool
 	// inline is the budget of a quick world.

@@ -10,7 +10,7 @@ import (
 func Advance(d *Definition, r *job.Run, w World) *Turn { return AdvanceUpTo(d, r, w, MaxStarts) }
 
 // AdvanceUpTo is like Advance, but leaves further steps and items to the next transition once it has
-// started the given number of jobs and runs, which must be positive.
+// started the given number of jobs and runs. With zero, only steps that are already open can start again.
 func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 	t := &turn{
 		view: viewOf(d, r, w), clock: w.Now(), own: make([]bool, len(d.steps)), closed: make([]bool, len(d.steps)),
@@ -146,11 +146,12 @@ func (t *turn) stop(outcome job.RunState, why *job.RunError) {
 	}
 }
 
-// ask asks all that is under way to stop.
-func (t *turn) ask(reason string) {
+// ask stops all open steps and records message as their error. Child runs receive reason, which must
+// not contain user text, because every descendant stores it.
+func (t *turn) ask(message, reason string) {
 	for _, s := range t.d.steps {
 		if st := t.stands[s.index]; st != nil && !st.State.Ended() && s.within == nil && s.undoes == nil {
-			t.halt(s, t.edit(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: reason}, reason)
+			t.halt(s, t.edit(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: message}, reason)
 		}
 	}
 }

@@ -51,7 +51,8 @@ func (t *turn) passOn(word job.RunWord) {
 
 // cancel stops a run. What is done last is done all the same, and not stopped.
 func (t *turn) cancel(m *job.RunMessage) {
-	reason := "the run was cancelled" + by(m.By, m.Text)
+	message := "the run was cancelled" + by(m.By, m.Text)
+	reason := fmt.Sprintf("run %d was cancelled", t.r.ID)
 	switch t.head.State {
 	case job.RunPending:
 		t.head.Reason = m.Text
@@ -59,9 +60,9 @@ func (t *turn) cancel(m *job.RunMessage) {
 	case job.RunRunning, job.RunPaused:
 		t.stop(job.RunCancelled, nil)
 		t.head.Reason = m.Text
-		t.ask(reason)
+		t.ask(message, reason)
 	case job.RunStopping:
-		t.ask(reason)
+		t.ask(message, reason)
 	case job.RunFailed, job.RunCancelled, job.RunTimedOut:
 		if t.r.RetryCancelled() {
 			t.head.Reason = m.Text
@@ -79,7 +80,7 @@ func (t *turn) timers() {
 	if d := t.head.Deadline; d > 0 && d <= t.clock && t.head.State == job.RunRunning {
 		text := fmt.Sprintf("the run took longer than %s", t.d.Timeout)
 		t.stop(job.RunTimedOut, &job.RunError{Kind: "timeout", Message: text})
-		t.ask(text)
+		t.ask(text, text)
 	}
 	for i := range t.d.steps {
 		s := t.d.steps[i]
