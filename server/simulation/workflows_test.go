@@ -30,7 +30,7 @@ func (g *gen) randomDefinition(name string) obj {
 	return with(g.definition(name, g.steps(callees, 0)...), g.some(20,
 		"timeout", pick(g, "3s", "20s"), "retention", "1s", "output", g.value(1000),
 		"on_failure", pick(g, "continue", "compensate", "compensate"),
-		"finally", []any{pick(g, g.jobStep(), obj{"log": "${{ run.state }}"})},
+		"finally", g.finallySteps(callees, 0),
 		"concurrency", obj{"key": "${{ input.key }}", "limit": 1 + g.IntN(2), "when_full": pick(g, "queue", "drop", "cancel_oldest", "keep_newest")},
 		"triggers", []any{pick(g,
 			obj{"name": "alarms", "event": obj{"type": []any{"job.completed", "job.failed"}, "if": "${{ event.job_type == 'alarm' }}"}},
@@ -46,6 +46,33 @@ func (g *gen) steps(callees []string, depth int) []any {
 	})
 }
 
+// finallySteps returns steps that are valid under finally, where every wait needs a timeout.
+func (g *gen) finallySteps(callees []string, depth int) []any {
+	return g.several(2, func() obj {
+		switch n := g.IntN(10); {
+		case n < 5 && depth < 2:
+			return with(obj{"steps": g.finallySteps(callees, depth+1)}, pick(g, g.loop(), g.loop(), obj{}))
+		case n == 5 && len(callees) > 0:
+			return obj{"workflow": pick(g, callees...)}
+		}
+		return pick(g, with(g.jobStep(), g.some(30, "compensate", g.compensation(callees))),
+			obj{"log": "${{ run.state }}"}, obj{"wait": obj{"signal": "go", "timeout": "5s"}})
+	})
+}
+
+// loop returns the fields that turn a list of steps into a loop.
+func (g *gen) loop() obj {
+	return pick(g, obj{"foreach": "${{ input.items }}"}, obj{"repeat": obj{"until": "${{ input.key != 'k1' }}", "max": 2}})
+}
+
+// compensation returns a job or a workflow; only a workflow can contain loops.
+func (g *gen) compensation(callees []string) obj {
+	if len(callees) > 0 && g.chance(40) {
+		return obj{"workflow": pick(g, callees...)}
+	}
+	return g.jobStep()
+}
+
 func (g *gen) jobStep() obj {
 	typ := g.jobType()
 	return with(obj{"job": typ, "with": g.payload(typ), "max_attempts": 1 + g.IntN(2)}, g.some(10, "queue", g.queue(), "timeout", "2s",
@@ -55,11 +82,11 @@ func (g *gen) jobStep() obj {
 func (g *gen) step(callees []string, depth int) obj {
 	switch n := g.IntN(20); {
 	case n < 5:
-		return with(g.jobStep(), g.some(30, "compensate", g.jobStep()))
+		return with(g.jobStep(), g.some(30, "compensate", g.compensation(callees)))
 	case n < 7:
 		return with(g.jobStep(), pick(g,
 			obj{"foreach": "${{ input.items }}", "limit": 1 + g.IntN(2), "tolerate": g.IntN(2)},
-			obj{"foreach": []any{1, nil, ""}, "compensate": g.jobStep()},
+			obj{"foreach": []any{1, nil, ""}, "compensate": g.compensation(callees)},
 			obj{"agents": obj{"match": g.selector(), "batch": 1}},
 			obj{"repeat": obj{"until": "${{ input.key == 'k1' }}", "max": 2}},
 		))
@@ -71,7 +98,7 @@ func (g *gen) step(callees []string, depth int) obj {
 		case 0:
 			return with(obj{"steps": inner()}, g.some(40, "timeout", "3s"))
 		case 1:
-			return obj{"foreach": "${{ input.items }}", "steps": inner()}
+			return with(obj{"steps": inner()}, g.loop())
 		case 2:
 			return obj{"parallel": obj{"left": inner(), "right": inner()}}
 		}
