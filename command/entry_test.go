@@ -46,6 +46,7 @@ func samples() []Command {
 			Run: 1, Turn: 2, Change: job.RunTurn{Seen: 1, Head: job.RunHead{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
 			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, Ended: []job.RunMessage{{Word: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
 			StopRuns: []RunStop{{Run: 4, Word: job.RunUndo, Text: "t", Of: &job.StepRef{Run: 1, Step: "~s"}}},
+			Outputs:  []InboxOutput{{Message: 1, Index: 2, Item: true}},
 		},
 		&Ready{Jobs: []job.ID{1, 2}},
 		&Dispatch{Job: 1, Assign: assign, Queue: "q"},

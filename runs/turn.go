@@ -147,7 +147,7 @@ type turn struct {
 	command *command.AdvanceRun
 	// aborts is set if the transition fails the run because of a permanent error.
 	aborts bool
-	// minimal is set if the transition was reduced to what stops the run: see minimalStop.
+	// minimal is set on transitions from minimalStop, which never wait for disk space.
 	minimal bool
 }
 
