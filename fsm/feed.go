@@ -222,40 +222,12 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 			return nil, context.Cause(ctx)
 		}
 		arrival := s.m.ring.arrival.wait()
-		if trimmed := s.m.trimmed.Load(); !s.stored && s.behind(trimmed) {
-			return nil, errTrimmed(s.cursor, trimmed)
+		before := s.cursor
+		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
+			return events, err
 		}
-		most := nextEvents
-		if s.light {
-			most = lightEvents
-		}
-		events, base, ok := s.fromRing(most)
-		if !ok {
-			var err error
-			if events, err = s.fromStore(ctx, base, most); err != nil {
-				return nil, err
-			}
-			if len(events) == 0 {
-				s.cursor = endOf(base) // nothing happened in between
-				continue
-			}
-			if s.only != (typeSet{}) {
-				s.cursor = events[len(events)-1].ID
-				if events = s.only.appendTo(nil, events); len(events) == 0 {
-					continue
-				}
-			}
-		}
-		if len(events) > 0 {
-			s.cursor = events[len(events)-1].ID
-			if s.light && ok {
-				s.copies = append(s.copies[:0], events...)
-				events = s.copies
-				for i := range events {
-					events[i].Row = nil
-				}
-			}
-			return events, nil
+		if s.cursor != before {
+			continue
 		}
 		if err := s.m.failed(); err != nil {
 			return nil, err
@@ -265,6 +237,45 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 		case <-arrival:
 		}
 	}
+}
+
+// Poll is like Next, but reads only one part of the feed and does not wait. It may return no events
+// and still advance the cursor. If the cursor does not move, it is at the end of the feed.
+func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
+	if trimmed := s.m.trimmed.Load(); !s.stored && s.behind(trimmed) {
+		return nil, errTrimmed(s.cursor, trimmed)
+	}
+	most := nextEvents
+	if s.light {
+		most = lightEvents
+	}
+	events, base, ok := s.fromRing(most)
+	if !ok {
+		var err error
+		if events, err = s.fromStore(ctx, base, most); err != nil {
+			return nil, err
+		}
+		if len(events) == 0 {
+			s.cursor = endOf(base) // nothing happened in between
+			return nil, nil
+		}
+		if s.only != (typeSet{}) {
+			s.cursor = events[len(events)-1].ID
+			events = s.only.appendTo(nil, events)
+		}
+	}
+	if len(events) == 0 {
+		return nil, nil
+	}
+	s.cursor = events[len(events)-1].ID
+	if s.light && ok {
+		s.copies = append(s.copies[:0], events...)
+		events = s.copies
+		for i := range events {
+			events[i].Row = nil
+		}
+	}
+	return events, nil
 }
 
 // behind reports whether the cursor is before the end of the trimmed events.
