@@ -353,7 +353,7 @@ const (
 	RunRetry
 	// RunUndo has a run that has completed undo what it did, because its parent does.
 	RunUndo
-	// RunEvent is an event that a step has waited for: Payload is the event.
+	// RunEvent is an event that a step has waited for: Payload is the event. If Error is set, the step fails instead.
 	RunEvent
 	// RunAdmit lets a pending run begin.
 	RunAdmit

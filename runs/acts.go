@@ -47,7 +47,7 @@ func (t *term) begin(ctx context.Context, r *job.Run, want []workflow.Act) {
 		}
 		r = row // since when it waits is known once it is recorded
 	}
-	t.watch.set(r, want)
+	t.watch.set(r, want, false)
 	for _, a := range t.acts.set(r, want) {
 		select {
 		case t.acts.begun <- a:
@@ -186,7 +186,7 @@ func (t *term) resume(ctx context.Context) error {
 			continue
 		}
 		want := d.Acts(r, &world{term: t, ctx: ctx, run: r, now: t.wall()})
-		t.watch.set(r, want)
+		t.watch.set(r, want, true)
 		for i := range want {
 			switch {
 			case want[i].Targets != nil:

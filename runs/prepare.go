@@ -127,4 +127,7 @@ func (t *term) quickly(r *job.Run, b *budget.Budget) *turn {
 }
 
 // compile-time proof that a world is one.
-var _ workflow.InlineWorld = (*world)(nil)
+var (
+	_ workflow.InlineWorld = (*world)(nil)
+	_ workflow.EventWorld  = (*world)(nil)
+)

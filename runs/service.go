@@ -86,7 +86,7 @@ const shards = 4
 
 // Lead has runs go on for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &term{Service: s, log: s.Log.With(obs.Term(number)), due: newDue(), keys: newKeys(), acts: newActs(), watch: newWatch()}
+	t := &term{Service: s, log: s.Log.With(obs.Term(number)), due: newDue(), keys: newKeys(), acts: newActs(), watch: newWatch(s.Machine.LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
 	told := s.Machine.SubscribeTo(s.Machine.LastEvent(), job.RunSubmitted, job.RunTold, job.RunEnded)
 	if err := t.resume(ctx); err != nil {
@@ -102,6 +102,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		{Name: "keys", Lead: t.admit},
 		{Name: "acts", Lead: t.act},
 		{Name: "events", Lead: t.listen},
+		{Name: "waits", Lead: t.runMatchers},
 		{Name: "triggers", Lead: t.trigger},
 		{Name: "parked", Lead: t.resumeParked},
 	}

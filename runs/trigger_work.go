@@ -7,7 +7,8 @@ import (
 	"github.com/orrery-io/orrery/job"
 )
 
-// One loop serves all triggers, so each workflow has a limited share of it.
+// One loop serves all triggers, so each workflow has a limited share of it. The conditions of a
+// workflow's waiting steps have a separate reserve of the same size, and eventSteps each.
 const (
 	// eventSteps is the work that the triggers of a workflow may always do for one event.
 	eventSteps = 5000
@@ -18,6 +19,9 @@ const (
 
 var errTriggerWork = errors.New("the workflow's triggers exceed their work limit, so this trigger and those after it skipped the event; " +
 	"simplify their conditions and inputs, or listen to fewer events")
+
+const waitWorkMessage = "the conditions of the workflow's waiting steps exceed their work limit; " +
+	"simplify the condition, wait for fewer events, or use a signal"
 
 // triggerWork tracks how much of its reserve each workflow has used. Periods follow the timestamps
 // of events, so catching up on a backlog does not count as a burst. The zero value is ready for use.
@@ -35,10 +39,16 @@ type triggerWork struct {
 // budget returns the budget that the triggers of a workflow share for an event. The calls for one
 // workflow and event must be consecutive.
 func (w *triggerWork) budget(workflow job.Key, e *job.Event) *budget.Budget {
+	if w.current != nil && w.workflow == workflow && w.event == e.ID {
+		return w.current
+	}
+	return w.next(workflow, e)
+}
+
+// next charges the previous budget to its workflow's reserve, and returns a new one with eventSteps
+// and the rest of the reserve.
+func (w *triggerWork) next(workflow job.Key, e *job.Event) *budget.Budget {
 	if w.current != nil {
-		if w.workflow == workflow && w.event == e.ID {
-			return w.current
-		}
 		w.spent[w.workflow] += max(0, w.current.Used()-eventSteps-w.refunded)
 	}
 	if w.spent == nil || e.Time.Sub(w.periodStart) >= reservePeriod {

@@ -100,6 +100,10 @@ func (t *term) followTriggers(ctx context.Context) error {
 	list, from, types := t.triggers(ctx)
 	feed := t.Machine.SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
 	out := &triggerOutput{term: t, limits: make(map[job.Key]string)}
+	byNamespace := make(map[string][]trigger)
+	for _, x := range list {
+		byNamespace[x.namespace] = append(byNamespace[x.namespace], x)
+	}
 	var work triggerWork
 	for recorded := time.Now(); ; {
 		// The position must also advance while no event matches: it holds back trimming.
@@ -126,7 +130,7 @@ func (t *term) followTriggers(ctx context.Context) error {
 			if !changed && slices.Contains(changesTriggers, e.Type) {
 				through, changed = e.ID.Index, true
 			}
-			t.triggered(ctx, list, e, &work, out)
+			t.triggered(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
 		}
 		if out.dirty || (changed || time.Since(recorded) >= seenEvery) && t.Machine.TriggersSeen() < through {
 			if !out.flush(ctx, through) {
@@ -211,19 +215,24 @@ func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
 }
 
 // triggered adds the runs that an event starts to out, or the reasons why they cannot start.
+// list has the triggers of the event's namespace.
 func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work *triggerWork, out *triggerOutput) {
 	var text job.JSON
+	var origin *job.Run
 	for _, x := range list {
 		namespace, name := x.workflow.Split()
-		if e.ID.Index <= x.since || e.Subject.Namespace != x.namespace || !slices.Contains(x.of.Event.Types, e.Type.String()) {
-			continue
-		}
-		origin := t.originOf(ctx, e)
-		if t.causedBy(ctx, e, origin, name) || t.ofItem(ctx, e) {
+		if e.ID.Index <= x.since || !slices.Contains(x.of.Event.Types, e.Type.String()) {
 			continue
 		}
 		if text == nil {
+			if t.ofItem(ctx, e) {
+				return
+			}
+			origin = t.originOf(ctx, e)
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
+		}
+		if t.causedBy(ctx, e, origin, name) {
+			continue
 		}
 		f := firing{workflow: x.workflow, trigger: x.of.Name, event: e.ID, afterFault: e.Type == job.WorkflowUntriggered}
 		if origin != nil {

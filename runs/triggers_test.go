@@ -195,12 +195,9 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		b.wantDone("[one ]")
 
 		// A step that has processed the feed does not hold it back, however long it waits.
-		last, _ := b.Machine.Applied()
 		b.growFeed(limit + 1)
-		if seen := b.service.WaitsSeen(); seen > last {
-			b.t.Errorf("the position is %d before it was updated, want at most %d", seen, last)
-		}
-		time.Sleep(2 * seenEvery)
+		b.growFeed(1) // the entry at the position is kept
+		synctest.Wait()
 		if size := b.trimFeed(b.service.WaitsSeen()); size > limit {
 			b.t.Errorf("the feed still has %d bytes after the step caught up", size)
 		}

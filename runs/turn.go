@@ -184,8 +184,12 @@ func (t *term) decide(ctx context.Context, s *shard, id job.ID, level disk.Level
 		return nil, nil //nolint:nilnil // others with its key may go on
 	}
 	memory := s.memory(id)
-	if x, err = t.turnOf(ctx, r, &world{term: t, ctx: ctx, memory: memory, run: r, now: now, diskLevel: level}); x != nil && !x.next.State.Ended() {
+	w := &world{term: t, ctx: ctx, memory: memory, run: r, now: now, diskLevel: level}
+	if x, err = t.turnOf(ctx, r, w); x != nil && !x.next.State.Ended() {
 		s.keep(id, memory)
+	}
+	if x == nil && err == nil && w.unregisteredWait {
+		err = t.adopted(ctx, r, now)
 	}
 	if s.panicsRepeatedly(id, err) || permanent(err) {
 		return t.abort(ctx, r, err)

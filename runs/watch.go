@@ -3,57 +3,79 @@ package runs
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"maps"
 	"math"
 	"slices"
 	"sync"
 
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
 
-// Steps that wait for an event, and triggers, listen to the feed through one subscription. It begins anew,
-// a bit earlier, whenever somebody listens who has begun to wait before its place: whoever was told of an
-// event listens no more, so none is told twice.
+// The waiting steps of each workflow have their own position in the feed, so a workflow that lags
+// does not hold back the others. One goroutine follows the feed without evaluating anything, and
+// starts the matcher (match.go) of each workflow that has new events.
 
-// watch is who listens for events.
+// watch is the registry of steps that wait for events.
 type watch struct {
-	mu        sync.Mutex
-	waits     map[job.ID][]*wait
-	listeners map[heard]map[*wait]struct{}
-	// from is where the feed has to be read again; zero when it hasn't.
-	from job.EventID
-	// at is the position up to which listeners have received their events.
-	at   job.EventID
-	kick context.CancelFunc // ends what waits for the next event
+	// slot is held by the one matcher that is working.
+	slot chan struct{}
+	// kick signals that ready is not empty.
+	kick chan struct{}
+
+	mu       sync.Mutex
+	waits    map[job.ID][]*wait
+	matchers map[job.Key]*matcher
+	// namespaces has the matchers by namespace.
+	namespaces map[string]*namespaceMatchers
+	// ready has the matchers that need a goroutine.
+	ready []*matcher
+	// at is the position of follow. A matcher that is not running has no events to process up to it.
+	at job.EventID
 }
 
-// heard is what there is to listen to.
-type heard struct {
-	namespace string
-	event     job.EventType
+// namespaceMatchers are the matchers of one namespace. Only the holder of slot may queue for
+// watch.slot, so a namespace does not get a larger share by having more workflows.
+type namespaceMatchers struct {
+	slot     chan struct{}
+	matchers map[*matcher]struct{}
 }
 
 // wait is a step that waits for an event.
 type wait struct {
-	run   *job.Run
-	step  string
-	times int
-	since uint64
-	event *workflow.Event
-	to    []heard
+	run     *job.Run
+	step    string
+	times   int
+	since   uint64
+	event   *workflow.Event
+	types   []job.EventType
+	matcher *matcher
+
+	// seen is the last event that was compared with the condition. Only the matcher uses it.
+	seen job.EventID
+	// round is matcher.rounds when the wait joined. After a later round, it has processed matcher.reached.
+	round int
+	// inherited is set if an earlier leader may have processed events for the step.
+	inherited bool
+
+	// The remaining fields are guarded by watch.mu.
+
+	// closed is set once the step has a result or no longer waits.
+	closed bool
+	// asked is the latest deadline that the run has reached, and cleared the latest deadline before
+	// which no event matched.
+	asked, cleared job.Time
 }
 
-func newWatch() *watch {
-	return &watch{waits: make(map[job.ID][]*wait), listeners: make(map[heard]map[*wait]struct{}), kick: func() {}}
+func newWatch(at job.EventID) *watch {
+	return &watch{
+		slot: make(chan struct{}, 1), kick: make(chan struct{}, 1), at: at,
+		waits: make(map[job.ID][]*wait), matchers: make(map[job.Key]*matcher), namespaces: make(map[string]*namespaceMatchers),
+	}
 }
 
-// set says which events a run waits for now.
-func (w *watch) set(r *job.Run, want []workflow.Act) {
+// set replaces the waits of a run. inherited means that they are taken over from an earlier leader.
+func (w *watch) set(r *job.Run, want []workflow.Act, inherited bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.waits[r.ID]
@@ -62,41 +84,17 @@ func (w *watch) set(r *job.Run, want []workflow.Act) {
 		if want[i].Event == nil {
 			continue
 		}
-		x := &wait{run: r, step: want[i].Step, times: want[i].Times, event: want[i].Event}
-		if s := r.Step(x.step); s != nil {
-			x.since = s.Since
-		}
-		for _, o := range old {
-			if o.step == x.step && o.times == x.times {
-				x = o
-			}
+		st := r.Step(want[i].Step)
+		x := w.find(r.ID, st)
+		if x == nil {
+			x = &wait{run: r, step: st.ID, times: st.Times, since: st.Since, event: want[i].Event, inherited: inherited}
+			w.add(x)
 		}
 		next = append(next, x)
 	}
-	if len(old) == 0 && len(next) == 0 {
-		return
-	}
-	for _, o := range old {
-		w.forget(o)
-	}
-	for _, x := range next {
-		if x.to == nil {
-			for _, name := range x.event.Types {
-				if typ, err := job.ParseEventType(name); err == nil {
-					x.to = append(x.to, heard{cmp.Or(r.Namespace, job.DefaultNamespace), typ})
-				}
-			}
-			begin := job.EventID{Index: x.since, N: 1<<32 - 1}
-			if w.from == (job.EventID{}) || begin.Less(w.from) {
-				w.from = begin
-			}
-			w.kick()
-		}
-		for _, to := range x.to {
-			if w.listeners[to] == nil {
-				w.listeners[to] = make(map[*wait]struct{})
-			}
-			w.listeners[to][x] = struct{}{}
+	for _, x := range old {
+		if !slices.Contains(next, x) {
+			w.close(x)
 		}
 	}
 	if w.waits[r.ID] = next; len(next) == 0 {
@@ -104,35 +102,95 @@ func (w *watch) set(r *job.Run, want []workflow.Act) {
 	}
 }
 
-func (w *watch) forget(x *wait) {
-	for _, to := range x.to {
-		if delete(w.listeners[to], x); len(w.listeners[to]) == 0 {
-			delete(w.listeners, to)
+// find returns the wait of a step, or nil. The caller holds w.mu.
+func (w *watch) find(run job.ID, st *job.RunStep) *wait {
+	for _, x := range w.waits[run] {
+		if x.step == st.ID && x.times == st.Times && x.since == st.Since {
+			return x
 		}
+	}
+	return nil
+}
+
+// add gives a new wait to the matcher of its workflow. The caller holds w.mu.
+func (w *watch) add(x *wait) {
+	x.seen = job.EventID{Index: x.since, N: math.MaxUint32}
+	for _, name := range x.event.Types {
+		if typ, err := job.ParseEventType(name); err == nil {
+			x.types = append(x.types, typ)
+		}
+	}
+	key := job.KeyOf(x.run.Namespace, x.run.Workflow)
+	m := w.matchers[key]
+	if m == nil {
+		name := cmp.Or(x.run.Namespace, job.DefaultNamespace)
+		if w.namespaces[name] == nil {
+			w.namespaces[name] = &namespaceMatchers{slot: make(chan struct{}, 1), matchers: make(map[*matcher]struct{})}
+		}
+		m = &matcher{workflow: key, namespace: name, peers: w.namespaces[name], waits: make(map[job.EventType]map[*wait]struct{})}
+		w.matchers[key], m.peers.matchers[m] = m, struct{}{}
+	}
+	x.matcher, m.added = m, append(m.added, x)
+	w.wake(m)
+}
+
+// close stops matching events for a wait. The caller holds w.mu.
+func (w *watch) close(x *wait) {
+	if x.closed {
+		return
+	}
+	x.closed = true
+	m := x.matcher
+	for _, typ := range x.types {
+		if delete(m.waits[typ], x); len(m.waits[typ]) == 0 {
+			delete(m.waits, typ)
+		}
+	}
+	w.prune(m)
+}
+
+// prune removes a matcher that is idle and has no waits. The caller holds w.mu.
+func (w *watch) prune(m *matcher) {
+	if m.running || len(m.waits) > 0 {
+		return
+	}
+	delete(w.matchers, m.workflow)
+	if delete(m.peers.matchers, m); len(m.peers.matchers) == 0 {
+		delete(w.namespaces, m.namespace)
 	}
 }
 
-// listening returns the types of events that somebody waits for, and from where on the feed has to be
-// read if that is before a place.
-func (w *watch) listening(ctx context.Context, at job.EventID) (context.Context, []job.EventType, job.EventID) {
+// wake makes a matcher read the feed to its end. The caller holds w.mu.
+func (w *watch) wake(m *matcher) {
+	m.woken = true
+	if m.running {
+		return
+	}
+	if m.at.Less(w.at) {
+		m.at = w.at
+	}
+	m.running, w.ready = true, append(w.ready, m)
+	select {
+	case w.kick <- struct{}{}:
+	default:
+	}
+}
+
+// mayTimeOut reports whether it is certain that no event matched a step before its deadline, which
+// has passed. Otherwise the matcher finds out, and then wakes the run or sends it the event.
+// registered is false if the step is unknown.
+func (w *watch) mayTimeOut(run job.ID, st *job.RunStep) (yes, registered bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.kick() // releases the previous context
-	if len(w.listeners) == 0 {
-		ctx, w.kick = context.WithCancel(ctx)
-	} else {
-		// The position must also advance while no event matches: it holds back trimming.
-		ctx, w.kick = context.WithTimeout(ctx, seenEvery)
+	x := w.find(run, st)
+	if x == nil {
+		return false, false
 	}
-	if w.from != (job.EventID{}) && w.from.Less(at) {
-		at = w.from
+	if !x.closed && x.asked < st.Until {
+		x.asked, x.matcher.due = st.Until, append(x.matcher.due, deadline{x, st.Until})
+		w.wake(x.matcher)
 	}
-	w.from, w.at = job.EventID{}, at
-	types := make(map[job.EventType]struct{}, len(w.listeners))
-	for to := range w.listeners {
-		types[to.event] = struct{}{}
-	}
-	return ctx, slices.Collect(maps.Keys(types)), at
+	return !x.closed && x.cleared >= st.Until, true
 }
 
 // WaitsSeen returns the log index up to which steps that wait for events have processed the feed,
@@ -145,89 +203,63 @@ func (s *Service) WaitsSeen() uint64 {
 	w := t.watch
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.listeners) == 0 {
-		return math.MaxUint64
-	}
-	seen := max(w.at.Index, 1) - 1 // the position may be inside an entry
-	if w.from != (job.EventID{}) {
-		seen = min(seen, w.from.Index)
+	seen := uint64(math.MaxUint64)
+	for _, m := range w.matchers {
+		at := w.at
+		if m.running {
+			at = m.at
+		}
+		seen = min(seen, max(at.Index, 1)-1) // the position may be inside an entry
+		for _, x := range m.added {
+			seen = min(seen, x.since)
+		}
 	}
 	return seen
 }
 
-// those returns who waits for such an event, and had begun to before it came.
-func (w *watch) those(e *job.Event) (list []*wait) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for x := range w.listeners[heard{e.Subject.Namespace, e.Type}] {
-		if x.since < e.ID.Index {
-			list = append(list, x)
-		}
-	}
-	return list
-}
-
-// listen tells runs of the events that they wait for.
+// listen follows the feed and wakes the matchers that have new events, until ctx ends.
 func (t *term) listen(ctx context.Context, _ uint64) error {
-	at := t.Machine.LastEvent()
-	for ctx.Err() == nil {
-		until, types, from := t.watch.listening(ctx, at)
-		at = from
-		if len(types) == 0 {
-			<-until.Done()
-			at = t.Machine.LastEvent()
-			continue
+	w := t.watch
+	feed := t.Machine.SubscribeStored(w.at) // only this goroutine changes w.at
+	for {
+		events, err := feed.Next(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // the term is over
+		case fsm.IsTrimmed(err):
+			feed = t.Machine.SubscribeStored(t.Machine.LastEvent())
+		case err != nil:
+			return err
 		}
-		feed := t.Machine.SubscribeStored(at, types...)
-		for {
-			events, err := feed.Next(until)
-			if err != nil {
-				if until.Err() == nil {
-					if !fsm.IsTrimmed(err) {
-						return err
-					}
-					t.log.WarnContext(ctx, "events that runs wait for are no longer kept; what came before is not seen", obs.Err(err))
-					at = t.Machine.FirstEvent()
-				} else {
-					at = feed.Cursor()
-				}
-				break
-			}
-			for i := range events {
-				t.heard(ctx, &events[i])
+		w.mu.Lock()
+		if err != nil {
+			for _, m := range w.matchers {
+				w.wake(m) // it handles the gap
 			}
 		}
+		w.wakeFor(events)
+		w.at = feed.Cursor()
+		w.mu.Unlock()
 	}
-	return nil
 }
 
-// heard tells runs of an event.
-func (t *term) heard(ctx context.Context, e *job.Event) {
-	list := t.watch.those(e)
-	if len(list) == 0 || t.ofItem(ctx, e) {
-		return
+// wakeFor wakes the matchers that have waits for any of the events. The caller holds w.mu.
+func (w *watch) wakeFor(events []job.Event) {
+	type topic struct {
+		namespace *namespaceMatchers
+		typ       job.EventType
 	}
-	text, err := json.Marshal(e)
-	if err != nil {
-		t.log.ErrorContext(ctx, "event not encoded", obs.Err(err))
-		return
-	}
-	var items []command.Item
-	for _, x := range list {
-		fits, failed := x.event.Matches(text, nil)
-		switch {
-		case failed != nil:
-			t.tellEnd(ctx, x.run, &workflow.Act{Step: x.step, Times: x.times}, nil, failed)
-		case fits:
-			items = append(items, command.Item{Namespace: x.run.Namespace, Command: &command.TellRun{
-				Run: x.run.ID, Message: job.RunMessage{Word: job.RunEvent, Step: x.step, Times: x.times, Payload: text},
-			}})
+	topics := make(map[topic]struct{})
+	for i := range events {
+		if namespace := w.namespaces[events[i].Subject.Namespace]; namespace != nil {
+			topics[topic{namespace, events[i].Type}] = struct{}{}
 		}
 	}
-	// In parts, so that an event for which many wait does not fill the log ahead of everybody else.
-	for part := range slices.Chunk(items, turnsAtOnce) {
-		if _, ok := t.record(ctx, part...); !ok {
-			return
+	for x := range topics {
+		for m := range x.namespace.matchers {
+			if m.waits[x.typ] != nil {
+				w.wake(m)
+			}
 		}
 	}
 }

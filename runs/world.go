@@ -27,6 +27,19 @@ type world struct {
 	inline *budget.Budget
 	// child is the world that has asked for this one as its parent, and shares its faults; nil for none.
 	child *world
+	// unregisteredWait is set if a step reached its deadline before the leader began to match its events.
+	unregisteredWait bool
+}
+
+// MayTimeOut implements workflow.EventWorld.
+func (w *world) MayTimeOut(st *job.RunStep) bool {
+	if w.quick {
+		w.failed(errLater)
+		return false
+	}
+	yes, registered := w.watch.mayTimeOut(w.run.ID, st)
+	w.unregisteredWait = w.unregisteredWait || !registered
+	return yes
 }
 
 // Now implements workflow.World.

@@ -84,7 +84,7 @@ func (t *turn) timers() {
 	}
 	for i := range t.d.steps {
 		s := t.d.steps[i]
-		if st := t.stands[s.index]; st != nil && !st.State.Ended() && st.Until > 0 && st.Until <= t.clock {
+		if st := t.stands[s.index]; st != nil && !st.State.Ended() && st.Until > 0 && st.Until <= t.clock && !t.eventMayBePending(s, st) {
 			t.due(s, st)
 		}
 	}

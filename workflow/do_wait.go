@@ -91,6 +91,25 @@ func (a *waits) begin(t *turn, _ *step, _ *scope, st *job.RunStep) *fault {
 	return nil
 }
 
+func (s *step) waitsForEvent() bool {
+	a, ok := s.do.(*waits)
+	return ok && a.event != nil
+}
+
+// EventWorld is a World in which events reach waiting steps asynchronously.
+type EventWorld interface {
+	World
+	// MayTimeOut reports whether it is certain that no event matched a waiting step before st.Until,
+	// which has passed. If not, the world must later send the event or advance the run again.
+	MayTimeOut(st *job.RunStep) bool
+}
+
+// eventMayBePending reports whether the timeout of a step must wait for the event matcher.
+func (t *turn) eventMayBePending(s *step, st *job.RunStep) bool {
+	w, ok := t.w.(EventWorld)
+	return ok && s.waitsForEvent() && !w.MayTimeOut(st)
+}
+
 // without returns a list without one of its values; the list itself is not touched.
 func without[T any](all []T, i int) []T {
 	rest := append(make([]T, 0, len(all)-1), all[:i]...)

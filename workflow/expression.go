@@ -57,9 +57,13 @@ type named struct {
 }
 
 // fault is why an expression gave nothing, in a sentence.
-type fault struct{ text string }
+type fault struct {
+	text string
+	// overBudget is set if the expression exceeded a work limit.
+	overBudget bool
+}
 
-func faultf(format string, args ...any) *fault { return &fault{fmt.Sprintf(format, args...)} }
+func faultf(format string, args ...any) *fault { return &fault{text: fmt.Sprintf(format, args...)} }
 
 // pending is an expression that is compiled when all steps are known.
 type pending struct {

@@ -54,7 +54,7 @@ func inlineBudget(w World) *budget.Budget {
 // metered returns a copy of the scope with a budget for one condition or template.
 func (sc *scope) metered(steps int) *scope {
 	total := sc.triggerTotal
-	if sc.view != nil {
+	if total == nil && sc.view != nil {
 		total = sc.total
 	}
 	c := *sc
@@ -64,10 +64,11 @@ func (sc *scope) metered(steps int) *scope {
 
 // overBudget returns the error of an expression that has exhausted its budget.
 func (e *expression) overBudget(sc *scope) *fault {
+	problem := "it exceeds"
 	if sc.view != nil && sc.total.Err() != nil {
-		return faultf("%s: the expressions that are evaluated together exceed the work limit; use fewer loops or smaller values, or move the work to a job", e.short())
+		problem = "the expressions that are evaluated together exceed"
 	}
-	return faultf("%s: it exceeds the work limit; use fewer loops or smaller values, or move the work to a job", e.short())
+	return &fault{text: e.short() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
 }
 
 // parseAborted is the panic that ends Parse when its budget is exhausted.

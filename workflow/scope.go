@@ -90,7 +90,7 @@ type scope struct {
 	// output is that of the step itself, cause the event or the body that has begun the run.
 	output job.JSON
 	cause  job.JSON
-	// triggerTotal replaces view.total in the scope of a trigger, which has no view.
+	// triggerTotal replaces view.total in the scope of a trigger, which has no view, or of an event condition.
 	triggerTotal *budget.Budget
 	// budget is that of the condition or template being evaluated; see metered.
 	budget *budget.Budget

@@ -17,11 +17,7 @@ func (t *turn) told(m *job.RunMessage) {
 	case job.RunVote:
 		t.voted(m)
 	case job.RunEvent:
-		if s := t.d.own(m.Step); s != nil {
-			if a, ok := s.do.(*waits); ok && a.event != nil && t.waiting(s) {
-				t.completed(s, t.edit(s), m.Payload)
-			}
-		}
+		t.eventReceived(m)
 	case job.RunPause:
 		t.pause(m)
 	case job.RunResume:
@@ -81,6 +77,33 @@ func (t *turn) stepEnded(m *job.RunMessage) {
 	default:
 		t.failed(s, st, m.State, m.Error)
 	}
+}
+
+// eventReceived ends a waiting step with the first event that matched, or with the matcher's error.
+func (t *turn) eventReceived(m *job.RunMessage) {
+	s := t.d.own(m.Step)
+	if s == nil || !s.waitsForEvent() || !t.waiting(s) {
+		return
+	}
+	switch st := t.stands[s.index]; {
+	case m.Times != 0 && m.Times != st.Times:
+	case m.Error != nil:
+		t.end(s, t.edit(s), job.StepFailed, &job.RunError{Step: s.id, Kind: m.Error.Kind, Message: m.Error.Message})
+	case t.head.State != job.RunPaused && st.Until > 0 && st.Until <= t.clock && eventTime(m.Payload) > st.Until:
+		t.due(s, st)
+	default:
+		t.completed(s, t.edit(s), m.Payload)
+	}
+}
+
+// eventTime returns the timestamp of an event, or zero if it has none.
+func eventTime(event job.JSON) (at job.Time) {
+	raw, _ := fieldOf(event, "time")
+	text, _ := textOf(raw)
+	if at.UnmarshalText([]byte(text)) != nil {
+		return 0
+	}
+	return at
 }
 
 // signalled gives a signal to the first step that waits for it, or keeps it.

@@ -41,7 +41,8 @@ type Event struct {
 }
 
 // Matches reports whether an event, as the API shows it, is meant.
-// The condition of a trigger spends its work from b, which may be nil.
+// The condition spends its work from b, which may be nil. For a waiting step, only an exceeded work
+// limit is an error. Other errors, such as a field that this event lacks, mean that it does not match.
 func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
 	raw, _ := fieldOf(event, "type")
 	if typ, _ := textOf(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
@@ -51,7 +52,7 @@ func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) 
 		return true, nil
 	}
 	yes, wrong := e.cond.yes(&scope{view: e.of, cause: event, triggerTotal: b})
-	if wrong != nil {
+	if wrong != nil && (e.of == nil || wrong.overBudget) {
 		return false, &job.RunError{Kind: expressionKind, Message: wrong.text}
 	}
 	return yes, nil
