@@ -230,7 +230,10 @@ func (m *Machine) failed() error {
 }
 
 // position is a place in the log.
-type position struct{ index, term uint64 }
+type position struct {
+	index, term uint64
+	time        job.Time
+}
 
 // Applied returns the newest log entry that was applied, in memory. It never
 // waits.
@@ -246,7 +249,7 @@ func (m *Machine) Loads() uint64 { return m.loads.Load() }
 // moveTo says which entry was applied. The caller holds applyMu.
 func (m *Machine) moveTo(index, term uint64) {
 	m.state.index, m.state.term = index, term
-	m.position.Store(&position{index, term})
+	m.position.Store(&position{index, term, m.state.lastTime})
 	m.applied.Store(index)
 }
 
@@ -271,12 +274,8 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 
 // LastTime is the time of the newest applied entry, zero when there was none. The
-// leader's clock never goes behind it.
-func (m *Machine) LastTime() job.Time {
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
-	return m.state.lastTime
-}
+// leader's clock never goes behind it. It never waits.
+func (m *Machine) LastTime() job.Time { return m.position.Load().time }
 
 // SchemaVersion is the version that the newest Migrate brought the schema to.
 func (m *Machine) SchemaVersion() int { return int(m.schema.Load()) }

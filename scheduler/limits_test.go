@@ -346,6 +346,22 @@ func TestRate(t *testing.T) {
 			}
 		})
 	})
+	t.Run("an idle period before a leader change does not delay later jobs", func(t *testing.T) {
+		play(t, Config{}, func(b *bundle) {
+			a := b.agent("a", 100)
+			b.pass(time.Hour)
+			b.leadAgain()
+			a.up()
+			for i := range 3 {
+				id := b.submit(rate(1, job.Second, 0))
+				if started(b, []job.ID{id}) != 1 {
+					t.Fatalf("job %d did not start", i)
+				}
+				a.complete(a.take())
+				b.pass(15 * time.Second)
+			}
+		})
+	})
 	t.Run("an agent is told by when to begin, from its heartbeat on, and once", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			a := b.agent("a", 100)

@@ -173,7 +173,9 @@ const ratesEvery = 10 * time.Second
 func (t *term) rateLoop(ctx context.Context) error {
 	for leader.Sleep(ctx, ratesEvery) {
 		t.mu.Lock()
-		before := t.shared.marks() - ratesEvery.Microseconds()
+		now := t.shared.marks()
+		maps.DeleteFunc(t.shared.unused, func(_ job.Key, next int64) bool { return next <= now })
+		before := now + t.shared.logAhead() - ratesEvery.Microseconds()
 		t.mu.Unlock()
 		if !t.s.machine.HasRatesBefore(before) {
 			continue

@@ -74,14 +74,18 @@ type shared struct {
 	t        *term
 	counters map[job.Key]*counter
 	meters   map[job.Key]*meter
-	tenants  map[tenantKey]*tenant
-	sticks   map[job.Key]*stick
+	// unused holds meter.next for keys that no job refers to, until that time has passed. The log
+	// has it too, but on a clock that can jump.
+	unused  map[job.Key]int64
+	tenants map[tenantKey]*tenant
+	sticks  map[job.Key]*stick
 	// fair are the queues in which tenants take turns, with how many the last one has had.
 	fair     map[job.Key]float64
 	declared declared
 	// clock is what the log's clock showed when the term's clock began, in microseconds: see
 	// marks.
 	clock int64
+	ahead int64 // see logAhead
 	// roomy are limits that may have room for those that wait for them.
 	roomy []*refusal
 	// taken are decisions that were recorded, until the feed has told of them.
@@ -109,7 +113,7 @@ type stake struct {
 
 func newShared() *shared {
 	return &shared{
-		counters: make(map[job.Key]*counter), meters: make(map[job.Key]*meter),
+		counters: make(map[job.Key]*counter), meters: make(map[job.Key]*meter), unused: make(map[job.Key]int64),
 		tenants: make(map[tenantKey]*tenant), fair: make(map[job.Key]float64), sticks: make(map[job.Key]*stick),
 		overflowKick: make(chan struct{}, 1),
 	}
@@ -123,6 +127,14 @@ func (x *shared) marks() int64 { return x.clock + x.t.now().Microseconds() }
 // begins sets the clock of rates at the beginning of a term. It may stand before that of the
 // log, when nothing was recorded for a while, and never after it.
 func (x *shared) begins(log job.Time) { x.clock = int64(log)*1000 - x.t.now().Microseconds() }
+
+// logAhead returns the microseconds by which the log's clock is ahead of marks. That happens when
+// the term starts after an idle period or an outage, and when the wall clock is set forward. The
+// log's clock advances only with entries, so the result is the largest difference seen.
+func (x *shared) logAhead() int64 {
+	x.ahead = max(x.ahead, int64(x.t.s.machine.LastTime())*1000-x.marks())
+	return x.ahead
+}
 
 // of returns what jobs of a group share, nil for nothing. Whoever keeps it calls letGo.
 func (x *shared) of(d demand) *shares {
@@ -186,7 +198,12 @@ func (x *shared) counter(key job.Key) *counter {
 func (x *shared) meter(key job.Key) *meter {
 	m := x.meters[key]
 	if m == nil {
-		m = &meter{key: key, x: x, next: x.t.s.machine.RateNext(key)}
+		next, ok := x.unused[key]
+		if !ok {
+			next = x.t.s.machine.RateNext(key) - x.logAhead()
+		}
+		delete(x.unused, key)
+		m = &meter{key: key, x: x, next: next}
 		m.why, m.limit = func() Reason { return x.whyPaced(m) }, m
 		m.timer.owner = m
 		if l := x.declared.find(key); l != nil {
@@ -239,6 +256,10 @@ func (x *shared) letGo(s *shares) {
 		if c.refs--; c.refs == 0 {
 			x.t.timers.stop(&c.timer)
 			delete(x.meters, c.meter.key)
+			x.logAhead() // an entry has just been applied, so the log's clock is current
+			if c.next > x.marks() {
+				x.unused[c.meter.key] = c.next
+			}
 		}
 	}
 	if s.stick != nil {

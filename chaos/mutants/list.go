@@ -87,7 +87,7 @@ var mutants = []mutant{
 	{
 		name: "pace", missing: "a new leader does not know what has started",
 		invariants: "15", faults: "transfer", duration: "20s",
-		edits: []edit{{"scheduler/shares.go", "next: x.t.s.machine.RateNext(key)}", "next: 0 * x.t.s.machine.RateNext(key)}"}},
+		edits: []edit{{"scheduler/shares.go", "next = x.t.s.machine.RateNext(key) -", "next = 0*x.t.s.machine.RateNext(key) -"}},
 	},
 	{
 		name: "callback", missing: "the end of a batch does not look whether it has ended before",
@@ -195,7 +195,7 @@ var mutants = []mutant{
 		pkg: "./server/simulation", test: "TestSimulation",
 		edits: []edit{
 			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.Run", "	if false {\n		next.QueuedRun = c.Run"},
-			{"fsm/apply_tick.go", `case !matchesTarget(s, run):`, `case false:`},
+			{"fsm/apply_tick.go", `if !matchesTarget(s, run) {`, `if false {`},
 		},
 	},
 	{
