@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 )
@@ -225,7 +224,7 @@ func (b *Budget) shrink(ctx context.Context, db Database, free int64) bool {
 	}
 	b.shrunk = db
 	if err := b.cfg.Shrink(); err != nil {
-		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", obs.Err(err))
+		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", slog.Any("error", err))
 	}
 	return true
 }
