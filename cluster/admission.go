@@ -62,7 +62,7 @@ type admission struct {
 	closed atomic.Bool
 	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
 	// that a change of the leader's level takes effect immediately.
-	diskLevels [disk.Critical + 1]atomic.Int32
+	diskLevels [disk.Full + 1]atomic.Int32
 
 	samples []sample         // oldest first
 	paces   map[string]*pace // of each server
@@ -96,7 +96,7 @@ func newAdmission(part shared) *admission {
 // reset forgets everything: another node leads.
 func (a *admission) reset() {
 	a.closed.Store(false)
-	for own := range disk.Critical + 1 {
+	for own := range disk.Full + 1 {
 		a.diskLevels[own].Store(int32(own)) // until the followers' levels are known
 	}
 	a.samples, a.why = nil, ""
@@ -303,7 +303,7 @@ func (a *admission) watchFollowers(ctx context.Context) {
 			first = a.samples[0]
 		}
 		followers := a.node.members.Followers()
-		for own := range disk.Critical + 1 {
+		for own := range disk.Full + 1 {
 			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
 		}
 		a.look(now, waits, followers, a.limits(now, first))
@@ -330,14 +330,20 @@ type screen struct {
 	crowded Machine
 	// schema is the version that the cluster has; zero when it is the newest.
 	schema int
+	// diskFull is set while only allow-listed commands are accepted. It looks up operations.
+	diskFull Machine
+	// service is true for commands that a leader service generated.
+	service bool
 }
 
 // screen returns what may not be recorded now.
 func (a *admission) screen() (s screen) {
-	switch {
+	switch level := a.node.DiskLevel(); {
 	case a.node.term.Load() == 0:
 		return s // another node decides
-	case a.node.DiskLevel() != disk.OK:
+	case level == disk.Full:
+		s.full, s.diskFull = command.ErrDiskFull, a.cfg.Machine
+	case level != disk.OK:
 		s.full = errDiskLow
 	case a.cfg.Full():
 		s.full = errNoMemory
@@ -361,6 +367,8 @@ func (s screen) refusal(it *command.Item) *job.Error {
 	switch k := it.Command.Kind(); {
 	case s.schema != 0 && command.Since(it.Command) > s.schema:
 		return command.ErrTooNew(k)
+	case s.diskFull != nil && !s.allowedWhenFull(it):
+		return s.full
 	case s.full != nil && k.Creates():
 		return s.full
 	case s.full == errDiskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
@@ -374,10 +382,16 @@ func (s screen) refusal(it *command.Item) *job.Error {
 // screened returns the items that may be recorded now. When it has left some out, fill
 // puts the refusals between the results of the others. err refuses all of them.
 func (a *admission) screened(items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
+	return a.screenedFrom(false, items)
+}
+
+// screenedFrom is like screened. Service is true if a leader service generated the items.
+func (a *admission) screenedFrom(service bool, items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
 	s := a.screen()
 	if s == (screen{}) {
 		return items, nil, nil
 	}
+	s.service = service
 	refusals := make([]*job.Error, len(items))
 	refused, full := 0, 0
 	for i := range items {

@@ -28,6 +28,7 @@ type Machine interface {
 	Settings() *job.SettingsRow
 	Crowded() bool
 	Stays(it *command.Item) bool
+	Operation(key job.Key) (*job.Operation, error)
 
 	Marker() (fsm.Marker, bool)
 	Mark(ctx context.Context, m fsm.Marker) error

@@ -58,3 +58,14 @@ func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level
 	slices.Sort(levels)
 	return levels[min(voters/2, len(levels)-1)]
 }
+
+// allowedWhenFull reports whether the item is on the allow-list for a full disk.
+func (s screen) allowedWhenFull(it *command.Item) bool {
+	from := command.Origin{Service: s.service}
+	if step, ok := it.Command.(*command.StepOperation); ok {
+		if o, err := s.diskFull.Operation(job.OperationKey(it.Namespace, step.Operation)); err == nil {
+			from.Action = o.Action
+		}
+	}
+	return command.AllowedWhenFull(it.Command, from)
+}

@@ -191,5 +191,8 @@ func (n *Node) report() membership.Report {
 	if rep.Disk = n.cfg.DiskLevel(); rep.Disk != disk.OK {
 		rep.Trouble = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.Free>>20)
 	}
+	if rep.Disk == disk.Full {
+		rep.Trouble = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.Free>>20)
+	}
 	return rep
 }

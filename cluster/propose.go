@@ -120,7 +120,7 @@ func pieces(items []command.Item, most int) iter.Seq[[]command.Item] {
 
 // proposeHere records items when this node leads.
 func (n *Node) proposeHere(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	pass, fill, err := n.admission.screened(items)
+	pass, fill, err := n.admission.screenedFrom(ctx.Value(termKey{}) != nil, items)
 	if err != nil {
 		return nil, err
 	}

@@ -126,7 +126,7 @@ func (a *apply) operate(o *job.Operation, id job.ID) error {
 	switch o.Action {
 	case job.BulkCancel:
 		before := len(a.events)
-		err = a.cancel(&command.Cancel{Job: id, Reason: o.Reason}, &r)
+		err = a.cancel(&command.Cancel{Job: id, Reason: job.ShortReason(o.Reason)}, &r)
 		r.Count = len(a.events) - before // it may have been asked to stop already
 	case job.BulkRetry:
 		err = a.retry(&command.Retry{Job: id}, &r)

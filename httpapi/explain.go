@@ -89,6 +89,12 @@ func (a *API) explain(ctx context.Context, x *Explanation, j *job.Job, now job.T
 		x.because("agent %s was asked to stop it", j.Agent)
 	case j.State.Active():
 		x.because("agent %s has it, in attempt %d, for %s", j.Agent, j.Attempt(), now.Sub(j.StartedAt))
+		if a.diskLow != nil && a.diskLow() {
+			reasons, _ := a.scheduler.Explain(ctx, j.ID) // the reasons are optional
+			for i := range reasons {
+				x.because("%s", reasons[i].Text)
+			}
+		}
 	case j.Paused != nil:
 		x.explainPause(j)
 	case j.State == job.Scheduled && j.Steps.Waits():

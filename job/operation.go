@@ -12,6 +12,7 @@ package job
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // BulkAction is what an operation does to each of its jobs.
@@ -226,3 +227,15 @@ func OperationKey(namespace string, id ID) Key { return KeyOf(namespace, id.Stri
 
 // ErrOperationNotFound is returned for an operation that does not exist (any more).
 var ErrOperationNotFound = &Error{Kind: NotFound, Code: "operation_not_found", Message: "there is no such operation"}
+
+// MaxShortReason is the most bytes of a reason that a bulk or batch cancellation stores in each job.
+const MaxShortReason = 64
+
+// ShortReason truncates reason to MaxShortReason bytes, at a character boundary.
+func ShortReason(reason string) string {
+	const ellipsis = "…"
+	if len(reason) <= MaxShortReason {
+		return reason
+	}
+	return strings.ToValidUTF8(reason[:MaxShortReason-len(ellipsis)], "") + ellipsis
+}

@@ -66,8 +66,54 @@ func Permanent(err error) bool {
 // rejects a call permanently, it is split and proposed in parts, so that a bad item fails alone:
 // its error is in its Result. An error for the whole call means that the outcome is unknown or
 // that ctx has ended.
+//
+// Items that are rejected for lack of disk space are retried with backoff until there is space, so
+// they may be applied after later items of the same call.
 func Retrying(propose Propose, log *slog.Logger) Propose {
+	return retrier{propose, log}.waitForDisk
+}
+
+// RetryingExceptDisk is like Retrying, but reports a lack of disk space in the Result of each
+// affected item: see NoDiskSpace. It is for loops that also propose commands which free space.
+func RetryingExceptDisk(propose Propose, log *slog.Logger) Propose {
 	return retrier{propose, log}.propose
+}
+
+// NoDiskSpace reports whether err rejects a command until the cluster has more disk space.
+func NoDiskSpace(err error) bool { return errors.Is(err, command.ErrDiskFull) }
+
+// maxDiskPause is the longest wait between two proposals of a command that needs disk space.
+const maxDiskPause = time.Second
+
+func (r retrier) waitForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	results, err := r.propose(ctx, items...)
+	if err != nil {
+		return results, err
+	}
+	for pause := retryPause; ; pause = min(2*pause, maxDiskPause) {
+		var (
+			rejected []command.Item
+			indexes  []int
+		)
+		for i := range results {
+			if NoDiskSpace(results[i].Error()) {
+				rejected, indexes = append(rejected, items[i]), append(indexes, i)
+			}
+		}
+		if len(rejected) == 0 {
+			return results, nil
+		}
+		if !Sleep(ctx, pause) {
+			return nil, ctx.Err()
+		}
+		retried, err := r.propose(ctx, rejected...)
+		if err != nil {
+			return nil, err
+		}
+		for i, index := range indexes {
+			results[index] = retried[i]
+		}
+	}
 }
 
 type retrier struct {
@@ -80,6 +126,9 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 		results, err := r.next(ctx, items...)
 		if err == nil || ctx.Err() != nil {
 			return results, err
+		}
+		if rejection, ok := errors.AsType[*job.Error](err); ok && NoDiskSpace(rejection) {
+			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
 		}
 		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
 			if !Sleep(ctx, retryPause) {

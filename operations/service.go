@@ -61,7 +61,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	f := promauto.With(cfg.Registerer)
-	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.Retrying(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
+	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.RetryingExceptDisk(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
 	s.jobs = f.NewCounterVec(prometheus.CounterOpts{
 		Name: "orrery_scheduler_operation_jobs_total", Help: "Jobs that operations came to, by what became of them: done, skipped, failed.",
 	}, []string{"outcome"})

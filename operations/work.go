@@ -19,6 +19,8 @@ const (
 	pageJobs = 5000
 	// stepBytes bounds the rows that a step brings into memory.
 	stepBytes = 2 << 20
+	// lowDiskQueueName is the longest queue name, in bytes, that jobs are moved to while disk space is low.
+	lowDiskQueueName = 32
 	// lookTime bounds one selection, in which no job may fit.
 	lookTime = 50 * time.Millisecond
 	// restFor is how many times as long as a turn took the next one waits, and restLeast the
@@ -46,6 +48,8 @@ type work struct {
 	marked  time.Time
 	// next is when the operation may go on.
 	next time.Time
+	// warned is true once a pause for disk space has been logged.
+	warned bool
 }
 
 // turn takes an operation one step further, and returns how long to wait until its next one.
@@ -60,6 +64,11 @@ func (w *work) turn(ctx context.Context) time.Duration {
 	switch {
 	case errors.Is(err, errGone), ctx.Err() != nil:
 		return 0
+	case leader.NoDiskSpace(err):
+		if !w.warned {
+			w.s.log.WarnContext(ctx, "operation paused until disk space is available", operation(w.key))
+		}
+		w.warned, pace = true, idle
 	case err != nil:
 		w.s.log.ErrorContext(ctx, "operation held up", operation(w.key), obs.Err(err))
 		w.forget()
@@ -80,8 +89,8 @@ func (w *work) step(ctx context.Context) (pace time.Duration, err error) {
 	if err != nil || o.State != job.OperationRunning {
 		return 0, errGone
 	}
-	if o.Set.SetsPayload() && w.s.diskLow != nil && w.s.diskLow() {
-		return idle, nil // every job would receive a copy of the payload
+	if (o.Set.SetsPayload() || len(o.Set.Queue) > lowDiskQueueName) && w.s.diskLow != nil && w.s.diskLow() {
+		return idle, nil // every job would receive a copy of the payload or queue name
 	}
 	if w.filter == nil {
 		f, err := job.ParseFilter(o.Filter)

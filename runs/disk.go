@@ -23,9 +23,13 @@ const (
 
 // waitsForDisk reports whether x must wait until the cluster has disk space again. Large
 // transitions wait at the low level and all others at the critical level, because one run can
-// write any amount of data. Transitions that stop a run and store no new data never wait.
+// write any amount of data. Transitions that stop a run and store no new data wait only
+// at the full level, and only if the log would reject them.
 func waitsForDisk(x *turn, level disk.Level) bool {
 	c := x.command
+	if level == disk.Full && !command.AllowedWhenFull(c, command.Origin{Service: true}) {
+		return true
+	}
 	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes || x.aborts || x.minimal {
 		return false
 	}
@@ -97,7 +101,7 @@ func (s *shard) park(id job.ID, level disk.Level) {
 // resumeParked queues parked runs again when disk space returns, until ctx ends.
 func (t *term) resumeParked(ctx context.Context, _ uint64) error {
 	for leader.Sleep(ctx, time.Second) {
-		for level := t.DiskLevel() + 1; level <= disk.Critical; level++ {
+		for level := t.DiskLevel() + 1; level <= disk.Full; level++ {
 			for _, s := range t.shards {
 				s.mu.Lock()
 				parked := s.parked[level]

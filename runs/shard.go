@@ -32,7 +32,7 @@ type shard struct {
 	resting map[job.ID]struct{}
 
 	// parked holds the runs that wait for disk space, by the level at which they were parked.
-	parked [disk.Critical + 1]map[job.ID]struct{}
+	parked [disk.Full + 1]map[job.ID]struct{}
 	// memories are of runs that were looked at lately, and kept is how large they are together; the goroutine's.
 	memories map[job.ID]*workflow.Memory
 	kept     int

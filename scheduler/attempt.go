@@ -8,12 +8,15 @@ import (
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/leader"
 	"github.com/orrery-io/orrery/wire"
 )
 
 // attempt is one active job: which agent has it, and what is awaited of it. It is
 // made by the dispatch in the feed and goes with the attempt's end there.
 type attempt struct {
+	withheld withheld
+
 	id    job.ID
 	fence job.Fence
 	typ   string
@@ -376,6 +379,9 @@ func (t *term) finish(att *attempt, fin *command.Finish, fx *effects, answer fun
 			// still has the result sends it again.
 			if att.phase == ending {
 				att.phase = before
+				if leader.NoDiskSpace(err) {
+					t.withhold(att, fx)
+				}
 			}
 		case r.Err == nil:
 			t.s.metrics.outcome(att.typ, fin, took)

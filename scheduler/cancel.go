@@ -12,11 +12,14 @@ import (
 // stop it. While it has no connection its lease runs, or it comes again.
 func (t *term) cancelRequested(id job.ID, fence job.Fence, reason string, now time.Duration, fx *effects) {
 	att := t.attempts[id]
-	if att == nil || att.fence != fence || att.phase.over() {
+	if att == nil || att.fence != fence {
 		return
 	}
 	att.cancelled, att.cancelReason = true, reason
 	switch {
+	case att.phase.over(): // the flag still matters if the result is withheld
+	case att.withheld.result:
+		t.discardResult(att, fx)
 	case att.phase == unsent:
 		t.revoke(att, "the job was cancelled before it could be sent", fx)
 	case att.agent.connected && att.agent.welcomed:

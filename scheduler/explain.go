@@ -86,6 +86,9 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 		return nil, job.ErrNotLeader
 	}
 	row, err := s.machine.Job(ctx, id)
+	if err == nil && row.State.Active() {
+		return t.whyWithheld(id), nil
+	}
 	if err != nil || row.State != job.Pending {
 		return nil, err
 	}

@@ -1,6 +1,11 @@
 package scheduler
 
-import "time"
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
 
 // diskPollInterval is how often the scheduler calls Config.DiskCritical.
 const diskPollInterval = 100 * time.Millisecond
@@ -38,4 +43,42 @@ func (d *diskGate) expire(t *term, now time.Duration, _ *effects) {
 		t.lift(was)
 	}
 	t.setTimer(&d.poll, now+diskPollInterval)
+}
+
+// withheld records which reports of an attempt the log rejected because the disk is full. The agent
+// keeps them and sends them again.
+type withheld struct{ result, log bool }
+
+// withhold keeps an attempt open after its result was rejected for lack of disk space. The handler
+// has returned, so the attempt can no longer time out. Heartbeats keep its lease valid.
+func (t *term) withhold(att *attempt, fx *effects) {
+	att.withheld.result = true
+	t.acknowledge(att)
+	t.begin(att, t.now(), t.now())
+	att.timeoutAt = 0
+	t.arm(att)
+	switch {
+	case att.cancelled:
+		t.discardResult(att, fx)
+	case att.agent.gone:
+		t.lose(att, "the agent left while its result was waiting for disk space", fx)
+	}
+}
+
+// discardResult ends a cancelled attempt without its withheld result, so that the job can be deleted.
+func (t *term) discardResult(att *attempt, fx *effects) {
+	t.finish(att, &command.Finish{
+		Job: att.id, Fence: att.fence, Outcome: job.OutcomeCancelled, Next: job.Cancelled,
+		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while its result was waiting for disk space"},
+	}, fx, nil)
+}
+
+// whyWithheld explains an active job whose result is waiting for disk space. It returns nil for other jobs.
+func (t *term) whyWithheld(id job.ID) []Reason {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if att := t.attempts[id]; att == nil || !att.withheld.result {
+		return nil
+	}
+	return []Reason{{Kind: DiskCritical, Text: "its agent keeps the result until the cluster has disk space for it; delete finished jobs and runs or add space"}}
 }

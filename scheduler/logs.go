@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/leader"
 	"github.com/orrery-io/orrery/wire"
 )
 
@@ -123,6 +124,9 @@ func (t *term) appendLog(c *command.AppendLog, size int, fx *effects, done func(
 	last := c.Lines[len(c.Lines)-1].Seq
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
 		t.logBacklog -= size
+		if att := t.attempts[c.Job]; att != nil && att.fence == c.Fence {
+			att.withheld.log = leader.NoDiskSpace(err)
+		}
 		switch {
 		case err != nil:
 			done(0, false, fx)
@@ -137,7 +141,7 @@ func (t *term) appendLog(c *command.AppendLog, size int, fx *effects, done func(
 // awaitsLog reports whether a result has to wait for lines that were logged before
 // it, and asks the agent for them.
 func (t *term) awaitsLog(att *attempt, from wire.Envelope, res *wire.Result, fx *effects) bool {
-	if res.LogSeq <= att.logSeq {
+	if res.LogSeq <= att.logSeq || att.withheld.log {
 		return false
 	}
 	if att.resends++; att.resends > maxResends {

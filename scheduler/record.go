@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/leader"
 )
 
 // record is a command on its way into the log.
@@ -55,6 +56,8 @@ func (r *recorder) take(free []record) []record {
 // proposal before has returned.
 func (t *term) recordLoop(ctx context.Context) error {
 	var batch []record
+	// Waiting for disk space would also hold up small results and agent registrations.
+	propose := leader.RetryingExceptDisk(t.s.cfg.Propose, t.s.cfg.Log)
 	items := make([]command.Item, 0, maxRecords)
 	for {
 		batch = t.records.take(batch)
@@ -73,7 +76,7 @@ func (t *term) recordLoop(ctx context.Context) error {
 			for i := range part {
 				items = append(items, part[i].item)
 			}
-			results, err := t.s.propose(ctx, items...)
+			results, err := propose(ctx, items...)
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // the term is over; agents report again to the next leader
 			}
@@ -89,6 +92,10 @@ func (t *term) settle(ctx context.Context, part []record, results []command.Resu
 			var r command.Result
 			if err == nil {
 				r = results[i]
+			}
+			err := err
+			if leader.NoDiskSpace(r.Error()) {
+				r, err = command.Result{}, r.Err // the agent sends the report again
 			}
 			if part[i].done != nil {
 				part[i].done(r, err, fx)

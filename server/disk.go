@@ -29,7 +29,7 @@ func (s *Server) diskCritical() func() bool {
 	if s.cfg.DiskReserve < 0 {
 		return nil
 	}
-	return func() bool { return s.node.DiskLevel() == disk.Critical }
+	return func() bool { return s.node.DiskLevel() >= disk.Critical }
 }
 
 // backupSpace returns the free space in bytes that an automatic backup needs.

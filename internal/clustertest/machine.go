@@ -248,6 +248,9 @@ func (m *Machine) Crowded() bool { return false }
 // Stays implements cluster.Machine.
 func (m *Machine) Stays(*command.Item) bool { return false }
 
+// Operation reports that there are no operations.
+func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.ErrOperationNotFound }
+
 // SchemaVersion implements cluster.Machine.
 func (m *Machine) SchemaVersion() int {
 	m.mu.Lock()

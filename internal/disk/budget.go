@@ -19,6 +19,7 @@ const (
 	OK Level = iota
 	Low
 	Critical
+	Full
 )
 
 const (
@@ -129,7 +130,7 @@ func New(cfg Config) (*Budget, error) {
 		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.free.Load)
 		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.Reserve)
 		gauge("orrery_disk_needed_bytes", "Available space below which new work is rejected: the reserve plus room for a copy of the database.", b.needed.Load)
-		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical.", func() int64 { return int64(b.Level()) })
+		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical, 3 if it is full.", func() int64 { return int64(b.Level()) })
 	}
 	return b, nil
 }
@@ -213,6 +214,8 @@ func (b *Budget) check(ctx context.Context) {
 		b.cfg.Log.WarnContext(ctx, "disk space is low; cancel and delete runs, delete finished jobs, shorten retention or add space", attrs...)
 	case Critical:
 		b.cfg.Log.ErrorContext(ctx, "disk space is critically low; cancel and delete runs, delete jobs or add space", attrs...)
+	case Full:
+		b.cfg.Log.ErrorContext(ctx, "the disk is almost full; delete finished jobs and runs or add space", attrs...)
 	}
 }
 
@@ -243,9 +246,11 @@ func classify(free, available, needed, reserve int64, old Level) Level {
 		return 0
 	}
 	switch {
-	case available < needed/2+margin(Critical), free < reserve/16:
+	case available < reserve/2+margin(Full), free < reserve/4:
+		return Full
+	case available < max(needed/2, reserve*3/4)+margin(Critical), free < reserve*3/8:
 		return Critical
-	case available < needed+margin(Low), free < reserve/4:
+	case available < needed+margin(Low), free < reserve/2:
 		return Low
 	default:
 		return OK

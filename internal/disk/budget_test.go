@@ -36,11 +36,14 @@ func TestLevels(t *testing.T) {
 		{"backups are deleted before work is rejected", 700, 0, 0, OK, 0},
 		{"unflushed rows count as written", 850, 0, 50, Low, 0},
 		{"the level does not flap", 850, 0, 0, Low, 0},
-		{"half of the reserve is used", 390, 0, 0, Critical, 0},
-		{"some space was added", 600, 0, 0, Low, 0},
+		{"a quarter of the reserve is used", 590, 0, 0, Critical, 0},
+		{"half of the reserve is used", 390, 0, 0, Full, 0},
+		{"the full level does not flap", 450, 0, 0, Full, 0},
+		{"some space was added", 750, 0, 0, Low, 0},
 		{"deleted rows make space in the database", 600, 400, 0, OK, 0},
-		{"new work stops before the logs run out of space", 190, 2000, 0, Low, 0},
-		{"the logs cannot use space in the database", 40, 2000, 0, Critical, 0},
+		{"new work stops before the logs run out of space", 390, 2000, 0, Low, 0},
+		{"dispatching stops next", 290, 2000, 0, Critical, 0},
+		{"the logs cannot use space in the database", 190, 2000, 0, Full, 0},
 	} {
 		free, reusable, unflushed = step.free, step.reusable, step.unflushed
 		b.check(t.Context())

@@ -9,10 +9,13 @@
 //	below needed + reserve/2   it deletes automatic backups, oldest first
 //	below needed               [Low]: the cluster rejects new work
 //	below needed/2             [Critical]: the cluster also stops dispatching jobs
+//	below reserve/2            [Full]: the cluster rejects every command that is not on an allow-list
+//
+// Critical starts at three quarters of the reserve at the latest, so that it always precedes Full.
 //
 // Requested backups and restores are rejected if they would use any of the fixed reserve. Raft snapshots
 // may use part of it: see [CheckSnapshot].
 //
-// Results, cancellation, deletion and retention work at every level, and each restriction ends
-// by itself when space is available again.
+// Small results, single cancellations, deletion and retention work at every level, and each
+// restriction ends by itself when space is available again.
 package disk

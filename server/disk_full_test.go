@@ -1,0 +1,118 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestFullDiskWithholdsResults lets running jobs return more data than the disk can hold. The node
+// must survive, restart, accept deletions, and record the remaining results once there is space.
+func TestFullDiskWithholdsResults(t *testing.T) {
+	t.Parallel()
+	if raceEnabled || os.Geteuid() != 0 {
+		t.Skip("needs root to mount a small file system, and is too slow with the race detector")
+	}
+	ctx := bounded(t)
+	mount, jobs := t.TempDir(), testenv.Size(40, 150)
+	if err := mountSmall(ctx, t, mount, "256m"); err != nil {
+		t.Skipf("cannot mount a small file system: %v", err)
+	}
+	f := newTestCluster(t)
+	v := f.add(1)[0]
+	v.data = filepath.Join(mount, "data")
+	v.spawn(clusterEnv+"=", keyEnv+"=")
+	mustBeReady(t, v)
+
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + v.http}, ID: "worker", Slots: jobs})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var started atomic.Int64
+	release := make(chan struct{})
+	agent.Handle(a, "large", func(ctx context.Context, _ *agent.Job[struct{}]) ([]byte, error) {
+		started.Add(1)
+		select {
+		case <-release:
+		case <-ctx.Done():
+		}
+		result := make([]byte, 512<<10)
+		_, err := rand.Read(result)
+		return result, err
+	})
+	agentCtx, stopAgent := context.WithCancel(ctx)
+	defer stopAgent()
+	go func() { _ = a.Run(agentCtx) }()
+	var ids []job.ID
+	for range jobs {
+		j, err := v.client.Submit(ctx, client.Submission{Type: "large", Payload: struct{}{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ids = append(ids, j.ID)
+	}
+	f.eventually("all jobs run", func() (bool, string) { return started.Load() == int64(jobs), fmt.Sprint(started.Load()) })
+
+	// Leave 12 MiB above the full level, which starts at 32 MiB.
+	free, err := disk.Free(mount)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ballast := filepath.Join(mount, "ballast")
+	if err := os.WriteFile(ballast, make([]byte, free-44<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	close(release)
+	f.eventually("the disk is full", func() (bool, string) {
+		return strings.Contains(v.stderr.String(), "the disk is almost full"), v.stderr.String()
+	})
+	v.stop()
+	v.spawn(clusterEnv+"=", keyEnv+"=")
+	mustBeReady(t, v)
+
+	var withheld []job.ID
+	for _, id := range ids {
+		j, err := v.client.Get(ctx, id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if j.State.Active() {
+			withheld = append(withheld, id)
+		}
+	}
+	if len(withheld) < 2 {
+		t.Fatalf("%d results were withheld", len(withheld))
+	}
+	if _, err := v.client.Cancel(ctx, withheld[0], ""); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := v.client.Wait(ctx, withheld[0]); err != nil {
+		t.Fatal(err)
+	}
+	if err := v.client.Delete(ctx, withheld[0]); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := os.Remove(ballast); err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range withheld[1:] {
+		if j, err := v.client.Wait(ctx, id); err != nil || j.State != job.Completed || len(j.Attempts) != 1 {
+			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, v.stderr)
+		}
+	}
+	stopAgent()
+	v.stop()
+	checkDatabase(t, v.data)
+}
