@@ -46,7 +46,7 @@ func (n *Node) Backup(ctx context.Context, path string) (size int64, err error) 
 
 // Restore replaces the rows of the whole cluster by those of a backup, on any node. The
 // file is read in full, and the leader tries it out on a copy, before anything is
-// touched; it stays as it is. What was
+// touched; it stays as it is unless how.Consume is set. What was
 // recorded since the backup is gone; ids of jobs, of events and of the cluster go on.
 // Work that comes in meanwhile waits for the leader.
 //
@@ -61,13 +61,23 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) err
 		return job.ErrClosed
 	}
 	defer n.life.inflight.Done()
+	consumed := false
 	return n.withLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
+		if consumed {
+			return job.Errorf(job.Unavailable, "restore_interrupted", "nothing was restored, because the leader changed").WithHint("try again")
+		}
 		if leader != n.cfg.ID {
 			index, err := n.restorer.sendBackup(ctx, leader, path, info, how)
 			if err == nil {
 				n.catchUp(ctx, index)
 			}
 			return err
+		}
+		if how.Consume {
+			if mine, err := n.snaps.Adopt(path); err == nil {
+				consumed = true
+				return n.restorer.restoreHere(ctx, mine, how)
+			}
 		}
 		mine, err := n.restorer.copyBackup(ctx, path, info.Size)
 		if err != nil {
@@ -90,6 +100,9 @@ type RestoreOptions struct {
 	// PauseSchedules pauses all schedules, so that none fires for what was planned since
 	// the backup was made.
 	PauseSchedules bool `json:"pause_schedules,omitempty"`
+	// Consume allows Restore to move and modify the file, which saves the disk space for one
+	// copy. The caller still removes the file if it exists afterwards.
+	Consume bool `json:"-"`
 }
 
 // restoration is a backup to be restored between two terms.

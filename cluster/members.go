@@ -194,5 +194,8 @@ func (n *Node) report() membership.Report {
 	if rep.Disk == disk.Full {
 		rep.Trouble = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.Free>>20)
 	}
+	if shortage := n.snaps.Shortage(); shortage != "" {
+		rep.Trouble = shortage
+	}
 	return rep
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 )
@@ -20,13 +21,13 @@ import (
 // can't take it after all, it gives up what it has restored: nobody else could lead, since
 // its log is the longest, and nothing that it proposes would be committed.
 
-// checkRoom rejects a backup of the given size if it would use the disk reserve of a live node.
+// checkRoom rejects a backup of the given size if a live node has no space for one more copy.
 // Followers need the space to receive the backup, and the leader needs it for the trial copy.
 func (s *restorer) checkRoom(size int64) error {
 	var full []string
 	check := func(id string, free, reserve int64) {
 		if need := fsm.RoomFor(size, reserve); free < need {
-			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, need>>20))
+			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, disk.CeilMiB(need)))
 		}
 	}
 	if free, err := s.cfg.free(s.cfg.Dir); err == nil {
@@ -40,8 +41,8 @@ func (s *restorer) checkRoom(size int64) error {
 	if len(full) == 0 {
 		return nil
 	}
-	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored, because the backup and the disk reserve do not fit on every node: %s", strings.Join(full, ", ")).
-		WithHint("free some space there, or take the node out with `orrery cluster remove`")
+	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored, because there is no disk space for another copy of the %d MiB backup: %s", disk.CeilMiB(size), strings.Join(full, ", ")).
+		WithHint("add disk space on these nodes, or restore into a new, empty cluster whose disks hold two copies of the backup and the disk reserve")
 }
 
 // Bounds on how long the leader waits while the others come no further with what it has

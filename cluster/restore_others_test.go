@@ -114,11 +114,11 @@ func TestRestoreRespectsDiskReserveOfEveryNode(t *testing.T) {
 		})
 		path, _, _ := backedUp(t, c)
 		for i := range reserves {
-			reserves[i].Store(64 << 20)
+			reserves[i].Store(4 * 64 << 20)
 			time.Sleep(time.Second) // until the leader has the node's report
 			err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{})
 			if err == nil || !strings.Contains(err.Error(), string(dbNodeID(i))+" (64 MiB free)") {
-				t.Errorf("node %d has only its reserve free: %v", i, err)
+				t.Errorf("node %d has only a quarter of its reserve free: %v", i, err)
 			}
 			reserves[i].Store(0)
 		}

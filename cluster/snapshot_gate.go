@@ -23,6 +23,9 @@ var errNoNeed = errors.New("no node that can be reached needs a copy of the data
 // A follower may have installed a copy and ended before it said so. Then the log would
 // help it, but raft doesn't know that and sends it nothing else: it stands still. So
 // raft gets its copy at the end of the wait, too, when it can't mean a node that is down.
+//
+// Raft retries immediately if the copy fails. After a failure for lack of disk space, the gate
+// therefore waits for the whole limit.
 func (n *Node) awaitNeed(ctx context.Context) error {
 	if n.cfg.Peers == nil {
 		return nil
@@ -43,13 +46,14 @@ func (n *Node) awaitNeed(ctx context.Context) error {
 			first = n.snaps.Marker() // an install emptied the log
 		}
 		list := n.members.AskAll(ctx, r)
-		if anyBehind(list, first) {
+		behind := anyBehind(list, first)
+		if behind && n.snaps.Shortage() == "" {
 			return nil
 		}
 		select {
 		case <-time.After(membership.PollEvery):
 		case <-limit.C:
-			if anyStuck(list, begun) {
+			if behind || anyStuck(list, begun) {
 				return nil
 			}
 			return errNoNeed

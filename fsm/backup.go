@@ -57,7 +57,7 @@ UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker
 	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
 )
 
-// backupRoom is how much room must be left after a backup, in bytes.
+// backupRoom is the bytes that must be free after a backup if there is no disk reserve.
 const backupRoom = 32 << 20
 
 // Backup writes everything that was applied before the call to one file, fsynced,
@@ -121,22 +121,27 @@ func (m *Machine) checkRoom(path string) error {
 }
 
 // CheckRoom returns an error of code "disk_full" when the disk of path has no room
-// for a file of that size in addition to the reserve.
+// for a file of that size: see RoomFor.
 func CheckRoom(path string, size, reserve int64) error {
 	free, err := disk.Free(filepath.Dir(path))
 	if err != nil {
 		return job.Errorf(job.Invalid, "backup_folder", "the folder %s cannot be used (%v)", filepath.Dir(path), err)
 	}
 	if need := RoomFor(size, reserve); free < need {
-		return job.Errorf(job.Unavailable, "disk_full", "the disk that holds %s has %d MiB free, and %d MiB are needed; free some space, or choose another folder",
-			path, free>>20, need>>20)
+		return job.Errorf(job.Unavailable, "disk_full", "the disk that holds %s has %d MiB free, and %d MiB are needed; add disk space",
+			path, free>>20, disk.CeilMiB(need))
 	}
 	return nil
 }
 
-// RoomFor returns the free bytes that a file of the given size needs in order to leave the disk
-// reserve unused. A small margin applies even if the reserve is zero.
-func RoomFor(size, reserve int64) int64 { return size + max(reserve, backupRoom) }
+// RoomFor returns the free bytes that a backup file of the given size needs. The file may use most
+// of the disk reserve, because a backup must still fit when the cluster stops accepting work.
+func RoomFor(size, reserve int64) int64 {
+	if reserve == 0 {
+		return size + backupRoom
+	}
+	return size + disk.KeepFree(reserve)
+}
 
 func makeBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
 	return rewrite(ctx, path, sqlMakeBackup, int64(job.At(madeAt)), version)

@@ -474,12 +474,15 @@ func TestCopiesRespectDiskReserve(t *testing.T) {
 	}
 	reserve := 2 * free
 	b := setup(t, Config{DiskReserve: func() int64 { return reserve }})
-	_, err = b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
-	wantCode(t, err, "disk_full")
+	if _, err := b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), ""); err != nil {
+		t.Errorf("backup with half of the reserve free: %v", err)
+	}
 	if _, err := b.m.CopyTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
 		t.Errorf("snapshot with half of the reserve free: %v", err)
 	}
 	reserve = 8 * free
+	_, err = b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
+	wantCode(t, err, "disk_full")
 	if _, err := b.m.CopyTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
 		t.Error("a snapshot may use the space of the Raft log")
 	}

@@ -41,7 +41,7 @@ type Config struct {
 	// OnDamage is told when a read meets a row that is damaged, each time; the reader
 	// gets the error. It must not wait or ask the machine. Nil does nothing.
 	OnDamage func(error)
-	// DiskReserve returns the bytes of disk space that backups must leave free. Nil means none.
+	// DiskReserve returns the disk reserve in bytes; see RoomFor. Nil means none.
 	DiskReserve func() int64
 
 	migrations   []migration // for tests; nil means those of this program

@@ -23,14 +23,11 @@ import (
 // is gone afterwards: a machine opens it, compares every row with what others say of it
 // (crossCheck), takes a job through its life, and finds it again. A backup with which that
 // doesn't work is an error of kind Invalid, and nothing was replaced by it. The caller
-// has checked the file with CheckBackup.
+// has checked the file with CheckBackup, and that the disk has space for the copy.
 //
 // Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
 // the caller must own the file.
 func Trial(ctx context.Context, path string, info BackupInfo) (anomalies job.AnomalyReport, err error) {
-	if err := CheckRoom(path, info.Size, 0); err != nil {
-		return anomalies, err
-	}
 	folder := path + ".trial"
 	if err := os.RemoveAll(folder); err != nil {
 		return anomalies, err

@@ -92,7 +92,7 @@ type Config struct {
 	// Scratch is a folder for bodies that are too large for memory, on the disk of the
 	// data folder; "" means the system's. What is found in it at a start can be removed.
 	Scratch string
-	// DiskReserve returns the bytes that backups and restores must leave free. Nil means none.
+	// DiskReserve returns the disk reserve in bytes; see fsm.RoomFor. Nil means none.
 	DiskReserve func() int64
 	// DiskLow reports whether disk space is low. Nil means never.
 	DiskLow func() bool

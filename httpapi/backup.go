@@ -88,24 +88,26 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 			WithHint("wait until it is done, or ask another node")
 	}
 	defer a.backingUp.Unlock()
-	if err := a.room(a.machine.Stats().DatabaseBytes); err != nil {
+	if err := a.room(a.machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
 	w.stream = true
 	began := time.Now()
 	applied, _ := a.machine.Applied()
-	file, err := c.Backup(r.Context())
+	ctx, stop := disk.Watch(r.Context(), a.scratchDir(), a.diskReserve)
+	defer stop()
+	file, err := c.Backup(ctx)
 	if err != nil {
-		return err
+		return backupError(ctx, err)
 	}
 	defer file.Close()
 	sum := sha256.New()
-	size, err := io.Copy(sum, until.Reader(r.Context(), file))
+	size, err := io.Copy(sum, until.Reader(ctx, file))
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		return fmt.Errorf("read the backup: %w", err)
+		return backupError(ctx, fmt.Errorf("read the backup: %w", err))
 	}
 	w.index(applied)
 	h := w.Header()
@@ -118,6 +120,17 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	h.Set("Connection", "close")
 	w.WriteHeader(http.StatusOK)
 	rc := http.NewResponseController(w.ResponseWriter)
+	// Interrupt a blocked write, so that a slow client cannot keep the copy on a full disk.
+	interrupted := make(chan struct{})
+	disarm := context.AfterFunc(ctx, func() {
+		defer close(interrupted)
+		_ = rc.SetWriteDeadline(time.Now())
+	})
+	defer func() {
+		if !disarm() {
+			<-interrupted
+		}
+	}()
 	piece := make([]byte, pieceSize)
 	begun := time.Now()
 	for left := size; left > 0; {
@@ -127,7 +140,14 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 			panic(http.ErrAbortHandler)
 		}
 		_ = rc.SetWriteDeadline(pieceDeadline(begun, size-left))
-		if _, err := w.Write(piece[:n]); err != nil {
+		if err = ctx.Err(); err == nil {
+			_, err = w.Write(piece[:n])
+		}
+		if err != nil {
+			if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+				a.log.ErrorContext(ctx, "backup broke off", obs.Err(short))
+				panic(http.ErrAbortHandler)
+			}
 			return fmt.Errorf("send the backup after %s of %s: %w", byteText(size-left), byteText(size), err)
 		}
 		left -= int64(n)
@@ -187,7 +207,7 @@ func (a *API) restore(w *response, r *http.Request, q *query) error {
 	// From here on the client's leaving changes nothing: it ends as a whole.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTime)
 	defer cancel()
-	if err := c.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused}); err != nil {
+	if err := c.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true}); err != nil {
 		if errors.Is(err, job.ErrOutcomeUnknown) {
 			e := *job.ErrOutcomeUnknown
 			e.Message = "leadership changed during the restore: the cluster holds what the file holds, or is as it was"
@@ -223,7 +243,7 @@ func (a *API) receive(w *response, r *http.Request, want []byte) (_ string, err 
 	if r.ContentLength > maxRestore {
 		return "", errTooLarge("", fmt.Sprintf("the body is %s; the limit is %s", byteText(r.ContentLength), byteText(maxRestore)))
 	}
-	if err := a.room(r.ContentLength); err != nil {
+	if err := a.room(r.ContentLength, restoreSpaceHint); err != nil {
 		return "", err
 	}
 	file, err := os.CreateTemp(a.scratch, "restore-*.db")
@@ -240,7 +260,7 @@ func (a *API) receive(w *response, r *http.Request, want []byte) (_ string, err 
 	size, err := a.copyBody(w, r, io.MultiWriter(file, sum))
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
-		return "", errNoRoom(size, 0)
+		return "", errNoRoom(restoreSpaceHint, "the disk of this node became full after %s of the file", byteText(size))
 	case err != nil:
 		return "", err
 	case size == 0:
@@ -261,7 +281,7 @@ func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, 
 		n, err := r.Body.Read(piece)
 		size += int64(n)
 		if n > 0 {
-			if err := a.room(max(r.ContentLength-size, 0) + int64(n)); err != nil {
+			if err := a.room(max(r.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
 				return size, err
 			}
 			if _, err := to.Write(piece[:n]); err != nil {
@@ -281,22 +301,38 @@ func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, 
 	}
 }
 
-// room returns an error if writing more bytes to the scratch directory would use the disk reserve.
-func (a *API) room(more int64) error {
-	free, err := disk.Free(cmp.Or(a.scratch, os.TempDir()))
+const (
+	backupSpaceHint  = "add disk space, or send the request to a node that has more; deleting runs and finished jobs makes a backup smaller"
+	restoreSpaceHint = "add disk space, or restore into a new, empty cluster whose disks hold two copies of the backup and the disk reserve"
+)
+
+func (a *API) scratchDir() string { return cmp.Or(a.scratch, os.TempDir()) }
+
+// room returns an error with the given hint if more bytes do not fit into the scratch directory.
+func (a *API) room(more int64, hint string) error {
+	free, err := disk.Free(a.scratchDir())
 	if err != nil {
 		return err
 	}
-	if free < fsm.RoomFor(max(more, 0), a.diskReserve()) {
-		return errNoRoom(more, free)
+	more = max(more, 0)
+	if need := fsm.RoomFor(more, a.diskReserve()); free < need {
+		return errNoRoom(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
+			byteText(free), byteText(need), byteText(more), byteText(need-more))
 	}
 	return nil
 }
 
-func errNoRoom(more, free int64) error {
+// backupError returns err, or a disk_full error if disk.Watch cancelled ctx.
+func backupError(ctx context.Context, err error) error {
+	if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+		return errNoRoom(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", byteText(short.Free))
+	}
+	return err
+}
+
+func errNoRoom(hint, format string, args ...any) error {
 	return &fault{
-		public: job.Errorf(job.Unavailable, "disk_full", "the disk of this node has no room for a file of %s in addition to its reserve: %s are free", byteText(max(more, 0)), byteText(free)).
-			WithHint("add disk space, or send the request to a node that has more; deleting runs and finished jobs makes a backup smaller"),
+		public: job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
 		status: http.StatusInsufficientStorage,
 	}
 }

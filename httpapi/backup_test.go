@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -274,4 +275,40 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 		t.Errorf("the cluster received %s", c.seen())
 	}
 	leftOver(t, b.scratch)
+}
+
+// stalledWriter blocks every write until its write deadline is moved into the past.
+type stalledWriter struct {
+	*httptest.ResponseRecorder
+	onWrite func()
+	expired chan struct{}
+}
+
+func (w stalledWriter) Write([]byte) (int, error) {
+	w.onWrite()
+	<-w.expired
+	return 0, os.ErrDeadlineExceeded
+}
+
+func (w stalledWriter) SetWriteDeadline(at time.Time) error {
+	if !at.IsZero() && !at.After(time.Now()) {
+		close(w.expired)
+	}
+	return nil
+}
+
+func TestStalledBackupIsAbortedWhenDiskFills(t *testing.T) {
+	t.Parallel()
+	b, c := withCluster(t)
+	c.content = []byte("backup")
+	var reserve atomic.Int64
+	b.diskReserve = reserve.Load
+	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/backup", nil)
+	r.Host = "localhost"
+	defer func() {
+		if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
+			t.Errorf("the connection was not aborted: %v", err)
+		}
+	}()
+	b.ServeHTTP(stalledWriter{httptest.NewRecorder(), func() { reserve.Store(1 << 60) }, make(chan struct{})}, r)
 }

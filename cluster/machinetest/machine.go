@@ -50,6 +50,7 @@ type Machine struct {
 	fed     []uint64      // indexes given to Apply
 	Entries int           // that held a Submit
 	Copies  int           // that CopyTo has made
+	CopyErr error         // returned by CopyTo
 	Fail    error         // of Apply
 	gate    chan struct{} // Apply waits for it while it is not nil
 	Reached chan struct{} // gets a signal when Apply waits
@@ -227,6 +228,9 @@ func (m *Machine) CopyTo(_ context.Context, path string) (int64, error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	m.Copies++
+	if m.CopyErr != nil {
+		return 0, m.CopyErr
+	}
 	b, err := json.Marshal(m.State)
 	if err != nil {
 		return 0, err

@@ -47,12 +47,23 @@ func (p *Prepared) WriteTo(w io.Writer) (int64, error) {
 
 // Spare makes a file for something of that size in the folder of snapshots.
 func (s *Store) Spare(size int64) (*os.File, error) {
-	s.mu.Lock()
-	s.serial++
-	path := filepath.Join(s.dir, "backup-"+strconv.FormatUint(s.serial, 10)+".db")
-	s.mu.Unlock()
+	path := s.backupPath()
 	if err := fsm.CheckRoom(path, size, s.cfg.DiskReserve()); err != nil {
 		return nil, err
 	}
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+}
+
+// Adopt moves a backup into the snapshot directory and returns its new path. It fails if the
+// backup is on another file system.
+func (s *Store) Adopt(from string) (string, error) {
+	path := s.backupPath()
+	return path, os.Rename(from, path)
+}
+
+func (s *Store) backupPath() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.serial++
+	return filepath.Join(s.dir, "backup-"+strconv.FormatUint(s.serial, 10)+".db")
 }

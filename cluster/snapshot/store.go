@@ -76,6 +76,8 @@ type Store struct {
 	dir     string // for copies and received files; emptied at start
 	grace   time.Duration
 
+	shortage atomic.Pointer[shortage]
+
 	setting sync.Mutex // held while the marker changes or the database is copied
 	marked  atomic.Pointer[logstore.Position]
 	servers []byte // as logstore.KeyServers has it; under setting
@@ -205,6 +207,7 @@ func (s *Store) installed() error {
 	applied, _ := s.machine.Applied()
 	marker, _ := s.machine.Marker()
 	s.store.Installed()
+	s.shortage.Store(nil)
 	return errors.Join(s.note(marker), s.store.SetUint64(logstore.KeyInstalled, applied))
 }
 
@@ -300,6 +303,7 @@ func (s *sink) ID() string { return s.meta.ID }
 func (s *sink) Write(b []byte) (int, error) {
 	// Raft does not pass the total size to the sink, so check every write.
 	if err := disk.CheckSnapshot(s.snaps.dir, int64(len(b)), s.snaps.cfg.DiskReserve()); err != nil {
+		s.snaps.recordReceiveError(err, s.meta.Size)
 		return 0, err
 	}
 	if s.file == nil {
@@ -426,7 +430,9 @@ func (s *Store) copy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Unlock()
 	if c == nil {
 		var err error
-		if c, err = s.makeCopy(); err != nil {
+		c, err = s.makeCopy()
+		s.recordCopy(err)
+		if err != nil {
 			return nil, nil, err
 		}
 	}

@@ -380,9 +380,6 @@ func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 	}
 	reserve := 2 * free
 	s.cfg.DiskReserve = func() int64 { return reserve }
-	if _, err := s.Spare(1); err == nil {
-		t.Error("an uploaded backup may use the reserve")
-	}
 	sink, err := s.Create(1, 30, 1, raft.Configuration{}, 1, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -391,6 +388,9 @@ func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 		t.Errorf("with half of the reserve free: %v", err)
 	}
 	reserve = 8 * free
+	if _, err := s.Spare(1); err == nil {
+		t.Error("an uploaded backup may use the space of the Raft log")
+	}
 	if _, err := sink.Write([]byte("x")); err == nil {
 		t.Error("a snapshot may use the space of the Raft log")
 	}

@@ -45,21 +45,6 @@ func Free(dir string) (int64, error) {
 	return free, err
 }
 
-// CheckSnapshot returns an error if writing size bytes of a Raft snapshot to dir would leave less
-// than a quarter of the reserve. A follower cannot catch up without the snapshot, so it may use
-// the rest of the reserve, but the Raft log must still fit.
-func CheckSnapshot(dir string, size, reserve int64) error {
-	if reserve == 0 {
-		return nil
-	}
-	free, err := Free(dir)
-	if keep := reserve / 4; err == nil && free-size < keep {
-		return fmt.Errorf("not enough disk space for a copy of the database: %s has %d MiB free, and %d MiB must remain for the Raft log; add space",
-			dir, free>>20, keep>>20)
-	}
-	return err
-}
-
 // Database describes the space that the database needs, in bytes.
 type Database struct {
 	// Used is the size of the pages that hold data, and Reusable the size of the free pages.

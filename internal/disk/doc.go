@@ -13,8 +13,7 @@
 //
 // Critical starts at three quarters of the reserve at the latest, so that it always precedes Full.
 //
-// Requested backups and restores are rejected if they would use any of the fixed reserve. Raft snapshots
-// may use part of it: see [CheckSnapshot].
+// Requested backups, restores and Raft snapshots may use most of the fixed reserve: see [KeepFree].
 //
 // Small results, single cancellations, deletion and retention work at every level, and each
 // restriction ends by itself when space is available again.

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/disk"
+)
+
+func TestSnapshotWithoutDiskSpace(t *testing.T) {
+	t.Parallel()
+	inBubble(t, "the leader backs off and both nodes report the cause", func(t *testing.T) {
+		var reserve atomic.Int64
+		w := newMemCluster(t, 3, func(cfg *Config) {
+			cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
+			cfg.DiskReserve = reserve.Load
+		})
+		w.record("0")
+		all := []string{"n1", "n2", "n3"}
+		away := remove([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		check(t, w.stop(away))
+		for _, p := range payloads(1, 200) {
+			w.record(p)
+		}
+		leader := w.leader()
+		leader.machine.Flush()
+		check(t, leader.snapshot(leader.raft.Load()))
+
+		failCopies := func(err error) {
+			leader.machine.Mu.Lock()
+			defer leader.machine.Mu.Unlock()
+			leader.machine.CopyErr = err
+		}
+		failCopies(&disk.SpaceError{Free: 30 << 20, Size: 100 << 20, Keep: 16 << 20})
+		w.start(away)
+		time.Sleep(20 * time.Second)
+		if n := w.copies(leader.cfg.ID); n < 2 || n > 5 {
+			t.Errorf("the leader tried to copy the database %d times in 20 seconds", n)
+		}
+		if got := leader.report().Trouble; !strings.Contains(got, "(30 MiB free, 116 MiB needed); add disk space") {
+			t.Errorf("the leader reports %q", got)
+		}
+
+		reserve.Store(1 << 60)
+		failCopies(nil)
+		time.Sleep(10 * time.Second)
+		if got := w.node(away).report().Trouble; !strings.Contains(got, "this node cannot catch up") {
+			t.Errorf("the follower reports %q", got)
+		}
+
+		reserve.Store(0)
+		time.Sleep(15 * time.Second)
+		w.agree(away)
+		for _, id := range all {
+			if got := w.node(id).report().Trouble; got != "" {
+				t.Errorf("%s still reports %q", id, got)
+			}
+		}
+	})
+}
+
+func TestRestoreMovesConsumedFile(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, nil)
+		path, before, after := backedUp(t, c)
+		check(t, c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{Consume: true}))
+		if _, err := os.Stat(path); err == nil {
+			t.Error("the backup was copied instead of moved")
+		}
+		c.restored(t, before, after)
+	})
+}

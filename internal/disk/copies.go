@@ -1,0 +1,68 @@
+package disk
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// SpaceError reports that a temporary copy of the database does not fit. All sizes are in bytes.
+type SpaceError struct {
+	Dir string
+	// Free is the free space, Size the amount that was about to be written, and Keep the space
+	// that must remain free.
+	Free, Size, Keep int64
+}
+
+func (e *SpaceError) Error() string {
+	return fmt.Sprintf("not enough disk space for a copy of the database: %s has %d MiB free and needs %d MiB, of which %d MiB must remain for the Raft log; add space",
+		e.Dir, e.Free>>20, CeilMiB(e.Size+e.Keep), e.Keep>>20)
+}
+
+// CeilMiB converts bytes to MiB, rounding up, so that a message never understates a requirement.
+func CeilMiB(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
+
+// KeepFree returns the part of the reserve that backups, restores and Raft snapshots must leave
+// free. They are needed most when the disk is low, so they may use the rest.
+func KeepFree(reserve int64) int64 { return reserve / 4 }
+
+// CheckSnapshot returns a [*SpaceError] if writing size bytes of a Raft snapshot to dir would leave
+// less than [KeepFree]. A reserve of zero disables the check.
+func CheckSnapshot(dir string, size, reserve int64) error {
+	if reserve == 0 {
+		return nil
+	}
+	free, err := Free(dir)
+	if keep := KeepFree(reserve); err == nil && free-size < keep {
+		return &SpaceError{Dir: dir, Free: free, Size: size, Keep: keep}
+	}
+	return err
+}
+
+// Watch returns a context for work that holds a temporary copy in dir. The context is cancelled
+// with a [*SpaceError] as its cause when other writes have used half of [KeepFree], so that the
+// copy is deleted before the disk is full. The caller must call stop.
+func Watch(ctx context.Context, dir string, reserve func() int64) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		tick := time.NewTicker(checkInterval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+			keep := KeepFree(reserve()) / 2
+			if free, err := Free(dir); err == nil && free < keep {
+				cancel(&SpaceError{Dir: dir, Free: free, Keep: keep})
+			}
+		}
+	}()
+	return ctx, func() {
+		cancel(nil)
+		<-done
+	}
+}

@@ -1,0 +1,162 @@
+package server
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// smallDiskCluster starts n nodes, each on its own file system of the given size in MiB.
+func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
+	t.Helper()
+	if raceEnabled {
+		t.Skip("encoding hundreds of large payloads takes minutes with the race detector")
+	}
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to mount a small file system")
+	}
+	f := newTestCluster(t)
+	nodes := f.add(n)
+	for _, v := range nodes {
+		mount := t.TempDir()
+		if err := mountSmall(t.Context(), t, mount, fmt.Sprint(size, "m")); err != nil {
+			t.Skipf("cannot mount a small file system: %v", err)
+		}
+		v.data = filepath.Join(mount, "data")
+	}
+	for _, v := range nodes {
+		if n == 1 {
+			v.spawn(clusterEnv+"=", keyEnv+"=")
+		} else {
+			v.spawn(joins(nodes...), expects(n))
+		}
+	}
+	mustBeReady(t, nodes...)
+	return f, nodes
+}
+
+// fillUntilLow submits large jobs until one is rejected with disk_low, and returns the last
+// accepted job. It uses plain HTTP because the client would retry the rejection.
+func fillUntilLow(t *testing.T, v *testNode) (last job.ID) {
+	t.Helper()
+	random, payload := rand.NewChaCha8([32]byte{}), make([]byte, 128<<10)
+	for {
+		_, _ = random.Read(payload)
+		body, _ := json.Marshal(map[string]any{"type": "unhandled", "payload": payload})
+		res, err := http.Post("http://"+v.http+"/v1/jobs", "application/json", bytes.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var response struct {
+			ID   job.ID
+			Code string
+		}
+		err = json.NewDecoder(res.Body).Decode(&response)
+		_ = res.Body.Close()
+		switch {
+		case err != nil:
+			t.Fatal(err)
+		case response.Code == "disk_low":
+			return last
+		case response.Code == "":
+			last = response.ID
+		case res.StatusCode != http.StatusTooManyRequests:
+			t.Fatalf("a job was rejected with %s", response.Code)
+		}
+	}
+}
+
+func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
+	t.Parallel()
+	size := testenv.Size(96, 256)
+	_, source := smallDiskCluster(t, 1, size)
+	last := fillUntilLow(t, source[0])
+	path := filepath.Join(t.TempDir(), "backup.db")
+	written, err := source[0].client.Backup(bounded(t), path, nil)
+	if err != nil {
+		t.Fatalf("backup at the first disk_low: %v", err)
+	}
+	t.Logf("the backup of a %d MiB disk has %d MiB", size, written>>20)
+	source[0].stop()
+
+	for _, via := range []string{"single node", "leader", "follower"} {
+		t.Run(via, func(t *testing.T) {
+			n := 1
+			if via != "single node" {
+				testenv.RequireLong(t, "fills the disks of three nodes")
+				n = 3
+			}
+			f, nodes := smallDiskCluster(t, n, size)
+			target := nodes[0]
+			if n > 1 {
+				leader := f.leader(nodes...)
+				target = nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return (v == leader) == (via == "leader") })]
+			}
+			if _, err := target.client.Restore(bounded(t), path, client.RestoreOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			for _, v := range nodes {
+				v.has(last)
+			}
+		})
+	}
+}
+
+func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	testenv.RequireLong(t, "fills the disks of three nodes")
+	f, nodes := smallDiskCluster(t, 3, 128)
+	leader := f.leader(nodes...)
+	follower := nodes[slices.IndexFunc(nodes, func(v *testNode) bool { return v != leader })]
+	followerID := follower.id()
+	follower.stop()
+	last := fillUntilLow(t, leader)
+
+	// occupy leaves too little space for a snapshot, but enough for the Raft log.
+	occupy := func(v *testNode) (release func()) {
+		free, err := disk.Free(v.data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(filepath.Dir(v.data), "filler")
+		if err := os.WriteFile(path, make([]byte, free-20<<20), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return func() {
+			if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	reports := func(id, text string) {
+		f.eventually("cluster status reports that "+text, func() (bool, string) {
+			c, err := leader.status()
+			if err != nil {
+				return false, err.Error()
+			}
+			return slices.ContainsFunc(c.Members, func(m client.Member) bool {
+				return m.ID == id && strings.Contains(m.Trouble, text)
+			}), fmt.Sprintf("%+v", c.Members)
+		})
+	}
+	releaseLeader, releaseFollower := occupy(leader), occupy(follower)
+	follower.spawn()
+	reports(leader.id(), "a follower cannot catch up")
+	releaseLeader()
+	reports(followerID, "this node cannot catch up")
+	releaseFollower()
+	mustBeReady(t, follower)
+	follower.has(last)
+}
