@@ -249,23 +249,29 @@ func (m *Machine) RunsOfKey(ctx context.Context, workflow job.Key, key string, l
 
 // PendingRuns returns the runs of all namespaces that wait for their key, after a flush.
 func (m *Machine) PendingRuns(ctx context.Context) ([]*job.Run, error) {
-	return m.flushedRuns(ctx, sqlPendingRuns)
-}
-
-// ActingRuns returns the runs of all namespaces for which the leader does something itself, after a
-// flush.
-func (m *Machine) ActingRuns(ctx context.Context) ([]*job.Run, error) {
-	return m.flushedRuns(ctx, sqlActingRuns)
-}
-
-func (m *Machine) flushedRuns(ctx context.Context, query string) ([]*job.Run, error) {
 	if m.SchemaVersion() < schemaRuns {
 		return nil, nil
 	}
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
-	return m.runsOf(ctx, query)
+	return m.runsOf(ctx, sqlPendingRuns)
+}
+
+// ActingRuns flushes, and returns the IDs of the runs in all namespaces for which the leader does
+// something itself. Their rows may not fit in memory together.
+func (m *Machine) ActingRuns(ctx context.Context) (ids []job.ID, err error) {
+	if m.SchemaVersion() < schemaRuns {
+		return nil, nil
+	}
+	if err := m.Flush(ctx); err != nil {
+		return nil, err
+	}
+	err = m.list(ctx, sqlActingRuns, nil, func(r row) (bool, error) {
+		ids = append(ids, 0)
+		return true, r.Scan(&ids[len(ids)-1])
+	})
+	return ids, err
 }
 
 // runsOf returns the newest versions of the runs that a query names.

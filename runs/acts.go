@@ -26,11 +26,16 @@ type acts struct {
 
 // act is one thing that the leader does.
 type act struct {
+	// run has only the ID and namespace, because the row can be large.
 	run  *job.Run
 	what workflow.Act
 	// stop ends it; nil until it has begun.
 	stop  context.CancelFunc
 	ended bool
+}
+
+func newAct(r *job.Run, what workflow.Act) *act {
+	return &act{run: &job.Run{ID: r.ID, Namespace: r.Namespace}, what: what}
 }
 
 func newActs() *acts { return &acts{going: make(map[job.ID][]*act), begun: make(chan *act, 1024)} }
@@ -60,7 +65,7 @@ func (t *term) begin(ctx context.Context, r *job.Run, want []workflow.Act) {
 func (s *acts) add(r *job.Run, what workflow.Act) *act {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := &act{run: r, what: what}
+	a := newAct(r, what)
 	s.going[r.ID] = append(s.going[r.ID], a)
 	return a
 }
@@ -85,7 +90,7 @@ func (s *acts) set(r *job.Run, want []workflow.Act) (fresh []*act) {
 			}
 		}
 		if !found {
-			a := &act{run: r, what: want[i]}
+			a := newAct(r, want[i])
 			next, fresh = append(next, a), append(fresh, a)
 		}
 	}
@@ -175,11 +180,18 @@ func (t *term) tellEnd(ctx context.Context, r *job.Run, of *workflow.Act, output
 // resume takes over what the leader before did for runs, before anything new begins: what it listened for
 // is listened for again, and of what else it did the outcome is unknown.
 func (t *term) resume(ctx context.Context) error {
-	list, err := t.Machine.ActingRuns(ctx)
+	ids, err := t.Machine.ActingRuns(ctx)
 	if err != nil {
 		return err
 	}
-	for _, r := range list {
+	for _, id := range ids {
+		r, err := t.Machine.WorkflowRun(ctx, id)
+		if err != nil {
+			if unlessDeleted(err) == nil {
+				continue
+			}
+			return err
+		}
 		d, err := t.Definitions.OfRun(ctx, r)
 		if err != nil {
 			t.log.ErrorContext(ctx, "run not taken over", obs.RunID(r.ID), obs.Err(err))

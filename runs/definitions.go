@@ -16,9 +16,9 @@ import (
 	"github.com/orrery-io/orrery/workflow"
 )
 
-// mostDefinitions bounds those that are kept as they were read. The least of them is some kilobytes, the
-// largest some megabytes.
-const mostDefinitions = 256
+// maxDefinitionBytes limits the estimated size of the parsed definitions in the cache. The most
+// recently parsed one stays even if it is larger.
+const maxDefinitionBytes = 64 << 20
 
 // Definitions has the definitions of workflows as they were read, each once. Several goroutines may
 // use it.
@@ -28,6 +28,8 @@ type Definitions struct {
 
 	mu    sync.Mutex
 	ready map[versionKey]definition
+	// bytes is the total size of ready.
+	bytes, maxBytes int
 }
 
 // definition is one that was read.
@@ -42,6 +44,14 @@ type definition struct {
 	err error
 }
 
+func (d definition) bytes() int {
+	const entryBytes = 512
+	if d.Definition == nil {
+		return entryBytes + len(d.source)
+	}
+	return entryBytes + len(d.source) + d.Size()
+}
+
 // asksID finds expressions that may have the id of their run. What it finds besides does no harm.
 var asksID = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
 
@@ -52,7 +62,7 @@ type versionKey struct {
 
 // NewDefinitions returns the definitions that a state machine has.
 func NewDefinitions(machine *fsm.Machine, options workflow.Options) *Definitions {
-	return &Definitions{machine: machine, options: options, ready: make(map[versionKey]definition)}
+	return &Definitions{machine: machine, options: options, ready: make(map[versionKey]definition), maxBytes: maxDefinitionBytes}
 }
 
 // Parse reads a definition that need not be recorded.
@@ -80,13 +90,27 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 	if read == nil {
 		err = job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
+	d.store(key, definition{read, row.Source, asksID.Match(row.Source), err})
+	return read, err
+}
+
+// store caches a definition, and evicts random others until it fits.
+func (d *Definitions) store(key versionKey, x definition) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.ready) >= mostDefinitions {
-		clear(d.ready)
+	if old, ok := d.ready[key]; ok {
+		d.bytes -= old.bytes()
+		delete(d.ready, key)
 	}
-	d.ready[key] = definition{read, row.Source, asksID.Match(row.Source), err}
-	return read, err
+	d.bytes += x.bytes()
+	for other, old := range d.ready {
+		if d.bytes <= d.maxBytes {
+			break
+		}
+		d.bytes -= old.bytes()
+		delete(d.ready, other)
+	}
+	d.ready[key] = x
 }
 
 // cached returns the parsed form of a stored version, if the cache has it.

@@ -167,7 +167,7 @@ func (t *term) matchNext(ctx context.Context, m *matcher, from job.EventID, type
 		t.failGap(ctx, m, types, at)
 	}
 	lists := make(map[job.EventType][]*wait)
-	for i := 0; i < len(events) && ctx.Err() == nil; i++ {
+	for i := 0; i < len(events) && err == nil && ctx.Err() == nil; i++ {
 		e := &events[i]
 		if e.Subject.Namespace != m.namespace {
 			continue
@@ -176,7 +176,7 @@ func (t *term) matchNext(ctx context.Context, m *matcher, from job.EventID, type
 		if !ok {
 			list = t.watch.waitsFor(m, e.Type)
 		}
-		lists[e.Type] = t.compare(ctx, m, e, list)
+		lists[e.Type], err = t.compare(ctx, m, e, list)
 	}
 	t.release(ctx, m)
 	if ctx.Err() != nil {
@@ -193,7 +193,7 @@ func (w *watch) waitsFor(m *matcher, typ job.EventType) []*wait {
 }
 
 // compare evaluates the conditions of waits for one event, and returns the waits that remain.
-func (t *term) compare(ctx context.Context, m *matcher, e *job.Event, list []*wait) []*wait {
+func (t *term) compare(ctx context.Context, m *matcher, e *job.Event, list []*wait) ([]*wait, error) {
 	var text job.JSON
 	rest := list[:0]
 	m.slice += len(list) / compareSteps
@@ -202,7 +202,7 @@ func (t *term) compare(ctx context.Context, m *matcher, e *job.Event, list []*wa
 			t.release(ctx, m)
 			t.acquire(m)
 			if ctx.Err() != nil {
-				return nil
+				return nil, ctx.Err()
 			}
 		}
 		if !x.seen.Less(e.ID) {
@@ -211,17 +211,16 @@ func (t *term) compare(ctx context.Context, m *matcher, e *job.Event, list []*wa
 		}
 		if text == nil {
 			if m.slice += encodeSteps; t.ofItem(ctx, e) {
-				return append(rest, list[i:]...)
+				return append(rest, list[i:]...), nil
 			}
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 		}
+		matches, failed, err := t.evaluate(ctx, m, x, e, text)
+		if err != nil {
+			return nil, err
+		}
 		x.seen = e.ID
-		b := m.work.next(m.workflow, e)
-		matches, failed := x.event.Matches(text, b)
-		m.slice += compareSteps + b.Used()
 		switch {
-		case b.Err() != nil:
-			t.resolve(m, x, nil, &job.RunError{Kind: "expression", Message: waitWorkMessage})
 		case failed != nil:
 			t.resolve(m, x, nil, failed)
 		case matches:
@@ -230,7 +229,7 @@ func (t *term) compare(ctx context.Context, m *matcher, e *job.Event, list []*wa
 			rest = append(rest, x)
 		}
 	}
-	return rest
+	return rest, nil
 }
 
 // failGap fails the waits that have not processed the events up to first, which have been deleted.

@@ -22,6 +22,8 @@ type watch struct {
 	slot chan struct{}
 	// kick signals that ready is not empty.
 	kick chan struct{}
+	// conditions belongs to the holder of slot.
+	conditions *conditionCache
 
 	mu       sync.Mutex
 	waits    map[job.ID][]*wait
@@ -41,13 +43,20 @@ type namespaceMatchers struct {
 	matchers map[*matcher]struct{}
 }
 
-// wait is a step that waits for an event.
+// waitingRun identifies the run of a wait.
+type waitingRun struct {
+	ID                  job.ID
+	Namespace, Workflow string
+	Version             int
+}
+
+// wait is a step that waits for an event. It must not refer to the run's row or definition, which
+// can be large; see conditionCache.
 type wait struct {
-	run     *job.Run
+	run     waitingRun
 	step    string
 	times   int
 	since   uint64
-	event   *workflow.Event
 	types   []job.EventType
 	matcher *matcher
 
@@ -69,7 +78,7 @@ type wait struct {
 
 func newWatch(at job.EventID) *watch {
 	return &watch{
-		slot: make(chan struct{}, 1), kick: make(chan struct{}, 1), at: at,
+		slot: make(chan struct{}, 1), kick: make(chan struct{}, 1), at: at, conditions: newConditionCache(),
 		waits: make(map[job.ID][]*wait), matchers: make(map[job.Key]*matcher), namespaces: make(map[string]*namespaceMatchers),
 	}
 }
@@ -87,8 +96,8 @@ func (w *watch) set(r *job.Run, want []workflow.Act, inherited bool) {
 		st := r.Step(want[i].Step)
 		x := w.find(r.ID, st)
 		if x == nil {
-			x = &wait{run: r, step: st.ID, times: st.Times, since: st.Since, event: want[i].Event, inherited: inherited}
-			w.add(x)
+			x = &wait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, times: st.Times, since: st.Since, inherited: inherited}
+			w.add(x, want[i].Event.Types)
 		}
 		next = append(next, x)
 	}
@@ -113,9 +122,9 @@ func (w *watch) find(run job.ID, st *job.RunStep) *wait {
 }
 
 // add gives a new wait to the matcher of its workflow. The caller holds w.mu.
-func (w *watch) add(x *wait) {
+func (w *watch) add(x *wait, types []string) {
 	x.seen = job.EventID{Index: x.since, N: math.MaxUint32}
-	for _, name := range x.event.Types {
+	for _, name := range types {
 		if typ, err := job.ParseEventType(name); err == nil {
 			x.types = append(x.types, typ)
 		}

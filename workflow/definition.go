@@ -33,6 +33,8 @@ type Definition struct {
 	acts bool
 	// actTemplates is the number of templates with expressions in call and notify steps.
 	actTemplates int
+	// size estimates the heap bytes of the whole workflow. It is zero for the body of a step.
+	size int
 }
 
 // Concurrency bounds runs. Their key comes from Definition.Key.

@@ -95,6 +95,7 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 		body.complete()
 	}
 	d.complete()
+	d.size = definitionBytes + 2*len(text) + parsedBytesPerStep*src.budget.Used()
 	return d, nil
 }
 

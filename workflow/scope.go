@@ -35,6 +35,8 @@ type view struct {
 	outputsOf *step
 	// total is the budget of all expressions together. It is nil if only each has its limit.
 	total *budget.Budget
+	// shared is set if the view outlives a transition, and counts the data that it caches.
+	shared *Conditions
 }
 
 // decoded is the value of a variable and the cost of decoding it.
@@ -59,8 +61,13 @@ func viewOf(d *Definition, r *job.Run, w World) *view {
 func (v *view) outer() *view {
 	if v.above == nil && v.d.owner != nil && v.w != nil {
 		if d, r, w := v.w.Parent(); d != nil && r != nil {
-			v.above = viewOf(d, r, w)
-			v.above.total = v.total
+			// d may come from another parse of the same source, whose steps v.d does not refer to.
+			if d = v.d.owner.scope; v.shared != nil {
+				v.above = v.shared.view(d, r, w)
+			} else {
+				v.above = viewOf(d, r, w)
+				v.above.total = v.total
+			}
 		}
 	}
 	return v.above
@@ -98,6 +105,17 @@ type scope struct {
 	decoded map[*variable]any
 }
 
+// holder returns the view of the run that has an input or step variable, or nil if that run is gone.
+func (v *view) holder(of *variable) *view {
+	if of.root == inputRoot {
+		return v.top()
+	}
+	for v != nil && v.d != of.step.scope {
+		v = v.outer()
+	}
+	return v
+}
+
 // raw returns a variable as JSON.
 func (sc *scope) raw(v *variable) (job.JSON, *fault) {
 	switch v.root {
@@ -115,10 +133,7 @@ func (sc *scope) raw(v *variable) (job.JSON, *fault) {
 		}
 		return raw, nil
 	case stepRoot:
-		at := sc.view
-		for at != nil && at.d != v.step.scope {
-			at = at.outer()
-		}
+		at := sc.holder(v)
 		if at == nil {
 			return nil, faultf("the run to which step %q belongs is gone", v.step.id)
 		}
@@ -177,6 +192,7 @@ func (v *view) inputField(name string) (job.JSON, bool) {
 		}
 		v.indexed, v.inputFields = in, make(map[string]job.JSON)
 		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unquoted(name)] = value })
+		v.shared.retain(len(in)+inputFieldBytes*len(v.inputFields), 0)
 	}
 	raw, ok := v.inputFields[name]
 	return raw, ok
@@ -203,17 +219,20 @@ func (sc *scope) native(v *variable) (any, *fault) {
 	}
 	lasting := v.root == inputRoot || v.root == stepRoot && v.field == "output"
 	var x decoded
+	var at *view
 	if lasting {
-		x = sc.values[v]
+		at = sc.holder(v)
+		x = at.values[v]
 	}
 	if x.cost > 0 {
 		sc.budget.Discount(x.cost)
 	} else if x.cost = expr.DecodeCost(raw); sc.budget.Spend(x.cost) {
-		if lasting && (sc.values == nil || sc.valuesCost+x.cost > maxValueSteps) {
-			sc.values, sc.valuesCost = make(map[*variable]decoded), 0
+		if lasting && (at.values == nil || at.valuesCost+x.cost > maxValueSteps) {
+			at.values, at.valuesCost = make(map[*variable]decoded), 0
 		}
 		if x.value = expr.Decode(raw, v.typ); lasting {
-			sc.values[v], sc.valuesCost = x, sc.valuesCost+x.cost
+			at.values[v], at.valuesCost = x, at.valuesCost+x.cost
+			at.shared.retain(0, x.cost)
 		}
 	}
 	if sc.decoded == nil {
@@ -292,6 +311,7 @@ func (v *view) ofStep(s *step, field string) (job.JSON, *fault) {
 			}
 			v.total.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
 			v.outputs, v.outputsOf = raw, s
+			v.shared.retain(len(raw), 0)
 		}
 		return v.outputs, nil
 	case state != job.StepCompleted:

@@ -1,0 +1,128 @@
+package runs
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/workflow"
+)
+
+// inOwnProcess reports whether the test has the heap to itself. If not, it runs the test in a new process.
+func inOwnProcess(t *testing.T) bool {
+	t.Helper()
+	const variable = "RUNS_HEAP_TEST"
+	if os.Getenv(variable) != "" {
+		return true
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$") //nolint:gosec // the test binary
+	cmd.Env = append(os.Environ(), variable+"=1")
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil {
+		t.Error(err)
+	}
+	return false
+}
+
+func liveHeap() int {
+	runtime.GC()
+	runtime.GC() // empties sync.Pools
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc) //nolint:gosec // far below the limit
+}
+
+func TestWaitsRetainBoundedHeap(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
+	const step = `{wait: {event: {type: queue.paused, if: "${{ size(input.x) > 0 && event.subject.name == 'last' }}"}}}`
+	input := `{"x":[` + strings.Repeat(`{"a":1},`, 1999) + `{"a":1}]}` // about 700 KB when decoded
+	for _, c := range []struct {
+		steps       string
+		runs, limit int
+	}{
+		{`{foreach: "${{ range(100) }}", limit: 100, steps: [` + step + `]}`, 1, 8 << 20},
+		{step, 100, maxConditionBytes + 8<<20},
+	} {
+		playOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(b *bundle) {
+			var ids []job.ID
+			for range c.runs {
+				ids = append(ids, b.start(input))
+			}
+			synctest.Wait()
+			before := liveHeap()
+			b.Record(&command.SetQueue{Queue: "q", Paused: true})
+			synctest.Wait()
+			grown := liveHeap() - before
+			t.Logf("%d runs: the heap grew by %d bytes", c.runs, grown)
+			if grown > c.limit {
+				t.Errorf("want at most %d bytes", c.limit)
+			}
+			b.Record(&command.SetQueue{Queue: "last", Paused: true})
+			for _, id := range ids {
+				b.wantWait(id, job.RunCompleted, "")
+			}
+		})
+	}
+}
+
+func TestSizeEstimatesCoverHeap(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
+	for _, step := range []string{
+		`{delay: %ds}`,
+		`{job: t, with: {a: "${{ run.id + %d }}"}}`,
+		`{job: t, if: "${{ [%d]` + strings.Repeat(".map(a,a+1)", 5) + `.size() > 0 }}"}`,
+		`{job: t, with: "%d` + strings.Repeat("a", 500) + `"}`,
+	} {
+		source := "workflow: w\nsteps:\n"
+		for i := range 100 {
+			source += "- " + fmt.Sprintf(step, i+1) + "\n"
+		}
+		parse := func() *workflow.Definition {
+			d, problems := workflow.Parse([]byte(source), workflow.Options{})
+			if d == nil {
+				t.Fatal(problems)
+			}
+			return d
+		}
+		parse() // initializes globals
+		before := liveHeap()
+		d := parse()
+		grown := liveHeap() - before
+		t.Logf("%.40s: %d bytes, estimated %d", step, grown, d.Size())
+		if grown > d.Size() {
+			t.Error("the estimate is too low")
+		}
+	}
+}
+
+func TestDefinitionCacheCountsBytes(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(b *bundle) {
+		defs := NewDefinitions(b.Machine, workflow.Options{})
+		defs.maxBytes = 200 << 10
+		for i := range 20 {
+			name := fmt.Sprint("w", i)
+			b.set(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
+			if _, err := defs.Of(b.t.Context(), job.KeyOf("", name), 1); err != nil {
+				b.t.Fatal(err)
+			}
+		}
+		total := 0
+		for _, d := range defs.ready {
+			total += d.Size()
+		}
+		if total > defs.maxBytes || len(defs.ready) < 2 {
+			b.t.Errorf("%d definitions with %d bytes are cached, want several within %d", len(defs.ready), total, defs.maxBytes)
+		}
+	})
+}
