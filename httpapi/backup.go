@@ -100,6 +100,7 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return backupError(ctx, err)
 	}
+	defer os.Remove(file.Name()) // not earlier, because the disk budget looks for it
 	defer file.Close()
 	sum := sha256.New()
 	size, err := io.Copy(sum, until.Reader(ctx, file))

@@ -33,8 +33,8 @@ type Cluster interface {
 	Verify(ctx context.Context) (cluster.Verification, error)
 	// Snapshot sets a marker on this node and returns its index.
 	Snapshot(ctx context.Context) (index uint64, err error)
-	// Backup returns a copy of the database, positioned at its beginning. It is gone
-	// once it is closed.
+	// Backup returns a copy of the database, positioned at its beginning. The caller
+	// closes and deletes the file.
 	Backup(ctx context.Context) (file *os.File, err error)
 	// Restore checks the file, and replaces the state of the whole cluster with it.
 	Restore(ctx context.Context, path string, how cluster.RestoreOptions) error

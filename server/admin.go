@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -110,8 +111,7 @@ func (a admin) Verify(ctx context.Context) (cluster.Verification, error) { retur
 // Snapshot implements httpapi.Cluster.
 func (a admin) Snapshot(ctx context.Context) (uint64, error) { return a.node.Snapshot(ctx) }
 
-// Backup implements httpapi.Cluster. The file has no name any more: it is gone when
-// it is closed.
+// Backup implements httpapi.Cluster.
 func (a admin) Backup(ctx context.Context) (*os.File, error) {
 	path := a.data.sub(scratchName) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
 	if _, err := a.node.Backup(ctx, path); err != nil {
@@ -119,11 +119,7 @@ func (a admin) Backup(ctx context.Context) (*os.File, error) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(path); err != nil {
-		_ = f.Close()
-		return nil, err
+		return nil, errors.Join(err, os.Remove(path))
 	}
 	return f, nil
 }

@@ -10,6 +10,7 @@ import (
 func (s *Server) openDisk(context.Context) (err error) {
 	s.disk, err = disk.New(disk.Config{
 		Dir:        s.data.path,
+		Scratch:    s.data.sub(scratchName),
 		Reserve:    s.cfg.DiskReserve,
 		Database:   func(ctx context.Context) (disk.Database, error) { return s.machine.DiskUsage(ctx) },
 		Shrink:     func() error { return s.machine.Shrink() },

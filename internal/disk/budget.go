@@ -64,6 +64,9 @@ func (d Database) headroom() int64 { return d.Used + d.Unflushed + 2*d.Promised 
 type Config struct {
 	// Dir is the data directory.
 	Dir string
+	// Scratch is the directory of temporary copies that are deleted when space runs out (see
+	// Watch). They count as available, so that a backup does not stop other work. It may be empty.
+	Scratch string
 	// Reserve is the reserved space in bytes. Zero means a quarter of the file system, but at
 	// most 512 MiB. A negative value disables the budget.
 	Reserve int64
@@ -164,6 +167,7 @@ func (b *Budget) measure() (int64, error) {
 }
 
 func (b *Budget) check(ctx context.Context) {
+	temporary := dirSize(b.cfg.Scratch)
 	free, err := b.measure()
 	reserve := b.Reserve()
 	var db Database
@@ -177,7 +181,8 @@ func (b *Budget) check(ctx context.Context) {
 			free, err = b.measure()
 		}
 	}
-	if target := max(needed+reserve/2-db.Reusable, reserve); err == nil && free < target && b.cfg.Reclaim != nil {
+	temporary = max(temporary, dirSize(b.cfg.Scratch)) // a copy may have been created or deleted meanwhile
+	if target := max(needed+reserve/2-db.Reusable-temporary, reserve); err == nil && free < target && b.cfg.Reclaim != nil {
 		b.cfg.Reclaim(ctx, target)
 		free, err = b.measure()
 	}
@@ -185,7 +190,7 @@ func (b *Budget) check(ctx context.Context) {
 		return // keep the last level; writes report a broken disk
 	}
 	b.needed.Store(needed)
-	level := classify(free, free+db.Reusable-2*db.Unflushed, needed, reserve, b.checked)
+	level := classify(free, free+db.Reusable+temporary-2*db.Unflushed, needed, reserve, b.checked)
 	b.level.Store(int32(level))
 	if level == b.checked {
 		return

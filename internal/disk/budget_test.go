@@ -2,6 +2,8 @@ package disk
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"testing"
 )
 
@@ -85,6 +87,26 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 		b.check(t.Context())
 		if b.Level() != step.want || db.Reusable != step.wantReusable {
 			t.Errorf("%s: level %d with %d reusable bytes, want level %d with %d", step.name, b.Level(), db.Reusable, step.want, step.wantReusable)
+		}
+	}
+}
+
+func TestTemporaryCopyCountsAsAvailable(t *testing.T) {
+	scratch := t.TempDir()
+	if err := os.WriteFile(filepath.Join(scratch, "backup.db"), make([]byte, 4000), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]Level{scratch: OK, "": Critical} {
+		b, err := New(Config{
+			Scratch: dir, Reserve: 1000,
+			usage:    func(string) (int64, int64, error) { return 2000, 10_000, nil },
+			Database: func(context.Context) (Database, error) { return Database{Used: 4000}, nil },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if b.check(t.Context()); b.Level() != want {
+			t.Errorf("scratch directory %q: level %d, want %d", dir, b.Level(), want)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package disk
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 )
 
@@ -65,4 +66,15 @@ func Watch(ctx context.Context, dir string, reserve func() int64) (_ context.Con
 		cancel(nil)
 		<-done
 	}
+}
+
+// dirSize returns the total size of the files directly in dir, or zero if it cannot be read.
+func dirSize(dir string) (size int64) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
 }
