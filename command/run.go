@@ -20,8 +20,9 @@ type SetWorkflow struct {
 	Description string `msg:"d,omitempty"`
 	// Source is the definition as it was given.
 	Source []byte `msg:"s"`
-	// Triggered is as in job.Workflow.
-	Triggered bool `msg:"t,omitempty"`
+	// Triggered and TriggerBytes are as in job.Workflow.
+	Triggered    bool `msg:"t,omitempty"`
+	TriggerBytes int  `msg:"tb,omitempty"`
 	// When is compared with the revision.
 	When Condition `msg:"w,omitempty"`
 }

@@ -954,8 +954,8 @@ func (z *SeenEvents) Msgsize() (s int) {
 func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -964,6 +964,10 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Triggered == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.TriggerBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -985,6 +989,11 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendBool(o, z.Triggered)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "tb"
+			o = append(o, 0xa2, 0x74, 0x62)
+			o = msgp.AppendInt(o, z.TriggerBytes)
 		}
 		// string "w"
 		o = append(o, 0xa1, 0x77)
@@ -1039,6 +1048,12 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Triggered")
 				return
 			}
+		case "tb":
+			z.TriggerBytes, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TriggerBytes")
+				return
+			}
 		case "w":
 			bts, err = z.When.UnmarshalMsg(bts)
 			if err != nil {
@@ -1059,7 +1074,7 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetWorkflow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 2 + z.When.Msgsize()
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 3 + msgp.IntSize + 2 + z.When.Msgsize()
 	return
 }
 

@@ -395,7 +395,7 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	res, err := a.changeWorkflow(w, r, name, when, &command.SetWorkflow{
-		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0,
+		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0, TriggerBytes: d.TriggerBytes(),
 		When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
 	})
 	if err != nil {

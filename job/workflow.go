@@ -13,6 +13,8 @@ const (
 	MaxDefinition = 512 << 10
 	// MaxWorkflows bounds how many there are: their rows stay in memory.
 	MaxWorkflows = 10_000
+	// MaxTriggerBytes limits the total of Workflow.TriggerBytes.
+	MaxTriggerBytes = 64 << 20
 )
 
 // Workflow is the row of a workflow: what is said of all its versions, of which the newest is the one
@@ -33,6 +35,9 @@ type Workflow struct {
 	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
 	// Triggered means that something begins runs of it by itself: the newest definition says what.
 	Triggered bool `json:"triggered,omitempty" msg:"tr,omitempty"`
+	// TriggerBytes estimates the memory of the parsed newest definition if it has event triggers,
+	// and is zero otherwise. The leader keeps such definitions in memory.
+	TriggerBytes int `json:"-" msg:"tb,omitempty"`
 	// Seen is the log index up to which all events have been looked at for its triggers.
 	Seen uint64 `json:"-" msg:"se,omitempty"`
 	// Fault is why a trigger could not begin a run, the last time that one could not; FaultAt is when.

@@ -49,8 +49,8 @@ func (z *RunCounts) Msgsize() (s int) {
 func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -68,28 +68,32 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Seen == 0 {
+	if z.TriggerBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Fault == "" {
+	if z.Seen == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.FaultAt == 0 {
+	if z.Fault == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Since == 0 {
+	if z.FaultAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
+	if z.Since == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
 	if z.OpenChildren == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000
+		zb0001Mask |= 0x8000
 	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -129,21 +133,26 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Triggered)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "tb"
+			o = append(o, 0xa2, 0x74, 0x62)
+			o = msgp.AppendInt(o, z.TriggerBytes)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendUint64(o, z.Seen)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendString(o, z.Fault)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FaultAt))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendInt64(o, int64(z.Since))
@@ -154,7 +163,7 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		for za0001 := range z.Runs {
 			o = msgp.AppendInt64(o, z.Runs[za0001])
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			o = msgp.AppendInt64(o, z.OpenChildren)
@@ -243,6 +252,12 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Triggered")
 				return
 			}
+		case "tb":
+			z.TriggerBytes, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TriggerBytes")
+				return
+			}
 		case "se":
 			z.Seen, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -313,7 +328,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Fault) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Fault) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
 	return
 }
 

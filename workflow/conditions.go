@@ -20,6 +20,16 @@ const (
 // Size estimates the heap bytes of a whole workflow's definition.
 func (d *Definition) Size() int { return d.size }
 
+// TriggerBytes returns Size if the workflow has an event trigger, and zero otherwise.
+func (d *Definition) TriggerBytes() int {
+	for i := range d.Triggers {
+		if d.Triggers[i].Event != nil {
+			return d.size
+		}
+	}
+	return 0
+}
+
 // Conditions holds the data that the conditions of waiting steps read, and tracks its size. The
 // iterations of a loop share their parent's row and decoded values. Nothing is evicted: to free the
 // memory, drop the Conditions and all of its Condition values. The zero value is ready for use. It is
