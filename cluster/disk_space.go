@@ -62,10 +62,13 @@ func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level
 // allowedWhenFull reports whether the item is on the allow-list for a full disk.
 func (s screen) allowedWhenFull(it *command.Item) bool {
 	from := command.Origin{Service: s.service}
-	if step, ok := it.Command.(*command.StepOperation); ok {
-		if o, err := s.diskFull.Operation(job.OperationKey(it.Namespace, step.Operation)); err == nil {
+	switch c := it.Command.(type) {
+	case *command.StepOperation:
+		if o, err := s.diskFull.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
 			from.Action = o.Action
 		}
+	case *command.SetAgent:
+		from.Agent, _ = s.diskFull.Agent(c.Agent.Key())
 	}
 	return command.AllowedWhenFull(it.Command, from)
 }

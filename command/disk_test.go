@@ -10,7 +10,7 @@ import (
 
 func TestFullDiskAllowList(t *testing.T) {
 	allowed := []Kind{
-		KindStart, KindDelete, KindSetAgent, KindAgentGone, KindForgetAgents, KindInit,
+		KindStart, KindDelete, KindAgentGone, KindForgetAgents, KindInit,
 		KindMigrate, KindTrimFeed, KindVerify, KindDeleteSchedule, KindSetSettings, KindNarrowLease,
 		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteType, KindSetRetention, KindEndOperation,
 		KindForgetOperations, KindDeleteLimit, KindForgetRates, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
@@ -29,6 +29,8 @@ func TestFullDiskAllowList(t *testing.T) {
 	}{
 		{&Finish{Result: make(job.JSON, maxResultWhenFull+1)}, Origin{}, false},
 		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultWhenFull)}}, Origin{}, false},
+		{&SetAgent{}, Origin{Agent: &job.Agent{}}, true},
+		{&SetAgent{Agent: job.Agent{ID: long + long}}, Origin{Agent: &job.Agent{}}, false},
 		{&Cancel{}, Origin{Service: true}, false},
 		{&Cancel{Reason: long}, Origin{}, false},
 		{&Cancel{Reason: job.ShortReason(long)}, Origin{}, true},

@@ -43,7 +43,8 @@ func (a *apply) startOperation(c *command.StartOperation, r *command.Result) err
 	}
 	running := 0
 	a.operations.Each(func(_ job.Key, o *job.Operation) {
-		if o.State == job.OperationRunning {
+		// Deletions have a limit of their own, because other operations wait while the disk is full.
+		if o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete) {
 			running++
 		}
 	})

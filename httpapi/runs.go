@@ -304,7 +304,12 @@ func (a *API) explainRun(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if a.diskLow != nil && a.diskLow() && !run.State.Ended() {
+	switch {
+	case a.diskLow == nil || !a.diskLow() || run.State.Ended():
+	case run.Told(job.RunCancel):
+		reasons = slices.Insert(reasons, 0, "The run was cancelled, and the cancellation may be waiting for disk space. "+
+			"Delete finished jobs and runs or add disk space; `orrery cluster status` names the nodes.")
+	default:
 		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused with signals and results that it has not processed yet. "+
 			"Cancel and delete runs, delete finished jobs or add disk space; `orrery cluster status` names the nodes.")
 	}

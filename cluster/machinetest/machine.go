@@ -169,6 +169,9 @@ func (m *Machine) Stays(*command.Item) bool { return false }
 // Operation reports that there are no operations.
 func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.ErrOperationNotFound }
 
+// Agent reports that there are no agents.
+func (m *Machine) Agent(job.Key) (*job.Agent, error) { return nil, job.ErrAgentNotFound }
+
 // SchemaVersion implements cluster.Machine.
 func (m *Machine) SchemaVersion() int {
 	m.Mu.Lock()
