@@ -40,11 +40,16 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldE
 // takes some tens of times as much.
 const schemasMost = 512 << 10
 
+// maxSchemaSteps limits the total work of compiling the cached schemas, which keeps up to about 10
+// bytes per step. A short regular expression can take far more memory than its length suggests.
+const maxSchemaSteps = 6_000_000
+
 // schemaCache has the schemas of types as they are compiled, each once for all jobs until the
 // type gets another one. The zero value is ready for use, by several goroutines.
 type schemaCache struct {
 	mu    sync.Mutex
 	bytes int
+	steps int
 	ready map[job.Key]*readySchema
 }
 
@@ -63,8 +68,8 @@ func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
 		if x != nil {
 			c.bytes -= len(x.text)
 		}
-		if c.bytes += len(row.Schema); c.bytes > schemasMost || c.ready == nil {
-			c.ready, c.bytes = make(map[job.Key]*readySchema), len(row.Schema)
+		if c.bytes += len(row.Schema); c.bytes > schemasMost || c.steps > maxSchemaSteps || c.ready == nil {
+			c.ready, c.bytes, c.steps = make(map[job.Key]*readySchema), len(row.Schema), 0
 		}
 		x = &readySchema{text: row.Schema}
 		c.ready[row.Key()] = x
@@ -75,6 +80,9 @@ func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
 		work := budget.Meter()
 		x.schema, _ = schema.NewWithin(x.text, work)
 		b.Spend(work.Used())
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.steps += work.Used()
 	})
 	return x.schema
 }
