@@ -140,12 +140,12 @@ func (m *Machine) CancellingBatches(ctx context.Context) (ids []job.ID, err erro
 	return ids, err
 }
 
-// AllBatches lists up to limit batches of all namespaces, by id, behind a batch. It may be a
-// flush old.
+// AllBatches is like AllRuns for batches.
 func (m *Machine) AllBatches(ctx context.Context, after job.ID, limit int) (list []*job.Batch, err error) {
 	if m.SchemaVersion() < schemaPolicies {
 		return nil, nil
 	}
+	size := 0
 	err = m.list(ctx, sqlBatchRows, []any{int64(after), limit}, func(r row) (bool, error) {
 		var id int64
 		doc, err := r.scanDoc(&id)
@@ -153,8 +153,11 @@ func (m *Machine) AllBatches(ctx context.Context, after job.ID, limit int) (list
 			return false, err
 		}
 		b, err := decodeDoc[job.Batch](doc)
-		list = append(list, b)
-		return true, err
+		if err != nil {
+			return false, err
+		}
+		list, size = append(list, b), size+b.Msgsize()
+		return size < MaxSweepBytes, nil
 	})
 	return list, err
 }

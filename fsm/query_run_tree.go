@@ -55,7 +55,7 @@ func (m *Machine) ChildRuns(ctx context.Context, parent, after job.ID, limit int
 	return list, err
 }
 
-// OpenRuns flushes and then returns up to limit open runs of a workflow, including child runs.
+// OpenRuns flushes and then returns summaries of up to limit open runs of a workflow, including child runs.
 func (m *Machine) OpenRuns(ctx context.Context, workflow job.Key, limit int) (list []*job.Run, err error) {
 	if err := m.Flush(ctx); err != nil {
 		return nil, err

@@ -242,12 +242,12 @@ func (m *Machine) WokenRuns(ctx context.Context, until job.Time, after Woken, li
 	return list, err
 }
 
-// RunsOfKey returns the oldest open runs of a workflow that share a key, up to limit. It may be a flush old.
+// RunsOfKey returns summaries of the oldest open runs of a workflow that share a key, up to limit. It may be a flush old.
 func (m *Machine) RunsOfKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
 	return m.runsOf(ctx, sqlRunsOfKey, keyOfRuns(workflow, key), limit)
 }
 
-// PendingRuns returns the runs of all namespaces that wait for their key, after a flush.
+// PendingRuns returns summaries of the runs of all namespaces that wait for their key, after a flush.
 func (m *Machine) PendingRuns(ctx context.Context) ([]*job.Run, error) {
 	if m.SchemaVersion() < schemaRuns {
 		return nil, nil
@@ -274,7 +274,8 @@ func (m *Machine) ActingRuns(ctx context.Context) (ids []job.ID, err error) {
 	return ids, err
 }
 
-// runsOf returns the newest versions of the runs that a query names.
+// runsOf returns summaries of the newest versions of the runs that a query names. Their full rows
+// may not fit in memory together.
 func (m *Machine) runsOf(ctx context.Context, query string, args ...any) (list []*job.Run, err error) {
 	var ids []job.ID
 	err = m.list(ctx, query, args, func(r row) (bool, error) {
@@ -285,7 +286,7 @@ func (m *Machine) runsOf(ctx context.Context, query string, args ...any) (list [
 		r, e := m.WorkflowRun(ctx, id)
 		switch {
 		case e == nil:
-			list = append(list, r)
+			list = append(list, summaryOf(r))
 		case job.KindOf(e) != job.NotFound:
 			return nil, e
 		}
@@ -293,11 +294,31 @@ func (m *Machine) runsOf(ctx context.Context, query string, args ...any) (list [
 	return list, err
 }
 
-// AllRuns lists up to limit runs of all namespaces, by id, behind a run. It may be a flush old.
+// summaryOf returns the identity, position and state of a run, and the kinds of its inbox messages.
+func summaryOf(r *job.Run) *job.Run {
+	s := &job.Run{
+		ID: r.ID, Namespace: r.Namespace, RunHead: job.RunHead{State: r.State},
+		RunSpec: job.RunSpec{Workflow: r.Workflow, Version: r.Version, Body: r.Body, Parent: r.Parent, Key: r.Key},
+	}
+	for i := range r.Inbox {
+		if word := r.Inbox[i].Word; word != job.RunStepEnded {
+			s.Inbox = append(s.Inbox, job.RunMessage{Word: word})
+		}
+	}
+	return s
+}
+
+// MaxSweepBytes ends the results of AllRuns and AllBatches early, once the Msgsize of their rows
+// adds up to it.
+const MaxSweepBytes = 8 << 20
+
+// AllRuns lists up to limit runs of all namespaces in ID order, starting after the given ID. It
+// returns fewer if they reach MaxSweepBytes. It may miss changes since the last flush.
 func (m *Machine) AllRuns(ctx context.Context, after job.ID, limit int) (list []*job.Run, err error) {
 	if m.SchemaVersion() < schemaRuns {
 		return nil, nil
 	}
+	size := 0
 	err = m.list(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r row) (bool, error) {
 		var id int64
 		doc, err := r.scanDoc(&id)
@@ -305,8 +326,11 @@ func (m *Machine) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 			return false, err
 		}
 		x, err := decodeDoc[job.Run](doc)
-		list = append(list, x)
-		return true, err
+		if err != nil {
+			return false, err
+		}
+		list, size = append(list, x), size+x.Msgsize()
+		return size < MaxSweepBytes, nil
 	})
 	return list, err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/logtest"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/job"
@@ -117,5 +118,32 @@ func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 			t.Errorf("%d entries, want 2; skipped: %v, error: %v", entries, skipped, err)
 		}
 		wantStoredRuns(t, l, 0)
+	})
+}
+
+func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
+	play(t, func(t *testing.T, l *logtest.Log) {
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		const n = 20
+		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), fsm.MaxSweepBytes/16)) + `"`)
+		var ids []job.ID
+		for range n {
+			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Key: "k", Retention: job.Second}
+			ids = append(ids, l.Record(&command.StartRun{Spec: spec})[0].Job)
+		}
+		pending, err := l.Machine.PendingRuns(t.Context())
+		if err != nil || len(pending) != n || pending[0].Key != "k" || pending[0].Msgsize() > 1<<10 {
+			t.Fatalf("want %d summaries of pending runs, got %d; error: %v", n, len(pending), err)
+		}
+		if page, err := l.Machine.AllRuns(t.Context(), 0, n); err != nil || len(page) != 16 {
+			t.Fatalf("a page has %d runs, want 16; error: %v", len(page), err)
+		}
+		completeRuns(l, ids[16:]...) // only those beyond the first page
+		pass(10 * time.Minute)
+		for i, id := range ids {
+			if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (i < 16) {
+				t.Errorf("run %d: %v", id, err)
+			}
+		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/leader"
@@ -14,7 +15,7 @@ import (
 
 // table is a kind of rows that are swept in the order of their ids: runs, or batches. It remembers until when
 // nothing of a page can be forgotten, so that a sweep costs what is new or due, and not what is stored.
-type table[T any] struct {
+type table[T interface{ Msgsize() int }] struct {
 	list func(ctx context.Context, after job.ID, limit int) ([]T, error)
 	// judge says of a row from when on it may be forgotten; a time after now is the earliest that it can come to.
 	judge  func(ctx context.Context, r *rules, row T, now job.Time) verdict
@@ -79,7 +80,9 @@ func (t *table[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p p
 	p = page{after: after, due: math.MaxInt64}
 	now := job.At(wallclock.Now())
 	var ids []job.ID
+	size := 0
 	for _, row := range rows {
+		size += row.Msgsize()
 		v := t.judge(ctx, t.rules, row, now)
 		if p.add(v); v.due <= now || !s.machine.HasNamespace(v.namespace) {
 			ids = append(ids, v.id)
@@ -88,7 +91,7 @@ func (t *table[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p p
 	if len(ids) > 0 {
 		_, err = s.propose(ctx, command.Item{Command: t.remove(ids)})
 	}
-	return p, len(rows) == deleteMax, err
+	return p, len(rows) == deleteMax || size >= fsm.MaxSweepBytes, err
 }
 
 // keptIn is how long a job of a namespace is kept that has ended so, unless it, its type or its queue say otherwise.
