@@ -150,7 +150,7 @@ func (f *RunFilter) ids(ctx context.Context, s *store, before job.ID, limit int)
 	return ids[:min(limit, len(ids))], err
 }
 
-// runPageBytes ends a list of runs early.
+// runPageBytes ends a list of runs or items early.
 const runPageBytes = 2 << 20
 
 // Runs lists runs, newest first: at most limit that match, fewer when they are large, before the run
@@ -192,7 +192,8 @@ func (m *Machine) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 
 // RunItems lists up to limit items of a step, behind an item, or before it when down is set, of which
 // 0 is the beginning. With states only those that are in one of them. It may be a flush old.
-func (m *Machine) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, down bool, limit int) (list []*job.RunItem, err error) {
+// It returns fewer items if they are large. More reports whether another page may follow.
+func (m *Machine) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, down bool, limit int) (list []*job.RunItem, more bool, err error) {
 	way := sqlItemsUp
 	if down {
 		if way = sqlItemsDown; after == 0 {
@@ -210,16 +211,20 @@ func (m *Machine) RunItems(ctx context.Context, run job.ID, step string, states 
 	if which != "" {
 		which += ")"
 	}
+	size := 0
 	err = m.list(ctx, sqlRunItems+which+way, append(args, after, limit), func(r row) (bool, error) {
 		doc, err := r.scanDoc()
 		if err != nil {
 			return false, err
 		}
 		x, err := decodeDoc[job.RunItem](doc)
-		list = append(list, x)
-		return true, err
+		list, size = append(list, x), size+len(doc)
+		return size < runPageBytes, err
 	})
-	return list, err
+	if err != nil {
+		return nil, false, err
+	}
+	return list, len(list) == limit || size >= runPageBytes, nil
 }
 
 // Woken is a run that has to be looked at, and when.

@@ -279,13 +279,13 @@ func (a *API) listRunItems(w *response, r *http.Request, q *query) error {
 	if err := a.machine.Flush(r.Context()); err != nil {
 		return err
 	}
-	items, err := a.machine.RunItems(r.Context(), run.ID, step, states, after, false, limit)
+	items, more, err := a.machine.RunItems(r.Context(), run.ID, step, states, after, false, limit)
 	if err != nil {
 		return err
 	}
 	list := RunItems{Items: append([]*job.RunItem{}, items...)}
-	if len(items) == limit {
-		list.Next = items[limit-1].Item
+	if more {
+		list.Next = items[len(items)-1].Item
 	}
 	return a.reply(w, http.StatusOK, &list)
 }

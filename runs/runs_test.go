@@ -180,7 +180,7 @@ func TestRun(t *testing.T) {
 		if err := b.Machine.Flush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if items, err := b.Machine.RunItems(t.Context(), id, "b", nil, 0, false, 10); len(items) > 0 || err != nil {
+		if items, _, err := b.Machine.RunItems(t.Context(), id, "b", nil, 0, false, 10); len(items) > 0 || err != nil {
 			t.Errorf("%d items are left, %v", len(items), err)
 		}
 	})

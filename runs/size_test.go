@@ -157,3 +157,24 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 		})
 	}
 }
+
+func TestLargeItemsAreListedInSmallPages(t *testing.T) {
+	const n = 30
+	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", limit: 30, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}, {delay: 1h}]}`
+	playOnce(t, source, false, func(b *bundle) {
+		id := b.start("{}")
+		b.work()
+		pages, after := 0, int64(0)
+		for more := true; more; pages++ {
+			var items []*job.RunItem
+			var err error
+			if items, more, err = b.Machine.RunItems(b.t.Context(), id, "each", nil, after, false, 1000); err != nil {
+				b.t.Fatal(err)
+			}
+			after += int64(len(items))
+		}
+		if pages != 2 || after != n {
+			b.t.Errorf("%d items in %d pages, want %d in 2", after, pages, n)
+		}
+	})
+}

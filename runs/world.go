@@ -92,14 +92,14 @@ func (w *world) items(step string, states []job.RunStepState, from int64, down b
 		w.flushed = true
 	}
 	for w.fault == nil {
-		list, err := w.Machine.RunItems(w.ctx, w.run.ID, step, states, from, down, itemsAtOnce)
+		list, more, err := w.Machine.RunItems(w.ctx, w.run.ID, step, states, from, down, itemsAtOnce)
 		w.failed(err)
 		for _, x := range list {
 			if from = x.Item; !f(x) {
 				return
 			}
 		}
-		if len(list) < itemsAtOnce {
+		if !more {
 			return
 		}
 	}
