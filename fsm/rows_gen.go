@@ -279,7 +279,7 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *QueueInfo) Msgsize() (s int) {
-	s = 1 + 2 + z.Queue.Msgsize() + 2 + msgp.ArrayHeaderSize + (10 * msgp.Int64Size) + 2 + msgp.BoolSize
+	s = 1 + 2 + z.Queue.Msgsize() + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.BoolSize
 	return
 }
 
@@ -455,7 +455,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *TypeCounts) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.ArrayHeaderSize + (10 * msgp.Int64Size) + 2 + msgp.ArrayHeaderSize + (7 * msgp.Uint64Size) + 2 + msgp.ArrayHeaderSize + (7 * msgp.Uint64Size) + 2 + msgp.Int64Size
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.Int64Size
 	return
 }
 
@@ -763,7 +763,7 @@ func (z *logHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 			if cap(z.Chunks) >= int(zb0002) {
-				z.Chunks = z.Chunks[:zb0002]
+				z.Chunks = (z.Chunks)[:zb0002]
 			} else {
 				z.Chunks = make([]chunkRef, zb0002)
 			}
