@@ -18,9 +18,16 @@ var ErrTooLarge = errors.New("it is too large; use smaller repetition counts and
 
 // Pattern is a compiled regular expression. It is safe for concurrent use.
 type Pattern struct {
-	*regexp.Regexp
+	re   *regexp.Regexp
+	text string
 	size int
 }
+
+// MatchString reports whether s contains a match of the pattern.
+func (p *Pattern) MatchString(s string) bool { return p.re.MatchString(s) }
+
+// String returns the text of the pattern.
+func (p *Pattern) String() string { return p.text }
 
 // Compile compiles a pattern in RE2 syntax. It returns a syntax error or ErrTooLarge.
 func Compile(text string, b *budget.Budget) (*Pattern, error) {
@@ -35,11 +42,13 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 	if size > MaxSize || !b.Spend(10*size+ranges) {
 		return nil, ErrTooLarge
 	}
-	re, err := regexp.Compile(text)
+	// The empty group keeps package regexp from building a one-pass program for an anchored pattern.
+	// That copies character classes to every instruction, which can take a hundred times the memory.
+	re, err := regexp.Compile("()" + text)
 	if err != nil {
 		return nil, err
 	}
-	return &Pattern{re, size + 2}, nil
+	return &Pattern{re, text, size + 5}, nil
 }
 
 // MatchCost returns the worst-case number of steps needed to match a string of n bytes.
