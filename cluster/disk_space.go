@@ -68,7 +68,9 @@ func (s screen) allowedWhenFull(it *command.Item) bool {
 			from.Action = o.Action
 		}
 	case *command.SetAgent:
-		from.Agent, _ = s.diskFull.Agent(c.Agent.Key())
+		if s.agentsFit {
+			from.Agent, _ = s.diskFull.Agent(c.Agent.Key())
+		}
 	}
 	return command.AllowedWhenFull(it.Command, from)
 }
