@@ -332,8 +332,6 @@ type screen struct {
 	schema int
 	// diskFull is set while only allow-listed commands are accepted. It looks up operations and agents.
 	diskFull Machine
-	// agentsFit is true if the full disk still has space to record agents that reconnect.
-	agentsFit bool
 	// service is true for commands that a leader service generated.
 	service bool
 }
@@ -345,9 +343,6 @@ func (a *admission) screen() (s screen) {
 		return s // another node decides
 	case level == disk.Full:
 		s.full, s.diskFull = command.ErrDiskFull, a.cfg.Machine
-		// Agents can reconnect without limit, so they must not use the space that deletions need.
-		free, err := a.cfg.free(a.cfg.Dir)
-		s.agentsFit = err == nil && free > a.cfg.DiskReserve()*3/8
 	case level != disk.OK:
 		s.full = errDiskLow
 	case a.cfg.Full():

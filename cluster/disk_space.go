@@ -68,9 +68,7 @@ func (s screen) allowedWhenFull(it *command.Item) bool {
 			from.Action = o.Action
 		}
 	case *command.SetAgent:
-		if s.agentsFit {
-			from.Agent, _ = s.diskFull.Agent(c.Agent.Key())
-		}
+		from.Agent, _ = s.diskFull.Agent(c.Agent.Key())
 	}
 	return command.AllowedWhenFull(it.Command, from)
 }
