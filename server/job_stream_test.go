@@ -43,18 +43,22 @@ func TestJobStream(t *testing.T) {
 			<-step
 			return "done", nil
 		})
-		agent.Handle(a, "flood", func(_ context.Context, j *agent.Job[int]) (string, error) {
-			<-step
-			part := make([]byte, 100_000)
-			for i := range j.Args {
-				part := bytes.Clone(part)
-				part[0], part[len(part)-1] = byte(i), byte(i)
-				if err := j.Send(part); err != nil {
-					return "", err
+		for typ, pauseAt := range map[string]int{"flood": 0, "flood-after-first": 1} {
+			agent.Handle(a, typ, func(_ context.Context, j *agent.Job[int]) (string, error) {
+				part := make([]byte, 100_000)
+				for i := range j.Args {
+					if i == pauseAt {
+						<-step
+					}
+					part := bytes.Clone(part)
+					part[0], part[len(part)-1] = byte(i), byte(i)
+					if err := j.Send(part); err != nil {
+						return "", err
+					}
 				}
-			}
-			return "done", nil
-		})
+				return "done", nil
+			})
+		}
 	})
 	submit := func(typ string, payload any) job.ID {
 		t.Helper()
@@ -120,7 +124,7 @@ func TestJobStream(t *testing.T) {
 	})
 	t.Run("raw bytes, more than is kept", func(t *testing.T) {
 		const parts = 300
-		id := submit("flood", parts)
+		id := submit("flood-after-first", parts)
 		out, err := c.Output(t.Context(), id, client.WatchOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -135,11 +139,14 @@ func TestJobStream(t *testing.T) {
 			}
 			slow <- err
 		}()
-		step <- struct{}{}
 		buf := make([]byte, 100_000)
 		for i := range parts {
 			if _, err := io.ReadFull(out, buf); err != nil || buf[0] != byte(i) || buf[len(buf)-1] != byte(i) {
 				t.Fatalf("part %d begins with %d, %v", i, buf[0], err)
+			}
+			// Output returns before the reader is attached to the attempt. The first part proves that it is.
+			if i == 0 {
+				step <- struct{}{}
 			}
 		}
 		if n, err := out.Read(buf); n != 0 || !errors.Is(err, io.EOF) {
