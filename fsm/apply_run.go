@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/command"
@@ -227,7 +228,7 @@ func redundant(inbox []job.RunMessage, word job.RunWord) bool {
 	if word != job.RunCancel && word != job.RunPause {
 		return false
 	}
-	for i := len(inbox) - 1; i >= 0; i-- {
+	for i := range slices.Backward(inbox) {
 		switch inbox[i].Word {
 		case word:
 			return true

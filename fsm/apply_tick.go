@@ -79,7 +79,7 @@ func (a *apply) skipReason(s *job.Schedule, run *job.RunSpec) (string, error) {
 	}
 	if run != nil {
 		if missing := a.checkStart(s.Namespace, run); missing != nil {
-			return missing.Message, nil
+			return missing.Message, nil //nolint:nilerr // the tick is skipped, not rejected
 		}
 	}
 	other, err := a.holder(s.Namespace, &s.Template.Spec)

@@ -52,7 +52,7 @@ func (t *term) evaluate(ctx context.Context, m *matcher, x *wait, e *job.Event, 
 	case c.reads.fault != nil:
 		return false, nil, unlessDeleted(c.reads.fault)
 	case b.Err() != nil:
-		return false, &job.RunError{Kind: "expression", Message: waitWorkMessage}, nil
+		return false, &job.RunError{Kind: "expression", Message: waitWorkMessage}, nil //nolint:nilerr // only the step fails
 	}
 	return matches, failed, nil
 }
