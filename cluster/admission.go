@@ -330,7 +330,7 @@ type screen struct {
 	crowded Machine
 	// schema is the version that the cluster has; zero when it is the newest.
 	schema int
-	// diskFull is set while only allow-listed commands are accepted. It looks up operations and agents.
+	// diskFull is set while only allow-listed commands are accepted. It looks up operations.
 	diskFull Machine
 	// service is true for commands that a leader service generated.
 	service bool

@@ -44,14 +44,14 @@ func (n *Node) Backup(ctx context.Context, path string) (size int64, err error) 
 // before and begins it anew behind, so that nothing it knew of the rows before is
 // used. Agents introduce themselves again, and what they don't have is lost.
 
-// Restore replaces the rows of the whole cluster by those of a backup, on any node. The
-// file is read in full, and the leader tries it out on a copy, before anything is
-// touched; it stays as it is unless how.Consume is set. What was
-// recorded since the backup is gone; ids of jobs, of events and of the cluster go on.
-// Work that comes in meanwhile waits for the leader.
+// Restore replaces the state of the whole cluster with a backup. It can be called on any node.
+// The file is validated, and the leader tests it on a copy, before anything changes. The file is
+// left in place unless how.Consume is set. Everything recorded after the backup is discarded, but
+// job IDs and event IDs are not reused and the cluster keeps its ID. Requests that arrive during
+// the restore wait for it.
 //
-// Errors: a *job.Error of kind Invalid refuses the file; job.ErrOutcomeUnknown means
-// that the backup may have been restored or not, in all of the cluster alike.
+// A *job.Error of kind Invalid means that the file was rejected. After job.ErrOutcomeUnknown,
+// the backup was restored either on every node or on none.
 func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) error {
 	info, err := fsm.CheckBackup(ctx, path)
 	if err != nil {

@@ -29,7 +29,6 @@ type Machine interface {
 	Crowded() bool
 	Stays(it *command.Item) bool
 	Operation(key job.Key) (*job.Operation, error)
-	Agent(key job.Key) (*job.Agent, error)
 
 	Marker() (fsm.Marker, bool)
 	Mark(ctx context.Context, m fsm.Marker) error

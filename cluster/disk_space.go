@@ -62,13 +62,10 @@ func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level
 // allowedWhenFull reports whether the item is on the allow-list for a full disk.
 func (s screen) allowedWhenFull(it *command.Item) bool {
 	from := command.Origin{Service: s.service}
-	switch c := it.Command.(type) {
-	case *command.StepOperation:
+	if c, ok := it.Command.(*command.StepOperation); ok {
 		if o, err := s.diskFull.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
 			from.Action = o.Action
 		}
-	case *command.SetAgent:
-		from.Agent, _ = s.diskFull.Agent(c.Agent.Key())
 	}
 	return command.AllowedWhenFull(it.Command, from)
 }

@@ -10,10 +10,9 @@ var ErrDiskFull = job.Errorf(job.Overloaded, "disk_low",
 
 // Limits that apply while the disk is full.
 const (
-	maxResultWhenFull      = 1 << 10  // bytes of a result or failure
-	maxStopWhenFull        = 16 << 10 // estimated bytes of a transition that stops a run
-	maxJobsWhenFull        = 100      // jobs that such a transition cancels
-	maxAgentGrowthWhenFull = 128      // bytes; a new session changes the address and node
+	maxResultWhenFull = 1 << 10  // bytes of a result or failure
+	maxStopWhenFull   = 16 << 10 // estimated bytes of a transition that stops a run
+	maxJobsWhenFull   = 100      // jobs that such a transition cancels
 )
 
 // Origin describes where a command came from, for the rules that apply to a full disk.
@@ -22,8 +21,6 @@ type Origin struct {
 	Service bool
 	// Action is the action of the operation that a StepOperation belongs to.
 	Action job.BulkAction
-	// Agent is the stored row that a SetAgent replaces, or nil.
-	Agent *job.Agent
 }
 
 // AllowedWhenFull reports whether c may be written to the log while the disk is full.
@@ -68,12 +65,6 @@ func clientCancel(c Command, from Origin) bool {
 		size = len(c.Message.Text) + len(c.Message.Payload)
 	}
 	return !from.Service && size <= job.MaxShortReason
-}
-
-// knownAgent lets an agent reconnect to deliver its results. New agents would get no jobs anyway.
-func knownAgent(c Command, from Origin) bool {
-	set, ok := c.(*SetAgent)
-	return ok && from.Agent != nil && set.Agent.Msgsize() <= from.Agent.Msgsize()+maxAgentGrowthWhenFull
 }
 
 func bulkDelete(c Command, from Origin) bool {

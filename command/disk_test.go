@@ -29,8 +29,7 @@ func TestFullDiskAllowList(t *testing.T) {
 	}{
 		{&Finish{Result: make(job.JSON, maxResultWhenFull+1)}, Origin{}, false},
 		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultWhenFull)}}, Origin{}, false},
-		{&SetAgent{}, Origin{Agent: &job.Agent{}}, true},
-		{&SetAgent{Agent: job.Agent{ID: long + long}}, Origin{Agent: &job.Agent{}}, false},
+		{&SetAgent{}, Origin{Service: true}, false},
 		{&Cancel{}, Origin{Service: true}, false},
 		{&Cancel{Reason: long}, Origin{}, false},
 		{&Cancel{Reason: job.ShortReason(long)}, Origin{}, true},

@@ -119,7 +119,7 @@ var table = [kindEnd]row{
 	KindRedrive:          {"redrive", fresh[Redrive], changes, 1, never},
 	KindDelete:           {"delete", fresh[Delete], changes, 1, always},
 	KindSetQueue:         {"set_queue", fresh[SetQueue], changes, 1, never},
-	KindSetAgent:         {"set_agent", fresh[SetAgent], changes, 1, knownAgent},
+	KindSetAgent:         {"set_agent", fresh[SetAgent], changes, 1, never},
 	KindAgentGone:        {"agent_gone", fresh[AgentGone], changes, 1, always},
 	KindForgetAgents:     {"forget_agents", fresh[ForgetAgents], changes, 1, always},
 	KindInit:             {"init", fresh[Init], changes, 1, always},

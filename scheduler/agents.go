@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/leader"
 	"github.com/orrery-io/orrery/selector"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -31,6 +32,8 @@ type agent struct {
 	// and it has been told so, which comes before any dispatch.
 	connected bool
 	welcomed  bool
+	// unrecorded means that the row of the newest session was rejected.
+	unrecorded bool
 	// gone means that its absence past the lease is recorded; left that it said
 	// goodbye.
 	gone, left bool
@@ -295,7 +298,7 @@ func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
 		t.replace(a, &env, now, fx)
 	}
 	t.withdraw(a)
-	known := a.welcomed && a.session == env.Session
+	known := a.welcomed && !a.unrecorded && a.session == env.Session
 	was := a.row
 	if a.session != env.Session {
 		a.since = time.Now()
@@ -304,6 +307,7 @@ func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
 	a.greeted, a.due, a.heard, a.ordered = 0, 0, 0, 0
 	a.twin = twinSightOf(env.Up)
 	a.local.wants = false // it asks after each welcome
+	lastBeat, leaseEnd := a.lastBeat, a.leaseEnd
 	t.renew(a, now)
 	first := a.row.FirstSeenAt
 	draining := a.row.Session == env.Session && a.row.Status == job.AgentDraining
@@ -328,17 +332,65 @@ func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
 		return
 	}
 	delete(t.stored, a.key)
-	fx.propose(&command.SetAgent{Agent: a.row}, func(r command.Result, err error, fx *effects) {
-		switch {
-		case a.session != session || !a.connected:
-		case err != nil:
-			fx.down(a.envelope(), notRecorded(err))
-		case r.Err != nil:
-			fx.down(a.envelope(), notRecorded(r.Err))
-		default:
+	t.recordSession(a, fx, func(err error, fx *effects) {
+		if err == nil || leader.NoDiskSpace(err) && len(a.held) > 0 {
+			// On a full disk the agent may deliver its results and learn of cancellations, but
+			// nothing is written: an agent can reconnect any number of times.
 			t.welcome(a, env.Again, drop, fx)
+			return
+		}
+		if a.lastBeat == now {
+			// The agent was not welcomed, so it must not keep its attempts by trying again.
+			a.lastBeat, a.leaseEnd = lastBeat, leaseEnd
+			t.setTimer(&a.lease, leaseEnd)
+		}
+		fx.down(a.envelope(), notRecorded(err))
+	})
+}
+
+// recordSession proposes the agent's row. It calls done with the outcome, unless the session has
+// ended by then.
+func (t *term) recordSession(a *agent, fx *effects, done func(error, *effects)) {
+	session := a.session
+	a.unrecorded = false
+	fx.propose(&command.SetAgent{Agent: a.row}, func(r command.Result, err error, fx *effects) {
+		if err == nil && r.Err != nil {
+			err = r.Err
+		}
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind != job.Unknown && a.session == session {
+			a.unrecorded = true
+			// The stored row describes an earlier session, whose end nothing else would record.
+			if row, err := t.s.machine.Agent(a.key); err == nil && !row.Status.Gone() {
+				fx.propose(&command.AgentGone{ID: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
+			}
+		}
+		if a.session == session && a.connected {
+			done(err, fx)
 		}
 	})
+}
+
+// retryRecording records a session that was welcomed on a full disk. The agent gets new jobs
+// only after that has succeeded.
+func (t *term) retryRecording(a *agent, fx *effects) {
+	if !a.unrecorded || !a.welcomed {
+		return
+	}
+	t.recordSession(a, fx, func(err error, fx *effects) {
+		switch {
+		case err == nil:
+			t.welcome(a, true, nil, fx)
+		case !leader.NoDiskSpace(err):
+			fx.down(a.envelope(), notRecorded(err))
+		}
+	})
+}
+
+// recordGone records the end of the agent's newest session.
+func (a *agent) recordGone(status job.AgentStatus, fx *effects) {
+	if !a.unrecorded {
+		fx.propose(&command.AgentGone{ID: string(a.key), Session: a.session, Status: status}, nil)
+	}
 }
 
 // notRecorded tells an agent why its row was not recorded. It tries again, unless what it
@@ -422,7 +474,7 @@ func (t *term) welcome(a *agent, again bool, drop []wire.Held, fx *effects) {
 		}
 	}
 	t.tellTwin(a, fx)
-	if a.row.Status != job.AgentReady || !a.row.Takes() {
+	if a.unrecorded || a.row.Status != job.AgentReady || !a.row.Takes() {
 		t.carryOut(a, fx)
 		return
 	}
@@ -448,7 +500,7 @@ const numberBits = 40
 // down notes that a session has ended. The lease goes on.
 func (t *term) down(a *agent, status job.AgentStatus, fx *effects) {
 	t.disconnect(a, fx)
-	fx.propose(&command.AgentGone{ID: string(a.key), Session: a.session, Status: status}, nil)
+	a.recordGone(status, fx)
 }
 
 // bye notes that an agent has left in order. Right before it has listed what it

@@ -293,6 +293,12 @@ func (b *bundle) agent(id string, slots int) *player {
 // connect opens a new session, and returns the welcome.
 func (p *player) connect() *wire.Welcome {
 	p.b.t.Helper()
+	p.newSession()
+	return p.up()
+}
+
+// newSession switches to a new session without announcing it.
+func (p *player) newSession() {
 	p.b.mu.Lock()
 	p.b.next++
 	p.session = fmt.Sprint("session-", p.b.next)
@@ -300,7 +306,6 @@ func (p *player) connect() *wire.Welcome {
 	p.inbox, p.closed, p.silent = nil, nil, false
 	p.reached, p.welcomed = nil, false
 	p.b.mu.Unlock()
-	return p.up()
 }
 
 // up announces the session to the leader, as a node does.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -45,7 +44,7 @@ func (a *agent) expire(t *term, now time.Duration, fx *effects) {
 		}
 		delete(t.stored, a.key)
 		t.restick(a)
-		fx.propose(&command.AgentGone{ID: string(a.key), Session: a.session, Status: job.AgentLost}, nil)
+		a.recordGone(job.AgentLost, fx)
 	}
 	var next time.Duration
 	for _, att := range a.held {
@@ -145,6 +144,7 @@ func (t *term) heartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duratio
 		return
 	}
 	t.auditAgent(a)
+	t.retryRecording(a, fx)
 	a.gauges = hb.Gauges
 	t.gauged(a)
 	t.carryOut(a, fx)

@@ -21,8 +21,11 @@ import (
 // must survive, restart, accept deletions, and record the remaining results once there is space.
 func TestFullDiskWithholdsResults(t *testing.T) {
 	t.Parallel()
-	if raceEnabled || os.Geteuid() != 0 {
-		t.Skip("needs root to mount a small file system, and is too slow with the race detector")
+	if raceEnabled {
+		t.Skip("too slow with the race detector")
+	}
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to mount a small file system")
 	}
 	ctx := bounded(t)
 	mount, jobs := t.TempDir(), testenv.Size(40, 150)
@@ -111,6 +114,15 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		if j, err := v.client.Wait(ctx, id); err != nil || j.State != job.Completed || len(j.Attempts) != 1 {
 			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, v.stderr)
 		}
+	}
+	// The agent reconnected while the disk was full. It must get new jobs again.
+	var last *job.Job
+	f.eventually("jobs are accepted again", func() (bool, string) {
+		last, err = v.client.Submit(ctx, client.Submission{Type: "large", Payload: struct{}{}})
+		return err == nil, fmt.Sprint(err)
+	})
+	if j, err := v.client.Wait(ctx, last.ID); err != nil || j.State != job.Completed {
+		t.Fatalf("a new job did not complete: %v\n%s", err, v.stderr)
 	}
 	stopAgent()
 	v.stop()

@@ -181,7 +181,7 @@ func (b *Budget) check(ctx context.Context) {
 			free, err = b.measure()
 		}
 	}
-	temporary = max(temporary, dirSize(b.cfg.Scratch)) // a copy may have been created or deleted meanwhile
+	temporary = max(temporary, dirSize(b.cfg.Scratch)) // a copy may have been created or deleted since the first measurement
 	if target := max(needed+reserve/2-db.Reusable-temporary, reserve); err == nil && free < target && b.cfg.Reclaim != nil {
 		b.cfg.Reclaim(ctx, target)
 		free, err = b.measure()

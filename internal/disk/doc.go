@@ -16,5 +16,5 @@
 // Requested backups, restores and Raft snapshots may use most of the fixed reserve: see [KeepFree].
 //
 // Small results, single cancellations, deletion and retention work at every level, and each
-// restriction ends by itself when space is available again.
+// restriction ends automatically when space is available again.
 package disk
