@@ -73,7 +73,7 @@ func TestAShorterLeaseAndARestart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return exec.CommandContext(ctx, "kill", "-0", strings.TrimSpace(string(pid))).Run() != nil, ""
+		return exec.CommandContext(ctx, "sh", "-c", "kill -0 "+strings.TrimSpace(string(pid))).Run() != nil, ""
 	})
 	first.signal(sigcont) // it says that it does not have the job any more
 	f.eventually("the program runs again", begun(2))

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/wire"
 )
 
@@ -103,6 +104,7 @@ n=$((${1:-6}-1))
 sleep MARK; :`
 
 func TestExecEndsWithItsAgentAndBeforeTheLease(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
 	t.Parallel()
 	for _, tt := range []struct {
 		name, script string
@@ -212,6 +214,7 @@ var killsItsSupervisor = map[string]string{
 }
 
 func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
 	t.Parallel()
 	for name, script := range killsItsSupervisor {
 		t.Run(name, func(t *testing.T) {
@@ -231,6 +234,7 @@ func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
 }
 
 func TestExecWaitsForTheProgramsOfTheAgentBefore(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
 	t.Parallel()
 	p := startAgent(t, nil)
 	p.submit("exec", p.script(bomb))

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestGroupLimitsAreWritten(t *testing.T) {
@@ -41,6 +43,7 @@ func TestOnlyControlGroupsAreGroups(t *testing.T) {
 
 // TestCommandInItsGroup needs a system whose control groups can be written.
 func TestCommandInItsGroup(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
 	own, err := ownGroup()
 	if err != nil {
 		t.Skip(err)

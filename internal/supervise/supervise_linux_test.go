@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -77,6 +79,7 @@ func (r *running) nobodyLeft() {
 const hidden = "trap '' TERM; setsid sh -c 'trap \"\" TERM; echo there; while :; do sleep 3600; done' & "
 
 func TestRun(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
 	for _, tt := range []struct {
 		name, script string
 		grace        time.Duration
@@ -154,6 +157,7 @@ func TestRunUsesASupervisorAgainButNoneThatWasKilled(t *testing.T) {
 
 // What this process starts itself is nobody's orphan.
 func TestKilledSupervisorTakesNoOthersWithIt(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
 	var p Pool
 	own, err := syscall.ForkExec("/bin/sleep", []string{"sleep", "3600"}, &syscall.ProcAttr{Files: []uintptr{0, 1, 2}})
 	if err != nil {

@@ -3,6 +3,7 @@ package testenv
 import (
 	"flag"
 	"os"
+	"os/exec"
 	"runtime"
 	"strconv"
 	"testing"
@@ -25,6 +26,14 @@ func RequireLong(tb testing.TB, reason string) {
 	tb.Helper()
 	if !Long() {
 		tb.Skipf("%s; run `make test-long`", reason)
+	}
+}
+
+// RequireProgram skips the test unless the named program is in PATH.
+func RequireProgram(tb testing.TB, name string) {
+	tb.Helper()
+	if _, err := exec.LookPath(name); err != nil {
+		tb.Skipf("needs %s: %v", name, err)
 	}
 }
 
