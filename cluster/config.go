@@ -43,6 +43,7 @@ type Machine interface {
 	Hash(ctx context.Context, index uint64) ([]byte, error)
 	Anomalies(index uint64) job.AnomalyReport
 	Digest(index uint64) fsm.Digest
+	CorruptSnapshot() bool
 }
 
 var _ Machine = (*fsm.Machine)(nil)

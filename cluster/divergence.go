@@ -111,6 +111,10 @@ type digestReply struct {
 func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
 		methodDigest: peers.Answer(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
+			if d.cfg.Machine.CorruptSnapshot() {
+				// Otherwise a corrupt node and its copy could outvote the only intact node.
+				return digestReply{}, nil
+			}
 			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), Cluster: d.cfg.Machine.ClusterID()}, nil
 		}),
 		methodVerified: peers.Answer(func(ctx context.Context, _ string, c comparison) (struct{}, error) {
@@ -330,5 +334,8 @@ func (d *divergenceDetector) clear(alarm *string) {
 func (d *divergenceDetector) alarm() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.cfg.Machine.CorruptSnapshot() {
+		return cmp.Or(d.digestAlarm, d.verifyAlarm, "this node received a corrupt database from the leader")
+	}
 	return cmp.Or(d.digestAlarm, d.verifyAlarm)
 }

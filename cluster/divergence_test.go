@@ -125,6 +125,34 @@ func TestDivergence(t *testing.T) {
 		time.Sleep(15 * time.Second) // Raft's replication backoff
 		c.awaitResync(t, bad)
 	})
+	run("a corrupt node and its copy do not outvote the intact node", func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, short)
+		c.submitKeyed(t)
+		intact := c.leader(t)
+		bad, replaced := (intact+1)%3, (intact+2)%3
+		c.editDatabase(t, bad, flipKeyBit)
+		_, err := c.node(bad).Transfer(t.Context(), string(dbNodeID(bad)))
+		check(t, err)
+		c.stop(t, replaced)
+		check(t, os.RemoveAll(filepath.Join(c.dirs[replaced], "db")))
+		for i := range 5 {
+			c.record(t, bad, fmt.Sprint(i))
+		}
+		time.Sleep(5 * time.Second) // until the leader no longer keeps the log for the stopped node
+		check(t, c.node(bad).raft.Load().Snapshot().Error())
+		for range 2 { // the second start must remember that the snapshot was corrupt
+			c.start(t, replaced)
+			time.Sleep(15 * time.Second) // Raft's replication backoff
+			if alarm := c.node(replaced).report().Divergence; !strings.Contains(alarm, "corrupt") {
+				t.Fatalf("the alarm is %q", alarm)
+			}
+			c.stop(t, replaced)
+		}
+		c.start(t, replaced)
+		time.Sleep(15 * time.Second)
+		c.submitKeyed(t)
+		c.wantAlarm(t, true)
+	})
 	const editCounter = "UPDATE meta SET feed_trimmed = 1" // visible to verify, but not in any result
 	run("a leader that verify names resynchronizes", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)

@@ -47,6 +47,8 @@ type Machine struct {
 	hashes   hashes
 	digests  digestHistory
 
+	corruptSnapshot atomic.Bool
+
 	dead   chan struct{} // closed by fail
 	fault  atomic.Pointer[error]
 	failMu sync.Mutex
@@ -174,6 +176,7 @@ func (m *Machine) open(ctx context.Context) error {
 	m.digests.reset(s.digest)
 	m.moveTo(s.index, s.term)
 	m.applyMu.Unlock()
+	m.loadCorruptMark()
 	m.pending = flush{}
 	m.stored.Store(s.index)
 	m.flushed.Store(s.index)

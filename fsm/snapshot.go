@@ -158,7 +158,8 @@ func (m *Machine) Install(ctx context.Context, path string, at Marker) (Marker, 
 	if err := checkLog(path); err != nil {
 		return Marker{}, err
 	}
-	if at.Index > 0 && isBackup(ctx, path) {
+	restoring := at.Index > 0 && isBackup(ctx, path)
+	if restoring {
 		if err := m.useBackup(ctx, path, at); err != nil {
 			return Marker{}, err
 		}
@@ -172,6 +173,9 @@ func (m *Machine) Install(ctx context.Context, path string, at Marker) (Marker, 
 		return Marker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, explain(path, err))
 	}
 	next, err := m.dir.adopt(path)
+	if err == nil && !restoring { // a backup has been checked already
+		err = m.markIfCorrupt(ctx, next)
+	}
 	if err != nil {
 		return Marker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}

@@ -169,6 +169,7 @@ func (m *Machine) beginHash(index uint64) error {
 			return
 		}
 		LogAnomalies(ctx, m.log, x.anomalies)
+		m.clearCorruptMark()
 		x.sum = sum.Sum(nil)
 	}()
 	return nil

@@ -78,6 +78,11 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 	}
 	if row == nil {
 		_, text := name.Split()
+		if w := d.machine.Workflow(name); w != nil && version >= 1 && version <= w.Version {
+			// Every version is kept, so the damage is local. It must not fail the run on all nodes.
+			return nil, job.Errorf(job.Unavailable, fsm.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text).
+				WithHint("run `orrery cluster verify`")
+		}
 		return nil, fsm.ErrNoWorkflow(text)
 	}
 	key := versionKey{name, version}

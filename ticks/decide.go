@@ -78,12 +78,16 @@ func (d *deciding) openReason() string {
 		names = append(names, id.String())
 	}
 	text := strings.Join(names, ", ")
-	if n := row.Open - int64(len(names)); n > 0 && len(names) > 0 {
-		return fmt.Sprintf("jobs %s and %d more have", text, n)
-	} else if len(names) == 1 {
-		return "job " + text + " has"
+	noun := "job"
+	if row.Workflow != "" {
+		noun = "run"
 	}
-	return "jobs " + text + " have"
+	if n := row.Open - int64(len(names)); n > 0 && len(names) > 0 {
+		return fmt.Sprintf("%ss %s and %d more have", noun, text, n)
+	} else if len(names) == 1 {
+		return noun + " " + text + " has"
+	}
+	return noun + "s " + text + " have"
 }
 
 // tick adds a decision, with what it has in common with all of them.

@@ -325,3 +325,6 @@ func (m *Machine) Hold() (release func()) {
 		close(gate)
 	})
 }
+
+// CorruptSnapshot always returns false.
+func (m *Machine) CorruptSnapshot() bool { return false }
