@@ -63,6 +63,8 @@ type admission struct {
 	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
 	// that a change of the leader's level takes effect immediately.
 	diskLevels [disk.Full + 1]atomic.Int32
+	// cleanupBytes is the part of cleanupAllowance that has been used at each disk level.
+	cleanupBytes [disk.Full + 1]atomic.Int64
 
 	samples []sample         // oldest first
 	paces   map[string]*pace // of each server
@@ -98,6 +100,7 @@ func (a *admission) reset() {
 	a.closed.Store(false)
 	for own := range disk.Full + 1 {
 		a.diskLevels[own].Store(int32(own)) // until the followers' levels are known
+		a.cleanupBytes[own].Store(0)
 	}
 	a.samples, a.why = nil, ""
 	clear(a.paces)
@@ -306,6 +309,9 @@ func (a *admission) watchFollowers(ctx context.Context) {
 		for own := range disk.Full + 1 {
 			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
 		}
+		for level := a.node.DiskLevel() + 1; level <= disk.Full; level++ {
+			a.cleanupBytes[level].Store(0)
+		}
 		a.look(now, waits, followers, a.limits(now, first))
 		for _, id := range a.left {
 			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Took(holdFor))
@@ -332,6 +338,8 @@ type screen struct {
 	schema int
 	// diskFull is set while only allow-listed commands are accepted. It looks up operations.
 	diskFull Machine
+	// cleanupBytes is set while disk space is low; see chargeCleanup.
+	cleanupBytes *atomic.Int64
 	// service is true for commands that a leader service generated.
 	service bool
 }
@@ -342,9 +350,9 @@ func (a *admission) screen() (s screen) {
 	case a.node.term.Load() == 0:
 		return s // another node decides
 	case level == disk.Full:
-		s.full, s.diskFull = command.ErrDiskFull, a.cfg.Machine
+		s.full, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[level]
 	case level != disk.OK:
-		s.full = errDiskLow
+		s.full, s.cleanupBytes = errDiskLow, &a.cleanupBytes[level]
 	case a.cfg.Full():
 		s.full = errNoMemory
 	case a.closed.Load():
@@ -367,14 +375,16 @@ func (s screen) refusal(it *command.Item) *job.Error {
 	switch k := it.Command.Kind(); {
 	case s.schema != 0 && command.Since(it.Command) > s.schema:
 		return command.ErrTooNew(k)
+	case s.crowded != nil && s.crowded.Stays(it):
+		return errCrowded
+	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
+		return s.chargeCleanup(it.Command)
 	case s.diskFull != nil && !s.allowedWhenFull(it):
 		return s.full
 	case s.full != nil && k.Creates():
 		return s.full
 	case s.full == errDiskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
 		return s.full
-	case s.crowded != nil && s.crowded.Stays(it):
-		return errCrowded
 	}
 	return nil
 }

@@ -13,6 +13,29 @@ import (
 var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
 	WithHint("cancel and delete runs, delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
 
+// errCleanupLimit rejects a command that would exceed cleanupAllowance.
+var errCleanupLimit = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
+	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` names the nodes")
+
+const (
+	// cleanupAllowance is the total size, in bytes, of the commands that configure cleanup and are
+	// accepted despite the disk level. Each level has its own, which is renewed when the level
+	// improves or the leader changes.
+	cleanupAllowance = 1 << 20
+	// cleanupOverhead estimates the rows and events that each such command adds, in bytes.
+	cleanupOverhead = 2 << 10
+)
+
+// chargeCleanup counts c toward cleanupAllowance, or returns an error if it does not fit.
+func (s screen) chargeCleanup(c command.Command) *job.Error {
+	size := int64(c.Msgsize() + cleanupOverhead)
+	if s.cleanupBytes.Add(size) > cleanupAllowance {
+		s.cleanupBytes.Add(-size)
+		return errCleanupLimit
+	}
+	return nil
+}
+
 // maxPayloadOnLowDisk is the largest payload, in bytes, that a client can attach to an existing job
 // or run while disk space is low. Small signals and approvals let accepted work finish.
 const maxPayloadOnLowDisk = 1 << 10

@@ -3,11 +3,13 @@ package cluster
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/job"
 )
 
 func TestDiskLevelFollowsTheMajority(t *testing.T) {
@@ -45,5 +47,45 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect("the full node is needed for the quorum", disk.Critical)
+	})
+}
+
+func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
+	t.Parallel()
+	inBubble(t, "one node", func(t *testing.T) {
+		var level atomic.Int32
+		w := newMemCluster(t, 1, func(cfg *Config) {
+			cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) }
+		})
+		w.record("1")
+		propose := func(c command.Command) error {
+			_, err := w.leader().Propose(t.Context(), command.Item{Command: c})
+			return err
+		}
+		setLevel := func(l disk.Level) {
+			level.Store(int32(l))
+			time.Sleep(time.Second)
+		}
+		typeRetention := &command.SetType{Name: "t", Spec: job.TypeSpec{Retention: &job.Retention{}}}
+		setLevel(disk.Low)
+		if err := propose(typeRetention); err != nil {
+			t.Errorf("setting a type's retention on a low disk returned %v", err)
+		}
+		for _, c := range []command.Command{
+			&command.SetRetention{Queue: "q"}, &command.SetSettings{}, &command.StartOperation{Action: job.BulkDelete}, typeRetention,
+		} {
+			setLevel(disk.Critical)
+			setLevel(disk.Full)
+			accepted := 0
+			for accepted <= cleanupAllowance/cleanupOverhead && propose(c) == nil {
+				accepted++
+			}
+			if err := propose(c); accepted < 100 || !errors.Is(err, errCleanupLimit) {
+				t.Errorf("%s: %d were accepted, and the next one returned %v", c.Kind(), accepted, err)
+			}
+			if err := propose(&command.Cancel{Job: 1}); err != nil {
+				t.Errorf("a cancellation returned %v", err)
+			}
+		}
 	})
 }

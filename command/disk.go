@@ -29,6 +29,20 @@ func AllowedWhenFull(c Command, from Origin) bool {
 	return rule != nil && rule(c, from)
 }
 
+// ConfiguresCleanup reports whether c stores settings or an operation that may free disk space
+// later. A client can send any number of these, so the leader limits their total size.
+func ConfiguresCleanup(c Command) bool {
+	switch c := c.(type) {
+	case *SetSettings, *SetRetention:
+		return true
+	case *SetType:
+		return c.Spec.Retention != nil
+	case *StartOperation:
+		return c.Action == job.BulkDelete
+	}
+	return false
+}
+
 // fullRule is an entry of the allow-list for a full disk.
 type fullRule func(Command, Origin) bool
 
@@ -67,12 +81,9 @@ func clientCancel(c Command, from Origin) bool {
 	return !from.Service && size <= job.MaxShortReason
 }
 
-func bulkDelete(c Command, from Origin) bool {
-	if start, ok := c.(*StartOperation); ok {
-		return start.Action == job.BulkDelete
-	}
-	return from.Action == job.BulkDelete
-}
+func cleanup(c Command, _ Origin) bool { return ConfiguresCleanup(c) }
+
+func bulkDelete(_ Command, from Origin) bool { return from.Action == job.BulkDelete }
 
 // smallStop lets a cancelled run end, so that it can be deleted. The transition must start nothing
 // and must not cascade to child runs.
