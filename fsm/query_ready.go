@@ -94,18 +94,10 @@ func (m *Machine) readyGroup(ctx context.Context, g *ReadyGroup, query string, a
 	return found, err
 }
 
-// ReadyGroups lists the groups of pending jobs, with a few seeks for each, however
-// many jobs there are.
-func (m *Machine) ReadyGroups(ctx context.Context) ([]ReadyGroup, error) {
-	var groups []ReadyGroup
-	var last ReadyGroup
-	for {
-		found, err := m.nextReady(ctx, &last, afterAll)
-		if err != nil || !found {
-			return groups, err
-		}
-		groups = append(groups, last)
-	}
+// NextReadyGroup advances g to the next group of pending jobs, and reports whether there is one.
+// A queue's groups are adjacent. Start with the zero group, or with only Queue set to start at that queue.
+func (m *Machine) NextReadyGroup(ctx context.Context, g *ReadyGroup) (found bool, err error) {
+	return m.nextReady(ctx, g, afterAll)
 }
 
 // OldestReady returns since when the pending job of a queue waits that has waited

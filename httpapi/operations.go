@@ -294,7 +294,12 @@ func (a *API) readOperation(w *response, r *http.Request, q *query, c *command.S
 		return nil, false, err
 	}
 	now := job.At(time.Now())
-	err = a.object(w, r, maxSubmission, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *decoder, p path, name string, value []byte) {
+	// Bulk cancellations and deletions free memory, so a small body is read even when memory is full.
+	limit, full := int64(maxSubmission), a.full()
+	if full && r.ContentLength <= maxSmall {
+		limit = maxSmall
+	}
+	err = a.object(w, r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *decoder, p path, name string, value []byte) {
 		switch name {
 		case "action":
 			d.parse(p, value, &c.Action)
@@ -312,6 +317,9 @@ func (a *API) readOperation(w *response, r *http.Request, q *query, c *command.S
 	})
 	if err != nil {
 		return nil, false, err
+	}
+	if full && c.Action != job.BulkCancel && c.Action != job.BulkDelete {
+		return nil, false, errNoMemory
 	}
 	return f, dryRun, checkOperation(c, f, w.namespace)
 }

@@ -65,6 +65,9 @@ func TestRoom_of_a_node_without_memory(t *testing.T) {
 	b.put("/v1/schedules/s", nightly).problem(429, "memory_full")
 	b.get("/v1/jobs/" + id.String()).want(200)
 	b.post("/v1/jobs/"+id.String()+"/cancel", "").want(200)
+	b.post("/v1/operations", `{"action":"cancel","filter":{}}`).want(202)
+	b.post("/v1/operations", `{"action":"delete","filter":{}}`).want(202)
+	b.post("/v1/operations", `{"action":"retry","filter":{}}`).problem(429, "memory_full")
 }
 
 // TestRoom_is_taken_as_a_body_arrives: many may announce much and send little.

@@ -25,6 +25,8 @@
 // decided, in one proposal (dispatch.go). A submission for which an agent is free is
 // dispatched by the very entry that records it (prepare.go).
 //
+// Groups with selectors or keys share a memory budget, and take turns when they exceed it (spill.go).
+//
 // Before a group's first job is dispatched the gates are asked (gate.go). They admit it,
 // or answer with what it waits for; then the group rests until that is lifted. Which of the
 // agents with credit gets the job is up to the placement (placement.go). What the gates

@@ -103,7 +103,11 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 
 func (t *term) explain(row *job.Job, matches selectorMatches) []Reason {
 	var reasons []Reason
-	if g := t.groups[demandOf(row)]; g != nil {
+	d := demandOf(row)
+	if t.groups[d] == nil && t.budget.mayBeSpilled(d) {
+		reasons = append(reasons, Reason{Kind: OthersTurn, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
+	}
+	if g := t.groups[d]; g != nil {
 		reasons = t.whyGates(g)
 		for _, m := range g.members {
 			if m.in == nil {

@@ -46,11 +46,11 @@ func (m *faulty) DueJobs(ctx context.Context, until job.Time, limit int) ([]job.
 	return m.machine.DueJobs(ctx, until, limit)
 }
 
-func (m *faulty) ReadyGroups(ctx context.Context) ([]fsm.ReadyGroup, error) {
+func (m *faulty) NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (bool, error) {
 	if m.broken.Load() {
-		return nil, errDisk
+		return false, errDisk
 	}
-	return m.machine.ReadyGroups(ctx)
+	return m.machine.NextReadyGroup(ctx, g)
 }
 
 func (m *faulty) Subscribe(after job.EventID) subscription {

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -49,7 +50,9 @@ func (t *term) feedLoop(ctx context.Context, sub subscription) error {
 // left alone.
 func (t *term) withRows(ctx context.Context, events []job.Event) []job.Event {
 	missing := func(e job.Event) bool {
-		return e.Row == nil && e.Job != 0 && (e.State.Waiting() || e.State.Active())
+		// The row of a withdrawn job identifies the group that must release it.
+		withdrawn := e.Type == job.JobCancelled || e.Type == job.JobExpired
+		return e.Row == nil && e.Job != 0 && (e.State.Waiting() || e.State.Active() || withdrawn)
 	}
 	if !slices.ContainsFunc(events, missing) {
 		return events
@@ -60,6 +63,9 @@ func (t *term) withRows(ctx context.Context, events []job.Event) []job.Event {
 			continue
 		}
 		row, err := t.s.machine.Job(ctx, events[i].Job)
+		if errors.Is(err, job.ErrJobNotFound) {
+			continue // deleted since
+		}
 		if err != nil {
 			t.log.WarnContext(ctx, "job of an event not read", obs.JobID(events[i].Job), obs.Err(err))
 			continue
@@ -212,16 +218,18 @@ func (t *term) active(e *job.Event, now time.Duration, fx *effects) {
 // window does not reach so far.
 func (t *term) waits(row *job.Job) {
 	t.agenda.watchExpiry(row)
-	g := t.groupOf(demandOf(row))
-	t.restore(g, entryOf(fsm.ReadyOf(row)))
+	if g := t.groupOrSpill(demandOf(row)); g != nil {
+		t.restore(g, entryOf(fsm.ReadyOf(row)))
+	}
 }
 
 // restore puts an entry into the window of g, or of the group that has taken its
 // place.
 func (mt *matching) restore(g *group, e entry) {
-	if mt.groups[g.key] != g {
-		g = mt.groupOf(g.key)
+	if g = mt.groupOrSpill(g.key); g == nil {
+		return
 	}
+	g.arrivals++
 	if !g.win.add(e) && g.filling {
 		g.late = append(g.late, e)
 	}

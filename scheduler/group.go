@@ -36,6 +36,11 @@ type group struct {
 	unseen   int
 	barred   uint64
 	passedBy *preparation // the newest of those entries
+
+	// bytes is the group's charge to the groupBudget, turns the number of evictions that it has
+	// survived, and arrivals the number of jobs that were offered to its window.
+	bytes, turns int
+	arrivals     uint64
 }
 
 // tenant is the one whose turns the group takes, nil when it has none.
@@ -98,12 +103,11 @@ type class struct {
 	work groupHeap
 	// turns stand in work for the queues in which tenants take turns.
 	turns map[job.Key]*member
-	// pool is what a pool is for, nil for a class that agents have of their own; fits chooses its
-	// agents, fact is true for all of them, and nobody means that fits could not be read. zones
+	// pool is what a pool is for, nil for a class that agents have of their own; fact is true
+	// for all of its agents, and nobody means that its selector is invalid. zones
 	// has them by a label, nil where that doesn't matter.
 	pool   *offer
 	zones  *zones
-	fits   *selector.Selector
 	fact   selector.Fact
 	nobody bool
 	selection
@@ -194,13 +198,16 @@ func (mt *matching) leave(c *class) {
 	})
 }
 
-// groupOf returns the group of a key, a new and complete one if there is none: all
-// groups that have waiting jobs in the database are known from the start.
+// groupOf returns the group of a key, or creates it. A new group is complete unless its queue is
+// spilled, because all other groups with pending jobs are in memory.
 func (mt *matching) groupOf(k demand) *group {
 	if g := mt.groups[k]; g != nil {
 		return g
 	}
 	g := &group{key: k, win: window{complete: true}}
+	if mt.budget.mayBeSpilled(k) {
+		g.win = window{through: start}
+	}
 	mt.adopt(g)
 	return g
 }
@@ -218,6 +225,8 @@ func (mt *matching) adopt(g *group) {
 	}
 	g.win.room = mt.windows
 	mt.list(g, mt.offerFor(g))
+	g.bytes = g.estimateBytes()
+	mt.budget.charge(g.key.queue, g.bytes)
 }
 
 // list has the agents serve a group that offer something.
@@ -249,7 +258,14 @@ func (mt *matching) link(g *group, c *class) {
 // job may name keys of its own.
 func (mt *matching) tidy(g *group) {
 	served := len(g.members) > 0
-	if served && g.key.claims == "" || g.win.len() > 0 || !g.win.complete || g.filling || g.unseen > 0 || mt.groups[g.key] != g {
+	if served && g.key.claims == "" || g.win.len() > 0 || g.filling || g.unseen > 0 || mt.groups[g.key] != g {
+		return
+	}
+	if !g.win.complete {
+		if g.blocked() {
+			mt.budget.unverified[g] = struct{}{}
+			kick(mt.budget.kick)
+		}
 		return
 	}
 	if served {
@@ -258,11 +274,21 @@ func (mt *matching) tidy(g *group) {
 			return
 		}
 	}
+	mt.remove(g)
+}
+
+// remove deletes a group whose window is empty.
+func (mt *matching) remove(g *group) {
 	for _, m := range g.members {
 		m.class.drop(m)
 	}
 	g.members = nil
 	delete(mt.groups, g.key)
+	delete(mt.budget.unverified, g)
+	mt.budget.charge(g.key.queue, -g.bytes)
+	if len(mt.pools.all) >= idlePools {
+		kick(mt.budget.kick) // its pool may be idle now
+	}
 	mt.unlist(g)
 	if g.refused != nil {
 		g.refused.line.remove(&g.seat)

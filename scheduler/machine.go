@@ -49,7 +49,7 @@ type subscription interface {
 type backlog interface {
 	Flush(ctx context.Context) error
 	Weigh(id job.ID) int
-	ReadyGroups(ctx context.Context) ([]fsm.ReadyGroup, error)
+	NextReadyGroup(ctx context.Context, g *fsm.ReadyGroup) (found bool, err error)
 	ReadyJobs(ctx context.Context, group fsm.ReadyGroup, after fsm.ReadyPos, limit int) ([]fsm.Ready, error)
 	OldestReady(ctx context.Context, queue job.Key, seeks int) (job.Time, error)
 	DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error)

@@ -27,16 +27,17 @@ type matching struct {
 	restored *restored
 	paces    paces
 	pools    pools
+	budget   groupBudget
 
 	dispatchKick, refillKick chan struct{} // see kick
 }
 
-func newMatching() matching {
+func newMatching(groupLimit int) matching {
 	p, types, keys, r, x := make(pauses), make(pausedTypes), new(pausedKeys), new(restored), newShared()
 	return matching{
 		groups: make(map[demand]*group), offers: make(map[offer][]*group), shared: x, windows: new(windowRoom), classes: make(map[string]*class),
 		gates: []gate{p, types, keys, r, x}, pauses: p, types: types, keys: keys, restored: r, paces: make(paces), pools: newPools(),
-		dispatchKick: make(chan struct{}, 1), refillKick: make(chan struct{}, 1),
+		budget: newGroupBudget(groupLimit), dispatchKick: make(chan struct{}, 1), refillKick: make(chan struct{}, 1),
 	}
 }
 

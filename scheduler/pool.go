@@ -34,7 +34,8 @@ type pools struct {
 	agents map[selector.Fact]map[*agent]struct{}
 	// gauged are those whose agents change with what heartbeats say.
 	gauged map[*class]struct{}
-	// cache is also used without the mutex.
+	// cache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
+	// It is also used without the mutex.
 	cache selector.Cache
 	// waiting has the pools that wait for selectionLoop, by namespace.
 	waiting map[string][]*class
@@ -101,7 +102,7 @@ func (t *term) poolOf(o offer) *class {
 func (t *term) openPool(c *class, s *selector.Selector, err error) {
 	p, o := &t.pools, c.pool
 	// A stored selector may exceed limits that were introduced later. Explain reports that.
-	c.fits, c.nobody, c.compiled = s, err != nil, true
+	c.nobody, c.compiled = err != nil, true
 	if s.NeedsGauges() || c.free.order.gauged() {
 		p.gauged[c] = struct{}{}
 	}
@@ -119,7 +120,7 @@ func (t *term) openPool(c *class, s *selector.Selector, err error) {
 	var members []*agent
 	b := budget.Of(inlineSteps)
 	for a := range some {
-		member, decided := c.decide(a, b)
+		member, decided := c.decide(a, &p.cache, b)
 		if !decided {
 			c.allPending = true
 			p.enqueue(c)

@@ -169,13 +169,14 @@ func (b *bundle) checkPlaces() {
 		}
 	}
 	for o, c := range t.pools.all {
+		s, _ := selector.Parse(o.requires) // offeredBy covers invalid selectors
 		n := 0
 		for _, a := range t.agents {
 			in := false
 			for _, p := range a.pools {
 				in = in || p.class == c
 			}
-			if should := a.class != nil && c.offeredBy(a) && c.fits.Fits(a.known()); in != should {
+			if should := a.class != nil && c.offeredBy(a) && s.Fits(a.known()); in != should {
 				b.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.requires, in)
 			}
 			if in {

@@ -137,6 +137,9 @@ func (g *group) othersWait() bool {
 // serveable returns a new group for the key if any class serves it.
 func (mt *matching) serveable(k demand) *group {
 	if k.claims != "" {
+		if mt.budget.mayBeSpilled(k) || !mt.budget.fits(k) {
+			return nil
+		}
 		g := mt.groupOf(k)
 		if !g.served() {
 			mt.tidy(g)

@@ -49,6 +49,9 @@ type Config struct {
 	// OutBytes bounds the jobs that are on their way to agents, and LogBytes the lines
 	// of logs that wait to be recorded; zero means 64 MiB.
 	OutBytes, LogBytes int
+	// GroupBytes limits the memory for distinct combinations of selectors, placements and keys
+	// among pending jobs. Zero means 1 GiB.
+	GroupBytes int
 	// MetricNames is how many queues, and how many types of jobs, the metrics name; the
 	// others are summed. Zero means 100, less than zero none.
 	MetricNames int
@@ -62,6 +65,7 @@ func (cfg *Config) setDefaults() {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.OutBytes = cmp.Or(cfg.OutBytes, 64<<20)
 	cfg.LogBytes = cmp.Or(cfg.LogBytes, 64<<20)
+	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, 1<<30)
 	cfg.MetricNames = max(0, cmp.Or(cfg.MetricNames, 100))
 	cfg.StartAfter = cmp.Or(cfg.StartAfter, time.Second)
 	cfg.AuditEvery = cmp.Or(cfg.AuditEvery, auditEvery)

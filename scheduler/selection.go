@@ -33,13 +33,15 @@ type selection struct {
 	compiled bool
 	// queued is set while the pool waits for selectionLoop or is being evaluated by it.
 	queued bool
-	closed bool
+	// evaluated is set once selectionLoop has evaluated the selector.
+	evaluated bool
+	closed    bool
 	// rejected is set in a pool for a single agent if selectionLoop found that it does not match.
 	rejected bool
 }
 
 // decide reports whether an agent belongs to a pool, if that can be decided within b.
-func (c *class) decide(a *agent, b *budget.Budget) (member, decided bool) {
+func (c *class) decide(a *agent, cache *selector.Cache, b *budget.Budget) (member, decided bool) {
 	switch {
 	case !c.offeredBy(a):
 		return false, true
@@ -48,13 +50,14 @@ func (c *class) decide(a *agent, b *budget.Budget) (member, decided bool) {
 	case !c.simple || c.queued || b.Err() != nil:
 		return false, false
 	}
-	member = c.fits.FitsWithin(a.known(), b)
+	s, err := cache.ParseWithin(c.pool.requires, b)
+	member = err == nil && s.FitsWithin(a.known(), b)
 	return member, b.Err() == nil
 }
 
 // reconsider updates an agent's membership of a pool, now or by way of selectionLoop.
 func (t *term) reconsider(a *agent, c *class, b *budget.Budget) {
-	if member, decided := c.decide(a, b); decided {
+	if member, decided := c.decide(a, &t.pools.cache, b); decided {
 		t.setMember(a, c, member)
 		return
 	}
@@ -134,7 +137,7 @@ func (t *term) startRounds(rounds map[string]*round) {
 }
 
 func (p *pools) newRound(c *class) *round {
-	r := &round{pool: c, compile: !c.compiled, fits: c.fits}
+	r := &round{pool: c, compile: !c.compiled}
 	candidates := c.pending
 	if c.allPending {
 		candidates = p.agents[c.fact]
@@ -151,14 +154,16 @@ func (p *pools) newRound(c *class) *round {
 
 // work does one slice of a round, without the mutex, and reports whether the round is complete.
 func (r *round) work(cache *selector.Cache) bool {
-	if r.compile {
+	if r.fits == nil && (r.compile || len(r.agents) > 0) {
 		r.fits, r.err = cache.Parse(r.pool.pool.requires)
+	}
+	if r.compile {
 		return true
 	}
 	// The selector's own limit ends each evaluation long before this budget does.
 	b := budget.Of(2 * sliceSteps)
 	for len(r.results) < len(r.agents) && b.Used() < sliceSteps {
-		r.results = append(r.results, r.fits.FitsWithin(r.snapshots[len(r.results)], b))
+		r.results = append(r.results, r.err == nil && r.fits.FitsWithin(r.snapshots[len(r.results)], b))
 	}
 	return len(r.results) == len(r.agents)
 }
@@ -172,6 +177,8 @@ func (t *term) finishRound(r *round) {
 	if r.compile {
 		t.openPool(c, r.fits, r.err)
 		c.rejected = c.nobody
+	} else {
+		c.evaluated = true
 	}
 	for i, a := range r.agents {
 		// An agent that was enlisted again in the meantime has a new profile, and is pending again.

@@ -63,7 +63,7 @@ func newTerm(s *Scheduler, number uint64) *term {
 	t := &term{
 		s: s, term: number, number: number << numberBits, began: time.Now(), log: log,
 		settings: (*job.SettingsRow)(nil).Settings(), // until load
-		agents:   make(map[job.Key]*agent), attempts: make(map[job.ID]*attempt), matching: newMatching(),
+		agents:   make(map[job.Key]*agent), attempts: make(map[job.ID]*attempt), matching: newMatching(s.cfg.GroupBytes),
 		avoided: make(map[job.ID]*avoidance), stored: make(map[job.Key]*job.Agent),
 		records: recorder{wake: signal()}, wakeups: wakeups{timerKick: signal()}, confirmations: confirmations{confirmKick: signal()},
 		inbox: inbox{kick: signal()},
@@ -102,7 +102,7 @@ func (t *term) run(ctx context.Context) error {
 		// Two, so that decisions need not wait for the entry before theirs.
 		t.dispatchLoop, t.dispatchLoop,
 		t.timerLoop, t.refillLoop, t.overflowLoop, t.rateLoop, t.agenda.dueLoop, t.agenda.expiryLoop, t.auditLoop,
-		t.selectionLoop,
+		t.selectionLoop, t.spillLoop,
 	} {
 		wg.Go(func() {
 			if err := loop(ctx); err != nil {
@@ -161,12 +161,8 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	if err := m.EachActive(ctx, func(row *job.Job) error { return t.resume(ctx, row) }); err != nil {
 		return nil, fmt.Errorf("active jobs: %w", err)
 	}
-	groups, err := m.ReadyGroups(ctx)
-	if err != nil {
+	if err := t.loadGroups(ctx); err != nil {
 		return nil, fmt.Errorf("groups: %w", err)
-	}
-	for _, g := range groups {
-		t.adopt(&group{key: demand{g.Queue, g.Type, g.Claims}, win: window{through: start}})
 	}
 	t.loaded.Store(true)
 	return sub, nil

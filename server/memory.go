@@ -117,5 +117,6 @@ func (r *relay) awaitRoom() {
 func schedulerMemory(b *memory.Budget, cfg scheduler.Config) scheduler.Config {
 	cfg.OutBytes = share(b, 32, 4, 64)
 	cfg.LogBytes = share(b, 64, 2, 64)
+	cfg.GroupBytes = share(b, 8, 16, 1024)
 	return cfg
 }

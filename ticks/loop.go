@@ -21,6 +21,9 @@ const (
 	// maxPassBytes limits the jobs or runs that one schedule creates in one proposal, so that the
 	// memory and disk limits can take effect during a long catch-up.
 	maxPassBytes = 4 << 20
+	// maxCachedParts limits the expressions and exclusions of a rule that stays in memory between
+	// ticks. A parsed rule is much larger than its row, and only the row counts toward the memory budget.
+	maxCachedParts = 4
 	// sleepMost bounds how long a loop sleeps: the wall clock may be set.
 	sleepMost = time.Second
 	// pause is how long to wait after decisions were not recorded.
@@ -285,6 +288,9 @@ func (x *plan) ruleOf(row *job.Schedule) (*cron.Rule, error) {
 	if err != nil {
 		return nil, err
 	}
-	x.rule, x.rev = rule, row.Rev
+	x.rule, x.rev = nil, row.Rev
+	if len(row.Expressions)+len(row.Exclude) <= maxCachedParts {
+		x.rule = rule
+	}
 	return rule, nil
 }

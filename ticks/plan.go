@@ -21,7 +21,7 @@ type plan struct {
 	again bool
 	gone  bool
 
-	// rule is that of revision rev; nil before it was needed.
+	// rule is that of revision rev; nil before it was needed, or if it is too large to cache.
 	rule *cron.Rule
 	rev  uint64
 }

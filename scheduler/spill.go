@@ -1,0 +1,333 @@
+package scheduler
+
+import (
+	"context"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/leader"
+)
+
+// Every pending job can have claims of its own, and therefore its own group, pool and limiters.
+// Groups with claims share a memory budget. A group that does not fit is spilled: its jobs stay in
+// the database, and spillLoop scans their queue to load them when there is space. If no space
+// becomes free, the loop evicts groups, so that blocked jobs cannot starve the others. Groups
+// without claims are never spilled.
+
+const (
+	// Estimated bytes of a group with its tenant, of a concurrency or rate key, and of a pool.
+	// Strings are counted separately.
+	groupBytes, keyBytes, poolBytes = 1000, 400, 1500
+
+	// scanEvery is the interval between scans while a queue is spilled, and scanPage the number of
+	// groups that are read from a queue before the next queue has its turn.
+	scanEvery = 50 * time.Millisecond
+	scanPage  = 128
+	// cleanEvery is the minimum interval between evictions and between searches for unused groups
+	// and pools.
+	cleanEvery = time.Second
+	// A group survives blockedTurns evictions if it has no agent or a gate rejects it, and
+	// runnableTurns if it only waits for a busy agent.
+	blockedTurns, runnableTurns = 1, 10
+)
+
+// groupBudget accounts for the memory of groups with claims.
+type groupBudget struct {
+	limit, used int
+	byQueue     map[job.Key]int
+	// spilled has the queues that may have pending jobs without a group.
+	spilled map[job.Key]*scan
+	// unverified has groups that may have no jobs left, but that no refill will read.
+	unverified map[*group]struct{}
+	kick       chan struct{}
+}
+
+// scan is a pass over the groups of a spilled queue. Only missed is shared; the other fields belong
+// to spillLoop.
+type scan struct {
+	// missed is set if a group was spilled since the pass started.
+	missed bool
+	// after is the last group that was handled. It is zero between passes.
+	after fsm.ReadyGroup
+	// stalledAt is when the pass first had to wait for an eviction, or zero.
+	stalledAt time.Duration
+	stalled   bool
+	notBefore time.Duration
+}
+
+func newGroupBudget(limit int) groupBudget {
+	return groupBudget{
+		limit: limit, byQueue: make(map[job.Key]int), spilled: make(map[job.Key]*scan),
+		unverified: make(map[*group]struct{}), kick: make(chan struct{}, 1),
+	}
+}
+
+// below reports whether a queue uses less than 1/parts of the free bytes. A queue grows only while
+// it uses less than is free, which leaves space for other queues.
+func (b *groupBudget) below(queue job.Key, parts int) bool {
+	return parts*b.byQueue[queue] < b.limit-b.used
+}
+
+func (b *groupBudget) charge(queue job.Key, bytes int) {
+	if bytes == 0 {
+		return
+	}
+	b.used += bytes
+	if b.byQueue[queue] += bytes; b.byQueue[queue] == 0 {
+		delete(b.byQueue, queue)
+	}
+}
+
+// fits reports whether a new group may be created outside a scan. In a spilled queue, part of the
+// space is reserved for the scan, so that new jobs cannot starve old ones.
+func (b *groupBudget) fits(d demand) bool {
+	if d.claims == "" {
+		return true
+	}
+	if b.spilled[d.queue] != nil {
+		return b.below(d.queue, 2)
+	}
+	return b.below(d.queue, 1)
+}
+
+// mayBeSpilled reports whether the database may have jobs for d although there is no group.
+func (b *groupBudget) mayBeSpilled(d demand) bool { return d.claims != "" && b.spilled[d.queue] != nil }
+
+// spill records that a queue has pending jobs without a group.
+func (b *groupBudget) spill(queue job.Key) {
+	if b.spilled[queue] == nil {
+		b.spilled[queue] = new(scan)
+		kick(b.kick)
+	}
+	b.spilled[queue].missed = true
+}
+
+// estimateBytes returns the memory that a listed group keeps alive, apart from its window.
+func (g *group) estimateBytes() int {
+	if g.key.claims == "" || g.shares == nil {
+		return 0
+	}
+	// The claims are held encoded, decoded, and as keys of limiters or of a pool.
+	n := groupBytes + 3*(len(g.key.claims)+len(g.key.queue)+len(g.key.typ)) + keyBytes*(len(g.shares.claims)+len(g.shares.charges))
+	if g.offer.pooled() || g.shares.stick != nil {
+		n += poolBytes
+	}
+	return n
+}
+
+// groupOrSpill returns the group for a pending job, or nil if the job is left to spillLoop.
+func (mt *matching) groupOrSpill(d demand) *group {
+	if g := mt.groups[d]; g != nil {
+		return g
+	}
+	if !mt.budget.fits(d) {
+		mt.budget.spill(d.queue)
+		return nil
+	}
+	return mt.groupOf(d)
+}
+
+// loadGroups creates the groups of the stored pending jobs, as far as they fit.
+func (t *term) loadGroups(ctx context.Context) error {
+	var at fsm.ReadyGroup
+	for {
+		if found, err := t.s.machine.NextReadyGroup(ctx, &at); err != nil || !found {
+			return err
+		}
+		if d := (demand{at.Queue, at.Type, at.Claims}); t.budget.fits(d) {
+			t.adopt(&group{key: d, win: window{through: start}})
+		} else {
+			t.budget.spill(d.queue)
+		}
+	}
+}
+
+// spillLoop loads spilled groups, and releases groups and pools that have no jobs.
+func (t *term) spillLoop(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-t.budget.kick:
+		}
+		var err error
+		for until := t.now() + cleanEvery; t.now() < until; {
+			more := false
+			if err == nil {
+				more, err = t.scanQueues(ctx)
+			}
+			if !more && !leader.Sleep(ctx, scanEvery) {
+				return nil
+			}
+		}
+		if err == nil {
+			err = t.releaseEmpty(ctx)
+		}
+		if err != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
+		}
+		t.mu.Lock()
+		t.evict()
+		t.pools.sweepAt = 0
+		t.sweep()
+		if len(t.budget.spilled)+len(t.budget.unverified) > 0 {
+			kick(t.budget.kick)
+		}
+		t.mu.Unlock()
+	}
+}
+
+// scanQueues advances the scan of each spilled queue by a page. It reports whether a scan can
+// continue immediately.
+func (t *term) scanQueues(ctx context.Context) (more bool, err error) {
+	due, flush := make(map[job.Key]*scan), false
+	t.mu.Lock()
+	for queue, s := range t.budget.spilled {
+		if s.notBefore > t.now() {
+			continue
+		}
+		if s.stalled = !t.budget.below(queue, 1); s.stalled {
+			continue
+		}
+		if due[queue] = s; s.after.Queue == "" {
+			s.missed, flush = false, true
+		}
+	}
+	t.mu.Unlock()
+	if flush {
+		// Jobs that were spilled before missed was reset must be visible to the pass.
+		if err := t.s.machine.Flush(ctx); err != nil {
+			return false, err
+		}
+	}
+	for queue, s := range due {
+		again, err := t.scanQueue(ctx, queue, s)
+		if err != nil {
+			return false, err
+		}
+		more = more || again
+	}
+	return more, nil
+}
+
+// scanQueue loads up to a page of groups, and reports whether the scan can continue immediately.
+func (t *term) scanQueue(ctx context.Context, queue job.Key, s *scan) (bool, error) {
+	for range scanPage {
+		next := s.after
+		next.Queue = queue
+		found, err := t.s.machine.NextReadyGroup(ctx, &next)
+		if err != nil {
+			return false, err
+		}
+		if !found || next.Queue != queue {
+			t.finishScan(queue, s)
+			return false, nil
+		}
+		if !t.loadSpilled(demand{queue, next.Type, next.Claims}) {
+			return false, nil
+		}
+		s.after = next
+	}
+	return true, nil
+}
+
+// loadSpilled creates the group for d if it is spilled. It returns false if there is no space.
+func (t *term) loadSpilled(d demand) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d.claims == "" || t.groups[d] != nil {
+		return true
+	}
+	if !t.budget.below(d.queue, 1) {
+		return false
+	}
+	t.tidy(t.groupOf(d)) // its jobs may have been canceled since they were read
+	return true
+}
+
+// finishScan ends a pass. A pass that needed evictions is followed by a pause of the same length,
+// which limits the CPU time spent on jobs that stay blocked.
+func (t *term) finishScan(queue job.Key, s *scan) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !s.missed {
+		delete(t.budget.spilled, queue)
+		return
+	}
+	if s.stalledAt != 0 {
+		s.notBefore = 2*t.now() - s.stalledAt
+	}
+	s.after, s.stalledAt = fsm.ReadyGroup{}, 0
+}
+
+// evict makes space for stalled scans. It spills groups that have had their turn, from the queues
+// that use a large part of the budget.
+func (t *term) evict() {
+	stalled := false
+	for _, s := range t.budget.spilled {
+		if stalled = stalled || s.stalled; s.stalled && s.stalledAt == 0 {
+			s.stalledAt = t.now()
+		}
+	}
+	if !stalled {
+		return
+	}
+	var victims []*group
+	for _, g := range t.groups {
+		if g.bytes == 0 || t.budget.below(g.key.queue, 2) || g.filling || g.unseen > 0 {
+			continue
+		}
+		if c := t.pools.all[g.offer]; c != nil && c.queued && !c.evaluated {
+			continue // its agents are not known yet
+		}
+		if g.turns++; g.turns > runnableTurns || g.turns > blockedTurns && g.blocked() {
+			victims = append(victims, g)
+		}
+	}
+	for _, g := range victims {
+		g.win.clear()
+		t.remove(g)
+		t.budget.spill(g.key.queue)
+	}
+}
+
+// blocked reports whether the group has no agent or is rejected by a gate. Such a group is not refilled.
+func (g *group) blocked() bool { return !g.served() || g.refused != nil }
+
+// releaseEmpty removes the unverified groups that have no pending jobs in the database.
+func (t *term) releaseEmpty(ctx context.Context) error {
+	arrivals := make(map[*group]uint64)
+	t.mu.Lock()
+	for g := range t.budget.unverified {
+		arrivals[g] = g.arrivals
+	}
+	t.mu.Unlock()
+	if len(arrivals) == 0 {
+		return nil
+	}
+	if err := t.s.machine.Flush(ctx); err != nil {
+		return err
+	}
+	for g, before := range arrivals {
+		t.mu.Lock()
+		if g.arrivals != before {
+			t.mu.Unlock()
+			continue // the flush may have missed a job, so check again next time
+		}
+		delete(t.budget.unverified, g)
+		t.mu.Unlock()
+		entries, _, _, err := t.read(ctx, g.key, start, 1)
+		if err != nil {
+			return err
+		}
+		t.mu.Lock()
+		if len(entries) == 0 && g.arrivals == before && !g.filling {
+			g.win.complete = true
+			t.tidy(g)
+		}
+		t.mu.Unlock()
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package scheduler
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/wire"
+)
+
+// smallBudget holds about ten groups per queue.
+const smallBudget = 50_000
+
+// groupUsage returns the charged bytes and the numbers of pools and spilled queues.
+func (b *bundle) groupUsage() (bytes, pools, spilled int) {
+	synctest.Wait()
+	t := b.s.term.Load()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.budget.used, len(t.pools.all), len(t.budget.spilled)
+}
+
+func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+			runnable := make(map[job.ID]bool)
+			for i := range 30 {
+				b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
+			}
+			for i := range 30 {
+				runnable[b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i%20)})] = true
+			}
+			if restart {
+				b.leadAgain()
+			}
+			a := b.labelled("a", 5, map[string]string{"env": "prod"})
+			plain := b.submit(job.Spec{})
+			for second := 0; len(runnable) > 0; second++ {
+				for ds := a.dispatches(); len(ds) > 0; ds = a.dispatches() {
+					for _, d := range ds {
+						if !runnable[d.Job] && d.Job != plain {
+							t.Fatalf("unexpected dispatch of job %d", d.Job)
+						}
+						delete(runnable, d.Job)
+						a.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
+					}
+				}
+				b.is(plain, job.Completed)
+				if bytes, _, _ := b.groupUsage(); bytes > smallBudget || second > 120 {
+					t.Fatalf("after %d s, groups use %d bytes and %d jobs wait", second, bytes, len(runnable))
+				}
+				b.pass(time.Second)
+			}
+		})
+	}
+}
+
+func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
+	t.Parallel()
+	play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+		var last job.ID
+		for i := range 30 {
+			last = b.submit(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
+		}
+		if why, err := b.s.Explain(t.Context(), last); err != nil || len(why) == 0 || why[0].Kind != OthersTurn {
+			t.Errorf("explanation of a spilled job: %+v, %v", why, err)
+		}
+		a := b.agent("a", 5)
+		if id := b.submit(job.Spec{FairnessKey: "k"}); a.take().Job != id {
+			t.Error("the job in the other queue was not dispatched")
+		}
+	})
+}
+
+func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		limit   int
+		restart bool
+	}{{0, false}, {0, true}, {smallBudget, false}} {
+		play(t, Config{GroupBytes: c.limit}, func(b *bundle) {
+			var cancels []command.Command
+			for i := range 2 * idlePools {
+				cancels = append(cancels, &command.Cancel{Job: b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})})
+			}
+			if c.restart {
+				b.leadAgain()
+			}
+			b.pass(5 * time.Second)
+			b.record(cancels...)
+			b.pass(time.Minute)
+			if bytes, pools, spilled := b.groupUsage(); bytes != 0 || pools >= idlePools || spilled != 0 {
+				t.Errorf("%+v: %d bytes, %d pools and %d spilled queues remain", c, bytes, pools, spilled)
+			}
+		})
+	}
+}
+
+// The test measures the heap, so it must not run in parallel.
+func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest // see above
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	long := func(i int) string { return fmt.Sprintf("%0*d", job.MaxLimitKey-1, i) }
+	for _, c := range []struct {
+		name string
+		n    int
+		set  func(s *job.Spec, i int)
+	}{
+		{"CEL", 60, func(s *job.Spec, i int) {
+			s.Requires = fmt.Sprintf(`labels.a in [%s"%d"]`, strings.Repeat(`"",`, 600), i)
+		}},
+		{"short form", 2000, func(s *job.Spec, i int) { s.Requires = fmt.Sprint(strings.Repeat("a=b,", 60), "c=", i) }},
+		{"sticky", 2000, func(s *job.Spec, i int) { s.Placement = "sticky " + long(i) }},
+		{"spread", 2000, func(s *job.Spec, i int) { s.Placement = fmt.Sprint("spread l", i) }},
+		{"one key", 2000, func(s *job.Spec, i int) { s.Concurrency = []job.Concurrency{{Key: fmt.Sprint(i), Limit: 1}} }},
+		{"all keys", 2000, func(s *job.Spec, i int) {
+			s.FairnessKey = long(i)
+			for k := range job.MaxClaims {
+				s.Concurrency = append(s.Concurrency, job.Concurrency{Key: fmt.Sprint(k, long(i)), Limit: 1})
+				s.Rate = append(s.Rate, job.Rate{Key: fmt.Sprint(k, long(i)), N: 1, Per: job.Second})
+			}
+		}},
+	} {
+		play(t, Config{}, func(b *bundle) {
+			x := newTerm(b.s, 1)
+			before := heap()
+			for i := range c.n {
+				spec := &job.Spec{Type: "work", Queue: "default"}
+				c.set(spec, i)
+				x.restore(x.groupOf(demandOf(&job.Job{Spec: spec})), entry{id: job.ID(i + 1)})
+			}
+			x.runRounds()
+			x.pools.cache = selector.Cache{}
+			retained := heap() - before
+			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.budget.used/c.n)
+			const noise = 1 << 20 // includes the CEL environment
+			if retained > x.budget.used+noise {
+				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.budget.used)
+			}
+		})
+	}
+}
