@@ -326,5 +326,5 @@ func (m *Machine) Hold() (release func()) {
 	})
 }
 
-// CorruptSnapshot always returns false.
+// CorruptSnapshot implements cluster.Machine. It always returns false.
 func (m *Machine) CorruptSnapshot() bool { return false }

@@ -367,3 +367,6 @@ func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
 	defer m.mu.Unlock()
 	return m.state.hash(), nil
 }
+
+// CorruptSnapshot implements cluster.Machine. It always returns false.
+func (m *Machine) CorruptSnapshot() bool { return false }
