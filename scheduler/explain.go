@@ -105,9 +105,12 @@ func (t *term) explain(row *job.Job, matches selectorMatches) []Reason {
 	var reasons []Reason
 	d := demandOf(row)
 	if t.groups[d] == nil && t.budget.mayBeSpilled(d) {
-		reasons = append(reasons, Reason{Kind: OthersTurn, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
-	}
-	if g := t.groups[d]; g != nil {
+		g := t.groupOf(d) // only to ask the gates
+		reasons = append(t.whyGates(g), Reason{Kind: OthersTurn, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
+		if !g.filling {
+			t.remove(g)
+		}
+	} else if g := t.groups[d]; g != nil {
 		reasons = t.whyGates(g)
 		for _, m := range g.members {
 			if m.in == nil {

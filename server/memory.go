@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -117,6 +118,6 @@ func (r *relay) awaitRoom() {
 func schedulerMemory(b *memory.Budget, cfg scheduler.Config) scheduler.Config {
 	cfg.OutBytes = share(b, 32, 4, 64)
 	cfg.LogBytes = share(b, 64, 2, 64)
-	cfg.GroupBytes = share(b, 8, 16, 1024)
+	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, share(b, 8, 16, 1024))
 	return cfg
 }

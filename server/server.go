@@ -141,6 +141,7 @@ func (s *Server) openNode(context.Context) (err error) {
 	}
 	s.relay = s.newRelay()
 	s.sched = scheduler.New(schedulerMemory(s.budget, scheduler.Config{
+		GroupBytes:   s.cfg.parts.GroupBytes,
 		Machine:      s.machine,
 		Propose:      s.propose,
 		Confirm:      s.confirmLead,

@@ -67,6 +67,7 @@ type episode struct {
 	backups []string // paths, oldest first
 	// checkedRuns holds the runs that checkDefinition is done with.
 	checkedRuns map[job.ID]bool
+	groupBytes  int // the scheduler's budget for groups of pending jobs, or zero for the default
 	pending     sync.WaitGroup
 	step        atomic.Int64 // line of the current operation in the saved case
 	errors      atomic.Int64
@@ -80,6 +81,9 @@ type idKind struct{ namespace, kind string }
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
 	e := &episode{t: t, dir: dir, agents: map[string]*worker{}, checkedRuns: map[job.ID]bool{}, ids: map[idKind][]job.ID{}}
 	e.log = &recordedLog{dir: dir, fail: e.failf, rand: rand.New(rand.NewPCG(seed, 1))}
+	if seed%2 == 1 {
+		e.groupBytes = 8 << 10 // so small that most groups are spilled to the database
+	}
 	return e
 }
 

@@ -35,7 +35,7 @@ func (e *episode) startNode() {
 		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1,
 		Log:      slog.New(errorLog{e}),
 		OnRepair: func(what string) { e.failf("the scheduler's soft state was wrong: %s", what) },
-	}, seam.Parts{Listener: n.listener, NewNode: func(cfg cluster.Config) seam.Node {
+	}, seam.Parts{Listener: n.listener, GroupBytes: e.groupBytes, NewNode: func(cfg cluster.Config) seam.Node {
 		n.consensus, n.machine = newConsensus(cfg, e.log), cfg.Machine.(*fsm.Machine)
 		return n.consensus
 	}})

@@ -43,4 +43,6 @@ type Parts struct {
 	Listener net.Listener
 	// NewNode replaces cluster.New.
 	NewNode func(cluster.Config) Node
+	// GroupBytes replaces the scheduler's share of the memory budget if it is not zero.
+	GroupBytes int
 }
