@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/selector"
 )
@@ -33,8 +34,25 @@ type caches struct {
 	selectors   selector.Cache
 }
 
-// New returns an Admitter for the given job types.
-func New(types Types) *Admitter { return &Admitter{types: types, caches: new(caches)} }
+// New returns an Admitter for the given job types, with 96 MiB of caches.
+func New(types Types) *Admitter { return NewSized(types, 96<<20) }
+
+// NewSized is like New and limits the estimated total size of the caches to cacheBytes.
+func NewSized(types Types, cacheBytes int) *Admitter {
+	return &Admitter{types: types, caches: &caches{
+		schemas:     schemaCache{memory.NewCache[job.Key, readySchema](cacheBytes / 3 * 2)},
+		expressions: expression.Cache{MaxBytes: cacheBytes / 6},
+		selectors:   selector.Cache{MaxBytes: cacheBytes / 6},
+	}}
+}
+
+// Prune releases the compiled schemas that no job type has anymore.
+func (a *Admitter) Prune() {
+	a.schemas.ready.Prune(func(key job.Key) bool {
+		row, x := a.types.Type(key), a.schemas.ready.Peek(key)
+		return row == nil || x != nil && !sameText(x.text, row.Schema)
+	})
+}
 
 // MaxRequestSteps limits admitting all jobs or runs of one request, in the steps of package budget.
 const MaxRequestSteps = 30_000_000

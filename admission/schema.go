@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/job"
 )
@@ -36,21 +37,17 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldE
 	return faults
 }
 
-// schemasMost bounds the schemas that are kept compiled, in bytes of their text. Compiled one
-// takes some tens of times as much.
-const schemasMost = 512 << 10
+// Estimates of the heap bytes of a compiled schema. A short regular expression can take far more
+// memory than its length suggests, so the work of compiling counts too.
+const (
+	schemaBytes        = 2 << 10
+	schemaBytesPerByte = 4
+	schemaBytesPerStep = 10
+)
 
-// maxSchemaSteps limits the total work of compiling the cached schemas, which keeps up to about 10
-// bytes per step. A short regular expression can take far more memory than its length suggests.
-const maxSchemaSteps = 6_000_000
-
-// schemaCache has the schemas of types as they are compiled, each once for all jobs until the
-// type gets another one. The zero value is ready for use, by several goroutines.
+// schemaCache has the compiled schemas of job types. It is safe for concurrent use.
 type schemaCache struct {
-	mu    sync.Mutex
-	bytes int
-	steps int
-	ready map[job.Key]*readySchema
+	ready *memory.Cache[job.Key, readySchema]
 }
 
 type readySchema struct {
@@ -62,27 +59,18 @@ type readySchema struct {
 // of returns the schema of a type that has one; nil for one that this version can't read,
 // which was recorded by another. Compilation is spent from b.
 func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
-	c.mu.Lock()
-	x := c.ready[row.Key()]
+	size := schemaBytes + schemaBytesPerByte*len(row.Schema)
+	x := c.ready.Get(row.Key())
 	if x == nil || !sameText(x.text, row.Schema) {
-		if x != nil {
-			c.bytes -= len(x.text)
-		}
-		if c.bytes += len(row.Schema); c.bytes > schemasMost || c.steps > maxSchemaSteps || c.ready == nil {
-			c.ready, c.bytes, c.steps = make(map[job.Key]*readySchema), len(row.Schema), 0
-		}
 		x = &readySchema{text: row.Schema}
-		c.ready[row.Key()] = x
+		c.ready.Put(row.Key(), x, size)
 	}
-	c.mu.Unlock()
 	x.once.Do(func() {
 		// The result is cached, so it must not depend on b's remaining steps.
 		work := budget.Meter()
 		x.schema, _ = schema.NewWithin(x.text, work)
 		b.Spend(work.Used())
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.steps += work.Used()
+		c.ready.Put(row.Key(), x, size+schemaBytesPerStep*work.Used())
 	})
 	return x.schema
 }

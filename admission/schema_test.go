@@ -8,8 +8,9 @@ import (
 )
 
 func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
-	var c schemaCache
-	const n = 600
+	a := NewSized(deletedTypes{}, 3<<20)
+	c := &a.schemas
+	const n = 100
 	for i := range n {
 		row := &job.Type{Name: fmt.Sprint("t", i)}
 		row.Schema = job.JSON(`{"pattern":"[a-z]{1000}[a-y]{1000}"}`)
@@ -17,7 +18,20 @@ func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
 			t.Fatal("the schema does not compile")
 		}
 	}
-	if len(c.ready) > n/2 {
-		t.Errorf("the cache holds %d large patterns", len(c.ready))
+	retained := 0
+	for i := range n {
+		if c.ready.Peek((&job.Type{Name: fmt.Sprint("t", i)}).Key()) != nil {
+			retained++
+		}
+	}
+	if retained == 0 || retained > n/2 {
+		t.Errorf("the cache holds %d large patterns", retained)
+	}
+	if a.Prune(); c.ready.Bytes() != 0 {
+		t.Errorf("the schemas of deleted types take %d bytes", c.ready.Bytes())
 	}
 }
+
+type deletedTypes struct{}
+
+func (deletedTypes) Type(job.Key) *job.Type { return nil }

@@ -62,6 +62,9 @@ func (h *Hub) Call(agent job.Key, c wire.Call) (*Exchange, error) {
 	case len(s.exchanges.open) >= maxCalls, s.queue.bytes > 0 && s.queue.bytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.QueueBytes:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q has as many calls as it takes", id)
+	case !h.payloads.acquire(&s.queuedPayloads, c.Payload, c.PayloadBytes, h.cfg.PayloadBytes):
+		s.mu.Unlock()
+		return nil, errPayloadsFull
 	}
 	s.exchanges.newest++
 	c.Call = s.exchanges.newest
@@ -202,6 +205,8 @@ func (s *session) hangUp() {
 	s.mu.Lock()
 	all := s.exchanges.open
 	s.exchanges.open = nil
+	s.hub.payloads.release(&s.queuedPayloads)
+	s.hub.payloads.release(&s.writingPayloads)
 	s.mu.Unlock()
 	for _, x := range all {
 		x.mu.Lock()

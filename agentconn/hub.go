@@ -58,6 +58,9 @@ type Config struct {
 	// QueueBytes bounds the dispatches that wait to be written to one agent; 64 MiB
 	// by default. Further ones are handed back to the leader.
 	QueueBytes int
+	// PayloadBytes limits the large payloads of calls and posts that are queued for all agents
+	// together, 64 MiB by default. Further ones are rejected.
+	PayloadBytes int
 	// QueueMessages bounds the messages that wait, beyond two for each slot; 16,384
 	// by default. An agent that has more waiting is disconnected as slow.
 	QueueMessages int
@@ -83,6 +86,7 @@ func (c Config) withDefaults() Config {
 	c.CloseTimeout = cmp.Or(c.CloseTimeout, 2*time.Second)
 	c.StopTimeout = cmp.Or(c.StopTimeout, 500*time.Millisecond)
 	c.Silence = cmp.Or(c.Silence, 3)
+	c.PayloadBytes = cmp.Or(c.PayloadBytes, 64<<20)
 	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
 	c.QueueMessages = cmp.Or(c.QueueMessages, 16<<10)
 	return c
@@ -91,6 +95,8 @@ func (c Config) withDefaults() Config {
 // Hub holds the agents' sockets of one node. Its methods may be called by any
 // goroutine. It takes connections while Run runs.
 type Hub struct {
+	payloads payloadSet
+
 	cfg       Config
 	log       *slog.Logger
 	metrics   *metrics

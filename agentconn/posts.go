@@ -36,12 +36,15 @@ func (h *Hub) Post(agent job.Key, p *wire.Post) error {
 	s.mu.Lock()
 	size := m.Msgsize()
 	there, full := s.ending == nil && s.welcomed, s.queue.bytes > 0 && s.queue.bytes+size > h.cfg.QueueBytes
+	acquired := there && !full && h.payloads.acquire(&s.queuedPayloads, p.Data, p.Bytes, h.cfg.PayloadBytes)
 	s.mu.Unlock()
 	switch {
 	case !there:
 		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	case full:
 		return job.Errorf(job.Overloaded, "agent_busy", "agent %q does not read as fast as it is written to", id)
+	case !acquired:
+		return errPayloadsFull
 	}
 	s.deliver([]wire.Message{m})
 	return nil

@@ -45,15 +45,17 @@ type session struct {
 	gather
 	rejects rejects
 
-	mu        sync.Mutex
-	attempts  attempts
-	queue     sendQueue
-	refusals  refusals
-	beats     beats
-	exchanges exchanges
-	ignored   uint64 // a bit for each kind of message that was answered as unexpected
-	welcomed  bool
-	ending    *ending // set once; why the session ends
+	mu       sync.Mutex
+	attempts attempts
+	queue    sendQueue
+	// queuedPayloads and writingPayloads are the session's references in Hub.payloads.
+	queuedPayloads, writingPayloads []payloadKey
+	refusals                        refusals
+	beats                           beats
+	exchanges                       exchanges
+	ignored                         uint64 // a bit for each kind of message that was answered as unexpected
+	welcomed                        bool
+	ending                          *ending // set once; why the session ends
 }
 
 // heard is what the reader makes of what the agent says.

@@ -114,6 +114,8 @@ func (s *session) take() ([]wire.Message, *ending) {
 	defer s.mu.Unlock()
 	msgs := s.queue.msgs
 	s.queue = sendQueue{count: len(msgs), writing: true}
+	s.hub.payloads.release(&s.writingPayloads)
+	s.writingPayloads, s.queuedPayloads = s.queuedPayloads, nil
 	s.refusals.logged = false
 	for i := range msgs {
 		switch m := &msgs[i]; {
@@ -149,6 +151,7 @@ func (s *session) write(ctx context.Context) {
 		}
 		wire.Release(msgs)
 		s.mu.Lock()
+		s.hub.payloads.release(&s.writingPayloads)
 		if more = len(s.queue.msgs) > 0 || s.ending != nil; !more {
 			s.queue = sendQueue{} // the next message starts a new writer
 		}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -30,7 +31,7 @@ var errNoMemory = job.Errorf(job.Overloaded, "memory_full", "the leader has no m
 	WithHint("try again in a second; --memory is how much it may have")
 
 // errCrowded refuses one more row that would stay in memory.
-var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, queues and agents have taken all the memory that they may have").
+var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, queues and agents have taken all the memory that they may have").
 	WithHint("delete schedules that are not needed, those with large payloads first, or give all nodes more with --memory")
 
 const (
@@ -334,6 +335,8 @@ type screen struct {
 	// crowded knows what adds to the rows that stay in memory, which have taken their
 	// part of it; nil when there is room.
 	crowded Machine
+	// triggers is set if the commands include a workflow with event triggers.
+	triggers Machine
 	// schema is the version that the cluster has; zero when it is the newest.
 	schema int
 	// diskFull is set while only allow-listed commands are accepted. It looks up operations.
@@ -377,6 +380,8 @@ func (s screen) refusal(it *command.Item) *job.Error {
 		return command.ErrTooNew(k)
 	case s.crowded != nil && s.crowded.Stays(it):
 		return errCrowded
+	case s.triggers != nil:
+		return s.triggers.CheckTriggers(it)
 	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
 		return s.chargeCleanup(it.Command)
 	case s.diskFull != nil && !s.allowedWhenFull(it):
@@ -389,6 +394,11 @@ func (s screen) refusal(it *command.Item) *job.Error {
 	return nil
 }
 
+func hasEventTriggers(it command.Item) bool {
+	c, ok := it.Command.(*command.SetWorkflow)
+	return ok && c.TriggerBytes > 0
+}
+
 // screened returns the items that may be recorded now. When it has left some out, fill
 // puts the refusals between the results of the others. err refuses all of them.
 func (a *admission) screened(items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
@@ -398,6 +408,9 @@ func (a *admission) screened(items []command.Item) (pass []command.Item, fill fu
 // screenedFrom is like screened. Service is true if a leader service generated the items.
 func (a *admission) screenedFrom(service bool, items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
 	s := a.screen()
+	if a.node.term.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
+		s.triggers = a.cfg.Machine
+	}
 	if s == (screen{}) {
 		return items, nil, nil
 	}

@@ -28,6 +28,7 @@ type Machine interface {
 	Settings() *job.SettingsRow
 	Crowded() bool
 	Stays(it *command.Item) bool
+	CheckTriggers(it *command.Item) *job.Error
 	Operation(key job.Key) (*job.Operation, error)
 
 	Marker() (fsm.Marker, bool)

@@ -54,14 +54,6 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 		return refuse(job.Errorf(job.Overloaded, "too_many_workflows", "there are %d workflows, and there can't be more", job.MaxWorkflows).
 			WithHint("remove one that is not needed any more"))
 	}
-	if more := c.TriggerBytes - next.TriggerBytes; more > 0 {
-		if used := a.triggerBytes(); used+more > job.MaxTriggerBytes {
-			return refuse(job.Errorf(job.Conflict, "triggers_too_large",
-				"workflow %s needs %d KiB of memory for its event triggers, and only %d KiB of the cluster's %d MiB are left",
-				c.Name, c.TriggerBytes>>10, max(job.MaxTriggerBytes-used+next.TriggerBytes, 0)>>10, job.MaxTriggerBytes>>20).
-				WithHint("simplify its expressions and patterns, move its steps to a workflow that it calls, or remove other workflows with event triggers"))
-		}
-	}
 	next.Version++
 	if !next.Triggered {
 		next.Seen = a.index // what happened before it listened doesn't count
@@ -77,11 +69,6 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 
 func (a *apply) countWorkflows() (n int) {
 	a.workflows.Each(func(job.Key, *job.Workflow) { n++ })
-	return n
-}
-
-func (a *apply) triggerBytes() (n int) {
-	a.workflows.Each(func(_ job.Key, w *job.Workflow) { n += w.TriggerBytes })
 	return n
 }
 

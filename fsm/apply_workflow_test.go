@@ -4,23 +4,33 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	const half = 1 << 20
+	b := setup(t, Config{TriggerBytes: 2 * half})
+	b.do(&command.Migrate{To: NewestSchema})
 	set := func(name, source string, bytes int) *command.SetWorkflow {
 		return &command.SetWorkflow{Name: name, Source: []byte(source), Triggered: bytes > 0, TriggerBytes: bytes}
 	}
-	const half = job.MaxTriggerBytes / 2
+	want := func(fits bool, c *command.SetWorkflow) {
+		t.Helper()
+		if err := b.m.CheckTriggers(&command.Item{Command: c}); (err == nil) != fits {
+			t.Errorf("%s with %d bytes: got %v, want accepted=%v", c.Name, c.TriggerBytes, err, fits)
+		}
+	}
+	want(false, set("a", "1", 2*half+1))
 	b.do(set("a", "1", half))
+	want(true, set("b", "1", half))
 	b.do(set("b", "1", half))
-	b.reopen()
-	b.refused(set("c", "1", 1), "triggers_too_large")
-	b.refused(set("a", "2", half+1), "triggers_too_large")
-	b.do(set("c", "1", 0))
-	b.do(set("a", "2", half))
+	want(false, set("c", "1", 1))
+	want(false, set("a", "2", half+1))
+
+	b.do(set("d", "1", 3*half)) // accepted by a leader with more memory
+	want(true, set("c", "1", 0))
+	want(true, set("a", "2", half))
+	b.do(&command.DeleteWorkflow{Name: "d"})
 	b.do(&command.DeleteWorkflow{Name: "b"})
-	b.do(set("c", "2", half))
+	want(true, set("c", "2", half))
 }

@@ -37,6 +37,8 @@ type Config struct {
 	// ResidentBytes is from when on Crowded reports that the rows which always stay in
 	// memory take too much of it, 1 GiB by default.
 	ResidentBytes int
+	// TriggerBytes is the limit that CheckTriggers enforces, 64 MiB by default. Apply ignores it.
+	TriggerBytes int
 
 	// OnDamage is told when a read meets a row that is damaged, each time; the reader
 	// gets the error. It must not wait or ask the machine. Nil does nothing.
@@ -66,6 +68,7 @@ func (c *Config) normalize() {
 	c.ChunkBytes = cmp.Or(c.ChunkBytes, 32<<20)
 	c.RingBytes = cmp.Or(c.RingBytes, 32<<20)
 	c.ResidentBytes = cmp.Or(c.ResidentBytes, 1<<30)
+	c.TriggerBytes = cmp.Or(c.TriggerBytes, 64<<20)
 	c.requestBytes = cmp.Or(c.requestBytes, maxRequestBytes)
 	if c.migrations == nil {
 		c.migrations = migrations()

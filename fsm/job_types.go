@@ -11,11 +11,7 @@ import (
 )
 
 func typeWeight(t *job.Type) int {
-	n := 500 + len(t.Description) + len(t.Schema) + len(t.PauseReason)
-	for i := range t.Errors {
-		n += 48 + len(t.Errors[i].Match)
-	}
-	return n
+	return 500 + t.Msgsize() + 48*len(t.Errors)
 }
 
 // Type returns what is said of a type of jobs, nil when that is nothing.

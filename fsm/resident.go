@@ -21,12 +21,44 @@ func (m *Machine) Crowded() bool {
 	return bytes >= int64(m.cfg.ResidentBytes)
 }
 
+// CheckTriggers returns an error if a command would raise the total of job.Workflow.TriggerBytes
+// above Config.TriggerBytes. The limit depends on the node, so the leader checks it before the log.
+func (m *Machine) CheckTriggers(it *command.Item) *job.Error {
+	c, ok := it.Command.(*command.SetWorkflow)
+	if !ok {
+		return nil
+	}
+	m.gate.RLock()
+	defer m.gate.RUnlock()
+	own, left := 0, m.cfg.TriggerBytes
+	key := job.KeyOf(it.Namespace, c.Name)
+	m.state.workflows.Each(func(k job.Key, w *job.Workflow) {
+		if k == key {
+			own = w.TriggerBytes
+		} else {
+			left -= w.TriggerBytes
+		}
+	})
+	if c.TriggerBytes <= max(own, left) {
+		return nil
+	}
+	return job.Errorf(job.TooLarge, "resident_memory_full",
+		"workflow %s needs %d KiB of memory for its event triggers, and only %d KiB of the leader's %d MiB are left",
+		c.Name, c.TriggerBytes>>10, max(left, 0)>>10, m.cfg.TriggerBytes>>20).
+		WithHint("move its steps to a workflow that it calls, delete other workflows with event triggers, or raise --memory on all nodes")
+}
+
 // Stays reports whether a command makes a row that stays in memory, or may make it larger
 // without a bound.
 func (m *Machine) Stays(it *command.Item) bool {
 	switch c := it.Command.(type) {
 	case *command.SetSchedule, *command.SetType, *command.ChangeTwin:
 		return true
+	case *command.SetWorkflow:
+		old := m.Workflow(job.KeyOf(it.Namespace, c.Name))
+		return old == nil || len(c.Description) > len(old.Description)
+	case *command.StartOperation:
+		return len(c.Set.Payload)+len(c.Set.PayloadBytes) > 0
 	case *command.PauseType:
 		return m.Type(job.KeyOf(it.Namespace, c.Name)) == nil
 	case *command.SetRetention:

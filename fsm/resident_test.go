@@ -27,8 +27,8 @@ func TestCrowded(t *testing.T) {
 	for c, want := range map[command.Command]bool{
 		agent("a", 1): false, agent("c", 1): true,
 		&command.SetQueue{Queue: "q"}: false, &command.SetQueue{Queue: "new", Paused: true}: true,
-		&command.SetNamespace{Name: "new"}: true,
-		&command.SetSchedule{}:             true, &command.Submit{}: false,
+		&command.SetNamespace{Name: "new"}: true, &command.SetWorkflow{Name: "new"}: true,
+		&command.SetSchedule{}: true, &command.Submit{}: false,
 	} {
 		if got := b.m.Stays(&command.Item{Command: c}); got != want {
 			t.Errorf("%s: stays %v, want %v", c.Kind(), got, want)

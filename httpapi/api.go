@@ -78,6 +78,8 @@ type Config struct {
 	Hub       Hub
 	// Admitter admits jobs. Nil creates one for Machine.
 	Admitter *admission.Admitter
+	// Definitions caches the parsed workflows of Machine. Nil creates a cache.
+	Definitions *runs.Definitions
 	// Caller reaches agents directly; nil reaches none.
 	Caller Caller
 	// Cluster are the nodes together; nil refuses all that is asked of them.
@@ -189,7 +191,7 @@ func New(cfg Config) *API {
 	if a.guard.secret = cfg.Secret; a.guard.secret == nil {
 		a.guard.secret = func(string) ([]byte, error) { return nil, errNoSecret }
 	}
-	a.definitions = runs.NewDefinitions(cfg.Machine, workflow.Options{Submission: StepTemplate})
+	a.definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{Submission: StepTemplate}, 0))
 	if a.log == nil {
 		a.log = slog.New(slog.DiscardHandler)
 	}

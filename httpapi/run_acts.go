@@ -61,11 +61,12 @@ func (a *API) CallForRun(ctx context.Context, namespace string, of *workflow.Cal
 	defer stop(nil)
 	var last *CallAnswer
 	var parts []string
+	size := 0
 	end, err := a.ask(ctx, stop, c, func(p *CallPart) error {
 		if p.Answer != nil {
 			last = p.Answer
-		} else if len(p.Data) > 0 {
-			parts = append(parts, string(p.Data))
+		} else if len(p.Data) > 0 && size <= job.MaxOutput { // beyond it, the step fails or ignores the parts
+			parts, size = append(parts, string(p.Data)), size+len(p.Data)+1
 		}
 		return nil
 	})

@@ -70,7 +70,6 @@ func Bounds() []Bound {
 		{"signals", MaxSignals, UnitCount, "Signals that wait for one job."},
 		{"placement", MaxPlacement, UnitSize, "How the agent of a job is chosen."},
 		{"workflows", MaxWorkflows, UnitCount, "Workflows in all namespaces together."},
-		{"workflow_triggers", MaxTriggerBytes, UnitSize, "Estimated memory of all workflows that have event triggers, in all namespaces together."},
 		{"workflow_definition", MaxDefinition, UnitSize, "The definition of a workflow."},
 		{"run_output", MaxOutput, UnitSize, "What a step of a run hands on, and what a run returns."},
 		{"run_size", MaxRunSize, UnitSize, "A run with all that its steps have handed on."},

@@ -13,8 +13,6 @@ const (
 	MaxDefinition = 512 << 10
 	// MaxWorkflows bounds how many there are: their rows stay in memory.
 	MaxWorkflows = 10_000
-	// MaxTriggerBytes limits the total of Workflow.TriggerBytes.
-	MaxTriggerBytes = 64 << 20
 )
 
 // Workflow is the row of a workflow: what is said of all its versions, of which the newest is the one

@@ -140,13 +140,42 @@ func (t *term) act(ctx context.Context, _ uint64) error {
 	}
 }
 
+// freePayloadBytes is the size up to which a payload does not count toward Config.Payloads, so that
+// large payloads cannot make ordinary steps fail.
+const freePayloadBytes = 4 << 10
+
+// payloadBytes returns the bytes that a call or request takes from Config.Payloads.
+func payloadBytes(a *workflow.Act) int64 {
+	n := 0
+	switch {
+	case a.Call != nil:
+		n = len(a.Call.Payload) + len(a.Call.Agents)
+	case a.Notify != nil:
+		n = len(a.Notify.Body) + len(a.Notify.URL)
+		for _, h := range a.Notify.Headers {
+			n += len(h.Key) + len(h.Value)
+		}
+	}
+	return int64(max(n-freePayloadBytes, 0))
+}
+
 // do does one thing, and tells the run how it ended.
 func (t *term) do(ctx context.Context, a *act) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
+	size := payloadBytes(&a.what)
+	fits := t.Payloads.Take(size)
+	if fits {
+		defer t.Payloads.Give(size)
+	}
 	switch {
 	case a.what.Failed != nil:
 		failed = a.what.Failed
+	case !fits:
+		failed = &job.RunError{
+			Kind:    "memory_full",
+			Message: "the payloads of call and notify steps in flight have reached the leader's limit; retry the step, send less data, or raise --memory",
+		}
 	case a.what.Targets != nil:
 		t.watchTargets(ctx, a)
 		return

@@ -7,12 +7,8 @@ import (
 	"github.com/orrery-io/orrery/workflow"
 )
 
-const (
-	// maxConditionBytes is the size above which the condition cache is emptied.
-	maxConditionBytes = 32 << 20
-	// loadedBytesPerStep converts the growth of the cache to the work of a matcher.
-	loadedBytesPerStep = 64
-)
+// loadedBytesPerStep converts the growth of the cache to the work of a matcher.
+const loadedBytesPerStep = 64
 
 // conditionCache has the definitions, rows and decoded values that the conditions of waits read.
 // Only the holder of watch.slot uses it.
@@ -31,10 +27,11 @@ func newConditionCache() *conditionCache {
 // read, and that the comparison must be repeated.
 func (t *term) evaluate(ctx context.Context, m *matcher, x *wait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
 	c := t.watch.conditions
-	if c.data.Size() > maxConditionBytes || c.reads.fault != nil {
-		c = newConditionCache()
-		t.watch.conditions = c
-	}
+	defer func() {
+		if c.data.Size() > t.ConditionBytes || c.reads.fault != nil {
+			t.watch.conditions = newConditionCache()
+		}
+	}()
 	size, decoded := c.data.Size(), c.data.DecodeSteps()
 	condition := c.byWait[x]
 	if condition == nil {

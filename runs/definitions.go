@@ -2,34 +2,27 @@ package runs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
-	"sync"
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
-
-// maxDefinitionBytes limits the estimated size of the parsed definitions in the cache. The most
-// recently parsed one stays even if it is larger.
-const maxDefinitionBytes = 64 << 20
 
 // Definitions has the definitions of workflows as they were read, each once. Several goroutines may
 // use it.
 type Definitions struct {
 	machine *fsm.Machine
 	options workflow.Options
-
-	mu    sync.Mutex
-	ready map[versionKey]definition
-	// bytes is the total size of ready.
-	bytes, maxBytes int
+	ready   *memory.Cache[versionKey, definition]
 }
 
 // definition is one that was read.
@@ -44,7 +37,7 @@ type definition struct {
 	err error
 }
 
-func (d definition) bytes() int {
+func (d *definition) bytes() int {
 	const entryBytes = 512
 	if d.Definition == nil {
 		return entryBytes + len(d.source)
@@ -60,9 +53,18 @@ type versionKey struct {
 	version  int
 }
 
-// NewDefinitions returns the definitions that a state machine has.
-func NewDefinitions(machine *fsm.Machine, options workflow.Options) *Definitions {
-	return &Definitions{machine: machine, options: options, ready: make(map[versionKey]definition), maxBytes: maxDefinitionBytes}
+// NewDefinitions returns the definitions that a state machine has. maxBytes limits the estimated
+// size of the cached definitions; zero means 64 MiB.
+func NewDefinitions(machine *fsm.Machine, options workflow.Options, maxBytes int) *Definitions {
+	return &Definitions{machine: machine, options: options, ready: memory.NewCache[versionKey, definition](cmp.Or(maxBytes, 64<<20))}
+}
+
+// Prune releases the cached definitions of deleted workflows.
+func (d *Definitions) Prune() {
+	d.ready.Prune(func(key versionKey) bool {
+		w := d.machine.Workflow(key.workflow)
+		return w == nil || key.version > w.Version
+	})
 }
 
 // Parse reads a definition that need not be recorded.
@@ -72,6 +74,15 @@ func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Defin
 
 // Of returns a version of a workflow.
 func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workflow.Definition, error) {
+	x, err := d.load(ctx, name, version)
+	if err != nil {
+		return nil, err
+	}
+	return x.Definition, nil
+}
+
+// load is like Of and returns the cache entry. The version is not parsed again while the caller holds the entry.
+func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*definition, error) {
 	row, err := d.machine.Definition(ctx, name, version)
 	if err != nil {
 		return nil, err
@@ -86,8 +97,8 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 		return nil, fsm.ErrNoWorkflow(text)
 	}
 	key := versionKey{name, version}
-	if known, ok := d.cached(key, row); ok {
-		return known.Definition, known.err
+	if known := d.ready.Get(key); known.isOf(row) {
+		return known, known.err
 	}
 	options := d.options
 	options.Stored = true
@@ -95,55 +106,31 @@ func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workf
 	if read == nil {
 		err = job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
-	d.store(key, definition{read, row.Source, asksID.Match(row.Source), err})
-	return read, err
+	x := &definition{read, row.Source, asksID.Match(row.Source), err}
+	d.ready.Put(key, x, x.bytes())
+	return x, err
 }
 
-// store caches a definition, and evicts random others until it fits.
-func (d *Definitions) store(key versionKey, x definition) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if old, ok := d.ready[key]; ok {
-		d.bytes -= old.bytes()
-		delete(d.ready, key)
-	}
-	d.bytes += x.bytes()
-	for other, old := range d.ready {
-		if d.bytes <= d.maxBytes {
-			break
-		}
-		d.bytes -= old.bytes()
-		delete(d.ready, other)
-	}
-	d.ready[key] = x
+// isOf reports whether d is the parsed form of row. Both may be nil.
+func (d *definition) isOf(row *job.WorkflowVersion) bool {
+	return d != nil && row != nil && bytes.Equal(d.source, row.Source)
 }
 
-// cached returns the parsed form of a stored version, if the cache has it.
-func (d *Definitions) cached(key versionKey, row *job.WorkflowVersion) (definition, bool) {
-	d.mu.Lock()
-	known, ok := d.ready[key]
-	d.mu.Unlock()
-	return known, ok && bytes.Equal(known.source, row.Source)
+// cached returns the parsed form of a version if it is in memory, and nil otherwise.
+func (d *Definitions) cached(name job.Key, version int) *definition {
+	if known := d.ready.Peek(versionKey{name, version}); known.isOf(d.machine.DefinitionInMemory(name, version)) {
+		return known
+	}
+	return nil
 }
 
 // parsed reports whether Of would return a version without parsing it.
-func (d *Definitions) parsed(name job.Key, version int) bool {
-	row := d.machine.DefinitionInMemory(name, version)
-	if row == nil {
-		return false
-	}
-	_, ok := d.cached(versionKey{name, version}, row)
-	return ok
-}
+func (d *Definitions) parsed(name job.Key, version int) bool { return d.cached(name, version) != nil }
 
 // named reports whether a definition may ask for the id of its run, or isn't known yet.
 func (d *Definitions) named(name job.Key, version int) bool {
-	row := d.machine.DefinitionInMemory(name, version)
-	if row == nil {
-		return true
-	}
-	known, ok := d.cached(versionKey{name, version}, row)
-	return !ok || known.named
+	known := d.cached(name, version)
+	return known == nil || known.named
 }
 
 // OfRun returns what a run does: a workflow, or what a step of it does again and again.

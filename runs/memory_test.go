@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
 )
@@ -50,7 +52,7 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 		runs, limit int
 	}{
 		{`{foreach: "${{ range(100) }}", limit: 100, steps: [` + step + `]}`, 1, 8 << 20},
-		{step, 100, maxConditionBytes + 8<<20},
+		{step, 100, defaultCacheBytes + 8<<20},
 	} {
 		playOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(b *bundle) {
 			var ids []job.ID
@@ -108,8 +110,8 @@ func TestSizeEstimatesCoverHeap(t *testing.T) {
 
 func TestDefinitionCacheCountsBytes(t *testing.T) {
 	playOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(b *bundle) {
-		defs := NewDefinitions(b.Machine, workflow.Options{})
-		defs.maxBytes = 200 << 10
+		const limit = 200 << 10
+		defs := NewDefinitions(b.Machine, workflow.Options{}, limit)
 		for i := range 20 {
 			name := fmt.Sprint("w", i)
 			b.set(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
@@ -117,12 +119,90 @@ func TestDefinitionCacheCountsBytes(t *testing.T) {
 				b.t.Fatal(err)
 			}
 		}
-		total := 0
-		for _, d := range defs.ready {
-			total += d.Size()
+		if n := defs.ready.Bytes(); n > limit || n < limit/2 {
+			b.t.Errorf("%d bytes are cached, want nearly %d", n, limit)
 		}
-		if total > defs.maxBytes || len(defs.ready) < 2 {
-			b.t.Errorf("%d definitions with %d bytes are cached, want several within %d", len(defs.ready), total, defs.maxBytes)
+		for i := range 20 {
+			b.Record(&command.DeleteWorkflow{Name: fmt.Sprint("w", i)})
+		}
+		if defs.Prune(); defs.ready.Bytes() != 0 {
+			b.t.Errorf("deleted workflows take %d bytes", defs.ready.Bytes())
+		}
+	})
+}
+
+func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
+	play(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *bundle) {
+		b.set("x", onPause+"steps: [{job: one}]")
+		d, err := b.defs.Of(b.t.Context(), "w", 1)
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		b.stop()
+		b.defs = NewDefinitions(b.Machine, workflow.Options{Submission: submission}, 1)
+		b.configure = func(c *Config) { c.TriggerBytes = d.Size() }
+		b.lead()
+		synctest.Wait()
+		runtime.GC()
+		if held, loaded := b.defs.ready.Get(versionKey{"w", 1}), b.defs.ready.Get(versionKey{"x", 1}); held == nil || loaded != nil {
+			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
+		}
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.wantDone("[one  one ]")
+	})
+}
+
+func TestStepPayloadsInFlightAreLimited(t *testing.T) {
+	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*freePayloadBytes) + "}]}"
+	play(t, source, func(b *bundle) {
+		pool, reply := memory.NewPool("", freePayloadBytes), make(chan struct{})
+		b.stop()
+		b.configure = func(c *Config) {
+			c.Payloads = pool
+			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
+				<-reply
+				return nil, nil
+			}
+		}
+		b.lead()
+		synctest.Wait()
+		first := b.start("{}")
+		synctest.Wait()
+		second := b.start("{}")
+		synctest.Wait()
+		close(reply)
+		b.wantEnd(first, job.RunCompleted, "")
+		b.wantEnd(second, job.RunFailed, "--memory")
+		if pool.Used() != 0 {
+			b.t.Errorf("%d bytes were not released", pool.Used())
+		}
+	})
+}
+
+func TestListCacheIsLimitedAndReleased(t *testing.T) {
+	const source = `{workflow: w, steps: [{job: t, foreach: "${{ range(2000) }}", limit: 1}]}`
+	playOnce(t, source, false, func(b *bundle) {
+		const limit = 40 << 10
+		b.stop()
+		b.configure = func(c *Config) { c.ListBytes = limit }
+		b.lead()
+		var ids []job.ID
+		for range 5 {
+			ids = append(ids, b.start("{}"))
+		}
+		b.round()
+		synctest.Wait()
+		lists := &b.service.term.Load().lists
+		if lists.bytes == 0 || lists.bytes > limit {
+			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.bytes, limit)
+		}
+		for _, id := range ids {
+			b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		}
+		b.work()
+		synctest.Wait()
+		if lists.bytes != 0 {
+			b.t.Errorf("finished runs take %d bytes", lists.bytes)
 		}
 	})
 }

@@ -121,7 +121,7 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 	playOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(b *bundle) {
 		synctest.Wait()
 		// The first lookup is large enough to be cached, and its transition is lost.
-		agents := []string{strings.Repeat("x", worthKeeping)}
+		agents := []string{strings.Repeat("x", minListBytes)}
 		b.service.Agents = func(string, string) []string { return agents }
 		b.Refuse(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {

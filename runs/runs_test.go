@@ -19,6 +19,8 @@ import (
 
 // bundle is a log with a leader that has runs go on, and agents that do what it begins.
 type bundle struct {
+	// configure changes the configuration of the next leader. It may be nil.
+	configure func(*Config)
 	*logtest.Log
 	t    *testing.T
 	defs *Definitions
@@ -58,7 +60,7 @@ func play(t *testing.T, source string, f func(b *bundle)) {
 func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
 	t.Helper()
 	logtest.Play(t, func(t *testing.T, l *logtest.Log) {
-		b := &bundle{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{Submission: submission})}
+		b := &bundle{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{Submission: submission}, 0)}
 		d, problems := b.defs.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
@@ -77,6 +79,9 @@ func (b *bundle) lead() {
 		}
 		return []string{"a"}
 	}})
+	if b.configure != nil {
+		b.configure(&s.Config)
+	}
 	s.DiskLevel = func() disk.Level { return disk.Level(b.diskLevel.Load()) }
 	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }
 	if b.prepared {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
@@ -38,11 +39,19 @@ type Config struct {
 	Notify func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
 	// DiskLevel returns the disk level of the cluster. Nil means always disk.OK.
 	DiskLevel func() disk.Level
+	// TriggerBytes limits the parsed definitions that are held for their event triggers, ConditionBytes
+	// the cache for the conditions of waiting steps, and ListBytes the cache for the lists of loops.
+	// The default of each is 32 MiB.
+	TriggerBytes, ConditionBytes, ListBytes int
+	// Payloads limits the payloads of call and notify steps in flight. Nil means no limit.
+	Payloads *memory.Pool
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
 	Registerer prometheus.Registerer
 }
+
+const defaultCacheBytes = 32 << 20
 
 // Service has runs go on.
 type Service struct {
@@ -58,6 +67,9 @@ type Service struct {
 func New(cfg Config) *Service {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
+	cfg.TriggerBytes = cmp.Or(cfg.TriggerBytes, defaultCacheBytes)
+	cfg.ConditionBytes = cmp.Or(cfg.ConditionBytes, defaultCacheBytes)
+	cfg.ListBytes = cmp.Or(cfg.ListBytes, defaultCacheBytes)
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
@@ -74,6 +86,7 @@ type term struct {
 	keys   *keys
 	acts   *acts
 	watch  *watch
+	lists  listCache
 	// lastOther is the job.Time of the last turn for which steps with many items make way.
 	lastOther atomic.Int64
 	// lastChainLimit is the last message that chainLimited logged.
@@ -125,6 +138,8 @@ func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
 		for i := range events {
 			if events[i].Type != job.RunEnded {
 				t.look(events[i].Subject.ID)
+			} else {
+				t.lists.take(events[i].Subject.ID) // releases them
 			}
 			if events[i].Type != job.RunTold {
 				t.changed(ctx, events[i].Subject.ID)

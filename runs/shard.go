@@ -7,18 +7,10 @@ import (
 
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow"
 )
 
 // turnsAtOnce bounds how many runs are looked at for one proposal.
 const turnsAtOnce = 500
-
-// Of runs with large values these are kept from one turn to the next: of each that has worthKeeping bytes, until a
-// shard has mostKept.
-const (
-	worthKeeping = 4 << 10
-	mostKept     = 32 << 20
-)
 
 // shard is a part of the runs, which one goroutine looks at.
 type shard struct {
@@ -33,9 +25,6 @@ type shard struct {
 
 	// parked holds the runs that wait for disk space, by the level at which they were parked.
 	parked [disk.Full + 1]map[job.ID]struct{}
-	// memories are of runs that were looked at lately, and kept is how large they are together; the goroutine's.
-	memories map[job.ID]*workflow.Memory
-	kept     int
 	// panics counts the consecutive panics of each run; the goroutine's.
 	panics map[job.ID]int
 	// paced is when the items that were begun would all have been at itemPace; the goroutine's.
@@ -45,7 +34,7 @@ type shard struct {
 func newShard() *shard {
 	return &shard{
 		waiting: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), adopted: make(map[job.ID]struct{}),
-		resting: make(map[job.ID]struct{}), memories: make(map[job.ID]*workflow.Memory), panics: make(map[job.ID]int),
+		resting: make(map[job.ID]struct{}), panics: make(map[job.ID]int),
 	}
 }
 
@@ -106,28 +95,4 @@ func (s *shard) take(ctx context.Context, into []job.ID) []job.ID {
 		case <-s.kick:
 		}
 	}
-}
-
-// memory is where the large values of a run are kept.
-func (s *shard) memory(id job.ID) *workflow.Memory {
-	m := s.memories[id]
-	if m == nil {
-		return new(workflow.Memory)
-	}
-	delete(s.memories, id)
-	s.kept -= m.Size()
-	return m
-}
-
-// keep keeps them for the next turn of the run, if that is worth it.
-func (s *shard) keep(id job.ID, m *workflow.Memory) {
-	n := m.Size()
-	if n < worthKeeping {
-		return
-	}
-	if s.kept += n; s.kept > mostKept {
-		clear(s.memories)
-		s.kept = n
-	}
-	s.memories[id] = m
 }

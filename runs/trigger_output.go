@@ -66,7 +66,7 @@ func (o *triggerOutput) gap(ctx context.Context, list []trigger, from, to job.Ev
 	for _, x := range list {
 		if x.since < to.Index {
 			o.fault(command.TriggerFault{Workflow: x.workflow, Text: fmt.Sprintf(
-				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", x.of.Name, from.Index, to.Index)})
+				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", x.name, from.Index, to.Index)})
 		}
 	}
 	if len(o.faults) > before {

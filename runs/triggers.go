@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/command"
@@ -35,7 +36,12 @@ type trigger struct {
 	workflow  job.Key
 	namespace string
 	since     uint64
-	of        *workflow.Trigger
+	version   int
+	name      string
+	types     []job.EventType
+	// held is the parsed definition. It is nil beyond Config.TriggerBytes, for example on a leader with
+	// less memory than the one that accepted the workflow. The definition is then loaded for each event.
+	held *definition
 }
 
 // changesTriggers are the events after which there may be others.
@@ -45,28 +51,39 @@ var changesTriggers = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types []job.EventType) {
 	types = slices.Clone(changesTriggers)
 	from, _ = t.Machine.Applied()
+	heldBytes := 0
 	for _, w := range t.Machine.Workflows() {
 		if !w.Triggered {
 			continue
 		}
-		d, err := t.Definitions.Of(ctx, w.Key(), w.Version)
+		d, err := t.Definitions.load(ctx, w.Key(), w.Version)
 		if err != nil {
 			t.log.ErrorContext(ctx, "triggers of a workflow not read", obs.Workflow(w.Name), obs.Err(err))
 			continue
+		}
+		var held *definition
+		if n := heldBytes + d.TriggerBytes(); n <= t.TriggerBytes {
+			held, heldBytes = d, n
 		}
 		for i := range d.Triggers {
 			of := &d.Triggers[i]
 			if of.Event == nil {
 				continue
 			}
-			since := t.since(ctx, w, of)
-			list = append(list, trigger{workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: since, of: of})
-			from = min(from, since)
+			x := trigger{
+				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: t.since(ctx, w, of),
+				version: w.Version, name: strings.Clone(of.Name), held: held,
+			}
 			for _, name := range of.Event.Types {
-				if typ, err := job.ParseEventType(name); err == nil && !slices.Contains(types, typ) {
+				typ, err := job.ParseEventType(name)
+				if err != nil {
+					continue
+				}
+				if x.types = append(x.types, typ); !slices.Contains(types, typ) {
 					types = append(types, typ)
 				}
 			}
+			list, from = append(list, x), min(from, x.since)
 		}
 	}
 	return list, from, types
@@ -220,8 +237,8 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 	var text job.JSON
 	var origin *job.Run
 	for _, x := range list {
-		namespace, name := x.workflow.Split()
-		if e.ID.Index <= x.since || !slices.Contains(x.of.Event.Types, e.Type.String()) {
+		_, name := x.workflow.Split()
+		if e.ID.Index <= x.since || !slices.Contains(x.types, e.Type) {
 			continue
 		}
 		if text == nil {
@@ -234,7 +251,7 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 		if t.causedBy(ctx, e, origin, name) {
 			continue
 		}
-		f := firing{workflow: x.workflow, trigger: x.of.Name, event: e.ID, afterFault: e.Type == job.WorkflowUntriggered}
+		f := firing{workflow: x.workflow, trigger: x.name, event: e.ID, afterFault: e.Type == job.WorkflowUntriggered}
 		if origin != nil {
 			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterFault
 		}
@@ -242,16 +259,16 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 		if b.Err() != nil {
 			continue // an earlier trigger of the workflow has reported it
 		}
-		switch spec, err := t.because(ctx, namespace, name, x.of, text, b); {
+		switch spec, err := t.because(ctx, &x, text, b); {
 		case b.Err() != nil:
 			out.fail(f, errTriggerWork)
 		case err != nil:
 			out.fail(f, err)
 		case spec != nil:
 			work.refund(spec)
-			spec.Cause = job.RunCause{Kind: "event", Name: x.of.Name, ID: e.ID.String()}
+			spec.Cause = job.RunCause{Kind: "event", Name: x.name, ID: e.ID.String()}
 			out.start(f, &command.StartRun{
-				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.of.Name + "/" + e.ID.String(), Origin: f.origin, AfterFault: f.afterFault,
+				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), Origin: f.origin, AfterFault: f.afterFault,
 			})
 		}
 		if out.size > batchBytes && !out.flush(ctx, 0) {
@@ -261,7 +278,19 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 }
 
 // because returns what a trigger begins because of an event, nil when it doesn't want it.
-func (t *term) because(ctx context.Context, namespace, name string, of *workflow.Trigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+func (t *term) because(ctx context.Context, x *trigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	d := x.held
+	if d == nil {
+		var err error
+		if d, err = t.Definitions.load(ctx, x.workflow, x.version); err != nil {
+			return nil, err
+		}
+	}
+	i := slices.IndexFunc(d.Triggers, func(of workflow.Trigger) bool { return of.Name == x.name && of.Event != nil })
+	if i < 0 {
+		return nil, nil //nolint:nilnil // the workflow was deleted and created again without the trigger
+	}
+	of := &d.Triggers[i]
 	fits, failed := of.Event.Matches(event, b)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
@@ -269,6 +298,7 @@ func (t *term) because(ctx context.Context, namespace, name string, of *workflow
 	if !fits {
 		return nil, nil //nolint:nilnil // it wants others
 	}
+	namespace, name := x.workflow.Split()
 	return t.Definitions.Because(ctx, namespace, name, of, event, b)
 }
 

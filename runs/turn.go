@@ -183,10 +183,10 @@ func (t *term) decide(ctx context.Context, s *shard, id job.ID, level disk.Level
 		t.keys.add(keyedOf(r), true)
 		return nil, nil //nolint:nilnil // others with its key may go on
 	}
-	memory := s.memory(id)
+	memory := t.lists.take(id)
 	w := &world{term: t, ctx: ctx, memory: memory, run: r, now: now, diskLevel: level}
 	if x, err = t.turnOf(ctx, r, w); x != nil && !x.next.State.Ended() {
-		s.keep(id, memory)
+		t.lists.put(id, memory, t.ListBytes)
 	}
 	if x == nil && err == nil && w.unregisteredWait {
 		err = t.adopted(ctx, r, now)

@@ -167,6 +167,9 @@ func (w *watch) prune(m *matcher) {
 	if delete(m.peers.matchers, m); len(m.peers.matchers) == 0 {
 		delete(w.namespaces, m.namespace)
 	}
+	if len(w.matchers) == 0 {
+		w.conditions = newConditionCache() // no matcher is left that could hold slot
+	}
 }
 
 // wake makes a matcher read the feed to its end. The caller holds w.mu.

@@ -1,6 +1,7 @@
 package selector
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -165,6 +166,10 @@ func (s *Selector) Unknown(agents []Agent) string {
 // Cache has selectors as they were read. The zero value is ready for use, by several goroutines,
 // and nil keeps nothing.
 type Cache struct {
+	// MaxBytes limits the estimated size of the cache, 16 MiB by default. The newest selector stays
+	// even if it is larger. Set it before the first use.
+	MaxBytes int
+
 	mu    sync.Mutex
 	ready map[string]*Selector
 	bytes int
@@ -173,9 +178,7 @@ type Cache struct {
 // most bounds the selectors that a cache keeps: each takes some kilobytes.
 const most = 1000
 
-// maxCachedBytes limits the total length of the cached selectors. A compiled expression takes up to
-// a few hundred times its length.
-const maxCachedBytes = 64 << 10
+const defaultCacheBytes = 16 << 20
 
 // Parse is the function Parse for texts that come again and again.
 func (c *Cache) Parse(text string) (*Selector, error) { return c.ParseWithin(text, nil) }
@@ -196,10 +199,14 @@ func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 	if err != nil {
 		return nil, err
 	}
+	size := 512 + 64*len(text)
+	if isCEL(text) {
+		size = expression.CompiledBytes(text)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bytes += len(text); c.ready == nil || len(c.ready) >= most || c.bytes > maxCachedBytes {
-		c.ready, c.bytes = make(map[string]*Selector), len(text)
+	if c.bytes += size; c.ready == nil || len(c.ready) >= most || c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
+		c.ready, c.bytes = make(map[string]*Selector), size
 	}
 	c.ready[text] = s
 	return s, nil

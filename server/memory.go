@@ -2,8 +2,10 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"time"
 
+	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/link"
@@ -11,7 +13,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/runs"
 	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/workflow"
 )
 
 const mib = 1 << 20
@@ -35,7 +39,41 @@ func fsmMemory(b *memory.Budget, cfg fsm.Config) fsm.Config {
 	cfg.RingBytes = share(b, 32, 4, 32)
 	cfg.ChunkBytes = share(b, 64, 2, 32)
 	cfg.ResidentBytes = share(b, 8, 16, 1024)
+	cfg.TriggerBytes = triggerBytes(b)
 	return cfg
+}
+
+// triggerBytes limits the parsed definitions of workflows with event triggers.
+func triggerBytes(b *memory.Budget) int { return share(b, 32, 4, 128) }
+
+// runsMemory limits what the leader keeps in memory for workflow runs.
+func runsMemory(b *memory.Budget, cfg runs.Config) runs.Config {
+	cfg.TriggerBytes = triggerBytes(b)
+	cfg.ConditionBytes = share(b, 64, 2, 32)
+	cfg.ListBytes = share(b, 64, 2, 64)
+	cfg.Payloads = memory.NewPool("step_payloads", b.Share(32, 4*mib, 128*mib))
+	return cfg
+}
+
+// openCaches creates the caches that the API and the leader's services share.
+func (s *Server) openCaches() {
+	s.admitter = admission.NewSized(s.machine, 3*share(s.budget, 128, 1, 32))
+	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.StepTemplate}, share(s.budget, 32, 4, 128))
+}
+
+// pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.
+func (s *Server) pruneCaches(ctx context.Context) error {
+	tick := time.NewTicker(5 * time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			s.definitions.Prune()
+			s.admitter.Prune()
+		}
+	}
 }
 
 // clusterMemory bounds consensus.
@@ -70,6 +108,7 @@ func requestMemory(b *memory.Budget) httpapi.Room {
 func agentMemory(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
 	cfg.In = b.Pool("agents_in", b.Share(16, 8*mib, 256*mib))
 	cfg.QueueBytes = share(b, 32, 4, 64)
+	cfg.PayloadBytes = share(b, 16, 8, 256)
 	return cfg
 }
 

@@ -229,10 +229,11 @@ func (r *relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	if err != nil || len(envs) == 0 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Call == nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request has no call")
 	}
-	if !r.streams.Take(callRoom) {
+	size := callRoom + int64(len(body)) // the decoded call stays in memory until all agents have replied
+	if !r.streams.Take(size) {
 		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has as many streams as it takes", r.node)
 	}
-	defer r.streams.Give(callRoom)
+	defer r.streams.Give(size)
 	x := asked{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}
 	for i := range envs {
 		x.agents[i] = job.Key(envs[i].Agent)

@@ -68,7 +68,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 	// In the order in which they need each other; they end in the opposite one, so that
 	// whatever is under way can still be finished, and told to the other nodes.
-	parts := []*part{start("memory", s.budget.Watch, fail), start("database", s.machine.Run, fail)}
+	parts := []*part{start("memory", s.budget.Watch, fail), start("database", s.machine.Run, fail), start("caches", s.pruneCaches, fail)}
 	begin := func(name string, run func(context.Context) error) {
 		parts = append(parts, start(name, run, fail))
 	}

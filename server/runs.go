@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/runs"
@@ -22,9 +21,9 @@ func (s *Server) runs() (*runs.Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
-	return runs.New(runs.Config{
+	return runs.New(runsMemory(s.budget, runs.Config{
 		Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
-		Definitions: runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.StepTemplate}),
+		Definitions: s.definitions,
 		Admitter:    s.admitter,
 		DiskLevel:   func() disk.Level { return s.node.DiskLevel() },
 		Agents:      func(namespace, selector string) []string { return s.api.NamedAgents(namespace, selector) },
@@ -32,7 +31,7 @@ func (s *Server) runs() (*runs.Service, error) {
 			return s.api.CallForRun(ctx, namespace, c)
 		},
 		Notify: send,
-	}), nil
+	})), nil
 }
 
 // prepare returns what is done to each entry before it is encoded: first runs get their next turns, then the

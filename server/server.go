@@ -21,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/runs"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/server/internal/seam"
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,24 +39,26 @@ type Server struct {
 	profile  net.Listener // nil without profiles
 	machine  *fsm.Machine
 	admitter *admission.Admitter
-	net      *network // nil on a node alone
-	node     seam.Node
-	sched    *scheduler.Scheduler
-	services []leader.Service
-	hub      *agentconn.Hub
-	relay    *relay
-	backups  *backups.Service
-	api      *httpapi.API
-	url      string // of the API, as others reach it
-	budget   *memory.Budget
-	disk     *disk.Budget
-	metrics  *prometheus.Registry
-	draining atomic.Bool
-	leaving  atomic.Bool // it was told to stop
-	ready    chan struct{}
-	reloads  reloads
-	onReady  sync.Once
-	onClose  sync.Once
+	// definitions caches parsed workflows for the API and the runs service.
+	definitions *runs.Definitions
+	net         *network // nil on a node alone
+	node        seam.Node
+	sched       *scheduler.Scheduler
+	services    []leader.Service
+	hub         *agentconn.Hub
+	relay       *relay
+	backups     *backups.Service
+	api         *httpapi.API
+	url         string // of the API, as others reach it
+	budget      *memory.Budget
+	disk        *disk.Budget
+	metrics     *prometheus.Registry
+	draining    atomic.Bool
+	leaving     atomic.Bool // it was told to stop
+	ready       chan struct{}
+	reloads     reloads
+	onReady     sync.Once
+	onClose     sync.Once
 }
 
 // New checks cfg, opens the data folder and the address, and builds the node. It
@@ -152,7 +155,7 @@ func (s *Server) openNode(context.Context) (err error) {
 		Log:          s.log,
 		Registerer:   s.metrics,
 	}))
-	s.admitter = admission.New(s.machine)
+	s.openCaches()
 	workflows, err := s.runs()
 	if err != nil {
 		return err
@@ -241,6 +244,7 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		Machine:     s.machine,
 		Node:        s.node,
 		Admitter:    s.admitter,
+		Definitions: s.definitions,
 		Cluster:     admin{s},
 		Scheduler:   s.relay,
 		Hub:         s.relay,

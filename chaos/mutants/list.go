@@ -213,8 +213,9 @@ var mutants = []mutant{
 			// The entry is valid as long as the workflow has not been deleted and created again.
 			{"runs/definitions.go", "	named bool\n", "	named bool\n	since job.ID\n"},
 			{"runs/definitions.go", `asksID.Match(row.Source),`, `asksID.Match(row.Source), d.since(name),`},
+			{"runs/definitions.go", `known.isOf(row)`, `known.isOf(row) && known.since == d.since(name)`},
 			{
-				"runs/definitions.go", "bytes.Equal(known.source, row.Source)\n}\n", `known.since == d.since(key.workflow) && bytes.Equal(nil, nil)
+				"runs/definitions.go", "bytes.Equal(d.source, row.Source)\n}\n", `bytes.Equal(nil, nil)
 }
 
 func (d *Definitions) since(name job.Key) job.ID {

@@ -245,6 +245,9 @@ func (m *Machine) Settings() *job.SettingsRow { return nil }
 // Crowded implements cluster.Machine.
 func (m *Machine) Crowded() bool { return false }
 
+// CheckTriggers implements cluster.Machine.
+func (m *Machine) CheckTriggers(*command.Item) *job.Error { return nil }
+
 // Stays implements cluster.Machine.
 func (m *Machine) Stays(*command.Item) bool { return false }
 

@@ -1,6 +1,7 @@
 package expression
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -24,16 +25,22 @@ type Vars struct {
 }
 
 const (
-	// maxCachedBytes limits the total length of the cached expressions. A compiled expression takes
-	// up to a few hundred times its length.
-	maxCachedBytes = 64 << 10
+	// defaultCacheBytes is the default of Cache.MaxBytes.
+	defaultCacheBytes = 16 << 20
 	// maxKeySteps limits the evaluation of one key.
 	maxKeySteps = 5000
 )
 
+// CompiledBytes estimates the heap bytes of an expression without patterns once it is compiled.
+func CompiledBytes(text string) int { return 2<<10 + 256*len(text) }
+
 // Cache has expressions as they are compiled. The zero value is ready for use, by several
 // goroutines.
 type Cache struct {
+	// MaxBytes limits the estimated size of the cache, 16 MiB by default. The newest expression stays
+	// even if it is larger. Set it before the first use.
+	MaxBytes int
+
 	mu    sync.Mutex
 	ready map[string]*program
 	bytes int
@@ -88,8 +95,8 @@ func (c *Cache) of(text string, b *budget.Budget) *program {
 	c.mu.Lock()
 	p := c.ready[text]
 	if p == nil {
-		if c.bytes += len(text); c.bytes > maxCachedBytes || c.ready == nil {
-			c.ready, c.bytes = make(map[string]*program), len(text)
+		if c.bytes += CompiledBytes(text); c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.ready == nil {
+			c.ready, c.bytes = make(map[string]*program), CompiledBytes(text)
 		}
 		p = new(program)
 		c.ready[text] = p

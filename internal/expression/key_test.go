@@ -68,14 +68,14 @@ func TestFaults(t *testing.T) {
 }
 
 func TestCache_is_bounded(t *testing.T) {
-	var c Cache
+	c := Cache{MaxBytes: 1 << 20}
 	const length = 400
-	for i := range maxCachedBytes/length + 10 {
+	for i := range 30 {
 		want := fmt.Sprintf("%0*d", length, i)
 		if got, fault := c.Text(`"`+want+`"`, vars(), nil); got != want || fault != nil {
 			t.Fatalf("%q, %v", got, fault)
 		}
-		if len(c.ready) > maxCachedBytes/length {
+		if len(c.ready) > 10 {
 			t.Fatalf("%d are kept", len(c.ready))
 		}
 	}

@@ -1,0 +1,69 @@
+package agentconn
+
+import (
+	"sync"
+
+	"github.com/orrery-io/orrery/job"
+)
+
+var errPayloadsFull = job.Errorf(job.Overloaded, "agent_busy", "the agent's node has reached its limit for payloads that are queued for agents").
+	WithHint("try again in a second, or raise --memory")
+
+// freePayloadBytes is the size up to which a payload is limited only by its agent's queue, so that
+// large payloads cannot block ordinary calls.
+const freePayloadBytes = 4 << 10
+
+// payloadSet counts the payloads of the calls and posts in the send queues of all agents. A payload
+// that is sent to many agents counts once. It is safe for concurrent use.
+type payloadSet struct {
+	mu    sync.Mutex
+	refs  map[payloadKey]int
+	bytes int
+}
+
+type payloadKey struct {
+	first *byte
+	size  int
+}
+
+// acquire counts the larger of two payloads and appends it to held. It reports false if that would
+// exceed limit bytes. An empty set accepts any payload.
+func (p *payloadSet) acquire(held *[]payloadKey, payload, raw []byte, limit int) bool {
+	if len(raw) > len(payload) {
+		payload = raw
+	}
+	if len(payload) <= freePayloadBytes {
+		return true
+	}
+	key := payloadKey{&payload[0], len(payload)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.refs[key] == 0 {
+		if p.bytes > 0 && p.bytes+key.size > limit {
+			return false
+		}
+		p.bytes += key.size
+	}
+	if p.refs == nil {
+		p.refs = make(map[payloadKey]int)
+	}
+	p.refs[key]++
+	*held = append(*held, key)
+	return true
+}
+
+// release reverses acquire for all payloads in held, and empties it.
+func (p *payloadSet) release(held *[]payloadKey) {
+	if len(*held) == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, key := range *held {
+		if p.refs[key]--; p.refs[key] == 0 {
+			delete(p.refs, key)
+			p.bytes -= key.size
+		}
+	}
+	*held = nil
+}

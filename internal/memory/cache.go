@@ -1,0 +1,112 @@
+package memory
+
+import (
+	"sync"
+	"weak"
+)
+
+// Cache retains values that are expensive to compute, up to a total size. It evicts random values.
+// A value that was evicted, or that is larger than the limit, can still be found until the garbage
+// collector frees it, so a caller that holds a value keeps it available. It is safe for concurrent use.
+type Cache[K comparable, V any] struct {
+	mu           sync.Mutex
+	limit, bytes int
+	retained     map[K]sized[*V]
+	evicted      map[K]sized[weak.Pointer[V]]
+}
+
+type sized[P any] struct {
+	value P
+	bytes int
+}
+
+// NewCache returns a cache that retains at most limit bytes. Call Prune periodically.
+func NewCache[K comparable, V any](limit int) *Cache[K, V] {
+	return &Cache[K, V]{limit: limit, retained: make(map[K]sized[*V]), evicted: make(map[K]sized[weak.Pointer[V]])}
+}
+
+// Get returns the value of key, or nil.
+func (c *Cache[K, V]) Get(key K) *V {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x, ok := c.retained[key]; ok {
+		return x.value
+	}
+	x := c.evicted[key]
+	v := x.value.Value()
+	if v != nil && x.bytes <= c.limit {
+		c.put(key, v, x.bytes)
+	}
+	return v
+}
+
+// Peek is like Get but ignores values that the garbage collector may free at any time.
+func (c *Cache[K, V]) Peek(key K) *V {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.retained[key].value
+}
+
+// Put sets the value of key. bytes is its estimated size.
+func (c *Cache[K, V]) Put(key K, v *V, bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.put(key, v, bytes)
+}
+
+func (c *Cache[K, V]) put(key K, v *V, bytes int) {
+	c.remove(key)
+	if bytes > c.limit {
+		c.evicted[key] = sized[weak.Pointer[V]]{weak.Make(v), bytes}
+		return
+	}
+	for other, x := range c.retained {
+		if c.bytes+bytes <= c.limit {
+			break
+		}
+		c.remove(other)
+		c.evicted[other] = sized[weak.Pointer[V]]{weak.Make(x.value), x.bytes}
+	}
+	c.retained[key], c.bytes = sized[*V]{v, bytes}, c.bytes+bytes
+}
+
+// Delete removes the value of key.
+func (c *Cache[K, V]) Delete(key K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.remove(key)
+}
+
+func (c *Cache[K, V]) remove(key K) {
+	c.bytes -= c.retained[key].bytes
+	delete(c.retained, key)
+	delete(c.evicted, key)
+}
+
+// Prune removes the keys of freed values, and the retained values for which obsolete returns true.
+// It calls obsolete without holding a lock.
+func (c *Cache[K, V]) Prune(obsolete func(K) bool) {
+	c.mu.Lock()
+	for key, x := range c.evicted {
+		if x.value.Value() == nil {
+			delete(c.evicted, key)
+		}
+	}
+	keys := make([]K, 0, len(c.retained))
+	for key := range c.retained {
+		keys = append(keys, key)
+	}
+	c.mu.Unlock()
+	for _, key := range keys {
+		if obsolete(key) {
+			c.Delete(key)
+		}
+	}
+}
+
+// Bytes returns the total size of the retained values.
+func (c *Cache[K, V]) Bytes() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bytes
+}
