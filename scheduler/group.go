@@ -328,14 +328,15 @@ func (g *group) rest() {
 // the window runs low. It is called whenever a job is added, an agent comes, or
 // the group becomes free to run.
 func (mt *matching) feedGroup(g *group) {
-	if len(g.members) == 0 || !mt.admits(g) {
+	if len(g.members) == 0 {
 		return
 	}
+	admitted := mt.admits(g)
 	if g.win.hungry() {
 		mt.refill(g)
 	}
 	first, ok := g.win.head()
-	if !ok {
+	if !ok || !admitted {
 		return
 	}
 	_, fair := mt.shared.fair[g.key.queue]

@@ -22,6 +22,12 @@ func (x *shared) overflow(g *group) {
 	}
 }
 
+// overflowing reports whether the group waits for a limit and has a when_full policy. The policy
+// applies only to jobs in the window, so such a group is refilled although it is blocked.
+func (g *group) overflowing() bool {
+	return g.refused != nil && g.refused.limit != nil && g.shares.overflows
+}
+
 // overflowLoop ends jobs that are not to wait for a limit, or for which others make room.
 func (t *term) overflowLoop(ctx context.Context) error {
 	for {
@@ -34,8 +40,11 @@ func (t *term) overflowLoop(ctx context.Context) error {
 			groups := t.shared.overflowing
 			t.shared.overflowing = nil
 			for _, g := range groups {
-				if g.refused != nil && g.refused.limit != nil {
+				if g.overflowing() {
 					t.makeRoom(g, g.refused.limit, fx)
+					if g.win.hungry() {
+						t.refill(g)
+					}
 				}
 			}
 		})

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -47,6 +48,45 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 						b.t.Errorf("newer job: state %s, cancel requested %t", j.State, j.CancelRequested)
 					}
 					b.is(old, job.Cancelled)
+				})
+			})
+		}
+	}
+}
+
+func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []job.WhenFull{job.DropWhenFull, job.KeepNewest, job.CancelOldest} {
+		for _, cause := range []string{"spilled queue", "leader change"} {
+			t.Run(policy.String()+"/"+cause, func(t *testing.T) {
+				play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+					spec := limited("k", 1)
+					spec.Concurrency[0].WhenFull = policy
+					a := b.agent("a", 10)
+					first := limited("k", 1) // in a group of its own
+					running := b.submit(first)
+					a.take()
+					if cause == "spilled queue" {
+						for i := range 100 {
+							b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})
+						}
+					} else {
+						b.record(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
+					}
+					older, newer := b.submit(spec), b.submit(spec)
+					if cause == "leader change" {
+						b.leadAgain()
+						a.up()
+						b.record(&command.SetQueue{Queue: job.DefaultQueue})
+					}
+					b.pass(time.Second)
+					b.is(older, job.Cancelled)
+					if policy == job.DropWhenFull {
+						b.is(newer, job.Cancelled)
+					}
+					if got := b.job(running).CancelRequested; got != (policy == job.CancelOldest) {
+						b.t.Errorf("cancellation of the running job was requested: %t", got)
+					}
 				})
 			})
 		}

@@ -11,7 +11,7 @@ import (
 
 // refill asks for more of a group's jobs from the database.
 func (mt *matching) refill(g *group) {
-	if g.filling || g.refused != nil || !g.served() {
+	if g.filling || !g.served() || g.refused != nil && !g.overflowing() {
 		return
 	}
 	g.filling = true

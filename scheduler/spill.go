@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
@@ -122,11 +123,20 @@ func (mt *matching) groupOrSpill(d demand) *group {
 	if g := mt.groups[d]; g != nil {
 		return g
 	}
-	if !mt.budget.fits(d) {
+	// A when_full policy must be applied now, so such a group may exceed its queue's share.
+	if b := &mt.budget; !b.fits(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
 		mt.budget.spill(d.queue)
 		return nil
 	}
 	return mt.groupOf(d)
+}
+
+// hasOverflowPolicy reports whether any limit of d has a when_full policy other than waiting.
+func hasOverflowPolicy(d demand) bool {
+	c, err := d.claims.Claims()
+	return err == nil &&
+		(slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
+			slices.ContainsFunc(c.Rate, func(x job.Rate) bool { return x.WhenFull != job.QueueWhenFull }))
 }
 
 // loadGroups creates the groups of the stored pending jobs, as far as they fit.
@@ -293,7 +303,7 @@ func (t *term) evict() {
 	}
 }
 
-// blocked reports whether the group has no agent or is rejected by a gate. Such a group is not refilled.
+// blocked reports whether the group has no agent or is rejected by a gate.
 func (g *group) blocked() bool { return !g.served() || g.refused != nil }
 
 // releaseEmpty removes the unverified groups that have no pending jobs in the database.
