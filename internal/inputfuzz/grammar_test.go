@@ -113,6 +113,7 @@ var schemaRules = with(patternRules, grammar{
 		`"$ref": "#/$defs/b"`, `"properties": {‹property*1500›"a": ‹schema›}`, `"properties": {"‹letter*30000›": ‹schema›}`, `"patternProperties": {"‹pattern›": ‹schema›}`,
 		`"pattern": "‹pattern›"`, `"required": [‹name*6000›"a"]`, `"dependentRequired": {"a": [‹name*6000›"b"]}`, `"enum": [‹value*3000›0]`, `"uniqueItems": true`,
 		`"multipleOf": 1e-999`, `"format": "‹format›"`, `"maxLength": 1`, `"type": ["string", "null"]`, `"if": ‹schema›, "then": ‹schema›, "else": ‹schema›`,
+		`"$id": "http://a/‹letter*30000›/", "allOf": [‹item*1800›‹schema›]`,
 		`"$schema": "http://json-schema.org/draft-07/schema#", "$id": "x", "enum": [‹value*3000›0]`,
 	},
 	"combine":  {"allOf", "anyOf", "oneOf", "prefixItems"},

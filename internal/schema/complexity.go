@@ -20,7 +20,7 @@ const (
 
 // complexity measures a schema document.
 type complexity struct {
-	// subschemas counts objects and booleans, refs the $ref keywords.
+	// subschemas counts objects and booleans, refs the references.
 	subschemas, refs int
 	depth, steps     int
 }
@@ -42,7 +42,7 @@ func compileCost(doc any) (int, *Fault) {
 	return steps, nil
 }
 
-// measure adds the value of a key whose JSON pointer has the given length.
+// measure adds the value of a key whose location (base URL and JSON pointer) has the given length.
 func (c *complexity) measure(v any, key string, depth, pointer int) {
 	if c.depth = max(c.depth, depth); depth > maxDepth {
 		return
@@ -56,7 +56,7 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		c.steps += subschemaCost
 	case string:
 		c.steps += len(v) / 4
-		if key == "$ref" {
+		if key == "$ref" || key == "$dynamicRef" || key == "$recursiveRef" {
 			c.refs++
 			c.steps += 50 + len(v)
 		}
@@ -65,6 +65,12 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 	case map[string]any:
 		c.subschemas++
 		c.steps += subschemaCost
+		// Every nested identifier and reference is resolved against this URL, which copies it.
+		for _, keyword := range []string{"$id", "id"} {
+			if id, ok := v[keyword].(string); ok {
+				pointer += len(id)
+			}
+		}
 		for name, x := range v {
 			c.measure(x, name, depth+1, pointer+1+len(name))
 		}

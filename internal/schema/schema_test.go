@@ -181,3 +181,17 @@ func BenchmarkCheck(b *testing.B) {
 		}
 	}
 }
+
+func TestLongBaseURLIsChargedToEverySubschema(t *testing.T) {
+	t.Parallel()
+	for _, keyword := range []string{"$id", "id"} {
+		var nested []string
+		for i := range 1900 {
+			nested = append(nested, fmt.Sprintf(`{%q: "%d"}`, keyword, i))
+		}
+		text := fmt.Sprintf(`{%q: "http://a/%s/", "allOf": [%s]}`, keyword, strings.Repeat("k", 5000), strings.Join(nested, ","))
+		if _, faults := New([]byte(text)); len(faults) != 1 || !strings.Contains(faults[0].Detail, "too complex") {
+			t.Errorf("%s: %v", keyword, faults)
+		}
+	}
+}
