@@ -29,11 +29,15 @@ type Exchange struct {
 	mu    sync.Mutex
 	parts []wire.Message
 	size  int64 // of the chunks among them
+	// unread is the size of parts and of the part that Next returned last, which is lent bytes.
+	unread, lent int64
 	// credit is how much of the caller's input the agent still takes, at most callWindow.
 	credit int64
 	// over means that nothing more comes: there was a reply, or err.
 	over bool
 	err  error
+	// dropped means that a chunk did not fit into memory, so the handler is still running.
+	dropped bool
 }
 
 // exchanges are the calls that an agent answers; session.mu guards them.
@@ -86,14 +90,17 @@ func (h *Hub) Call(agent job.Key, c wire.Call) (*Exchange, error) {
 
 // Next returns the next chunk or, as the last, the reply. The error is the cause of ctx's end,
 // or of kind job.Unavailable when the agent has gone: whether the handler did its work nobody
-// knows then.
+// knows then. An error of kind job.Overloaded means that the rest of the reply was discarded.
 func (x *Exchange) Next(ctx context.Context) (wire.Message, error) {
 	for {
 		x.mu.Lock()
+		x.resize(x.unread - x.lent)
+		x.lent = 0
 		if len(x.parts) > 0 {
 			m := x.parts[0]
 			x.parts[0] = wire.Message{}
 			x.parts = x.parts[1:]
+			x.lent = partSize(&m)
 			if m.Chunk != nil {
 				x.size -= m.Chunk.Cost()
 			}
@@ -131,8 +138,10 @@ func (x *Exchange) Close(reason string) {
 	delete(x.s.exchanges.open, x.call)
 	x.s.mu.Unlock()
 	x.mu.Lock()
-	over := x.over
-	x.over, x.parts = true, nil
+	over := x.over && !x.dropped
+	x.dropped = false
+	x.over, x.parts, x.lent = true, nil, 0
+	x.resize(0)
 	x.signal()
 	x.mu.Unlock()
 	if !over {
@@ -177,7 +186,14 @@ func (s *session) exchanged(m *wire.Message) *ending {
 			return fault("credit_exceeded", "the agent has sent more of an answer than it had credit for", websocket.StatusPolicyViolation, true)
 		}
 		boundChunk(c)
-		x.size += c.Cost()
+	}
+	if !x.resize(x.unread + partSize(m)) {
+		x.over, x.err, x.dropped = true, errRepliesFull, m.Chunk != nil
+		x.signal()
+		return nil
+	}
+	if m.Chunk != nil {
+		x.size += m.Chunk.Cost()
 	}
 	x.parts = append(x.parts, *m)
 	x.over = m.Reply != nil

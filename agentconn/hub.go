@@ -61,6 +61,9 @@ type Config struct {
 	// PayloadBytes limits the large payloads of calls and posts that are queued for all agents
 	// together, 64 MiB by default. Further ones are rejected.
 	PayloadBytes int
+	// ReplyBytes limits the replies to calls that callers have not read yet, 256 MiB by default. One
+	// namespace can use half of it. A call whose reply does not fit fails.
+	ReplyBytes int
 	// QueueMessages bounds the messages that wait, beyond two for each slot; 16,384
 	// by default. An agent that has more waiting is disconnected as slow.
 	QueueMessages int
@@ -87,6 +90,7 @@ func (c Config) withDefaults() Config {
 	c.StopTimeout = cmp.Or(c.StopTimeout, 500*time.Millisecond)
 	c.Silence = cmp.Or(c.Silence, 3)
 	c.PayloadBytes = cmp.Or(c.PayloadBytes, 64<<20)
+	c.ReplyBytes = cmp.Or(c.ReplyBytes, 256<<20)
 	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
 	c.QueueMessages = cmp.Or(c.QueueMessages, 16<<10)
 	return c
@@ -96,6 +100,7 @@ func (c Config) withDefaults() Config {
 // goroutine. It takes connections while Run runs.
 type Hub struct {
 	payloads payloadSet
+	replies  replyBudget
 
 	cfg       Config
 	log       *slog.Logger

@@ -478,12 +478,24 @@ func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
 	ctx, over := c.send(ctx, w, r)
 	defer over()
 	res, size := CallResult{Answers: []CallAnswer{}}, 0
+	var held int64 // of Streams, in addition to callStream
+	defer func() { a.memory.Streams.Give(held) }()
 	if res.CallEnd, err = a.ask(ctx, end, c, func(p *CallPart) error {
 		if p.Answer == nil {
 			return nil
 		}
+		if e := p.Answer.Error; e != nil {
+			size += len(e.Message) + len(e.Stack)
+		}
 		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxAnswers {
 			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxAnswers).WithHint("take them as they come, with Accept: %s", typeNDJSON)
+		}
+		if more := int64(size) - callStream - held; more > 0 {
+			// Not a 429, which clients retry: the handlers have already run.
+			if !a.memory.Streams.Take(more) {
+				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", typeNDJSON)
+			}
+			held += more
 		}
 		res.Answers = append(res.Answers, *p.Answer)
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -59,9 +60,11 @@ func (c *testCaller) Ask(ctx context.Context, req *agentconn.Request, tell func(
 	return context.Cause(ctx)
 }
 
-func callBundle(t *testing.T) *testBundle {
+func callBundle(t *testing.T) *testBundle { return callBundleIn(t, Room{}) }
+
+func callBundleIn(t *testing.T, room Room) *testBundle {
 	t.Helper()
-	b := setup(t, func(c *Config) { c.Caller = new(testCaller) })
+	b := setup(t, func(c *Config) { c.Caller, c.Room = new(testCaller), room })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var can []job.Capability
 		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent"} {
@@ -171,4 +174,12 @@ func TestCallAgents(t *testing.T) {
 			t.Errorf("%s: %d %s", query, r.status, r.body)
 		}
 	}
+}
+
+func TestCollectedRepliesUseStreamMemory(t *testing.T) {
+	t.Parallel()
+	b := callBundleIn(t, Room{Streams: memory.NewPool("streams", 5*callStream)})
+	payload := `"` + strings.Repeat("x", 2*callStream) + `"`
+	b.post("/v1/call/echo?target=all", payload).problem(413, "too_large")
+	b.post("/v1/call/echo?target=2", payload).want(200)
 }

@@ -1,0 +1,49 @@
+package agentconn
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/orrery-io/orrery/wire"
+)
+
+func TestUnreadRepliesAreLimited(t *testing.T) {
+	t.Parallel()
+	const size = 100 << 10
+	s, _ := unwired(wire.Msgpack)
+	h := s.hub
+	h.cfg.ReplyBytes, h.byAgent["a"], s.welcomed = 3*size, s, true
+	call := func(m wire.Message, want error) *Exchange {
+		t.Helper()
+		x, err := h.Call("a", wire.Call{Type: "t"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m.Reply != nil {
+			m.Reply.Call = x.call
+		} else {
+			m.Chunk.Call = x.call
+		}
+		s.exchanged(&m)
+		if _, err := x.Next(t.Context()); !errors.Is(err, want) {
+			t.Errorf("call %d: got %v, want %v", x.call, err, want)
+		}
+		return x
+	}
+	reply := func(n int) wire.Message {
+		return wire.Message{Reply: &wire.Reply{Outcome: "completed", ResultBytes: make([]byte, n)}}
+	}
+	first := call(reply(size), nil) // counts until the caller has passed it on
+	call(reply(size), errRepliesFull).Close("")
+	call(reply(100), nil).Close("")
+	call(wire.Message{Chunk: &wire.Chunk{Bytes: make([]byte, size)}}, errRepliesFull).Close("")
+	if !h.replies.add("other", size/2, 3*size) {
+		t.Error("one namespace has used the whole budget")
+	}
+	h.replies.add("other", -size/2, 3*size)
+	first.Close("")
+	call(reply(size), nil).Close("")
+	if h.replies.total != 0 || len(h.replies.byNamespace) != 0 {
+		t.Errorf("%d bytes were not released", h.replies.total)
+	}
+}
