@@ -256,13 +256,15 @@ func (n *Node) awaitTerm(ctx context.Context) error {
 // touches returns how many bytes of rows commands bring into memory when they are
 // applied, as far as the machine can tell.
 func touches(m Machine) func([]command.Item) int {
-	w, ok := m.(interface{ Touches(c command.Command) int })
+	w, ok := m.(interface {
+		Touches(namespace string, c command.Command) int
+	})
 	if !ok {
 		return func([]command.Item) int { return 0 }
 	}
 	return func(items []command.Item) (sum int) {
 		for i := range items {
-			sum += w.Touches(items[i].Command)
+			sum += w.Touches(items[i].Namespace, items[i].Command)
 		}
 		return sum
 	}

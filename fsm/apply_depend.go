@@ -194,6 +194,9 @@ func (a *apply) hear(id job.ID, done *job.Job) (waits bool, err error) {
 	case endFatal:
 		a.abandon(j, done)
 		event = job.JobFailed
+		if err := a.chargeDependencies(old, done.ID); err != nil {
+			return false, err
+		}
 	case endMet:
 		if j.WaitingFor = without(old.WaitingFor, done.ID); len(j.WaitingFor) > 0 {
 			break
@@ -209,6 +212,21 @@ func (a *apply) hear(id job.ID, done *job.Job) (waits bool, err error) {
 	a.store(old, j)
 	a.emitJob(event, j).Detail = text
 	return waits, nil
+}
+
+// chargeDependencies counts the other jobs that j waits for toward toldMost, because they are
+// rewritten when j fails.
+func (a *apply) chargeDependencies(j *job.Job, except job.ID) error {
+	for _, id := range j.WaitingFor {
+		other, err := a.find(id)
+		if err != nil {
+			return err
+		}
+		if other != nil && id != except {
+			a.told += jobWeight(other) / toldBytes
+		}
+	}
+	return nil
 }
 
 // ending is what the state of a job means for one that depends on it.

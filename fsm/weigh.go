@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -21,7 +22,26 @@ const manyCallbackBytes = 8 << 20
 func (m *Machine) Weigh(id job.ID) int {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	return m.weighRow(id) + m.weighBatches(id)
+	return m.weighWithDependencies(id) + m.weighBatches(id)
+}
+
+// weighWithDependencies returns the size of a job and of the jobs that it waits for, which are
+// rewritten when it stops waiting. It does not load a large job to find them.
+func (m *Machine) weighWithDependencies(id job.ID) int {
+	if m.state.jobs.Stats.LargestRow() <= largeRow {
+		return 0
+	}
+	n := m.rowSize(id)
+	j, _ := m.state.jobs.Peek(id)
+	if j == nil && n <= largeRow {
+		j, _ = m.state.jobs.Get(context.Background(), id) // apply reports a read error
+	}
+	if j != nil {
+		for _, other := range j.WaitingFor {
+			n += m.rowSize(other)
+		}
+	}
+	return n
 }
 
 // weighBatches returns a job's share of the batches that may end with it, and of their callbacks.
@@ -45,12 +65,8 @@ func (m *Machine) weighBatches(id job.ID) (n int) {
 	return n
 }
 
-func (m *Machine) weighRow(id job.ID) int {
-	t := m.state.jobs
-	if t.Stats.LargestRow() <= largeRow {
-		return 0
-	}
-	if n, ok := t.SizeOf(id); ok {
+func (m *Machine) rowSize(id job.ID) int {
+	if n, ok := m.state.jobs.SizeOf(id); ok {
 		return n
 	}
 	var n int
@@ -64,7 +80,7 @@ func (m *Machine) weighRow(id job.ID) int {
 // Touches returns roughly how much of the rows that are there a command has brought
 // into memory when it is applied, in bytes. What one entry of the log touches stays
 // there until it is flushed, and so it must be bounded.
-func (m *Machine) Touches(c command.Command) int {
+func (m *Machine) Touches(namespace string, c command.Command) int {
 	switch c := c.(type) {
 	case *command.Dispatch:
 		return m.Weigh(c.Job)
@@ -97,13 +113,58 @@ func (m *Machine) Touches(c command.Command) int {
 	case *command.Redrive:
 		return m.weighAll(c.Jobs)
 	case *command.Submit:
-		return dependencyBytes * dependencies(&c.Spec)
+		return dependencyBytes*dependencies(&c.Spec) + m.RelatedBytes(namespace, c)
+	case *command.SubmitAll, *command.CreateBatch:
+		return m.RelatedBytes(namespace, c)
 	case *command.SetJob:
 		return m.Weigh(c.Job)
 	case *command.StepOperation:
 		return m.weighAll(c.Jobs)
 	}
 	return 0
+}
+
+// MaxRelatedBytes is the largest RelatedBytes that the API accepts. A command cannot be split
+// across log entries, so all of those jobs are in memory at the same time.
+const MaxRelatedBytes = 32 << 20
+
+// RelatedBytes returns the total size of the existing jobs that a submission rewrites: its
+// dependencies, and the jobs that it replaces or is collected into. It returns 0 for other commands.
+func (m *Machine) RelatedBytes(namespace string, c command.Command) (sum int) {
+	var ids []job.ID
+	switch c := c.(type) {
+	case *command.Submit:
+		ids = m.appendRelated(ids, namespace, c)
+	case *command.SubmitAll:
+		for i := range c.Jobs {
+			ids = m.appendRelated(ids, namespace, &c.Jobs[i])
+		}
+	case *command.CreateBatch:
+		for i := range c.Jobs {
+			ids = m.appendRelated(ids, namespace, &c.Jobs[i])
+		}
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		m.gate.RLock()
+		sum += m.rowSize(id)
+		m.gate.RUnlock()
+	}
+	return sum
+}
+
+func (m *Machine) appendRelated(ids []job.ID, namespace string, c *command.Submit) []job.ID {
+	s := &c.Spec
+	ids = append(ids, ahead(s, 0, c.Done)...)
+	if !s.Meets() || s.Unique != nil && s.Unique.OnConflict != job.ConflictReplace {
+		return ids
+	}
+	m.gate.RLock()
+	defer m.gate.RUnlock()
+	if row, err := m.state.keys.Get(context.Background(), job.KeyOf(namespace, claimOf(s))); err == nil && row != nil {
+		ids = append(ids, row.Job)
+	}
+	return ids
 }
 
 // dependencyBytes is what a dependency counts for: it is less, but each takes as long as a

@@ -30,8 +30,50 @@ func TestTouches(t *testing.T) {
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // they leave no row of a job in memory
 		}
-		if got := b.m.Touches(c); got < want || want == 0 && got != 0 {
+		if got := b.m.Touches("", c); got < want || want == 0 && got != 0 {
 			t.Errorf("%s touches %d bytes, want %d or more", k, got, want)
 		}
+	}
+}
+
+func TestTouchesCountsRelatedJobs(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	const size = 2 * largeRow
+	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
+	debounce := &job.Debounce{Key: "k", Wait: job.Hour}
+	large := b.do(submission(func(s *job.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
+	dependent := func() *command.Submit {
+		return submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+	}
+	for name, c := range map[string]command.Command{
+		"dependent":    dependent(),
+		"debounced":    submission(func(s *job.Spec) { s.Debounce = debounce }),
+		"atomic batch": &command.SubmitAll{Jobs: []command.Submit{*dependent(), *dependent()}},
+		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
+		"cancellation": &command.Cancel{Job: b.do(dependent()).Job},
+	} {
+		if got := b.m.Touches("", c); got < size || got >= 2*size {
+			t.Errorf("%s touches %d bytes, want one row of about %d", name, got, size)
+		}
+	}
+}
+
+func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	root := b.do(submission(nil)).Job
+	payload := job.JSON(`"` + strings.Repeat("x", 50*toldBytes) + `"`)
+	large := b.do(submission(func(s *job.Spec) { s.Payload = payload })).Job
+	for range 20 {
+		b.do(submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
+	}
+	b.do(&command.Cancel{Job: root})
+	j, err := b.m.Job(t.Context(), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if left := len(j.Tie().Dependents); left != 10 {
+		t.Errorf("%d dependents are left for later entries, want 10", left)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -157,4 +158,20 @@ func TestTwinPatchIsSplit(t *testing.T) {
 	if commands := b.node.proposed() - before; got.Changed != twinsPerCommand+1 || commands != 2 {
 		t.Errorf("changed %d twins in %d commands", got.Changed, commands)
 	}
+}
+
+func TestSubmissionLimitsRelatedJobs(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	large := `{"type":"a","payload":"` + strings.Repeat("x", job.MaxPayload-2) + `"}`
+	var ids, dependents []string
+	for range fsm.MaxRelatedBytes/job.MaxPayload + 1 {
+		id := b.post("/v1/jobs", large).want(201).job().ID.String()
+		ids, dependents = append(ids, id), append(dependents, `{"type":"b","depends_on":[`+id+`]}`)
+	}
+	batch := "[" + strings.Join(dependents, ",") + "]"
+	b.post("/v1/jobs", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).problem(413, "too_large")
+	b.post("/v1/jobs/batch?atomic=true", batch).problem(413, "too_large")
+	b.post("/v1/batches", `{"jobs":`+batch+`}`).problem(413, "too_large")
+	b.post("/v1/jobs/batch", batch).want(200)
 }

@@ -24,6 +24,9 @@ func (a *API) propose(ctx context.Context, w *response, items ...command.Item) (
 		if err := a.tooNew(items[i].Command); err != nil {
 			return nil, err
 		}
+		if size := a.machine.RelatedBytes(w.namespace, items[i].Command); size > fsm.MaxRelatedBytes {
+			return nil, errRelatedJobs(size)
+		}
 	}
 	limit, cancel := context.WithTimeout(ctx, proposeTime)
 	defer cancel()
@@ -35,6 +38,11 @@ func (a *API) propose(ctx context.Context, w *response, items ...command.Item) (
 		return nil, err
 	}
 	return results, nil
+}
+
+func errRelatedJobs(size int) error {
+	return job.Errorf(job.TooLarge, "too_large", "the jobs that this submission waits for, replaces or is collected into total %d bytes; the limit is %d", size, fsm.MaxRelatedBytes).
+		WithHint("nothing was created; split an atomic batch, or put the large jobs in a batch and use its callback instead of depends_on")
 }
 
 // tooNew refuses a command that not all nodes know yet: a leader of an older version would
