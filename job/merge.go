@@ -96,8 +96,20 @@ func difference(have, want *tree) JSON {
 }
 
 // Equal reports whether two valid JSON documents have the same value. It ignores white space, the
-// order of keys, and the spelling of strings and numbers.
-func (j JSON) Equal(other JSON) bool { return same(parseTree(j, true), parseTree(other, true)) }
+// order of keys, and the spelling of strings and numbers. To limit memory, documents with more than
+// about 100,000 values are equal only if they are identical byte for byte.
+func (j JSON) Equal(other JSON) bool {
+	const maxValues = 100_000
+	if identical := bytes.Equal(j, other); identical || max(j.maxValues(), other.maxValues()) > maxValues {
+		return identical
+	}
+	return same(parseTree(j, true), parseTree(other, true))
+}
+
+// maxValues returns an upper bound of the number of values in j.
+func (j JSON) maxValues() int {
+	return 1 + bytes.Count(j, []byte(",")) + bytes.Count(j, []byte("[")) + bytes.Count(j, []byte("{"))
+}
 
 // same reports whether two texts are the same value.
 func same(first, second *tree) bool {

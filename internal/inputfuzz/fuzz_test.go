@@ -193,12 +193,34 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"long path":           "workflow: w\nsteps: [{set: {? " + strings.Repeat("k", 200_000) + " : [" + fill("1", ",", 100_000) + "]}}]",
 		"errors in one line":  `{"workflow": "w", "steps": [{"set": "` + fill("${{x}}", "", 400_000) + `"}]}`,
 		"mapping tagged bool": "workflow: w\nsteps: [{workflow: w, wait: !!bool {" + fill("a", ",", 40_000) + "}}]",
+		"comments in depth":   "workflow: w\nsteps:\n" + strings.Repeat("- ", 9000) + "a\n" + strings.Repeat("#\n #\n", 90_000) + "b: 1",
+		"long suggestions":    "workflow: w\ndescription: &x " + strings.Repeat("É-", 15_000) + "\nsteps: [{set: 1, needs: [" + fill("x§", ",", 9000) + "]}" + strings.Repeat(", {set: 1, id: *x}", 20) + "]",
 	}
+	// repeated applies a subschema to the same value until the budget is exhausted.
+	repeated := func(subschema, keywords string) string {
+		defs := `"d0": ` + subschema
+		for i := range 6 {
+			defs += fmt.Sprintf(`, "d%d": {"allOf": [%strue]}`, i+1, strings.Repeat(fmt.Sprintf(`{"$ref": "#/$defs/d%d"},`, i), 30))
+		}
+		return `{"$defs": {` + defs + `}, ` + keywords + `"$ref": "#/$defs/d6"}`
+	}
+	var innermostFirst string
+	for i := range 56 {
+		innermostFirst += `{"$ref": "#/x` + strings.Repeat("/not", 55-i) + `"},`
+	}
+	long, keys, padding := strings.Repeat("k", 450_000), fill(`"k§":1`, ",", 90), strings.Repeat(" ", 550_000)
 	schemas := map[string][2]string{
-		"errors for every item": {`{"items": {"required": [` + fill(`"n§"`, ",", 50_000) + `]}}`, "[" + fill("{}", ",", 100_000) + "]"},
-		"long name in pointers": {`{"additionalProperties": {"items": false}}`, `{"` + strings.Repeat("k", 500_000) + `": [` + fill("1", ",", 20_000) + "]}"},
-		"payload is a pattern":  {`{"format": "regex"}`, `"` + fill("a{999}", "", 18_000) + `"`},
-		"large numbers":         {`{"items": {"multipleOf": 1e-999}}`, "[" + fill("1e999", ",", 200_000) + "]"},
+		"long unevaluated key":       {repeated(`{"allOf": [`+strings.Repeat(`{"type": "object"},`, 500)+`true]}`, `"unevaluatedProperties": false,`), `{"` + long + long + `":1,` + keys + "}"},
+		"long dependency":            {repeated(`{"dependentSchemas": {"`+long+`": true}}`, ""), "{" + keys + "}" + padding + padding[:450_000]},
+		"long constant":              {repeated(`{"const": ["`+long+`"]}`, ""), `["` + long + `"]` + padding},
+		"items are not schemas":      {`{"allOf": [` + strings.Repeat(`"",`, 115_000) + `""]}`, "1"},
+		"properties are not schemas": {`{"properties": {` + fill(`"§":0`, ",", 500_000) + "}}", "1"},
+		"nested reference targets":   {`{"$schema": "http://json-schema.org/draft-07/schema#", "allOf": [` + innermostFirst + `true], "x": ` + strings.Repeat(`{"not":`, 55) + `{"enum": [` + fill("§", ",", 70_000) + "]}" + strings.Repeat("}", 56), "1"},
+		"many small objects":         {"{}", "[" + fill(strings.Repeat(`{"":`, 60)+"0"+strings.Repeat("}", 60), ",", job.MaxPayload-2) + "]"},
+		"errors for every item":      {`{"items": {"required": [` + fill(`"n§"`, ",", 50_000) + `]}}`, "[" + fill("{}", ",", 100_000) + "]"},
+		"long name in pointers":      {`{"additionalProperties": {"items": false}}`, `{"` + strings.Repeat("k", 500_000) + `": [` + fill("1", ",", 20_000) + "]}"},
+		"payload is a pattern":       {`{"format": "regex"}`, `"` + fill("a{999}", "", 18_000) + `"`},
+		"large numbers":              {`{"items": {"multipleOf": 1e-999}}`, "[" + fill("1e999", ",", 200_000) + "]"},
 	}
 	if testenv.Long() { // these use most of their budget
 		comparisons := `{set: "${{ input.x.all(a, [` + strings.Repeat("a<a,", 1000) + `§] == []) }}"}`
@@ -220,6 +242,17 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 			c.schema(x[0], x[1])
 		})
 	}
+}
+
+func TestComparingLargeInputsStaysWithinLimits(t *testing.T) {
+	c := &checker{t: t, outcomes: make(map[string]int)}
+	rest := strings.Repeat(",0", 500_000) + "]"
+	c.run("compare", func() string {
+		if a := job.JSON("[0" + rest); a.Equal(job.JSON("[1"+rest)) || !a.Equal(slices.Clone(a)) {
+			t.Error("Equal returned the wrong result")
+		}
+		return ""
+	})
 }
 
 // choices is a random source in which each byte of a fuzzer's input determines one choice.

@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +24,29 @@ type complexity struct {
 	// subschemas counts objects and booleans, refs the references.
 	subschemas, refs int
 	depth, steps     int
+	// irregularRefs counts the references that do not match regularRef.
+	irregularRefs int
+	// validation is the cost of validating the document against the metaschema once.
+	validation int
+}
+
+// regularRef matches references to an anchor, to a top-level definition, or to a location that
+// holds a subschema in every draft. The compiler validates any other target separately, including
+// the targets inside it that it has already validated.
+var regularRef = regexp.MustCompile(`^[^#]*(#([^/%]*|/\$defs/[^/%]*|(/items|/additionalProperties|/(properties|definitions|allOf|anyOf|oneOf)/[^/%]*)+))?$`)
+
+// These keywords hold an array or an object of subschemas.
+var (
+	schemaArrays  = []string{"allOf", "anyOf", "oneOf", "prefixItems", "items"}
+	schemaObjects = []string{"properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions"}
+)
+
+func isSchema(v any) bool {
+	switch v.(type) {
+	case bool, map[string]any:
+		return true
+	}
+	return false
 }
 
 // compileCost returns the number of steps that compiling a schema document takes, or the limit that
@@ -30,7 +54,7 @@ type complexity struct {
 func compileCost(doc any) (int, *Fault) {
 	var c complexity
 	c.measure(doc, "", 0, 0)
-	steps := 500 + c.steps + c.subschemas*(c.subschemas/8+c.refs)
+	steps := 500 + c.steps + c.subschemas*(c.subschemas/8+c.refs) + c.validation*min(c.irregularRefs, c.depth)
 	switch {
 	case c.depth > maxDepth:
 		return 0, &Fault{"", fmt.Sprintf("is nested more than %d levels deep", maxDepth)}
@@ -48,23 +72,31 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		return
 	}
 	c.steps += 20 + 2*depth + pointer/8
+	c.validation += 20
 	// The compiler and the metaschema build the pointer of a subschema many times, piece by piece.
 	subschemaCost := 250 + (4+depth)*(10+pointer/8)
 	switch v := v.(type) {
 	case bool:
 		c.subschemas++
 		c.steps += subschemaCost
+		c.validation += 100
 	case string:
 		c.steps += len(v) / 4
+		c.validation += len(v) / 4
 		if key == "$ref" || key == "$dynamicRef" || key == "$recursiveRef" {
 			c.refs++
 			c.steps += 50 + len(v)
+			if !regularRef.MatchString(v) {
+				c.irregularRefs++
+			}
 		}
 	case json.Number:
 		c.steps += numberCost(v)
+		c.validation += numberCost(v)
 	case map[string]any:
 		c.subschemas++
 		c.steps += subschemaCost
+		c.validation += 100
 		// Every nested identifier and reference is resolved against this URL, which copies it.
 		for _, keyword := range []string{"$id", "id"} {
 			if id, ok := v[keyword].(string); ok {
@@ -73,11 +105,17 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		}
 		for name, x := range v {
 			c.measure(x, name, depth+1, pointer+1+len(name))
+			if !isSchema(x) && slices.Contains(schemaObjects, key) {
+				c.steps += subschemaCost // every vocabulary of the metaschema reports an error
+			}
 		}
 	case []any:
 		before, containers := c.steps, 0
 		for _, x := range v {
 			c.measure(x, "", depth+1, pointer+4)
+			if !isSchema(x) && slices.Contains(schemaArrays, key) {
+				c.steps += subschemaCost
+			}
 			switch x.(type) {
 			case []any, map[string]any:
 				containers++
@@ -85,8 +123,10 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		}
 		// The metaschema requires unique items in most arrays, and the hashes that the library uses
 		// for that collide easily for arrays and objects.
-		if c.steps <= maxCompileSteps && !slices.Contains([]string{"allOf", "anyOf", "oneOf", "prefixItems", "items", "examples", "default"}, key) {
-			c.steps += containers * (c.steps - before) / 2
+		if c.steps <= maxCompileSteps && !slices.Contains(schemaArrays, key) && key != "examples" && key != "default" {
+			comparisons := containers * (c.steps - before) / 2
+			c.steps += comparisons
+			c.validation += comparisons
 		}
 	}
 }

@@ -47,6 +47,9 @@ const (
 	stepsPerByte = 4
 )
 
+// maxObjects limits the non-empty objects in a value. Each takes over 300 bytes once it is decoded.
+const maxObjects = 160_000
+
 // tired is panicked with when a check has taken its steps.
 type tired struct{}
 
@@ -121,7 +124,7 @@ func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []Fault { return s.
 func (s *Schema) TryCheck(value []byte, b *budget.Budget) []Fault { return s.check(value, b, false) }
 
 func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fault) {
-	if !b.Spend(len(value) / 4) {
+	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjects {
 		return tooLong()
 	}
 	v, faults := decode(value)

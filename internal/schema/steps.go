@@ -94,7 +94,7 @@ func (s *Schema) newPart(x jsonschema.Schema) *part {
 	if x.Types != nil {
 		p.types = x.Types.ToStrings()
 	}
-	p.names = len(x.DependentSchemas) + nameCost(x.Required)
+	p.names = nameCost(slices.Collect(maps.Keys(x.DependentSchemas))) + nameCost(x.Required)
 	for name, names := range x.DependentRequired {
 		p.names += nameCost(names) + nameCost([]string{name})
 	}
@@ -192,6 +192,10 @@ func (p *part) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	s.spend(1 + s.nesting/16)
 	if s.tracksEvaluated { // the library builds a set of the properties or items, twice
 		s.spend(8 * length(v))
+		object, _ := v.(map[string]any)
+		for key := range object {
+			s.spend(len(key) / 256)
+		}
 	}
 	if k := p.checkValue(v); k != nil {
 		p.report(ctx, k)
@@ -462,7 +466,10 @@ func (p *part) equal(a, b any) bool {
 			equal = ok && p.equal(x, y) && equal
 		}
 		return equal
-	default: // a text, true, false or null
+	case string:
+		p.owner.spend(len(a) / 256)
+		return a == b
+	default: // true, false or null
 		return a == b
 	}
 }

@@ -47,6 +47,9 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 		return nil, errors.New("%TAG directives are not supported")
 	case maxNodes(text) > limits.Values*3/2:
 		return nil, fmt.Errorf("it has too many values or separators; the limit is %d values", limits.Values)
+	case maxIndentation(text)*bytes.Count(text, []byte("#")) > 50*limits.Values:
+		// The parser scans the preceding comments again for every block that ends after them.
+		return nil, errors.New("it has too many comments for its depth of indentation; remove comments or nest less deeply")
 	}
 	var docs []*yaml.Node
 	m := meter{limits: limits}
@@ -97,6 +100,22 @@ func maxNodes(text []byte) int {
 		}
 	}
 	return n
+}
+
+// maxIndentation returns the length of the longest run of characters that can indent a block, which
+// bounds the number of open blocks. It does not know whether a character is inside a string.
+func maxIndentation(text []byte) int {
+	longest, run := 0, 0
+	for _, c := range text {
+		switch c {
+		case ' ', '\t', '-', '?', ':':
+			run++
+			longest = max(longest, run)
+		default:
+			run = 0
+		}
+	}
+	return longest
 }
 
 // meter measures documents with their aliases expanded.

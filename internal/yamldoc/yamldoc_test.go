@@ -24,6 +24,8 @@ func TestReadEnforcesLimits(t *testing.T) {
 		"alias cycle":        {"a: &a [*a]", "nested more than 100 deep"},
 		"deep nesting":       {strings.Repeat("[", 200) + strings.Repeat("]", 200), "nested more than 100 deep"},
 		"dense flow mapping": {"{" + strings.Repeat("a,", 250_000) + "}", "too many values or separators"},
+		"many comments":      {"a:\n  - b\n" + strings.Repeat("# "+strings.Repeat("-", 100)+"\n", 2000), ""},
+		"comments in depth":  {strings.Repeat("- ", 1000) + "a\n" + strings.Repeat("#\n #\n", 5000), "too many comments"},
 		"tag directive":      {"%TAG ! tag:x\n--- !a 1", "%TAG directives"},
 		"UTF-16":             {"\xff\xfea\x00", "not valid UTF-8"},
 	} {
