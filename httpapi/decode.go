@@ -42,6 +42,15 @@ type decoder struct {
 // maxFieldErrors bounds what one answer says; the rest is seldom news.
 const maxFieldErrors = 20
 
+// suggestion returns a spelling hint for the next error after those reported. It skips the search if
+// that error will be dropped.
+func suggestion(reported []job.FieldError, name string, known []string) string {
+	if len(reported) >= maxFieldErrors {
+		return ""
+	}
+	return spelling.DidYouMean(name, known)
+}
+
 func (d *decoder) fail(code string, p path, format string, args ...any) {
 	d.add(code, job.FieldError{Pointer: p.String(), Detail: fmt.Sprintf(format, args...)})
 }
@@ -107,7 +116,7 @@ func (d *decoder) object(p path, raw []byte, names []string, set func(name int, 
 // unknown says that there is no field of a name. Of those that have a word of their own
 // all are named when none is near.
 func (d *decoder) unknown(name string, names []string) string {
-	near := spelling.DidYouMean(name, names)
+	near := suggestion(d.fields, name, names)
 	switch {
 	case d.noun == "":
 		return "is not a field here" + near

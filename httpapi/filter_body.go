@@ -5,7 +5,6 @@ import (
 	"net/url"
 
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -53,7 +52,7 @@ func (d *decoder) filterObject(p path, raw []byte) *query {
 		at := path{parent, name}
 		switch {
 		case !knows(known, name):
-			d.fail("unknown_field", at, "is not a field here%s", spelling.DidYouMean(name, known))
+			d.fail("unknown_field", at, "is not a field here%s", suggestion(d.fields, name, known))
 		case values[name] != nil:
 			d.fail("duplicate_field", at, "is there twice")
 		case isNull(value):

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -36,7 +35,7 @@ func parseQuery(raw string, known []string) (*query, error) {
 	q := &query{values: dotted(values, known)}
 	for _, name := range slices.Sorted(mapKeys(values)) {
 		if !knows(known, name) {
-			q.fail("unknown_parameter", name, "is not a parameter here%s", spelling.DidYouMean(name, known))
+			q.fail("unknown_parameter", name, "is not a parameter here%s", suggestion(q.fields, name, known))
 		}
 	}
 	return q, q.err()

@@ -20,7 +20,7 @@ func (a *API) scheduleActionRoutes() []route {
 			doc:      "Refuses what PUT refuses.",
 			body:     typeOf[Preview](),
 			answers:  []answer{{status: http.StatusOK, doc: "In words, with warnings, and the next planned times.", body: typeOf[PreviewAnswer]()}},
-			refusals: []int{http.StatusBadRequest},
+			refusals: []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
 			curl:     `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
 			handle:   a.previewSchedule,
 		},

@@ -63,7 +63,9 @@ func (a *API) previewSchedule(w *response, r *http.Request, _ *query) error {
 	if ans.Warnings == nil {
 		ans.Warnings = []string{}
 	}
-	ans.Next = planned(rule, preview.Key(), p.spec, after.Time(), p.n)
+	if ans.Next, err = planned(rule, preview.Key(), p.spec, after.Time(), p.n, maxPlannedSearch); err != nil {
+		return err
+	}
 	return a.reply(w, http.StatusOK, &ans)
 }
 

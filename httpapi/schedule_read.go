@@ -71,7 +71,7 @@ func (a *API) scheduleReadRoutes() []route {
 				{name: "n", kind: "integer", def: 10, doc: "How many planned times at most, 1 to 1000."},
 				{name: "from", kind: "moment", doc: "Begin at this time instead of now; a duration such as 24h counts from now on.", example: "2027-03-27T00:00:00Z"},
 			}, readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "The planned times.", body: typeOf[NextTicks]()}}, refusals: notFound,
+			answers: []answer{{status: http.StatusOK, doc: "The planned times.", body: typeOf[NextTicks]()}}, refusals: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
 			curl:   `"$ORRERY/v1/schedules/nightly/next?n=3"`,
 			handle: a.getNextTicks,
 		},
@@ -207,7 +207,9 @@ func (a *API) getNextTicks(w *response, r *http.Request, q *query) error {
 	if row.Paused {
 		after = max(after, row.PausedUntil)
 	}
-	list.Next = planned(rule, row.Key(), &row.ScheduleSpec, after.Time(), n)
+	if list.Next, err = planned(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, maxPlannedSearch); err != nil {
+		return err
+	}
 	return a.reply(w, http.StatusOK, &list)
 }
 

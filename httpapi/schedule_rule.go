@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -68,10 +69,20 @@ type PlannedTime struct {
 	Zone      string   `json:"zone" doc:"What the zone is called then." example:"CEST"`
 }
 
-// planned lists up to n planned times behind a moment.
-func planned(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int) []PlannedTime {
+// maxPlannedSearch limits the search for the planned times of one response.
+const maxPlannedSearch = 500 * time.Millisecond
+
+// planned lists up to n planned times after a timestamp. It fails if that takes longer than timeout.
+func planned(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]PlannedTime, error) {
 	list := []PlannedTime{}
-	for len(list) < n {
+	for start := time.Now(); len(list) < n; {
+		if len(list) > 0 && time.Since(start) >= timeout {
+			return nil, &fault{
+				public: job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
+					WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(list)),
+				status: http.StatusUnprocessableEntity,
+			}
+		}
 		t, ok := rule.Next(after)
 		if !ok {
 			break
@@ -86,7 +97,7 @@ func planned(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time,
 		})
 		after = t
 	}
-	return list
+	return list, nil
 }
 
 // warnings are what a user should know of a schedule that is in order: about its
