@@ -26,6 +26,10 @@ import (
 var errOverloaded = job.Errorf(job.Overloaded, "overloaded", "the cluster takes no new jobs until all its nodes have caught up").
 	WithHint("try again in a second")
 
+// errBacklog replaces errOverloaded when the cause is the leader's own queue.
+var errBacklog = job.Errorf(job.Overloaded, "overloaded", "the leader is rejecting new jobs because writes are waiting too long in its queue").
+	WithHint("try again in a second; if this persists, check the leader's CPU and the disk latency of all nodes")
+
 // errNoMemory refuses what would take more memory.
 var errNoMemory = job.Errorf(job.Overloaded, "memory_full", "the leader has no memory left for new jobs at the moment").
 	WithHint("try again in a second; --memory is how much it may have")
@@ -61,6 +65,8 @@ const (
 type admission struct {
 	shared
 	closed atomic.Bool
+	// backlog is set if closed is due to the leader's own queue.
+	backlog atomic.Bool
 	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
 	// that a change of the leader's level takes effect immediately.
 	diskLevels [disk.Full + 1]atomic.Int32
@@ -163,7 +169,9 @@ func (a *admission) look(now sample, waits uint64, others []membership.Follower,
 	a.add(now)
 	a.left = a.left[:0]
 	why := a.slowServer(now.at, others, l)
-	if why == "" && a.queueStands(now, waits) {
+	backlog := why == "" && a.queueStands(now, waits)
+	a.backlog.Store(backlog)
+	if backlog {
 		why = "commands wait too long for the log of this node"
 	}
 	a.why = why
@@ -320,7 +328,7 @@ func (a *admission) watchFollowers(ctx context.Context) {
 		switch {
 		case a.why != "" && before == "":
 			a.metrics.throttled.Set(1)
-			a.log.WarnContext(ctx, "new jobs are refused until all nodes have caught up", obs.Reason(a.why))
+			a.log.WarnContext(ctx, "rejecting new jobs because the cluster is overloaded", obs.Reason(a.why))
 		case a.why == "" && before != "":
 			a.metrics.throttled.Set(0)
 			a.log.InfoContext(ctx, "new jobs are taken again", slog.Int64("refused", a.metrics.turnedAway.Swap(0)))
@@ -358,6 +366,8 @@ func (a *admission) screen() (s screen) {
 		s.full, s.cleanupBytes = errDiskLow, &a.cleanupBytes[level]
 	case a.cfg.Full():
 		s.full = errNoMemory
+	case a.closed.Load() && a.backlog.Load():
+		s.full = errBacklog
 	case a.closed.Load():
 		s.full = errOverloaded
 	}

@@ -211,6 +211,10 @@ func TestOverloaded(t *testing.T) {
 	if err != nil || len(results) != 3 || results[0].Err != nil || results[2].Index == 0 || !errors.Is(results[1].Error(), errOverloaded) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
+	r.admission.backlog.Store(true)
+	if s := r.admission.screen(); s.full != errBacklog {
+		t.Errorf("with a backlog in the leader's queue: %v", s.full)
+	}
 	r.admission.closed.Store(false)
 	r.record(t, submit("3"))
 	if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[3]" {

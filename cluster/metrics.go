@@ -52,7 +52,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 		}),
 		throttled: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "orrery_cluster_throttled",
-			Help: "1 while this node leads and refuses new jobs until all nodes have caught up.",
+			Help: "1 while this node leads and rejects new jobs because a follower or its own write queue is behind.",
 		}),
 		turned: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "orrery_cluster_refused_submissions_total",

@@ -124,12 +124,24 @@ func (n *Node) proposeHere(ctx context.Context, items []command.Item) ([]command
 	if err != nil {
 		return nil, err
 	}
-	results, err := n.proposer.Propose(ctx, pass)
+	propose := n.proposer.Propose
+	if ctx.Value(backgroundKey{}) != nil {
+		propose = n.proposer.ProposeBackground
+	}
+	results, err := propose(ctx, pass)
 	if err == nil && fill != nil {
 		results = fill(results)
 	}
 	return results, err
 }
+
+// Background returns a context for proposals that must not crowd out clients and the scheduler. On
+// the leader they share a small part of the proposer's queue, and wait while it is in use.
+func Background(ctx context.Context) context.Context {
+	return context.WithValue(ctx, backgroundKey{}, true)
+}
+
+type backgroundKey struct{}
 
 // termKey marks the contexts of a term of leadership.
 type termKey struct{}

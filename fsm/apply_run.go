@@ -328,23 +328,27 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 		a.items.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
 	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
+	find := next.StepFinder(len(c.Jobs) + len(c.Runs) + len(c.StopRuns) + len(c.Ended))
 	for i := range c.Jobs {
 		id, dispatched, err := a.add(&c.Jobs[i], 0)
 		if err != nil {
 			return err
 		}
 		r.Dispatched = r.Dispatched && dispatched == (c.Jobs[i].Assign != nil)
-		a.does(next, c.Jobs[i].Of, id, 0)
+		a.does(find, c.Jobs[i].Of, id, 0)
 	}
 	for i := range c.StopRuns {
-		a.does(next, c.StopRuns[i].Of, 0, c.StopRuns[i].Run)
+		a.does(find, c.StopRuns[i].Of, 0, c.StopRuns[i].Run)
 	}
 	chain, children, ended, err := a.newChildren(next, c)
 	if err != nil {
 		return err
 	}
+	for _, child := range children {
+		a.does(find, child.Parent, 0, child.ID)
+	}
 	for i := range ended {
-		a.does(next, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
+		a.does(find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
 	}
 	// Store the run first: it may be the root of the chain, whose totals the children change.
 	a.storeRun(old, next)
@@ -401,7 +405,7 @@ func (a *apply) resolveOutputs(run *job.Run, c *command.AdvanceRun) error {
 }
 
 // does notes which job or run does a step. The run is being stored: nobody else has seen it yet.
-func (a *apply) does(r *job.Run, ref *job.StepRef, id, child job.ID) {
+func (a *apply) does(find func(string) *job.RunStep, ref *job.StepRef, id, child job.ID) {
 	if ref == nil {
 		return
 	}
@@ -409,7 +413,7 @@ func (a *apply) does(r *job.Run, ref *job.StepRef, id, child job.ID) {
 		a.items.Put(*ref, &job.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
 		return
 	}
-	if s := r.Step(ref.Step); s != nil {
+	if s := find(ref.Step); s != nil {
 		s.Job, s.Run = id, child
 	}
 }

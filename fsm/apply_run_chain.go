@@ -66,9 +66,12 @@ func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Erro
 		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs")
 	case c.totals.Open >= job.MaxChainOpen:
 		return nil, exceeds(job.MaxChainOpen, "open runs; lower the `limit` of its loops")
+	case c.totals.OpenSteps+spec.StepCount > job.MaxChainOpenSteps:
+		return nil, exceeds(job.MaxChainOpenSteps, "steps in open runs; lower the `limit` of its loops, or use fewer steps in them")
 	}
 	c.totals.Runs++
 	c.totals.Open++ // only for the next call: storing the run updates the root's row
+	c.totals.OpenSteps += spec.StepCount
 	if recursive {
 		c.totals.Recursive++
 	}
@@ -92,16 +95,16 @@ func (a *apply) saveChain(c *chain) {
 	}
 }
 
-// countOpenInChain maintains job.ChainTotals.Open when a run changes. Either version may be nil.
+// countOpenInChain maintains job.ChainTotals.Open and OpenSteps when a run changes. Either version may be nil.
 func (a *apply) countOpenInChain(old, next *job.Run) {
 	open := func(r *job.Run) bool {
 		return r != nil && r.Chain != nil && r.Chain.Root != 0 && !r.State.Ended()
 	}
 	switch was, is := open(old), open(next); {
 	case is && !was:
-		a.updateTotals(next.Chain.Root, func(t *job.ChainTotals) { t.Open++ })
+		a.updateTotals(next.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open+1, t.OpenSteps+next.StepCount })
 	case was && !is:
-		a.updateTotals(old.Chain.Root, func(t *job.ChainTotals) { t.Open-- })
+		a.updateTotals(old.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open-1, t.OpenSteps-old.StepCount })
 	}
 }
 
@@ -176,7 +179,6 @@ func (a *apply) newChildren(parent *job.Run, c *command.AdvanceRun) (ch *chain, 
 		child.Chain = link
 		children = append(children, child)
 		a.emitRun(job.RunSubmitted, child, child.Workflow)
-		a.does(parent, child.Parent, 0, child.ID)
 	}
 	return ch, children, ended, nil
 }

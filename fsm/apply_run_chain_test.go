@@ -30,3 +30,14 @@ func TestOpenRunsOfChainAreBounded(t *testing.T) {
 		t.Errorf("run beyond the limit: %v", err)
 	}
 }
+
+func TestOpenStepsOfChainAreBounded(t *testing.T) {
+	t.Parallel()
+	c := &chain{origin: &job.Run{ID: 1}, link: &job.RunChain{Root: 1, Depth: 2}}
+	spec := &job.RunSpec{Workflow: "w", Body: "each", StepCount: job.MaxChainOpenSteps / 2}
+	for i := range 3 {
+		if _, err := c.admit(spec, 0); (err != nil) != (i == 2) {
+			t.Errorf("run %d: %v", i, err)
+		}
+	}
+}

@@ -118,6 +118,8 @@ func (m *Machine) Touches(namespace string, c command.Command) int {
 		return m.RelatedBytes(namespace, c)
 	case *command.SetJob:
 		return m.Weigh(c.Job)
+	case *command.AdvanceRun:
+		return m.weighRun(c.Run)
 	case *command.StepOperation:
 		return m.weighAll(c.Jobs)
 	}
@@ -183,4 +185,12 @@ func (m *Machine) weighAll(ids []job.ID) (sum int) {
 		sum += m.Weigh(id)
 	}
 	return sum
+}
+
+// weighRun returns the size of a run that is in memory. Every transition copies and rewrites the whole row.
+func (m *Machine) weighRun(id job.ID) int {
+	m.gate.RLock()
+	defer m.gate.RUnlock()
+	n, _ := m.state.runs.SizeOf(id)
+	return n
 }

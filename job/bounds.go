@@ -78,6 +78,7 @@ func Bounds() []Bound {
 		{"run_chain_depth", MaxChainDepth, UnitCount, "Runs in sequence, each caused by a step or an event of the one before."},
 		{"run_chain_recursion", MaxChainRecursion, UnitCount, "Runs of one chain whose workflow is already among their own causes."},
 		{"run_chain_open", MaxChainOpen, UnitCount, "Runs that one run has caused and that have not ended."},
+		{"run_chain_open_steps", MaxChainOpenSteps, UnitCount, "Steps in all open runs that one run has caused."},
 		{"run_chain_runs", MaxChainRuns, UnitCount, "Runs that one run causes, directly or indirectly."},
 		{"agent_history", MaxAgentHistory, UnitCount, "Entries of the history of an agent; older ones are dropped."},
 		{"twin", MaxTwin, UnitSize, "The desired state of an agent, and the reported one."},

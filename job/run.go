@@ -36,6 +36,9 @@ const (
 	// MaxChainOpen is the number of runs that have not ended. It keeps nested loops from starting
 	// more runs than a node can cancel within its disk reserve.
 	MaxChainOpen = 50_000
+	// MaxChainOpenSteps is the sum of RunSpec.StepCount over the runs that have not ended. It bounds
+	// the product of a loop's parallelism and the size of its body, and so the work of a cancellation.
+	MaxChainOpenSteps = 1_000_000
 	// ChainRestartAfter is how long a root run must have been running before it can start one
 	// successor of the same workflow as the root of a new chain. This permits slow, endless loops.
 	ChainRestartAfter = Minute
@@ -64,6 +67,8 @@ type ChainTotals struct {
 	// Open counts the runs that have not ended, and is compared with MaxChainOpen. The root is not
 	// deleted while there are any, because that would reset the totals.
 	Open int64 `msg:"o,omitempty"`
+	// OpenSteps is compared with MaxChainOpenSteps.
+	OpenSteps int64 `msg:"s,omitempty"`
 }
 
 // RunState is where a run stands.
@@ -166,6 +171,8 @@ type RunSpec struct {
 	Parent *StepRef `json:"parent,omitempty" msg:"p,omitempty"`
 	// Depth is how deep it is nested, from 1.
 	Depth int `json:"-" msg:"d"`
+	// StepCount is the number of steps in the run's definition, without those of its child runs.
+	StepCount int64 `json:"-" msg:"sc,omitempty"`
 	// Cause says what has begun it.
 	Cause RunCause `json:"cause,omitzero" msg:"c,omitempty"`
 	// Key is shared with other runs of the workflow, of which so many run at once as it says; "" is none.

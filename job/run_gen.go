@@ -7,11 +7,11 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.Runs == 0 {
 		zb0001Len--
@@ -24,6 +24,10 @@ func (z ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Open == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.OpenSteps == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -44,6 +48,11 @@ func (z ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendInt64(o, z.Open)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendInt64(o, z.OpenSteps)
 		}
 	}
 	return
@@ -85,6 +94,12 @@ func (z *ChainTotals) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Open")
 				return
 			}
+		case "s":
+			z.OpenSteps, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OpenSteps")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -98,8 +113,8 @@ func (z *ChainTotals) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z ChainTotals) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+func (z *ChainTotals) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 
@@ -437,42 +452,10 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Caused == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				// check for omitted fields
-				zb0002Len := uint32(3)
-				var zb0002Mask uint8 /* 3 bits */
-				_ = zb0002Mask
-				if z.Caused.Runs == 0 {
-					zb0002Len--
-					zb0002Mask |= 0x1
-				}
-				if z.Caused.Recursive == 0 {
-					zb0002Len--
-					zb0002Mask |= 0x2
-				}
-				if z.Caused.Open == 0 {
-					zb0002Len--
-					zb0002Mask |= 0x4
-				}
-				// variable map header, size zb0002Len
-				o = append(o, 0x80|uint8(zb0002Len))
-
-				// skip if no fields are to be emitted
-				if zb0002Len != 0 {
-					if (zb0002Mask & 0x1) == 0 { // if not omitted
-						// string "n"
-						o = append(o, 0xa1, 0x6e)
-						o = msgp.AppendInt64(o, z.Caused.Runs)
-					}
-					if (zb0002Mask & 0x2) == 0 { // if not omitted
-						// string "r"
-						o = append(o, 0xa1, 0x72)
-						o = msgp.AppendInt64(o, z.Caused.Recursive)
-					}
-					if (zb0002Mask & 0x4) == 0 { // if not omitted
-						// string "o"
-						o = append(o, 0xa1, 0x6f)
-						o = msgp.AppendInt64(o, z.Caused.Open)
-					}
+				o, err = z.Caused.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Caused")
+					return
 				}
 			}
 		}
@@ -611,56 +594,21 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Caused == nil {
 					z.Caused = new(ChainTotals)
 				}
-				var zb0005 uint32
-				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+				bts, err = z.Caused.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Caused")
 					return
 				}
-				for zb0005 > 0 {
-					zb0005--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Caused")
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "n":
-						z.Caused.Runs, bts, err = msgp.ReadInt64Bytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Caused", "Runs")
-							return
-						}
-					case "r":
-						z.Caused.Recursive, bts, err = msgp.ReadInt64Bytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Caused", "Recursive")
-							return
-						}
-					case "o":
-						z.Caused.Open, bts, err = msgp.ReadInt64Bytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Caused", "Open")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Caused")
-							return
-						}
-					}
-				}
 			}
 		case "ca":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CreatedAt")
 					return
 				}
-				z.CreatedAt = Time(zb0006)
+				z.CreatedAt = Time(zb0005)
 			}
 		case "cb":
 			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -706,7 +654,7 @@ func (z *Run) Msgsize() (s int) {
 	if z.Caused == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+		s += z.Caused.Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
 	return
@@ -1983,8 +1931,8 @@ func (z *RunMessage) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Body == "" {
 		zb0001Len--
@@ -1998,21 +1946,25 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Cause == (RunCause{}) {
+	if z.StepCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Key == "" {
+	if z.Cause == (RunCause{}) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if len(z.Tags) == 0 {
+	if z.Key == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Retention == 0 {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.Retention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2052,6 +2004,11 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendInt(o, z.Depth)
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "sc"
+			o = append(o, 0xa2, 0x73, 0x63)
+			o = msgp.AppendInt64(o, z.StepCount)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			// check for omitted fields
@@ -2092,12 +2049,12 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.Key)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -2105,7 +2062,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Tags[za0001])
 			}
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
@@ -2181,6 +2138,12 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Depth, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Depth")
+				return
+			}
+		case "sc":
+			z.StepCount, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "StepCount")
 				return
 			}
 		case "c":
@@ -2279,7 +2242,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	} else {
 		s += z.Parent.Msgsize()
 	}
-	s += 2 + msgp.IntSize + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 2 + msgp.StringPrefixSize + len(z.Key) + 3 + msgp.ArrayHeaderSize
+	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 2 + msgp.StringPrefixSize + len(z.Key) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0001])
 	}

@@ -74,6 +74,22 @@ func (r *Run) Step(id string) *RunStep {
 	return nil
 }
 
+// maxStepScans is the number of lookups above which an index of the steps is cheaper than scanning them.
+const maxStepScans = 16
+
+// StepFinder returns a function like Step for a caller that makes about n lookups. It is valid until
+// steps are added or removed.
+func (r *Run) StepFinder(n int) func(id string) *RunStep {
+	if n <= maxStepScans {
+		return r.Step
+	}
+	index := make(map[string]*RunStep, len(r.Steps))
+	for i := range r.Steps {
+		index[r.Steps[i].ID] = &r.Steps[i]
+	}
+	return func(id string) *RunStep { return index[id] }
+}
+
 // After returns the run as a turn leaves it.
 func (r *Run) After(t *RunTurn) *Run {
 	next := new(*r)
@@ -84,8 +100,9 @@ func (r *Run) After(t *RunTurn) *Run {
 		return next
 	}
 	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.Steps))
+	find := next.StepFinder(len(t.Steps)) // stays valid: a transition lists each step once, and the capacity suffices
 	for i := range t.Steps {
-		if old := next.Step(t.Steps[i].ID); old != nil {
+		if old := find(t.Steps[i].ID); old != nil {
 			*old = t.Steps[i]
 		} else {
 			next.Steps = append(next.Steps, t.Steps[i])

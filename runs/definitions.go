@@ -173,7 +173,7 @@ func (d *Definitions) BeginWithin(ctx context.Context, namespace, name string, v
 	if err != nil {
 		return nil, err
 	}
-	spec := &job.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention}
+	spec := &job.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
 	var faults []job.FieldError
 	if spec.Input, faults = def.InputWithin(input, b); len(faults) > 0 {
 		return nil, &InputError{faults}
@@ -253,8 +253,9 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 // awaits reports whether a step of a run waits for a signal now.
 func (d *Definitions) awaits(ctx context.Context, r *job.Run, signal string) bool {
 	def, err := d.OfRun(ctx, r)
+	find := r.StepFinder(len(r.Steps))
 	return err == nil && slices.ContainsFunc(def.Graph(), func(n workflow.Node) bool {
-		s := r.Step(n.ID)
+		s := find(n.ID)
 		return n.Signal == signal && s != nil && s.State == job.StepWaiting
 	})
 }

@@ -108,7 +108,7 @@ func (t *term) resumeParked(ctx context.Context, _ uint64) error {
 				s.parked[level] = nil
 				s.mu.Unlock()
 				for id := range parked {
-					s.add(id)
+					t.look(id)
 				}
 			}
 		}

@@ -40,12 +40,12 @@ func (t *term) makeWay(s *shard, x *turn) {
 	ahead := max(0, time.Until(s.paced)) + time.Duration(len(x.command.Jobs)+len(x.command.Runs))*itemPace
 	s.paced = time.Now().Add(ahead)
 	if ahead >= leastRest {
-		s.rest(x.run.ID, ahead)
+		s.rest(x.run.Namespace, x.run.ID, ahead)
 	}
 }
 
 // rest has a run passed over for a while, and looked at then.
-func (s *shard) rest(id job.ID, d time.Duration) {
+func (s *shard) rest(namespace string, id job.ID, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resting[id] = struct{}{}
@@ -53,7 +53,7 @@ func (s *shard) rest(id job.ID, d time.Duration) {
 		s.mu.Lock()
 		delete(s.resting, id)
 		s.mu.Unlock()
-		s.add(id)
+		s.add(namespace, id)
 	})
 }
 

@@ -121,7 +121,7 @@ func (t *term) match(ctx context.Context, m *matcher) {
 		if caughtUp || !at.Less(horizon) {
 			for _, d := range due {
 				d.wait.cleared = max(d.wait.cleared, d.until)
-				t.look(d.wait.run.ID)
+				t.lookIn(d.wait.run.Namespace, d.wait.run.ID)
 			}
 			due = nil
 		}

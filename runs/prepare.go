@@ -68,7 +68,7 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 		}
 		for _, p := range made {
 			if x := p.turn; p.item < len(results) && results[p.item].Turned && (x.next.Wake != 0 || len(x.acts) > 0 || x.run.Acts) {
-				t.adopt(results[p.item].Run)
+				t.adopt(x.run.Namespace, results[p.item].Run)
 			}
 		}
 	}

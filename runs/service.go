@@ -137,7 +137,7 @@ func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
 		}
 		for i := range events {
 			if events[i].Type != job.RunEnded {
-				t.look(events[i].Subject.ID)
+				t.lookIn(events[i].Subject.Namespace, events[i].Subject.ID)
 			} else {
 				t.lists.take(events[i].Subject.ID) // releases them
 			}
@@ -149,7 +149,18 @@ func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
 }
 
 // look has a run looked at soon.
-func (t *term) look(id job.ID) { t.shards[uint64(id)%shards].add(id) } //nolint:gosec // ids are positive
+func (t *term) look(id job.ID) {
+	namespace := ""
+	if r := t.Machine.RunInMemory(id); r != nil {
+		namespace = r.Namespace
+	}
+	t.lookIn(namespace, id)
+}
+
+// lookIn is like look for a caller that knows the run's namespace.
+func (t *term) lookIn(namespace string, id job.ID) {
+	t.shards[uint64(id)%shards].add(namespace, id) //nolint:gosec // ids are positive
+}
 
 // wall is the wall clock in the words of the log.
 func (s *Service) wall() job.Time { return job.At(s.clock()) }

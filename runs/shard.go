@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,12 +13,24 @@ import (
 // turnsAtOnce bounds how many runs are looked at for one proposal.
 const turnsAtOnce = 500
 
+// batchTime is how long a shard computes transitions before it proposes them, so that a cheap
+// transition does not wait for hundreds of costly ones.
+const batchTime = 20 * time.Millisecond
+
+// queuedRun is a run in the queue of a shard.
+type queuedRun struct {
+	namespace string
+	id        job.ID
+}
+
 // shard is a part of the runs, which one goroutine looks at.
 type shard struct {
 	mu      sync.Mutex
 	waiting map[job.ID]struct{}
-	ids     []job.ID // the same, oldest first
-	kick    chan struct{}
+	// queues holds the waiting runs by namespace, oldest first. namespaces holds its keys in round-robin order.
+	queues     map[string][]job.ID
+	namespaces []string
+	kick       chan struct{}
 	// adopted are runs that had a turn elsewhere, and wait for something that the leader has to know.
 	adopted map[job.ID]struct{}
 	// resting are runs that make way for others (fair.go).
@@ -34,17 +47,21 @@ type shard struct {
 func newShard() *shard {
 	return &shard{
 		waiting: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), adopted: make(map[job.ID]struct{}),
-		resting: make(map[job.ID]struct{}), panics: make(map[job.ID]int),
+		queues: make(map[string][]job.ID), resting: make(map[job.ID]struct{}), panics: make(map[job.ID]int),
 	}
 }
 
-// add has a run looked at, once however often it is added meanwhile.
-func (s *shard) add(id job.ID) {
+// add has a run looked at, once however often it is added meanwhile. Runs whose namespace is
+// unknown share the queue of the empty namespace.
+func (s *shard) add(namespace string, id job.ID) {
 	s.mu.Lock()
 	_, there := s.waiting[id]
 	if !there {
 		s.waiting[id] = struct{}{}
-		s.ids = append(s.ids, id)
+		if len(s.queues[namespace]) == 0 {
+			s.namespaces = append(s.namespaces, namespace)
+		}
+		s.queues[namespace] = append(s.queues[namespace], id)
 	}
 	s.mu.Unlock()
 	if !there {
@@ -56,12 +73,12 @@ func (s *shard) add(id job.ID) {
 }
 
 // adopt has a run looked at for what it waits for.
-func (t *term) adopt(id job.ID) {
+func (t *term) adopt(namespace string, id job.ID) {
 	s := t.shards[uint64(id)%shards] //nolint:gosec // ids are positive
 	s.mu.Lock()
 	s.adopted[id] = struct{}{}
 	s.mu.Unlock()
-	s.add(id)
+	s.add(namespace, id)
 }
 
 // isAdopted reports whether a run is to be looked at for what it waits for, once.
@@ -73,26 +90,41 @@ func (s *shard) isAdopted(id job.ID) bool {
 	return is
 }
 
-// take waits for runs to look at, and returns those that have waited longest; none when ctx has ended.
-func (s *shard) take(ctx context.Context, into []job.ID) []job.ID {
-	for {
+// wait blocks until a run is queued. It returns false when ctx has ended.
+func (s *shard) wait(ctx context.Context) bool {
+	for ctx.Err() == nil {
 		s.mu.Lock()
-		n := min(len(s.ids), turnsAtOnce)
-		into = append(into, s.ids[:n]...)
-		for _, id := range into {
-			delete(s.waiting, id)
-		}
-		if s.ids = s.ids[n:]; len(s.ids) == 0 {
-			s.ids = nil
-		}
+		queued := len(s.namespaces) > 0
 		s.mu.Unlock()
-		if n > 0 {
-			return into
+		if queued {
+			return true
 		}
 		select {
 		case <-ctx.Done():
-			return nil
 		case <-s.kick:
 		}
 	}
+	return false
+}
+
+// next removes the oldest run of the next namespace from the queue. It returns false if the queue is
+// empty, or if that run is in taken, because a batch can have only one transition per run.
+func (s *shard) next(taken []queuedRun) (queuedRun, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.namespaces) == 0 {
+		return queuedRun{}, false
+	}
+	namespace := s.namespaces[0]
+	ids := s.queues[namespace]
+	if slices.ContainsFunc(taken, func(r queuedRun) bool { return r.id == ids[0] }) {
+		return queuedRun{}, false
+	}
+	delete(s.waiting, ids[0])
+	if s.namespaces = s.namespaces[1:]; len(ids) == 1 {
+		delete(s.queues, namespace)
+	} else {
+		s.queues[namespace], s.namespaces = ids[1:], append(s.namespaces, namespace)
+	}
+	return queuedRun{namespace, ids[0]}, true
 }

@@ -23,7 +23,7 @@ const (
 	// preparedBytes limits the transitions that Prepare adds to an entry that has already been sized.
 	preparedBytes = 1 << 20
 	// batchBytes is the size at which a shard proposes the transitions that it has computed.
-	batchBytes = 4 << 20
+	batchBytes = 1 << 20
 )
 
 // One log entry stops at most stopsPerEntry jobs and runs, or any number of up to stoppedBytes in total.
@@ -86,7 +86,8 @@ func (*overBudget) Error() string { return "the transition exceeds its size budg
 // that is at its limit, one failed start ends a loop, so there is no need to store a thousand.
 func (t *term) startsFor(r *job.Run) int {
 	if r.Chain != nil && r.Chain.Root != 0 {
-		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.Caused != nil && root.Caused.Open >= job.MaxChainOpen {
+		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.Caused != nil &&
+			(root.Caused.Open >= job.MaxChainOpen || root.Caused.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
 			return 1
 		}
 	}

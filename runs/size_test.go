@@ -115,11 +115,14 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 		if open := b.run(id).Caused.Open; open != 600 {
 			b.t.Errorf("the chain has %d open runs, want 600", open)
 		}
+		if steps := b.run(id).Caused.OpenSteps; steps != 600 {
+			b.t.Errorf("the chain has %d steps in open runs, want 600", steps)
+		}
 		b.diskLevel.Store(int32(disk.Critical))
 		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
-		if open := b.run(id).Caused.Open; open != 0 {
-			b.t.Errorf("the chain still has %d open runs", open)
+		if totals := b.run(id).Caused; totals.Open != 0 || totals.OpenSteps != 0 {
+			b.t.Errorf("the chain still has open runs: %+v", totals)
 		}
 	})
 }

@@ -20,29 +20,32 @@ import (
 
 // turns looks at the runs of a shard for one term.
 func (t *term) turns(ctx context.Context, s *shard) error {
-	ids := make([]job.ID, 0, turnsAtOnce)
-	for {
-		if ids = s.take(ctx, ids[:0]); len(ids) == 0 {
-			return nil
-		}
-		if t.advance(ctx, s, ids) {
+	var taken []queuedRun
+	for s.wait(ctx) {
+		var batch []*turn
+		if batch, taken = t.nextBatch(ctx, s, taken[:0]); t.commit(ctx, s, batch) {
 			continue
 		}
-		for _, id := range ids {
-			s.add(id)
+		for _, r := range taken {
+			s.add(r.namespace, r.id)
 		}
 		if !leader.Sleep(ctx, time.Second) {
-			return nil
+			break
 		}
 	}
+	return nil
 }
 
-// advance computes and commits the next transition of each run. It returns false if the outcome
-// of a proposal is unknown.
-func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
+// nextBatch computes the transitions of queued runs for one proposal, and appends these runs to taken.
+func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*turn, []queuedRun) {
 	var batch []*turn
-	size := 0
-	for _, id := range ids {
+	for size, start := 0, time.Now(); len(taken) < turnsAtOnce && size <= batchBytes && time.Since(start) < batchTime; {
+		r, ok := s.next(taken)
+		if !ok {
+			break
+		}
+		taken = append(taken, r)
+		id := r.id
 		if s.rests(id) {
 			continue
 		}
@@ -57,14 +60,8 @@ func (t *term) advance(ctx context.Context, s *shard, ids []job.ID) bool {
 		case err == nil && x != nil:
 			batch, size = append(batch, x), size+x.command.Msgsize()
 		}
-		if size > batchBytes {
-			if !t.commit(ctx, s, batch) {
-				return false
-			}
-			batch, size = nil, 0
-		}
 	}
-	return t.commit(ctx, s, batch)
+	return batch, taken
 }
 
 // commit proposes transitions. It returns false if the outcome is unknown.
@@ -93,11 +90,11 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*turn) bool {
 			t.report(ctx, x)
 			t.recorded(ctx, x)
 			if len(x.next.Inbox) > 0 {
-				s.add(x.run.ID) // see inboxBytes
+				s.add(x.run.Namespace, x.run.ID) // see inboxBytes
 			}
 			continue
 		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
-			s.add(x.run.ID) // it is another one now
+			s.add(x.run.Namespace, x.run.ID) // it is another one now
 			continue
 		case (leader.Permanent(e) || e.Code == "parent_deleted") && !x.aborts:
 			var abort *turn
@@ -392,6 +389,7 @@ func (t *term) child(ctx context.Context, r *job.Run, c *workflow.Child, work *b
 		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
 	}
 	if c.Body != "" {
+		spec.StepCount = c.StepCount
 		return spec, nil
 	}
 	asked, err := t.Definitions.BeginWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
@@ -399,5 +397,6 @@ func (t *term) child(ctx context.Context, r *job.Run, c *workflow.Child, work *b
 		return nil, &job.RunError{Kind: "run", Message: err.Error()}
 	}
 	spec.Workflow, spec.Version, spec.Input, spec.Key, spec.Retention = asked.Workflow, asked.Version, asked.Input, asked.Key, asked.Retention
+	spec.StepCount = asked.StepCount
 	return spec, nil
 }

@@ -89,11 +89,12 @@ func (w *watch) set(r *job.Run, want []workflow.Act, inherited bool) {
 	defer w.mu.Unlock()
 	old := w.waits[r.ID]
 	var next []*wait
+	find := r.StepFinder(len(want))
 	for i := range want {
 		if want[i].Event == nil {
 			continue
 		}
-		st := r.Step(want[i].Step)
+		st := find(want[i].Step)
 		x := w.find(r.ID, st)
 		if x == nil {
 			x = &wait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, times: st.Times, since: st.Since, inherited: inherited}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/batches"
+	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
@@ -22,21 +23,21 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 	return []leader.Service{
 		{Name: "scheduler", Lead: s.sched.Lead},
 		{Name: "ticks", Lead: ticks.New(ticks.Config{
-			Machine: s.machine, Admitter: s.admitter, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
 			Begin: func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error) {
 				return workflows.Definitions.Begin(ctx, namespace, workflow, 0, input)
 			},
 		}).Lead},
 		{Name: "batches", Lead: batches.New(batches.Config{
-			Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
-		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.propose, Log: s.cfg.Log}).Lead},
+		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: retention.New(retention.Config{
-			Machine: s.machine, Propose: s.propose, Heard: s.sched.Heard, WaitsSeen: workflows.WaitsSeen, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Propose: s.proposeBackground, Heard: s.sched.Heard, WaitsSeen: workflows.WaitsSeen, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
-			Machine: s.machine, Admitter: s.admitter, Propose: s.propose, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 	}
 }
@@ -80,6 +81,12 @@ func (s *Server) serveTerm(ctx context.Context, term uint64) error {
 // propose ties the leader's services to the node, which is built after them.
 func (s *Server) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	return s.node.Propose(ctx, items...)
+}
+
+// proposeBackground is propose for every leader service except the scheduler, whose dispatches and
+// results must not wait behind bulk work.
+func (s *Server) proposeBackground(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	return s.node.Propose(cluster.Background(ctx), items...)
 }
 
 // confirmLead makes sure that this node led in a term at a moment after the call.

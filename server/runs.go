@@ -22,7 +22,7 @@ func (s *Server) runs() (*runs.Service, error) {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
 	return runs.New(runsMemory(s.budget, runs.Config{
-		Machine: s.machine, Propose: s.propose, Log: s.cfg.Log, Registerer: s.metrics,
+		Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
 		Definitions: s.definitions,
 		Admitter:    s.admitter,
 		DiskLevel:   func() disk.Level { return s.node.DiskLevel() },

@@ -56,7 +56,7 @@ func (a *steps) begin(t *turn, s *step, sc *scope, st *job.RunStep) *fault {
 	if in == nil { // the steps are repeated
 		in = strconv.AppendInt(nil, int64(st.Times-1), 10)
 	}
-	return t.child(s, sc, Child{Body: s.id, Workflow: t.r.Workflow, Version: t.r.Version, Input: in})
+	return t.child(s, sc, Child{Body: s.id, Workflow: t.r.Workflow, Version: t.r.Version, Input: in, StepCount: a.body.StepCount()})
 }
 
 // readSteps reads a list of steps: done once they are a group, otherwise a definition of their own.
@@ -86,3 +86,6 @@ func (d *Definition) Body(step string) *Definition {
 	}
 	return nil
 }
+
+// StepCount returns the number of steps that a run of d can have, without those of its child runs.
+func (d *Definition) StepCount() int64 { return int64(len(d.steps)) }

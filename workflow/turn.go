@@ -66,6 +66,8 @@ type Child struct {
 	Body     string
 	Workflow string
 	Version  int
+	// StepCount is the number of steps in Body.
+	StepCount int64
 	// Input has not been checked yet when it is for another workflow. If that can't begin, for whatever
 	// reason, the step is told that it has failed.
 	Input job.JSON

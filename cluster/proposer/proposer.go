@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
 	"github.com/prometheus/client_golang/prometheus"
@@ -67,6 +68,11 @@ type Proposer struct {
 	metrics *metrics
 	queue   *queue
 
+	// background is the budget of ProposeBackground. Callers wait for it in order, while they hold
+	// backgroundTurn, so that small calls cannot starve a large one.
+	background     *memory.Pool
+	backgroundTurn chan struct{}
+
 	calls    sync.Pool
 	free     chan *entry // capacity depth+1: one being filled, the others in flight
 	inflight chan *entry // capacity depth, in the order of the log
@@ -85,6 +91,9 @@ func New(cfg Config) *Proposer {
 		free:     make(chan *entry, depth+1),
 		inflight: make(chan *entry, depth),
 		flying:   map[*entry]struct{}{},
+
+		background:     memory.NewPool("background", depth*fullEntry),
+		backgroundTurn: make(chan struct{}, 1),
 	}
 	p.calls.New = func() any { return &call{done: make(chan struct{}, 1)} }
 	for range depth + 1 {

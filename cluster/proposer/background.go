@@ -1,0 +1,68 @@
+package proposer
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+// fullEntry is the weight of a log entry that has reached one of its limits.
+const fullEntry = 1 << 20
+
+// ProposeBackground is like Propose for work that can wait. All such calls together have at most
+// depth full entries queued or in flight, which bounds how long they delay any other call. A call
+// that exceeds an entry is proposed in parts, and other callers get a turn between the parts.
+func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) ([]command.Result, error) {
+	if _, err := sizeOf(items); err != nil {
+		return nil, err
+	}
+	var all []command.Result
+	for len(items) > 0 {
+		n, weight := p.firstPart(items)
+		results, err := p.proposePart(ctx, items[:n], weight)
+		switch {
+		case all == nil && (err != nil || n == len(items)):
+			return results, err
+		case err != nil:
+			return nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, err) // earlier parts were committed
+		}
+		all, items = append(all, results...), items[n:]
+	}
+	return all, nil
+}
+
+// firstPart returns how many items fit into one entry, at least one, and their weight.
+func (p *Proposer) firstPart(items []command.Item) (n int, weight int64) {
+	size, touch := 0, 0
+	for ; n < len(items); n++ {
+		size += items[n].Size()
+		touch += p.cfg.Touches(items[n : n+1])
+		next := max(share(n+1, p.cfg.MaxEntryItems), share(size, p.cfg.MaxEntryBytes), share(touch, p.cfg.MaxTouchedBytes))
+		if next > fullEntry && n > 0 {
+			break
+		}
+		weight = next
+	}
+	return n, weight
+}
+
+// share returns n/limit in units of weight, rounded up.
+func share(n, limit int) int64 { return (int64(n)*fullEntry + int64(limit) - 1) / int64(limit) }
+
+// proposePart waits for the background budget and proposes items.
+func (p *Proposer) proposePart(ctx context.Context, items []command.Item, weight int64) ([]command.Result, error) {
+	select {
+	case p.backgroundTurn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	err := p.background.Wait(ctx, weight)
+	<-p.backgroundTurn
+	if err != nil {
+		return nil, err
+	}
+	defer p.background.Give(weight)
+	return p.Propose(ctx, items)
+}
