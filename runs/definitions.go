@@ -281,7 +281,10 @@ func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMess
 			WithHint("begin another run instead")
 	}
 	for i := range r.Steps {
-		if s := &r.Steps[i]; s.State == job.StepCompleted && def.Approval(s.ID) != nil && !spec.Input.Equal(r.Given()) {
+		if s := &r.Steps[i]; s.State == job.StepCompleted && def.Approval(s.ID) != nil {
+			if spec.Input.Equal(r.Given()) {
+				break
+			}
 			return job.Errorf(job.Conflict, "input_approved", "step %s of run %d was approved for a different input", s.ID, r.ID).
 				WithHint("retry without changing the input, or start a new run")
 		}

@@ -46,6 +46,7 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 		t.phase()
 	}
 	t.wake()
+	t.clipSteps()
 	t.out.Steps = make([]job.RunStep, 0, len(t.changed))
 	for _, s := range t.changed {
 		if st := t.stands[s.index]; st != nil {

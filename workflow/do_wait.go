@@ -181,15 +181,6 @@ func (a *approves) begin(t *turn, _ *step, sc *scope, st *job.RunStep) *fault {
 	return nil
 }
 
-// clipped bounds what a step says.
-func clipped(text string) string {
-	const most = 4096
-	if len(text) <= most {
-		return text
-	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
-}
-
 func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) action {
 	path = join(path, "approval")
 	a := &approves{Approval: Approval{Count: 1}, late: "fail"}

@@ -85,3 +85,29 @@ func TestLargestOrdinaryDefinitionIsWithinTheLimits(t *testing.T) {
 	}
 	mustParse(t, b.String())
 }
+
+func TestStepsCannotStoreUnboundedText(t *testing.T) {
+	t.Parallel()
+	const steps = 1500
+	for name, step := range map[string]string{
+		"selector": `agents: {match: "${{ input.s }}"}, job: t`,
+		"failure":  `fail: "${{ input.s }}"`,
+		"log":      `log: "${{ input.s }}"`,
+	} {
+		d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {"+step+", needs: [], on_error: continue}\n", steps))
+		m := &workflowtest.Machine{}
+		id := m.Start(d, job.JSON(`{"s":"`+strings.Repeat("a", 5000)+`"}`))
+		m.Steps(steps)
+		r := m.Run(id)
+		size := 0
+		for _, s := range r.Steps {
+			size += len(s.Reason)
+			if s.Error != nil {
+				size += len(s.Error.Message)
+			}
+		}
+		if r.State != job.RunCompleted || size > job.MaxRunSize+steps*300 {
+			t.Errorf("%s: the run is %s and stores %d bytes of text", name, r.State, size)
+		}
+	}
+}

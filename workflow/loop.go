@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/selector"
 )
 
 // Memory is what Advance keeps of a run from one turn to the next: the lists that it goes through. The zero value
@@ -66,6 +67,10 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 			fail(expressionKind, wrong.text)
 			return
 		}
+		if len(text) > selector.MaxText {
+			fail(expressionKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxText))
+			return
+		}
 		agents := t.w.Agents(text)
 		if len(agents) == 0 {
 			fail("no_agents", fmt.Sprintf("no agent is connected that fits %q", text))
@@ -73,7 +78,7 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 		}
 		agents = agents[:min(int64(len(agents)), max(s.loop.target.up(int64(len(agents))), 1))]
 		raw, err := json.Marshal(agents)
-		if err != nil || len(raw) > job.MaxOutput {
+		if err != nil || t.tooLarge(s, raw, len(raw)) != nil {
 			fail("too_many", fmt.Sprintf("%d agents fit, which is too many for one step; narrow the selector", len(agents)))
 			return
 		}
@@ -370,7 +375,10 @@ func (t *turn) item(s *step, st *job.RunStep, sc *scope) {
 // record writes down how an item has ended.
 func (t *turn) record(s *step, st *job.RunStep, it job.RunItem, n int64) {
 	it.StepRef = job.StepRef{Run: t.r.ID, Step: s.id, Item: n}
-	it.EndedAt = t.clock
+	it.EndedAt, it.Error = t.clock, clipError(it.Error, maxText)
+	if it.Error != nil {
+		t.bytes -= len(it.Error.Message)
+	}
 	t.out.Items = append(t.out.Items, it)
 	if it.State == job.StepCompleted {
 		st.Loop.Completed++

@@ -118,7 +118,7 @@ func (t *turn) start(s *step) {
 
 // end has a step end.
 func (t *turn) end(s *step, st *job.RunStep, state job.RunStepState, why *job.RunError) {
-	st.State, st.Error, st.Stopping = state, why, 0
+	st.State, st.Error, st.Stopping = state, clipError(why, maxText), 0
 	st.EndedAt, st.Until = t.clock, 0
 	t.head.Ended++
 	st.Order = t.head.Ended
@@ -221,11 +221,18 @@ func (t *turn) unlike(s *step, output job.JSON) string {
 	return "it returned something else than it has to: " + describe(faults[0].Pointer, "the output ") + faults[0].Detail
 }
 
-// size is how much the steps of the run have handed on.
+// size returns the bytes of the steps' outputs, targets, reasons and error messages.
 func (v *view) size() (n int) {
 	for _, st := range v.stands {
-		if st != nil {
-			n += len(st.Output)
+		if st == nil {
+			continue
+		}
+		n += len(st.Output) + len(st.Reason)
+		if st.Error != nil {
+			n += len(st.Error.Message)
+		}
+		if st.Loop != nil {
+			n += len(st.Loop.Targets)
 		}
 	}
 	return n

@@ -71,6 +71,10 @@ func callCost(function string, args []ref.Val, limit int) int {
 	case "parse":
 		text, _ := first.(types.String)
 		return len(text)/bytesPerStep + DecodeCost([]byte(text[:min(len(text), (limit+1)*bytesPerStep)]))
+	case overloads.TypeConvertDouble:
+		if text, ok := first.(types.String); ok && strings.ContainsAny(string(text), "eE") {
+			return 500 + len(text) // see parseFloat
+		}
 	case "chunks":
 		return (2 + listCost) * length(first)
 	case "sort":

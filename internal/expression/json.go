@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,7 +57,7 @@ func coerce(v any, t *cel.Type) any {
 				return n
 			}
 		}
-		f, _ := x.Float64() // infinite when it is too large
+		f := parseFloat(string(x))
 		if t.Kind() == types.IntKind && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 			return int64(f)
 		}
@@ -75,6 +76,21 @@ func coerce(v any, t *cel.Type) any {
 		}
 	}
 	return v
+}
+
+// parseFloat converts a JSON number. The result is infinite if the number is too large.
+func parseFloat(text string) float64 {
+	// strconv needs up to 70 µs for some numbers with a three-digit exponent, such as 5e-324.
+	if i := strings.IndexAny(text, "eE"); i >= 0 && len(text) <= 100 {
+		if n, err := strconv.Atoi(text[i+1:]); err == nil && max(n, -n) >= 100 && max(n, -n) <= 500 {
+			if exact, _, err := big.ParseFloat(text, 10, 512, big.ToNearestEven); err == nil {
+				f, _ := exact.Float64()
+				return f
+			}
+		}
+	}
+	f, _ := strconv.ParseFloat(text, 64)
+	return f
 }
 
 var errTooLarge = errors.New("gives more than 1 MiB")

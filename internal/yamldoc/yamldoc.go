@@ -50,6 +50,8 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 	case maxIndentation(text)*bytes.Count(text, []byte("#")) > 50*limits.Values:
 		// The parser scans the preceding comments again for every block that ends after them.
 		return nil, errors.New("it has too many comments for its depth of indentation; remove comments or nest less deeply")
+	case len(largeExponent.FindAllIndex(text, maxLargeExponents+1)) > maxLargeExponents:
+		return nil, fmt.Errorf("it has more than %d numbers with an exponent of three digits; pass such data as input", maxLargeExponents)
 	}
 	var docs []*yaml.Node
 	m := meter{limits: limits}
@@ -170,3 +172,8 @@ func checkKeys(n *yaml.Node) error {
 	}
 	return nil
 }
+
+// largeExponent matches the end of a number such as 5e-324, which can take 70 µs to parse.
+var largeExponent = regexp.MustCompile(`[eE][-+_0]*[1-9]_*\d_*\d_*([^\w-]|$)`)
+
+const maxLargeExponents = 2000

@@ -26,6 +26,7 @@ func TestReadEnforcesLimits(t *testing.T) {
 		"dense flow mapping": {"{" + strings.Repeat("a,", 250_000) + "}", "too many values or separators"},
 		"many comments":      {"a:\n  - b\n" + strings.Repeat("# "+strings.Repeat("-", 100)+"\n", 2000), ""},
 		"comments in depth":  {strings.Repeat("- ", 1000) + "a\n" + strings.Repeat("#\n #\n", 5000), "too many comments"},
+		"subnormal numbers":  {"[" + strings.Repeat("5e-324,", 3000) + "]", "exponent of three digits"},
 		"tag directive":      {"%TAG ! tag:x\n--- !a 1", "%TAG directives"},
 		"UTF-16":             {"\xff\xfea\x00", "not valid UTF-8"},
 	} {
