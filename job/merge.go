@@ -156,8 +156,13 @@ func (j JSON) isObject() bool { return len(j) > 0 && j[0] == '{' }
 func (j JSON) isNull() bool   { return len(j) > 0 && j[0] == 'n' }
 func (j JSON) whole() bool    { return !bytes.ContainsAny(j, ".eE") }
 
+// number returns the value of a number. It returns false for other values, and for numbers with an
+// exponent of three or more digits. Those can take 70 µs to parse, so they are compared as text.
 func (j JSON) number() (float64, bool) {
 	if j[0] != '-' && (j[0] < '0' || j[0] > '9') {
+		return 0, false
+	}
+	if i := bytes.IndexAny(j, "eE"); i >= 0 && len(bytes.TrimLeft(j[i+1:], "+-0")) > 2 {
 		return 0, false
 	}
 	x, err := strconv.ParseFloat(string(j), 64)

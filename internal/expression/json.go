@@ -83,7 +83,7 @@ func parseFloat(text string) float64 {
 	// strconv needs up to 70 µs for some numbers with a three-digit exponent, such as 5e-324.
 	if i := strings.IndexAny(text, "eE"); i >= 0 && len(text) <= 100 {
 		if n, err := strconv.Atoi(text[i+1:]); err == nil && max(n, -n) >= 100 && max(n, -n) <= 500 {
-			if exact, _, err := big.ParseFloat(text, 10, 512, big.ToNearestEven); err == nil {
+			if exact, _, err := big.ParseFloat(text, 10, 128, big.ToNearestEven); err == nil {
 				f, _ := exact.Float64()
 				return f
 			}
