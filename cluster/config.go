@@ -152,7 +152,8 @@ type Config struct {
 	// single command larger than that gets an entry of its own.
 	MaxEntryItems, MaxEntryBytes int
 	// MaxTouchedBytes bounds the rows that applying one entry brings into memory; zero
-	// means 32 MiB. A single command that touches more gets an entry of its own.
+	// means 32 MiB. A single command that touches more gets an entry of its own, as do commands
+	// that share the rows; see fsm.Machine.Touches.
 	MaxTouchedBytes int
 	// MaxAppend is how many entries are read from the log at once, to be sent to a
 	// follower or applied; zero means 64. MaxAppendBytes bounds one request to a

@@ -265,19 +265,12 @@ func (n *Node) awaitTerm(ctx context.Context) error {
 	}
 }
 
-// touches returns how many bytes of rows commands bring into memory when they are
-// applied, as far as the machine can tell.
-func touches(m Machine) func([]command.Item) int {
-	w, ok := m.(interface {
-		Touches(namespace string, c command.Command) int
-	})
-	if !ok {
-		return func([]command.Item) int { return 0 }
+// touches returns the machine's estimate of the rows that commands load; see proposer.Config.Touches.
+func touches(m Machine) func([]command.Item, int) (int, int) {
+	if w, ok := m.(interface {
+		Touches(items []command.Item, limit int) (n, bytes int)
+	}); ok {
+		return w.Touches
 	}
-	return func(items []command.Item) (sum int) {
-		for i := range items {
-			sum += w.Touches(items[i].Namespace, items[i].Command)
-		}
-		return sum
-	}
+	return func(items []command.Item, _ int) (int, int) { return len(items), 0 }
 }

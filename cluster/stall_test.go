@@ -168,7 +168,7 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{shared: shared{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, Touches: func([]command.Item) int { return 0 },
+			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, Touches: touches(nil),
 			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
 		n.proposer.Open()

@@ -22,6 +22,10 @@ const (
 	toldBytes = 16 << 10
 )
 
+// partedBytes limits followUps.parted. It exceeds the dependencies of any one request, including
+// their in-memory overhead, so that dependents which share them can fail in the same entry.
+const partedBytes = MaxRelatedBytes + 1<<20
+
 // followUps are what a command has left to do for jobs that are tied to others.
 type followUps struct {
 	ended []job.ID // others wait for them
@@ -29,6 +33,9 @@ type followUps struct {
 	free  []job.ID // may claim their keys again
 	told  int      // jobs that heard of an end in this entry, see toldMost
 	end   job.ID   // the one that they hear of
+
+	// parted counts the dependencies that are rewritten in this entry because a dependent failed.
+	parted Weight
 }
 
 // parting is a job that no longer waits for others; it is off the list of except already.
@@ -151,7 +158,7 @@ func (a *apply) tell(id job.ID) error {
 	}
 	ties := done.Tie()
 	a.end = id
-	for len(ties.Dependents) > 0 && a.told < toldMost {
+	for len(ties.Dependents) > 0 && a.told < toldMost && a.parted.Related <= partedBytes {
 		next := ties.Dependents[0]
 		ties.Dependents = ties.Dependents[1:]
 		waits, err := a.hear(next, done)
@@ -214,16 +221,19 @@ func (a *apply) hear(id job.ID, done *job.Job) (waits bool, err error) {
 	return waits, nil
 }
 
-// chargeDependencies counts the other jobs that j waits for toward toldMost, because they are
-// rewritten when j fails.
+// chargeDependencies counts the other jobs that j waits for toward partedBytes, because they
+// are rewritten when j fails.
 func (a *apply) chargeDependencies(j *job.Job, except job.ID) error {
 	for _, id := range j.WaitingFor {
+		if id == except || !a.parted.first(id) {
+			continue
+		}
 		other, err := a.find(id)
 		if err != nil {
 			return err
 		}
-		if other != nil && id != except {
-			a.told += jobWeight(other) / toldBytes
+		if other != nil {
+			a.parted.Related += jobWeight(other)
 		}
 	}
 	return nil

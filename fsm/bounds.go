@@ -7,7 +7,7 @@ func Bounds() []job.Bound {
 	return []job.Bound{
 		{Name: "namespaces", Value: maxNamespaces, Unit: job.UnitCount, Doc: "Namespaces besides the default one."},
 		{Name: "limits", Value: maxLimits, Unit: job.UnitCount, Doc: "Limits that are declared, in all namespaces together."},
-		{Name: "related_jobs", Value: MaxRelatedBytes, Unit: job.UnitSize, Doc: "Total size of the existing jobs that one job or atomic batch waits for, replaces or is collected into."},
+		{Name: "related_jobs", Value: MaxRelatedBytes, Unit: job.UnitSize, Doc: "Total size of the existing jobs that the jobs of one request depend on, replace or are collected into. Completed dependencies do not count."},
 		{Name: "types_counted", Value: mostTypes, Unit: job.UnitCount, Doc: "Types, in each queue, of which the jobs are counted one by one."},
 		{Name: "error_groups", Value: mostGroups, Unit: job.UnitCount, Doc: "Groups of dead letters; from half as many on new ones are told apart by type and kind only."},
 	}

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"math"
-	"slices"
 
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
@@ -17,31 +16,67 @@ const largeRow = 64 << 10
 // manyCallbackBytes is the total size of callbacks above which they count toward a job's weight.
 const manyCallbackBytes = 8 << 20
 
+// Weight estimates the bytes that the commands of one log entry load into memory. The zero value
+// is the weight of no commands.
+type Weight struct {
+	// Own counts the rows that the commands address.
+	Own int
+	// Related counts the jobs that are rewritten as a side effect, such as dependencies. Each
+	// counts once: commands that share them must share an entry, or every entry rewrites them.
+	Related int
+
+	counted      map[job.ID]struct{}
+	dependencies int // of single submissions
+}
+
+// first reports whether w has not counted the related job yet, and marks it as counted.
+func (w *Weight) first(id job.ID) bool {
+	if _, ok := w.counted[id]; ok {
+		return false
+	}
+	if w.counted == nil {
+		w.counted = map[job.ID]struct{}{}
+	}
+	w.counted[id] = struct{}{}
+	return true
+}
+
 // Weigh estimates the bytes that a change to a job loads into memory. It returns 0 for a job that
 // does not exist, and for every job as long as all rows are small.
 func (m *Machine) Weigh(id job.ID) int {
-	m.gate.RLock()
-	defer m.gate.RUnlock()
-	return m.weighWithDependencies(id) + m.weighBatches(id)
+	var w Weight
+	m.AddWeight(&w, id)
+	return w.Own + w.Related
 }
 
-// weighWithDependencies returns the size of a job and of the jobs that it waits for, which are
-// rewritten when it stops waiting. It does not load a large job to find them.
-func (m *Machine) weighWithDependencies(id job.ID) int {
+// AddWeight adds changes to jobs to w. That includes the jobs that they wait for, which are
+// rewritten when they stop waiting. It does not load a large job to find those.
+func (m *Machine) AddWeight(w *Weight, ids ...job.ID) {
+	for _, id := range ids {
+		m.addJob(w, id)
+	}
+}
+
+func (m *Machine) addJob(w *Weight, id job.ID) {
+	m.gate.RLock()
+	defer m.gate.RUnlock()
+	w.Own += m.weighBatches(id)
 	if m.state.jobs.Stats.LargestRow() <= largeRow {
-		return 0
+		return
 	}
 	n := m.rowSize(id)
+	w.Own += n
 	j, _ := m.state.jobs.Peek(id)
 	if j == nil && n <= largeRow {
 		j, _ = m.state.jobs.Get(context.Background(), id) // apply reports a read error
 	}
 	if j != nil {
 		for _, other := range j.WaitingFor {
-			n += m.rowSize(other)
+			if w.first(other) {
+				w.Related += m.rowSize(other)
+			}
 		}
 	}
-	return n
 }
 
 // weighBatches returns a job's share of the batches that may end with it, and of their callbacks.
@@ -77,96 +112,119 @@ func (m *Machine) rowSize(id job.ID) int {
 	return n
 }
 
-// Touches returns roughly how much of the rows that are there a command has brought
-// into memory when it is applied, in bytes. What one entry of the log touches stays
-// there until it is flushed, and so it must be bounded.
-func (m *Machine) Touches(namespace string, c command.Command) int {
-	switch c := c.(type) {
-	case *command.Dispatch:
-		return m.Weigh(c.Job)
-	case *command.Start:
-		return m.Weigh(c.Job)
-	case *command.Progress:
-		return m.Weigh(c.Job)
-	case *command.SaveCheckpoint:
-		return m.Weigh(c.Job)
-	case *command.SaveStep:
-		return m.Weigh(c.Job)
-	case *command.SignalJob:
-		return m.Weigh(c.Job)
-	case *command.Finish:
-		return m.Weigh(c.Job)
-	case *command.Cancel:
-		return m.Weigh(c.Job)
-	case *command.Expire:
-		return m.Weigh(c.Job)
-	case *command.Retry:
-		return m.Weigh(c.Job)
-	case *command.Promote:
-		return m.Weigh(c.Job)
-	case *command.PauseJob:
-		return m.Weigh(c.Job)
-	case *command.Release:
-		return m.Weigh(c.Job)
-	case *command.Ready:
-		return m.weighAll(c.Jobs)
-	case *command.Redrive:
-		return m.weighAll(c.Jobs)
-	case *command.Submit:
-		return dependencyBytes*dependencies(&c.Spec) + m.RelatedBytes(namespace, c)
-	case *command.SubmitAll, *command.CreateBatch:
-		return m.RelatedBytes(namespace, c)
-	case *command.SetJob:
-		return m.Weigh(c.Job)
-	case *command.AdvanceRun:
-		return m.weighRun(c.Run)
-	case *command.StepOperation:
-		return m.weighAll(c.Jobs)
+// Touches returns how many leading items fit into one log entry, at least one, and roughly how many
+// bytes of existing rows they load. Those rows stay in memory until the entry is flushed.
+//
+// Every entry rewrites its related jobs, so splitting items that share them multiplies the work.
+// Those jobs may therefore total MaxRelatedBytes whatever the limit, as in an atomic batch.
+func (m *Machine) Touches(items []command.Item, limit int) (n, bytes int) {
+	var w Weight
+	for ; n < len(items); n++ {
+		related := w.Related
+		m.addCommand(&w, items[n].Namespace, items[n].Command)
+		work := w.Own + max(0, w.dependencies*dependencyBytes-splitCost*w.Related)
+		if n > 0 && (work > limit || w.Related > max(MaxRelatedBytes, related)) {
+			break
+		}
+		bytes = w.Own + w.Related + w.dependencies*dependencyBytes
 	}
-	return 0
+	return n, bytes
 }
 
-// MaxRelatedBytes is the largest RelatedBytes that the API accepts. A command cannot be split
-// across log entries, so all of those jobs are in memory at the same time.
-const MaxRelatedBytes = 32 << 20
+// splitCost is how much each byte of related jobs extends an entry's allowance for dependencies.
+// With this value, splitting a request by its number of dependencies rewrites at most another
+// MaxRelatedBytes.
+const splitCost = job.MaxBatch*dependencyBytes/MaxRelatedBytes + 1
 
-// RelatedBytes returns the total size of the existing jobs that a submission rewrites: its
-// dependencies, and the jobs that it replaces or is collected into. It returns 0 for other commands.
-func (m *Machine) RelatedBytes(namespace string, c command.Command) (sum int) {
-	var ids []job.ID
+func (m *Machine) addCommand(w *Weight, namespace string, c command.Command) {
 	switch c := c.(type) {
+	case *command.Dispatch:
+		m.addJob(w, c.Job)
+	case *command.Start:
+		m.addJob(w, c.Job)
+	case *command.Progress:
+		m.addJob(w, c.Job)
+	case *command.SaveCheckpoint:
+		m.addJob(w, c.Job)
+	case *command.SaveStep:
+		m.addJob(w, c.Job)
+	case *command.SignalJob:
+		m.addJob(w, c.Job)
+	case *command.Finish:
+		m.addJob(w, c.Job)
+	case *command.Cancel:
+		m.addJob(w, c.Job)
+	case *command.Expire:
+		m.addJob(w, c.Job)
+	case *command.Retry:
+		m.addJob(w, c.Job)
+	case *command.Promote:
+		m.addJob(w, c.Job)
+	case *command.PauseJob:
+		m.addJob(w, c.Job)
+	case *command.Release:
+		m.addJob(w, c.Job)
+	case *command.Ready:
+		m.AddWeight(w, c.Jobs...)
+	case *command.Redrive:
+		m.AddWeight(w, c.Jobs...)
 	case *command.Submit:
-		ids = m.appendRelated(ids, namespace, c)
+		w.dependencies += dependencies(&c.Spec)
+		m.addRelated(w, namespace, c)
 	case *command.SubmitAll:
 		for i := range c.Jobs {
-			ids = m.appendRelated(ids, namespace, &c.Jobs[i])
+			m.addRelated(w, namespace, &c.Jobs[i])
 		}
 	case *command.CreateBatch:
 		for i := range c.Jobs {
-			ids = m.appendRelated(ids, namespace, &c.Jobs[i])
+			m.addRelated(w, namespace, &c.Jobs[i])
 		}
+	case *command.SetJob:
+		m.addJob(w, c.Job)
+	case *command.AdvanceRun:
+		w.Own += m.weighRun(c.Run)
+	case *command.StepOperation:
+		m.AddWeight(w, c.Jobs...)
 	}
-	slices.Sort(ids)
-	for _, id := range slices.Compact(ids) {
-		m.gate.RLock()
-		sum += m.rowSize(id)
-		m.gate.RUnlock()
-	}
-	return sum
 }
 
-func (m *Machine) appendRelated(ids []job.ID, namespace string, c *command.Submit) []job.ID {
+// MaxRelatedBytes is the largest RelatedBytes that the API accepts in one request. It lets the jobs
+// of a request share a log entry, which bounds both memory use and how much is rewritten.
+const MaxRelatedBytes = 32 << 20
+
+// RelatedBytes returns the total size of the existing jobs that the submissions among items rewrite:
+// their dependencies, and the jobs that they replace or are collected into. Each job counts once.
+func (m *Machine) RelatedBytes(items ...command.Item) int {
+	var w Weight
+	for i := range items {
+		switch c := items[i].Command; c.(type) {
+		case *command.Submit, *command.SubmitAll, *command.CreateBatch:
+			m.addCommand(&w, items[i].Namespace, c)
+		}
+	}
+	return w.Related
+}
+
+// addRelated adds the existing jobs that a submission rewrites to w.
+func (m *Machine) addRelated(w *Weight, namespace string, c *command.Submit) {
 	s := &c.Spec
-	ids = append(ids, ahead(s, 0, c.Done)...)
-	if !s.Meets() || s.Unique != nil && s.Unique.OnConflict != job.ConflictReplace {
-		return ids
+	joins := s.Meets() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
+	if !joins && s.DependsOn == nil {
+		return
 	}
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	if row, err := m.state.keys.Get(context.Background(), job.KeyOf(namespace, claimOf(s))); err == nil && row != nil {
-		ids = append(ids, row.Job)
+	ids := ahead(s, 0, c.Done)
+	if joins {
+		if row, err := m.state.keys.Get(context.Background(), job.KeyOf(namespace, claimOf(s))); err == nil && row != nil {
+			ids = append(ids, row.Job)
+		}
 	}
-	return ids
+	for _, id := range ids {
+		if w.first(id) {
+			w.Related += m.rowSize(id)
+		}
+	}
 }
 
 // dependencyBytes is what a dependency counts for: it is less, but each takes as long as a
@@ -178,13 +236,6 @@ func dependencies(s *job.Spec) int {
 		return 0
 	}
 	return len(s.DependsOn.Jobs)
-}
-
-func (m *Machine) weighAll(ids []job.ID) (sum int) {
-	for _, id := range ids {
-		sum += m.Weigh(id)
-	}
-	return sum
 }
 
 // weighRun returns the size of a run that is in memory. Every transition copies and rewrites the whole row.

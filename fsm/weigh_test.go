@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,7 +31,7 @@ func TestTouches(t *testing.T) {
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // they leave no row of a job in memory
 		}
-		if got := b.m.Touches("", c); got < want || want == 0 && got != 0 {
+		if _, got := b.m.Touches([]command.Item{{Command: c}}, MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s touches %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -53,8 +54,30 @@ func TestTouchesCountsRelatedJobs(t *testing.T) {
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"cancellation": &command.Cancel{Job: b.do(dependent()).Job},
 	} {
-		if got := b.m.Touches("", c); got < size || got >= 2*size {
+		if _, got := b.m.Touches([]command.Item{{Command: c}}, MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s touches %d bytes, want one row of about %d", name, got, size)
+		}
+	}
+}
+
+func TestTouchesCountsSharedJobsOnce(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	const size = 1_000_000
+	const fit = MaxRelatedBytes / size
+	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
+	var submits, cancels []command.Item
+	for range fit + 1 {
+		large := b.do(submission(func(s *job.Spec) { s.Payload = payload })).Job
+		c := submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+		submits = append(submits, command.Item{Command: c})
+		cancels = append(cancels, command.Item{Command: &command.Cancel{Job: b.do(c).Job}})
+	}
+	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
+		const limit, rounds = 2 << 20, 20
+		items = append(slices.Repeat(items[:fit], rounds), items[fit])
+		if got, _ := b.m.Touches(items, limit); got != fit*rounds {
+			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
 		}
 	}
 }
@@ -62,18 +85,22 @@ func TestTouchesCountsRelatedJobs(t *testing.T) {
 func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
+	const size, sharing = 1_000_000, 3
+	const perEntry = partedBytes / size // the first dependent of the next job exceeds the limit
 	root := b.do(submission(nil)).Job
-	payload := job.JSON(`"` + strings.Repeat("x", 50*toldBytes) + `"`)
-	large := b.do(submission(func(s *job.Spec) { s.Payload = payload })).Job
-	for range 20 {
-		b.do(submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
+	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
+	for range perEntry + 1 {
+		large := b.do(submission(func(s *job.Spec) { s.Payload = payload })).Job
+		for range sharing {
+			b.do(submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
+		}
 	}
 	b.do(&command.Cancel{Job: root})
 	j, err := b.m.Job(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := len(j.Tie().Dependents); left != 10 {
-		t.Errorf("%d dependents are left for later entries, want 10", left)
+	if left := len(j.Tie().Dependents); left != sharing-1 {
+		t.Errorf("%d dependents are left for later entries, want %d", left, sharing-1)
 	}
 }

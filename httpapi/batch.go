@@ -154,6 +154,7 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 	now := job.At(time.Now())
 	var wrong []job.FieldError
 	var first error
+	states := map[job.ID]job.State{}
 	expanded := a.newExpansion(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
 	for i := range raw {
 		// Each job may evaluate a schema and expressions.
@@ -171,7 +172,7 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 			err = errItems(p, submit)
 		}
 		if err == nil {
-			err = a.dependencies(r.Context(), w, p, submit)
+			err = a.dependencies(r.Context(), w, p, submit, states)
 		}
 		if err != nil && submit != nil && a.knew(w, r, part(body.atomic, i), submit.Spec.IdempotencyKey) {
 			err = nil

@@ -173,5 +173,13 @@ func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 	b.post("/v1/jobs", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).problem(413, "too_large")
 	b.post("/v1/jobs/batch?atomic=true", batch).problem(413, "too_large")
 	b.post("/v1/batches", `{"jobs":`+batch+`}`).problem(413, "too_large")
-	b.post("/v1/jobs/batch", batch).want(200)
+	b.post("/v1/jobs/batch", batch).problem(413, "too_large")
+	shared := "[" + strings.Repeat(dependents[0]+",", len(ids)) + dependents[0] + "]"
+	b.post("/v1/jobs/batch", shared).want(200)
+
+	var explained Foreseen
+	b.post("/v1/explain", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).want(200).into(&explained)
+	if explained.Outcome != "refused" || explained.Problem.Code != "too_large" {
+		t.Errorf("explain returned %+v, want a rejection with too_large", explained)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -73,6 +74,9 @@ func (a *API) foresee(r *http.Request, w *response, body []byte, now job.Time) (
 	c, err := a.commandAlone(r.Context(), w, s, now)
 	if err == nil {
 		err = a.tooNew(c)
+	}
+	if err == nil {
+		err = a.checkRelatedJobs(command.Item{Namespace: w.namespace, Command: c})
 	}
 	if err != nil {
 		return nil, err

@@ -141,21 +141,30 @@ func decodeDependsOn(d *decoder, p path, raw []byte) *job.DependsOn {
 }
 
 // dependencies looks for the jobs that a submission at p depends on. Those that have
-// completed are noted in the command: that is final.
-func (a *API) dependencies(ctx context.Context, w *response, p path, c *command.Submit) error {
+// completed are noted in the command: that is final. states, if not nil, caches the lookups of
+// one request, so that a large job is read once however many submissions depend on it.
+func (a *API) dependencies(ctx context.Context, w *response, p path, c *command.Submit, states map[job.ID]job.State) error {
 	if c.Spec.DependsOn == nil {
 		return nil
 	}
 	var wrong []job.FieldError
 	for i, id := range c.Spec.DependsOn.Jobs {
-		j, err := a.jobNow(ctx, w, id)
-		switch {
-		case errors.Is(err, job.ErrJobNotFound):
-			pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
-			wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("is %d, and there is no such job", id)})
-		case err != nil:
-			return err
-		case j.State == job.Completed:
+		state, ok := states[id]
+		if !ok {
+			j, err := a.jobNow(ctx, w, id)
+			if errors.Is(err, job.ErrJobNotFound) {
+				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
+				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("is %d, and there is no such job", id)})
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if state = j.State; states != nil {
+				states[id] = state
+			}
+		}
+		if state == job.Completed {
 			c.Done = append(c.Done, id)
 		}
 	}

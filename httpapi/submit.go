@@ -24,9 +24,9 @@ func (a *API) propose(ctx context.Context, w *response, items ...command.Item) (
 		if err := a.tooNew(items[i].Command); err != nil {
 			return nil, err
 		}
-		if size := a.machine.RelatedBytes(w.namespace, items[i].Command); size > fsm.MaxRelatedBytes {
-			return nil, errRelatedJobs(size)
-		}
+	}
+	if err := a.checkRelatedJobs(items...); err != nil {
+		return nil, err
 	}
 	limit, cancel := context.WithTimeout(ctx, proposeTime)
 	defer cancel()
@@ -40,9 +40,14 @@ func (a *API) propose(ctx context.Context, w *response, items ...command.Item) (
 	return results, nil
 }
 
-func errRelatedJobs(size int) error {
-	return job.Errorf(job.TooLarge, "too_large", "the jobs that this submission waits for, replaces or is collected into total %d bytes; the limit is %d", size, fsm.MaxRelatedBytes).
-		WithHint("nothing was created; split an atomic batch, or put the large jobs in a batch and use its callback instead of depends_on")
+// checkRelatedJobs applies the related_jobs limit to all submissions of a request together.
+func (a *API) checkRelatedJobs(items ...command.Item) error {
+	size := a.machine.RelatedBytes(items...)
+	if size <= fsm.MaxRelatedBytes {
+		return nil
+	}
+	return job.Errorf(job.TooLarge, "too_large", "the jobs that this request depends on, replaces or is collected into total %d bytes; the limit is %d", size, fsm.MaxRelatedBytes).
+		WithHint("nothing was created, and only completed dependencies do not count; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on")
 }
 
 // tooNew refuses a command that not all nodes know yet: a leader of an older version would
@@ -140,7 +145,7 @@ func (a *API) commandAlone(ctx context.Context, w *response, s *submission, now 
 		err = errItems(path{}, c)
 	}
 	if err == nil {
-		err = a.dependencies(ctx, w, path{}, c)
+		err = a.dependencies(ctx, w, path{}, c, nil)
 	}
 	return c, err
 }

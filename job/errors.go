@@ -86,9 +86,9 @@ var (
 	// ErrNotLeader is returned by a node that cannot decide and knows no leader
 	// that can.
 	ErrNotLeader = &Error{Kind: Unavailable, Code: "no_leader", Message: "the cluster has no leader at the moment", Hint: "try again in a second"}
-	// ErrOutcomeUnknown is returned when leadership was lost between proposing and
-	// learning the result.
-	ErrOutcomeUnknown = &Error{Kind: Unknown, Code: "outcome_unknown", Message: "leadership changed while the request was being recorded; it may or may not have happened", Hint: "send it again with the same Orrery-Request-Id or idempotency key"}
+	// ErrOutcomeUnknown is returned when a command was proposed but its result did not arrive,
+	// for example after a timeout or a leader change.
+	ErrOutcomeUnknown = &Error{Kind: Unknown, Code: "outcome_unknown", Message: "the request was not confirmed, because of a timeout, a lost connection or a leader change; it may or may not have taken effect", Hint: "send it again with the same Orrery-Request-Id or idempotency key"}
 	// ErrClosed is returned by a node that is stopping.
 	ErrClosed = &Error{Kind: Unavailable, Code: "shutting_down", Message: "this node is shutting down", Hint: "use another node, or try again in a few seconds"}
 	// ErrStaleFence is returned when an attempt reports that is no longer the

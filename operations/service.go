@@ -26,7 +26,7 @@ type Machine interface {
 	Operations() []*job.Operation
 	Operation(key job.Key) (*job.Operation, error)
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
-	Weigh(id job.ID) int
+	AddWeight(w *fsm.Weight, ids ...job.ID)
 	SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) ([]fsm.Selected, job.ID, error)
 	LastEvent() job.EventID
 	SubscribeTo(after job.EventID, types ...job.EventType) *fsm.Subscription

@@ -213,9 +213,13 @@ func (w *work) together(o *job.Operation, others int) int {
 		most = min(most, max(1, o.PerSecond/10))
 	}
 	most = min(len(w.jobs), max(0, most-others))
-	size := 0
+	var weight fsm.Weight
 	for i, x := range w.jobs[:most] {
-		if size += w.s.machine.Weigh(x.ID) + len(o.Set.Payload) + len(o.Set.PayloadBytes); size > stepBytes && i > 0 {
+		related := weight.Related
+		w.s.machine.AddWeight(&weight, x.ID)
+		weight.Own += len(o.Set.Payload) + len(o.Set.PayloadBytes)
+		// Dependencies that the step already rewrites are no reason to end it.
+		if i > 0 && (weight.Own > stepBytes || weight.Related > max(stepBytes, related)) {
 			return i
 		}
 	}

@@ -35,17 +35,17 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 
 // firstPart returns how many items fit into one entry, at least one, and their weight.
 func (p *Proposer) firstPart(items []command.Item) (n int, weight int64) {
-	size, touch := 0, 0
-	for ; n < len(items); n++ {
-		size += items[n].Size()
-		touch += p.cfg.Touches(items[n : n+1])
-		next := max(share(n+1, p.cfg.MaxEntryItems), share(size, p.cfg.MaxEntryBytes), share(touch, p.cfg.MaxTouchedBytes))
-		if next > fullEntry && n > 0 {
+	for size := 0; n < min(len(items), p.cfg.MaxEntryItems); n++ {
+		if size += items[n].Size(); size > p.cfg.MaxEntryBytes && n > 0 {
 			break
 		}
-		weight = next
 	}
-	return n, weight
+	n, touch := p.cfg.Touches(items[:n], p.cfg.MaxTouchedBytes)
+	size := 0
+	for i := range n {
+		size += items[i].Size()
+	}
+	return n, max(share(n, p.cfg.MaxEntryItems), share(size, p.cfg.MaxEntryBytes), share(touch, p.cfg.MaxTouchedBytes))
 }
 
 // share returns n/limit in units of weight, rounded up.

@@ -48,9 +48,9 @@ type Config struct {
 	Committed func()
 	// Fail ends the node: the state machine has not answered as it must.
 	Fail func(error)
-	// Touches returns how many bytes of rows commands bring into memory when they are
-	// applied.
-	Touches func([]command.Item) int
+	// Touches returns how many leading items, at least one, belong in one entry under limit, and how
+	// many bytes of rows they load. That can exceed limit if the items share rows.
+	Touches func(items []command.Item, limit int) (n, bytes int)
 
 	// MaxEntryItems, MaxEntryBytes and MaxTouchedBytes bound an entry. A single command
 	// larger than that gets an entry of its own.
@@ -146,7 +146,12 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 		return nil, err
 	}
 	c := p.calls.Get().(*call) //nolint:errcheck // the pool holds nothing else
-	c.items, c.size, c.touch = items, size, p.queue.touches(items)
+	c.items, c.size = items, size
+	for end := 0; end < len(items); {
+		n, touch := p.cfg.Touches(items[end:], p.cfg.MaxTouchedBytes)
+		end += n
+		c.spans = append(c.spans, span{end: end, touch: touch})
+	}
 	if err := p.queue.push(ctx, c); err != nil {
 		p.recycle(c)
 		return nil, err

@@ -3,6 +3,7 @@ package proposer
 import (
 	"context"
 	"runtime"
+	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -22,8 +23,8 @@ const (
 // call is one Propose.
 type call struct {
 	items []command.Item
-	size  int // upper bound of the encoded items, bytes
-	touch int // of the rows that applying them brings into memory, bytes
+	size  int    // upper bound of the encoded items, bytes
+	spans []span // cover items, in order
 	state atomic.Uint32
 	done  chan struct{} // capacity 1, one signal per use; owned by whoever made the state callFinished
 
@@ -41,9 +42,21 @@ type call struct {
 	index   uint64 // of a forwarded call: what must be applied here to see the results
 }
 
+// span is a range of a call's items that Config.Touches allows in one entry. Spans are computed
+// before the call is queued, so rows that its first items enlarge cannot fragment the rest.
+type span struct {
+	end   int // index after its last item
+	touch int // bytes of rows that applying it loads
+}
+
+// span returns the span of the next item.
+func (c *call) span() span {
+	return c.spans[sort.Search(len(c.spans), func(i int) bool { return c.spans[i].end > c.next })]
+}
+
 // reset makes a call ready for its next use.
 func (c *call) reset() {
-	c.items, c.size, c.touch = nil, 0, 0
+	c.items, c.size, c.spans = nil, 0, c.spans[:0]
 	c.next, c.left, c.recorded, c.partial, c.failed = 0, 0, false, nil, nil
 	c.results, c.err, c.index = nil, nil, 0
 	c.state.Store(callQueued)
@@ -70,7 +83,6 @@ type queue struct {
 	maxItems, maxBytes           int // of what waits; one call is always let in
 	maxEntryItems, maxEntryBytes int
 	maxTouch                     int
-	touches                      func([]command.Item) int
 
 	mu           sync.Mutex
 	work         *sync.Cond    // the proposer waits here
@@ -96,8 +108,8 @@ func newQueue(cfg Config) *queue {
 	q := &queue{
 		maxItems: cfg.MaxQueuedItems, maxBytes: cfg.MaxQueuedBytes,
 		maxEntryItems: cfg.MaxEntryItems, maxEntryBytes: cfg.MaxEntryBytes,
-		maxTouch: cfg.MaxTouchedBytes, touches: cfg.Touches,
-		shut: job.ErrNotLeader,
+		maxTouch: cfg.MaxTouchedBytes,
+		shut:     job.ErrNotLeader,
 	}
 	q.work = sync.NewCond(&q.mu)
 	return q
@@ -186,7 +198,7 @@ func (q *queue) gather() {
 func (q *queue) fill(e *entry) {
 	for q.head < len(q.calls) && len(e.items) < q.maxEntryItems {
 		c := q.calls[q.head]
-		small := c.next == 0 && len(c.items) <= q.maxEntryItems && c.size <= q.maxEntryBytes && c.touch <= q.maxTouch
+		small := c.next == 0 && len(c.items) <= q.maxEntryItems && c.size <= q.maxEntryBytes && len(c.spans) == 1
 		if !q.fits(e, c, small) {
 			return
 		}
@@ -199,7 +211,7 @@ func (q *queue) fill(e *entry) {
 			e.parts = append(e.parts, part{call: c, from: len(e.items), n: len(c.items), whole: true})
 			e.items = append(e.items, c.items...)
 			e.size += c.size
-			e.touch += c.touch
+			e.touch += c.span().touch
 			q.items -= len(c.items)
 			q.bytes -= c.size
 			q.pop()
@@ -215,12 +227,9 @@ func (q *queue) fill(e *entry) {
 // fits reports whether e has room for c, or for the next item of one that is taken in
 // parts. An empty entry has room for anything.
 func (q *queue) fits(e *entry, c *call, small bool) bool {
-	n, size, touch := len(c.items), c.size, c.touch
+	n, size, touch := len(c.items), c.size, c.span().touch
 	if !small {
-		n, size, touch = 1, c.items[c.next].Size(), 0
-		if c.touch > 0 {
-			touch = q.touches(c.items[c.next : c.next+1])
-		}
+		n, size = 1, c.items[c.next].Size()
 	}
 	return len(e.items) == 0 || len(e.items)+n <= q.maxEntryItems && e.size+size <= q.maxEntryBytes && e.touch+touch <= q.maxTouch
 }
@@ -228,17 +237,15 @@ func (q *queue) fits(e *entry, c *call, small bool) bool {
 // fillPart moves the next items of a call that is too large for one entry.
 func (q *queue) fillPart(e *entry, c *call) {
 	p := part{call: c, from: len(e.items), at: c.next}
-	for c.next < len(c.items) && len(e.items) < q.maxEntryItems {
-		size, touch := c.items[c.next].Size(), 0
-		if c.touch > 0 {
-			touch = q.touches(c.items[c.next : c.next+1])
-		}
-		if (e.size+size > q.maxEntryBytes || e.touch+touch > q.maxTouch) && len(e.items) > 0 {
+	s := c.span()
+	e.touch += s.touch
+	for c.next < s.end && len(e.items) < q.maxEntryItems {
+		size := c.items[c.next].Size()
+		if e.size+size > q.maxEntryBytes && len(e.items) > 0 {
 			break
 		}
 		e.items = append(e.items, c.items[c.next])
 		e.size += size
-		e.touch += touch
 		q.items--
 		q.bytes -= size
 		c.size -= size

@@ -179,7 +179,7 @@ func newConsensus(cfg cluster.Config, log *recordedLog) *consensus {
 		Apply:         func(data []byte) raft.ApplyFuture { return &future{c: c, data: data} },
 		Committed:     func() {},
 		Fail:          func(err error) { log.fail("proposer: %v", err) },
-		Touches:       func([]command.Item) int { return 0 },
+		Touches:       func(items []command.Item, _ int) (int, int) { return len(items), 0 },
 		MaxEntryItems: 4000, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 32 << 20,
 		MaxQueuedItems: 1 << 16, MaxQueuedBytes: 64 << 20,
 	})
