@@ -36,6 +36,9 @@ type followUps struct {
 
 	// parted counts the dependencies that are rewritten in this entry because a dependent failed.
 	parted Weight
+	// read holds the dependencies that this entry has loaded, and readBytes is their size.
+	read      map[job.ID]*job.Job
+	readBytes int
 }
 
 // parting is a job that no longer waits for others; it is off the list of except already.
@@ -276,11 +279,32 @@ func (a *apply) abandon(j, on *job.Job) {
 	j.Error = &job.Failure{Kind: "dependency", Message: fmt.Sprintf("job %d, which it depends on, has ended as %s", on.ID, on.State)}
 }
 
+// dependency is like find, but keeps the rows that it loads until the end of the entry. A batch
+// whose dependencies exceed the row cache would otherwise load them again for each of its jobs.
+func (a *apply) dependency(id job.ID) (*job.Job, error) {
+	// A row that this entry has changed or deleted stays in the cache, so a.read is never stale.
+	if j, ok := a.jobs.Peek(id); ok {
+		return j, nil
+	}
+	if j := a.read[id]; j != nil {
+		return j, nil
+	}
+	j, err := a.find(id)
+	if j != nil && a.readBytes <= partedBytes {
+		if a.read == nil {
+			a.read = map[job.ID]*job.Job{}
+		}
+		a.read[id] = j
+		a.readBytes += jobWeight(j)
+	}
+	return j, err
+}
+
 // awaited returns those of some jobs for whose end another one has to wait. lost is the first
 // of them that has ended and must have completed.
 func (a *apply) awaited(s *job.Spec, on []job.ID) (waits []*job.Job, lost *job.Job, err error) {
 	for _, id := range on {
-		x, err := a.find(id)
+		x, err := a.dependency(id)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -390,7 +414,7 @@ func (a *apply) mayDepend(c *command.Submit, place int) error {
 		if slices.Contains(c.Done, id) {
 			continue
 		}
-		x, err := a.find(id)
+		x, err := a.dependency(id)
 		switch {
 		case err != nil:
 			return err

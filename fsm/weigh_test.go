@@ -104,3 +104,26 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 		t.Errorf("%d dependents are left for later entries, want %d", left, sharing-1)
 	}
 }
+
+func TestEntryLoadsDependencyOnce(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{CachedBytes: 1 << 20})
+	payload := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
+	var ids []job.ID
+	for range 40 {
+		ids = append(ids, b.do(submission(func(s *job.Spec) { s.Payload = payload })).Job)
+	}
+	b.reopen()
+	a := apply{state: b.m.state}
+	loaded := map[*job.Job]bool{}
+	for _, id := range slices.Repeat(ids, 3) {
+		j, err := a.dependency(id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		loaded[j] = true
+	}
+	if len(loaded) != len(ids) {
+		t.Errorf("loaded %d rows for %d dependencies", len(loaded), len(ids))
+	}
+}

@@ -202,6 +202,20 @@ func (a *API) decodeBatch(ctx context.Context, w *response, raw []byte, now job.
 	if err := d.err(); err != nil {
 		return nil, err
 	}
+	submits := make([]*command.Submit, len(c.Jobs))
+	for i := range c.Jobs {
+		submits[i] = &c.Jobs[i]
+	}
+	if err := errDependencies(submits); err != nil {
+		return nil, err
+	}
+	// Mark completed dependencies, which do not count toward related_jobs.
+	states := map[job.ID]job.State{}
+	for _, s := range submits {
+		if a.dependencies(ctx, w, path{}, s, states) != nil {
+			break // apply checks the rest, and reports a missing dependency
+		}
+	}
 	return c, late
 }
 

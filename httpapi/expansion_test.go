@@ -183,3 +183,14 @@ func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 		t.Errorf("explain returned %+v, want a rejection with too_large", explained)
 	}
 }
+
+func TestNewBatchLimitsDependencies(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	var ids []string
+	for range job.MaxDependencies {
+		ids = append(ids, b.post("/v1/jobs", `{"type":"a"}`).want(201).job().ID.String())
+	}
+	dependent := `{"type":"b","depends_on":[` + strings.Join(ids, ",") + `]}`
+	b.post("/v1/batches", `{"jobs":[`+strings.Repeat(dependent+",", job.MaxBatch/len(ids))+dependent+`]}`).want(413)
+}
