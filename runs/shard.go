@@ -51,7 +51,7 @@ func newShard() *shard {
 	}
 }
 
-// add has a run looked at, once however often it is added meanwhile. Runs whose namespace is
+// add queues a run for a transition, unless it is already queued. Runs whose namespace is
 // unknown share the queue of the empty namespace.
 func (s *shard) add(namespace string, id job.ID) {
 	s.mu.Lock()

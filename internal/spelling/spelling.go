@@ -12,7 +12,7 @@ func Nearest(word string, known []string) string {
 	word = plain(word)
 	best, least := "", 1+max(1, len(word)/3)
 	for _, k := range known {
-		p := plain(k[:min(len(k), 2*longest)]) // known words may be user input too
+		p := plain(k[:min(len(k), 2*longest)])       // known words may be user input too
 		d := max(len(word)-len(p), len(p)-len(word)) // a lower bound of the distance
 		if d < least {
 			d = distance(word, p)
