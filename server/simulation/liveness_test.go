@@ -276,9 +276,7 @@ func (v *view) pendingCauses(j *job.Job) (causes []string) {
 
 func (v *view) runCauses(r *job.Run) (causes []string) {
 	if r.State == job.RunPending {
-		if slices.ContainsFunc(v.runs, func(o *job.Run) bool {
-			return o.Workflow == r.Workflow && o.Key == r.Key && o.State != job.RunPending
-		}) {
+		if v.keyHeld(r) {
 			return []string{"key"}
 		}
 		return nil
@@ -293,6 +291,9 @@ func (v *view) runCauses(r *job.Run) (causes []string) {
 		if s.State == job.StepWaiting && (s.Until == 0 || s.Until > v.now) {
 			causes = append(causes, s.ID)
 		}
+		if s.State == job.StepRunning && s.Run != 0 && v.retryWaitsForKey(s.Run) {
+			causes = append(causes, s.ID)
+		}
 	}
 	for _, j := range v.jobs {
 		if j.Of != nil && j.Of.Run == r.ID {
@@ -305,6 +306,20 @@ func (v *view) runCauses(r *job.Run) (causes []string) {
 		}
 	}
 	return causes
+}
+
+// keyHeld reports whether a started run has the same workflow and concurrency key as r.
+func (v *view) keyHeld(r *job.Run) bool {
+	return slices.ContainsFunc(v.runs, func(o *job.Run) bool {
+		return o.Workflow == r.Workflow && o.Key == r.Key && o.State != job.RunPending
+	})
+}
+
+// retryWaitsForKey reports whether a run was retried and waits for its concurrency key. Such a run
+// stays in its final state until it gets the key.
+func (v *view) retryWaitsForKey(id job.ID) bool {
+	r, err := v.node.Load().machine.WorkflowRun(v.t.Context(), id)
+	return err == nil && r.State.Ended() && r.Key != "" && r.Told(job.RunRetry) && !r.RetryCancelled() && v.keyHeld(r)
 }
 
 func (v *view) batchCauses(b *job.Batch) (causes []string) {
