@@ -210,6 +210,8 @@ var mutants = []mutant{
 		name: "stale-definition", missing: "a cached workflow definition survives a restore",
 		pkg: "./server/simulation", test: "TestSimulation",
 		edits: []edit{
+			// Pruning would evict most stale entries before they are used.
+			{"runs/definitions.go", "return w == nil || key.version > w.Version", "return w != nil && key.version < 0"},
 			// The entry is valid as long as the workflow has not been deleted and created again.
 			{"runs/definitions.go", "	named bool\n", "	named bool\n	since job.ID\n"},
 			{"runs/definitions.go", `asksID.Match(row.Source),`, `asksID.Match(row.Source), d.since(name),`},
