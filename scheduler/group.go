@@ -103,9 +103,9 @@ type class struct {
 	work groupHeap
 	// turns stand in work for the queues in which tenants take turns.
 	turns map[job.Key]*member
-	// pool is what a pool is for, nil for a class that agents have of their own; fact is true
-	// for all of its agents, and nobody means that its selector is invalid. zones
-	// has them by a label, nil where that doesn't matter.
+	// pool holds the queue, type and selector of a pool, and is nil for other classes. zones groups
+	// the pool's agents by a label for spread placement, or is nil. fact holds for every agent in
+	// the pool. nobody is set if the selector is invalid, so that no agent matches.
 	pool   *offer
 	zones  *zones
 	fact   selector.Fact

@@ -46,7 +46,7 @@ func fsmMemory(b *memory.Budget, cfg fsm.Config) fsm.Config {
 // triggerBytes limits the parsed definitions of workflows with event triggers.
 func triggerBytes(b *memory.Budget) int { return share(b, 32, 4, 128) }
 
-// runsMemory limits what the leader keeps in memory for workflow runs.
+// runsMemory sets the memory limits of the workflow run service.
 func runsMemory(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.TriggerBytes = triggerBytes(b)
 	cfg.ConditionBytes = share(b, 64, 2, 32)

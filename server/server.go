@@ -54,7 +54,7 @@ type Server struct {
 	disk        *disk.Budget
 	metrics     *prometheus.Registry
 	draining    atomic.Bool
-	leaving     atomic.Bool // it was told to stop
+	leaving     atomic.Bool // set when shutdown starts
 	ready       chan struct{}
 	reloads     reloads
 	onReady     sync.Once
