@@ -72,6 +72,7 @@ type admission struct {
 	diskLevels [disk.Full + 1]atomic.Int32
 	// cleanupBytes is the part of cleanupAllowance that has been used at each disk level.
 	cleanupBytes [disk.Full + 1]atomic.Int64
+	writes       unmeasuredWrites
 
 	samples []sample         // oldest first
 	paces   map[string]*pace // of each server
@@ -85,6 +86,8 @@ type sample struct {
 	index  uint64 // of the newest entry
 	bytes  int64  // of all entries that were written since the start
 	queued uint64 // commands that ever came into the proposer's queue
+
+	finished int64 // unmeasuredWrites.finished
 }
 
 // lag is how far a server is behind, as a share of the high watermark.
@@ -98,12 +101,14 @@ type limits struct {
 
 func newAdmission(part shared) *admission {
 	a := &admission{shared: part, paces: map[string]*pace{}}
-	a.reset()
+	a.reset(disk.Unlimited)
 	return a
 }
 
-// reset forgets everything: another node leads.
-func (a *admission) reset() {
+// reset discards the state of a term of leadership. Room is that of this node's disk.
+func (a *admission) reset(room disk.Room) {
+	a.writes.room.Store(&room) // until the followers' reports are known
+	a.writes.measured.Store(a.writes.finished.Load())
 	a.closed.Store(false)
 	for own := range disk.Full + 1 {
 		a.diskLevels[own].Store(int32(own)) // until the followers' levels are known
@@ -295,19 +300,20 @@ func (a *admission) limits(s sample, first sample) limits {
 func (a *admission) watchFollowers(ctx context.Context) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
+	a.writes.room.Store(new(a.cfg.DiskRoom()))
 	for {
 		select {
 		case <-ctx.Done():
-			a.reset()
+			a.reset(a.cfg.DiskRoom())
 			return
 		case <-tick.C:
 		}
 		if a.node.term.Load() == 0 {
-			a.reset()
+			a.reset(a.cfg.DiskRoom())
 			continue
 		}
 		before := a.why
-		now := sample{at: time.Now(), index: a.node.applier.LastCommand(), bytes: a.node.store.Total()}
+		now := sample{at: time.Now(), index: a.node.applier.LastCommand(), bytes: a.node.store.Total(), finished: a.writes.finished.Load()}
 		var waits uint64
 		now.queued, waits = a.node.proposer.Passage()
 		first := now
@@ -317,6 +323,10 @@ func (a *admission) watchFollowers(ctx context.Context) {
 		followers := a.node.members.Followers()
 		for own := range disk.Full + 1 {
 			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
+		}
+		a.writes.room.Store(new(quorumRoom(a.cfg.DiskRoom(), followers)))
+		if i := len(a.samples) - int(measureDelay/watchEvery); i >= 0 {
+			a.writes.measured.Store(a.samples[i].finished)
 		}
 		for level := a.node.DiskLevel() + 1; level <= disk.Full; level++ {
 			a.cleanupBytes[level].Store(0)
@@ -351,19 +361,27 @@ type screen struct {
 	diskFull Machine
 	// cleanupBytes is set while disk space is low; see chargeCleanup.
 	cleanupBytes *atomic.Int64
+	// diskLow is set while clients may attach only small payloads to existing jobs and runs.
+	diskLow bool
 	// service is true for commands that a leader service generated.
 	service bool
 }
 
-// screen returns what may not be recorded now.
-func (a *admission) screen() (s screen) {
+// screen returns the current restrictions for a call of the given size in bytes. Unmeasured is the
+// size of all admitted commands that the disk level does not include yet, including this call.
+func (a *admission) screen(service bool, size, unmeasured int64) (s screen) {
+	room := a.writes.room.Load()
 	switch level := a.node.DiskLevel(); {
 	case a.node.term.Load() == 0:
 		return s // another node decides
-	case level == disk.Full:
-		s.full, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[level]
+	case level == disk.Full, service && unmeasured > room.Writes:
+		s.full, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[disk.Full]
 	case level != disk.OK:
-		s.full, s.cleanupBytes = errDiskLow, &a.cleanupBytes[level]
+		s.full, s.diskLow, s.cleanupBytes = errDiskLow, true, &a.cleanupBytes[level]
+	case size > room.NewWork:
+		s.full, s.diskLow = errDiskTooSmall, true
+	case unmeasured > room.NewWork:
+		s.full, s.diskLow = errDiskBurst, true
 	case a.cfg.Full():
 		s.full = errNoMemory
 	case a.closed.Load() && a.backlog.Load():
@@ -398,7 +416,7 @@ func (s screen) refusal(it *command.Item) *job.Error {
 		return s.full
 	case s.full != nil && k.Creates():
 		return s.full
-	case s.full == errDiskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
+	case s.diskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
 		return s.full
 	}
 	return nil
@@ -409,15 +427,23 @@ func hasEventTriggers(it command.Item) bool {
 	return ok && c.TriggerBytes > 0
 }
 
-// screened returns the items that may be recorded now. When it has left some out, fill
-// puts the refusals between the results of the others. err refuses all of them.
-func (a *admission) screened(items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
-	return a.screenedFrom(false, items)
+// admit returns the items that may be proposed now, and their size in bytes, which the caller must
+// pass to a.writes.finish when the proposal has returned. If admit rejects some of the items, fill
+// inserts the rejections among the results of the others. An error rejects all of them. Service is
+// true if a leader service generated the items.
+func (a *admission) admit(service bool, items []command.Item) (pass []command.Item, size int64, fill func([]command.Result) []command.Result, err error) {
+	size = encodedSize(items)
+	pass, fill, err = a.filter(a.screen(service, size, a.writes.add(size)), service, items)
+	if len(pass) < len(items) {
+		rejected := size - encodedSize(pass)
+		a.writes.cancel(rejected)
+		size -= rejected
+	}
+	return pass, size, fill, err
 }
 
-// screenedFrom is like screened. Service is true if a leader service generated the items.
-func (a *admission) screenedFrom(service bool, items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
-	s := a.screen()
+// filter applies the restrictions s to items. See admit for the results.
+func (a *admission) filter(s screen, service bool, items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
 	if a.node.term.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
 		s.triggers = a.cfg.Machine
 	}

@@ -212,7 +212,7 @@ func TestOverloaded(t *testing.T) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
 	r.admission.backlog.Store(true)
-	if s := r.admission.screen(); s.full != errBacklog {
+	if s := r.admission.screen(false, 0, 0); s.full != errBacklog {
 		t.Errorf("with a backlog in the leader's queue: %v", s.full)
 	}
 	r.admission.closed.Store(false)

@@ -169,6 +169,9 @@ type Config struct {
 	Full func() bool
 	// DiskLevel returns the level of this node's disk space. Nil means always disk.OK.
 	DiskLevel func() disk.Level
+	// DiskRoom returns how much this node's disk can take before its level is measured again. Nil
+	// means disk.Unlimited.
+	DiskRoom func() disk.Room
 	// DiskReserve returns the bytes that this node reserves on its disk. Nil means none.
 	DiskReserve func() int64
 
@@ -207,6 +210,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
+	}
+	if cfg.DiskRoom == nil {
+		cfg.DiskRoom = func() disk.Room { return disk.Unlimited }
 	}
 	if cfg.DiskReserve == nil {
 		cfg.DiskReserve = func() int64 { return 0 }

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"slices"
+	"sync/atomic"
 
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/command"
@@ -12,6 +14,14 @@ import (
 // errDiskLow rejects new work while the cluster's disk level is not OK.
 var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
 	WithHint("cancel and delete runs, delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
+
+// errDiskBurst rejects a write that might not fit on the disk together with those in flight.
+var errDiskBurst = job.Errorf(job.Overloaded, "overloaded", "the cluster is receiving more data at once than its remaining disk space can safely hold").
+	WithHint("try again in a second; if this persists, send smaller batches or add disk space")
+
+// errDiskTooSmall rejects new work that would not fit on the disk even without other writes.
+var errDiskTooSmall = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
+	WithHint("send a smaller batch, delete finished jobs and runs, or add disk space")
 
 // errCleanupLimit rejects a command that would exceed cleanupAllowance.
 var errCleanupLimit = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
@@ -69,17 +79,63 @@ func (n *Node) DiskLevel() disk.Level {
 // quorumDiskLevel returns the best level at which a majority of voters can operate. A minority
 // with full disks therefore does not stop the cluster, just as a minority of failed nodes doesn't.
 func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level {
-	levels, voters := []disk.Level{own}, 1
+	return quorumValue(own, followers, func(r *membership.Report) disk.Level { return r.Disk })
+}
+
+// quorumRoom returns the room that a majority of voters has.
+func quorumRoom(own disk.Room, followers []membership.Follower) disk.Room {
+	return disk.Room{
+		NewWork: -quorumValue(-own.NewWork, followers, func(r *membership.Report) int64 { return -r.Room.NewWork }),
+		Writes:  -quorumValue(-own.Writes, followers, func(r *membership.Report) int64 { return -r.Room.Writes }),
+	}
+}
+
+// quorumValue returns the lowest value that a majority of voters does not exceed. If fewer voters
+// are alive, it returns the highest value among them.
+func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value func(*membership.Report) T) T {
+	values, voters := []T{own}, 1
 	for i := range followers {
 		if f := &followers[i]; f.Voter {
 			voters++
-			if f.Alive {
-				levels = append(levels, f.Report.Disk)
+			if f.Alive && !f.Heard.IsZero() {
+				values = append(values, value(&f.Report))
 			}
 		}
 	}
-	slices.Sort(levels)
-	return levels[min(voters/2, len(levels)-1)]
+	slices.Sort(values)
+	return values[min(voters/2, len(values)-1)]
+}
+
+// measureDelay is how long it can take until a committed command affects the disk levels that the
+// leader knows: each node must apply it, measure its disk and report the result.
+const measureDelay = 4 * membership.PollEvery
+
+// unmeasuredWrites tracks the size of the admitted commands that the disk levels do not include yet.
+// It is safe for concurrent use.
+type unmeasuredWrites struct {
+	// Running totals in bytes. Measured is the value that finished had measureDelay ago.
+	admitted, finished, measured atomic.Int64
+	// room is the limit for admitted minus measured.
+	room atomic.Pointer[disk.Room]
+}
+
+// add counts commands of the given size, and returns the unmeasured bytes including them.
+func (w *unmeasuredWrites) add(size int64) int64 { return w.admitted.Add(size) - w.measured.Load() }
+
+// cancel reverses add for commands that were rejected.
+func (w *unmeasuredWrites) cancel(size int64) { w.admitted.Add(-size) }
+
+// finish reports that the proposal of admitted commands has returned.
+func (w *unmeasuredWrites) finish(size int64) { w.finished.Add(size) }
+
+// encodedSize returns an upper bound for the size of the items in the log, in bytes.
+func encodedSize(items []command.Item) (size int64) {
+	for i := range items {
+		if items[i].Command != nil {
+			size += int64(items[i].Size())
+		}
+	}
+	return size
 }
 
 // allowedWhenFull reports whether the item is on the allow-list for a full disk.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -86,6 +87,76 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 			if err := propose(&command.Cancel{Job: 1}); err != nil {
 				t.Errorf("a cancellation returned %v", err)
 			}
+		}
+	})
+}
+
+// The disk level lags behind the writes. A burst must not get past it, whichever node receives it.
+func TestBurstIsLimitedToTheRoomOfTheMajority(t *testing.T) {
+	t.Parallel()
+	inBubble(t, "three nodes", func(t *testing.T) {
+		const size, fits = 100 << 10, 4
+		var leaderID atomic.Value
+		w := newMemCluster(t, 3, func(cfg *Config) {
+			id := cfg.ID
+			cfg.DiskRoom = func() disk.Room {
+				if leaderID.Load() == id {
+					return disk.Unlimited
+				}
+				return disk.Room{NewWork: fits*size + size/2, Writes: 100 * size}
+			}
+		})
+		w.record("1")
+		leader := w.leader()
+		leaderID.Store(leader.cfg.ID)
+		submitBytes := func(n *running, size int) error {
+			_, err := n.Propose(t.Context(), command.Item{Command: &command.Submit{Spec: job.Spec{Type: "t", Payload: make([]byte, size)}}})
+			return err
+		}
+		for _, id := range []string{"n1", "n2", "n3"} {
+			time.Sleep(3 * time.Second)
+			var accepted atomic.Int32
+			var clients sync.WaitGroup
+			for range 20 {
+				clients.Go(func() {
+					if err := submitBytes(w.node(id), size); err == nil {
+						accepted.Add(1)
+					} else if !errors.Is(err, errDiskBurst) {
+						t.Errorf("a submission to %s returned %v", id, err)
+					}
+				})
+			}
+			clients.Wait()
+			if n := accepted.Load(); n == 0 || n > fits {
+				t.Errorf("%s accepted %d submissions, want 1 to %d", id, n, fits)
+			}
+			if _, err := leader.Propose(t.Context(), command.Item{Command: &command.Cancel{Job: 1}}); err != nil {
+				t.Errorf("a cancellation returned %v", err)
+			}
+		}
+		time.Sleep(3 * time.Second)
+		if err := submitBytes(leader, 2*fits*size); !errors.Is(err, errDiskTooSmall) {
+			t.Errorf("a submission that can never fit returned %v", err)
+		}
+	})
+}
+
+// A follower forwards a large call in pieces. If the leader rejects a later piece, the caller must
+// learn which items were committed.
+func TestForwardedCallReportsRejectedPieces(t *testing.T) {
+	t.Parallel()
+	inBubble(t, "three nodes", func(t *testing.T) {
+		w := newMemCluster(t, 3, func(cfg *Config) {
+			cfg.DiskRoom = func() disk.Room { return disk.Room{NewWork: forwardCall, Writes: 10 * forwardCall} }
+		})
+		w.record("1")
+		large := func() command.Item { return submit(strings.Repeat("1", forwardCall*3/4)) }
+		results, err := w.node(w.pickOther(w.leader().cfg.ID)).Propose(t.Context(), large(), large(), large())
+		if err != nil || len(results) != 3 {
+			t.Fatalf("got %d results and the error %v", len(results), err)
+		}
+		if results[0].Err != nil || job.KindOf(results[1].Err) != job.Overloaded || job.KindOf(results[2].Err) != job.Overloaded {
+			t.Errorf("the results are %v, %v and %v, want one success and two rejections", results[0].Err, results[1].Err, results[2].Err)
 		}
 	})
 }

@@ -188,6 +188,7 @@ func (n *Node) report() membership.Report {
 	if free, err := n.cfg.free(n.cfg.Dir); err == nil {
 		rep.Free, rep.Reserve = max(free, 1), n.cfg.DiskReserve()
 	}
+	rep.Room = n.cfg.DiskRoom()
 	if rep.Disk = n.cfg.DiskLevel(); rep.Disk != disk.OK {
 		rep.Trouble = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.Free>>20)
 	}

@@ -48,9 +48,13 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	var all []command.Result
 	for piece := range pieces(items, forwardCall) {
 		results, err := n.proposeAnywhere(ctx, piece)
+		rejection, _ := errors.AsType[*job.Error](err)
 		switch {
 		case err == nil:
 			all = append(all, results...)
+		case !lost && len(all) > 0 && job.KindOf(err) == job.Overloaded:
+			// The outcome is known: the earlier pieces were committed, and the rest was not.
+			return append(all, slices.Repeat([]command.Result{{Err: rejection}}, len(items)-len(all))...), nil
 		case lost || len(all) > 0:
 			return nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, err) // a part was recorded, or may have been
 		default:
@@ -120,10 +124,11 @@ func pieces(items []command.Item, most int) iter.Seq[[]command.Item] {
 
 // proposeHere records items when this node leads.
 func (n *Node) proposeHere(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	pass, fill, err := n.admission.screenedFrom(ctx.Value(termKey{}) != nil, items)
+	pass, size, fill, err := n.admission.admit(ctx.Value(termKey{}) != nil, items)
 	if err != nil {
 		return nil, err
 	}
+	defer n.admission.writes.finish(size)
 	propose := n.proposer.Propose
 	if ctx.Value(backgroundKey{}) != nil {
 		propose = n.proposer.ProposeBackground
@@ -233,7 +238,13 @@ func (n *Node) answerCalls(ctx context.Context, _ string, body []byte) ([]byte, 
 	if err := n.awaitTerm(ctx); err != nil {
 		return nil, err
 	}
-	verdicts, err := n.proposer.ProposeForwarded(ctx, calls, n.admission.screened)
+	var admitted int64
+	verdicts, err := n.proposer.ProposeForwarded(ctx, calls, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
+		pass, size, fill, err := n.admission.admit(false, items)
+		admitted += size
+		return pass, fill, err
+	})
+	n.admission.writes.finish(admitted)
 	if err != nil {
 		return nil, err
 	}

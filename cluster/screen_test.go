@@ -116,13 +116,13 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 			&command.SignalJob{Payload: payload},
 			&command.TellRun{Message: job.RunMessage{Word: job.RunSignal, Payload: payload}},
 		} {
-			rejected := screen{full: errDiskLow}.refusal(&command.Item{Command: c}) != nil
+			rejected := screen{full: errDiskLow, diskLow: true}.refusal(&command.Item{Command: c}) != nil
 			if rejected != (size > maxPayloadOnLowDisk) {
 				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
 			}
 		}
 		result := &command.TellRun{Message: job.RunMessage{Word: job.RunStepEnded, Payload: payload}}
-		if err := (screen{full: errDiskLow}).refusal(&command.Item{Command: result}); err != nil {
+		if err := (screen{full: errDiskLow, diskLow: true}).refusal(&command.Item{Command: result}); err != nil {
 			t.Errorf("a step's result of %d bytes: %v", size, err)
 		}
 	}

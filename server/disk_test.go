@@ -79,6 +79,8 @@ func TestDiskBudget(t *testing.T) {
 			id, code := submit()
 			if code == "disk_low" {
 				return ids
+			} else if code == "overloaded" { // the remaining space limits the write rate
+				continue
 			} else if code != "" {
 				t.Fatalf("job %d was rejected with %s", len(ids), code)
 			}

@@ -162,7 +162,7 @@ func (s *Server) openNode(context.Context) (err error) {
 	}
 	s.services = s.leaderServices(workflows)
 	conf := clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))
-	conf.DiskReserve = s.disk.Reserve
+	conf.DiskReserve, conf.DiskRoom = s.disk.Reserve, s.disk.Room
 	conf.DiskLevel, conf.SnapshotThreshold = s.disk.Level, s.snapshotThreshold(conf.SnapshotThreshold)
 	if s.node, err = s.newNode(conf); err != nil {
 		return err

@@ -52,6 +52,8 @@ type Report struct {
 	Reserve int64 `json:"reserve,omitempty"`
 	// Disk is the level of the node's disk space.
 	Disk disk.Level `json:"disk,omitempty"`
+	// Room is how much its disk can take before that level is measured again.
+	Room disk.Room `json:"room"`
 	// Memory is what it may have and uses.
 	Memory *Memory `json:"memory,omitempty"`
 }

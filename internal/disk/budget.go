@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -60,6 +61,32 @@ type Database struct {
 // are written twice: to the write-ahead log and to the database.
 func (d Database) headroom() int64 { return d.Used + d.Unflushed + 2*d.Promised }
 
+// Room is the total size, in bytes, of the commands that can be written safely before the level is
+// measured again. Without this limit, a burst could fill the disk between two measurements.
+type Room struct {
+	// NewWork applies to commands that are rejected at the Low level.
+	NewWork int64 `json:"new_work"`
+	// Writes applies to commands that are rejected at the Full level.
+	Writes int64 `json:"writes"`
+}
+
+// Unlimited is the room of a disk without a budget.
+var Unlimited = Room{NewWork: math.MaxInt64, Writes: math.MaxInt64}
+
+// roomFor returns the room for the given space. Each limit extends a little into the level that it
+// protects, so that a steady stream of small writes reaches that level.
+func roomFor(free, available, needed, reserve int64) Room {
+	if reserve == 0 {
+		return Unlimited
+	}
+	// A command takes space in the Raft log, the write-ahead log and the database.
+	const copies = 3
+	return Room{
+		NewWork: (max(min(available-needed, free-reserve/2), 0) + reserve/4) / copies,
+		Writes:  (max(min(available-reserve/2, free-reserve/4), 0) + reserve/8) / copies,
+	}
+}
+
 // Config describes a budget. Dir is required.
 type Config struct {
 	// Dir is the data directory.
@@ -92,6 +119,7 @@ type Budget struct {
 	free    atomic.Int64
 	needed  atomic.Int64 // the reserve plus the database's headroom
 	level   atomic.Int32
+	room    atomic.Pointer[Room]
 	checked Level    // the result of the latest full check; used only by Run
 	shrunk  Database // the database at the latest call of Shrink; used only by Run
 }
@@ -111,6 +139,7 @@ func New(cfg Config) (*Budget, error) {
 		return nil, err
 	}
 	b.level.Store(int32(classify(free, free, b.Reserve(), b.Reserve(), OK)))
+	b.room.Store(new(roomFor(free, free, b.Reserve(), b.Reserve())))
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
 			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
@@ -125,6 +154,9 @@ func New(cfg Config) (*Budget, error) {
 
 // Level returns the level as of the latest check.
 func (b *Budget) Level() Level { return Level(b.level.Load()) }
+
+// Room returns the room as of the latest check.
+func (b *Budget) Room() Room { return *b.room.Load() }
 
 // Reserve returns the reserved space in bytes, or zero if the budget is disabled.
 func (b *Budget) Reserve() int64 { return b.reserve.Load() }
@@ -190,7 +222,9 @@ func (b *Budget) check(ctx context.Context) {
 		return // keep the last level; writes report a broken disk
 	}
 	b.needed.Store(needed)
-	level := classify(free, free+db.Reusable+temporary-2*db.Unflushed, needed, reserve, b.checked)
+	available := free + db.Reusable + temporary - 2*db.Unflushed
+	b.room.Store(new(roomFor(free, available, needed, reserve)))
+	level := classify(free, available, needed, reserve, b.checked)
 	b.level.Store(int32(level))
 	if level == b.checked {
 		return

@@ -13,6 +13,8 @@
 //
 // Critical starts at three quarters of the reserve at the latest, so that it always precedes Full.
 //
+// The level is measured periodically. [Room] limits what may be written between two measurements.
+//
 // Requested backups, restores and Raft snapshots may use most of the fixed reserve: see [KeepFree].
 //
 // Small results, single cancellations, deletion and retention work at every level, and each
