@@ -113,7 +113,7 @@ func (m *Machine) rowSize(id job.ID) int {
 }
 
 // Touches returns how many leading items fit into one log entry, at least one, and roughly how many
-// bytes of existing rows they load. Those rows stay in memory until the entry is flushed.
+// bytes of rows they load or copy (see Expansion). Those rows stay in memory until the entry is flushed.
 //
 // Every entry rewrites its related jobs, so splitting items that share them multiplies the work.
 // Those jobs may therefore total MaxRelatedBytes whatever the limit, as in an atomic batch.
@@ -122,6 +122,7 @@ func (m *Machine) Touches(items []command.Item, limit int) (n, bytes int) {
 	for ; n < len(items); n++ {
 		related := w.Related
 		m.addCommand(&w, items[n].Namespace, items[n].Command)
+		w.Own += m.Expansion(&items[n])
 		work := w.Own + max(0, w.dependencies*dependencyBytes-splitCost*w.Related)
 		if n > 0 && (work > limit || w.Related > max(MaxRelatedBytes, related)) {
 			break
@@ -182,6 +183,8 @@ func (m *Machine) addCommand(w *Weight, namespace string, c command.Command) {
 	case *command.SetJob:
 		m.addJob(w, c.Job)
 	case *command.AdvanceRun:
+		w.Own += m.weighRun(c.Run)
+	case *command.TellRun:
 		w.Own += m.weighRun(c.Run)
 	case *command.StepOperation:
 		m.AddWeight(w, c.Jobs...)

@@ -1,0 +1,39 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/job"
+)
+
+func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
+	t.Parallel()
+	b := setupNewest(t)
+	const size = 30 << 10
+	text := job.JSON(`{"a":"` + strings.Repeat("x", size) + `"}`)
+	spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: job.Template{Spec: submission(func(s *job.Spec) { s.Payload = text }).Spec}}
+	spec.Normalize()
+	b.do(&command.SetSchedule{Name: "s", Spec: spec})
+	b.do(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
+	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}
+	for name, c := range map[string]struct {
+		command command.Command
+		copies  int // including the rewritten schedule
+	}{
+		"tick":             {&command.Tick{Schedule: "s", Action: job.TickFired}, 2},
+		"missed tick":      {&command.Tick{Schedule: "s", Action: job.TickMissed}, 1},
+		"unknown schedule": {&command.Tick{Schedule: "other", Action: job.TickFired}, 0},
+		"run now":          {&command.RunSchedule{Schedule: "s"}, 2},
+		"backfill":         {&command.RunSchedule{Schedule: "s", Times: make([]job.Time, 5)}, 6},
+		"backfill of runs": {&command.RunSchedule{Schedule: "s", Times: make([]job.Time, 5), Run: &job.RunSpec{Input: text}}, 5},
+		"local ticks":      {&command.ReportTicks{Schedule: "s", Ticks: []command.LocalTick{fired, {}, fired}}, 3},
+		"twins":            {&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
+		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), Payload: text}, 3},
+	} {
+		if _, got := b.m.Touches([]command.Item{{Command: c.command}}, MaxRelatedBytes); got/size != c.copies {
+			t.Errorf("%s touches %d bytes, want %d copies of %d", name, got, c.copies, size)
+		}
+	}
+}
