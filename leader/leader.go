@@ -68,7 +68,8 @@ func Permanent(err error) bool {
 // that ctx has ended.
 //
 // Items that are rejected for lack of disk space are retried with backoff until there is space, so
-// they may be applied after later items of the same call.
+// they may be applied after later items of the same call. A large call is split first, so that its
+// small items do not wait for space that only the large ones need.
 func Retrying(propose Propose, log *slog.Logger) Propose {
 	return retrier{propose, log}.waitForDisk
 }
@@ -128,6 +129,9 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 			return results, err
 		}
 		if rejection, ok := errors.AsType[*job.Error](err); ok && NoDiskSpace(rejection) {
+			if len(items) > 1 && larger(items, minDiskSplit) {
+				return r.bisect(ctx, items) // a part may fit
+			}
 			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
 		}
 		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
@@ -145,6 +149,19 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 		}
 		return nil, err
 	}
+}
+
+// minDiskSplit is the size, in bytes, above which a call that is rejected for lack of disk space is split.
+const minDiskSplit = 64 << 10
+
+// larger reports whether the encoded size of items exceeds limit.
+func larger(items []command.Item, limit int) bool {
+	for i := range items {
+		if limit -= items[i].Size(); limit < 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // bisect proposes the two halves of items in order.
