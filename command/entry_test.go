@@ -85,7 +85,7 @@ func samples() []Command {
 		},
 		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, Rev: 6},
 		&DeleteSchedule{Name: "n", Rev: 6},
-		&Tick{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 1, Planned: 2, Through: 3, Count: 4, AtLeast: true, Action: job.TickMissed, Reason: "r", Next: 5, Run: &job.RunSpec{Workflow: "w", Version: 1}},
+		&Tick{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 1, After: 1, Planned: 2, Through: 3, Count: 4, AtLeast: true, Action: job.TickMissed, Reason: "r", Next: 5, Run: &job.RunSpec{Workflow: "w", Version: 1}},
 		&RunSchedule{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 3, Times: []job.Time{1, 2}, Reason: "r", Run: &job.RunSpec{Workflow: "w", Version: 1}},
 		&ReportTicks{Schedule: "n", ID: 1, Agent: "a", Rev: 2, Next: 5, Ticks: []LocalTick{{After: 3, Tick: job.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
 		&SetSettings{Match: true, Rev: 1, Set: []job.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},

@@ -77,6 +77,9 @@ type Tick struct {
 	// Rev is the revision for which it was decided; with another one it is refused.
 	Rev     uint64   `msg:"v"`
 	Planned job.Time `msg:"p"`
+	// After is the cursor that the schedule must have reached. It keeps a tick from overtaking an
+	// earlier one that was rejected, which would then never be decided.
+	After job.Time `msg:"af,omitempty"`
 	// Through is the last one of several; zero for one. Count is how many there are,
 	// at least that many with AtLeast.
 	Through job.Time `msg:"t,omitempty"`

@@ -1334,32 +1334,36 @@ func (z *TemplateKeys) Msgsize() (s int) {
 func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
-	if z.Through == 0 {
+	if z.After == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
+	if z.Through == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
 	if z.AtLeast == false {
 		zb0001Len--
-		zb0001Mask |= 0x20
+		zb0001Mask |= 0x40
 	}
 	if z.Reason == "" {
 		zb0001Len--
-		zb0001Mask |= 0x80
+		zb0001Mask |= 0x100
 	}
 	if z.Next == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100
+		zb0001Mask |= 0x200
 	}
 	if z.Run == nil {
 		zb0001Len--
-		zb0001Mask |= 0x200
+		zb0001Mask |= 0x400
 	}
 	if z.Keys == nil {
 		zb0001Len--
-		zb0001Mask |= 0x400
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1376,6 +1380,11 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x70)
 		o = msgp.AppendInt64(o, int64(z.Planned))
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt64(o, int64(z.After))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendInt64(o, int64(z.Through))
@@ -1383,7 +1392,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "c"
 		o = append(o, 0xa1, 0x63)
 		o = msgp.AppendInt(o, z.Count)
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			o = msgp.AppendBool(o, z.AtLeast)
@@ -1391,17 +1400,17 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "a"
 		o = append(o, 0xa1, 0x61)
 		o = msgp.AppendUint8(o, uint8(z.Action))
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
 			if z.Run == nil {
@@ -1414,7 +1423,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			if z.Keys == nil {
@@ -1475,15 +1484,25 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Planned = job.Time(zb0002)
 			}
-		case "t":
+		case "af":
 			{
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "After")
+					return
+				}
+				z.After = job.Time(zb0003)
+			}
+		case "t":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Through")
 					return
 				}
-				z.Through = job.Time(zb0003)
+				z.Through = job.Time(zb0004)
 			}
 		case "c":
 			z.Count, bts, err = msgp.ReadIntBytes(bts)
@@ -1499,13 +1518,13 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "a":
 			{
-				var zb0004 uint8
-				zb0004, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0005 uint8
+				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Action")
 					return
 				}
-				z.Action = job.TickAction(zb0004)
+				z.Action = job.TickAction(zb0005)
 			}
 		case "r":
 			z.Reason, bts, err = msgp.ReadStringBytes(bts)
@@ -1515,13 +1534,13 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "x":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.Time(zb0005)
+				z.Next = job.Time(zb0006)
 			}
 		case "rn":
 			if msgp.IsNil(bts) {
@@ -1571,7 +1590,7 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Tick) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 3
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 3
 	if z.Run == nil {
 		s += msgp.NilSize
 	} else {

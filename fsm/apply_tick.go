@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/job"
 )
 
-// tick records what becomes of a planned time, or of several in a row. The cursor,
-// which only goes forward, sees to it that each is decided once.
+// tick records the outcome of one planned time, or of several consecutive ones. The cursor only
+// moves forward and leaves no gaps, so each is decided exactly once.
 func (a *apply) tick(c *command.Tick, r *command.Result) error {
 	old, err := a.schedule(c.Schedule, c.Rev)
 	if err != nil {
@@ -16,6 +16,9 @@ func (a *apply) tick(c *command.Tick, r *command.Result) error {
 	}
 	if c.Planned <= old.Cursor {
 		return refuse(job.Errorf(job.Conflict, "tick_decided", "schedule %s has decided its ticks up to %s", c.Schedule, old.Cursor))
+	}
+	if c.After > old.Cursor {
+		return refuse(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has undecided ticks before %s", c.Schedule, c.Planned))
 	}
 	fires := c.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {

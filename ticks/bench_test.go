@@ -43,15 +43,14 @@ func BenchmarkTicks(b *testing.B) {
 	const n = 10_000
 	t, at := planMany(b, n)
 	t.loadPlans()
-	var due []*plan
 	for b.Loop() {
 		at = at.Add(job.Minute)
 		for {
-			due, _ = t.plans.take(due, at, page)
-			if len(due) == 0 {
+			r, _ := t.nextRound(b.Context(), at)
+			if len(r.plans) == 0 {
 				break
 			}
-			t.decideAll(b.Context(), due, at)
+			t.commit(b.Context(), r)
 		}
 	}
 	b.ReportMetric(float64(b.N*n)/b.Elapsed().Seconds(), "ticks/s")

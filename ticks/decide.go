@@ -19,6 +19,8 @@ type deciding struct {
 	cancelling func(job.ID) bool
 
 	commands []command.Command
+	// cursor is the schedule's cursor after the commands so far, or zero before the first tick.
+	cursor job.Time
 }
 
 // decide returns what is to be recorded, in order; nothing when nothing is due. Not
@@ -90,10 +92,11 @@ func (d *deciding) openReason() string {
 	return noun + "s " + text + " have"
 }
 
-// tick adds a decision, with what it has in common with all of them.
+// tick fills in the fields that all ticks have, and adds c to the commands.
 func (d *deciding) tick(c *command.Tick) {
 	c.Schedule, c.Rev, c.Count = d.row.Name, d.row.Rev, max(1, c.Count)
-	c.Next = due.Next(d.rule, max(c.Planned, c.Through))
+	c.After, d.cursor = d.cursor, max(c.Planned, c.Through)
+	c.Next = due.Next(d.rule, d.cursor)
 	d.add(c)
 }
 

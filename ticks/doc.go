@@ -13,5 +13,9 @@
 //	           ▲                                                  │
 //	plans ─────┘◀── the row, once the decision is applied ────────┘
 //
+// A loop builds at most a few megabytes of jobs and runs before it proposes them and waits, so the
+// memory and disk limits apply between proposals. Due schedules take turns (plan.go). Those that were
+// rejected for lack of disk space wait in a queue of their own and do not hold up smaller ones.
+//
 // A row says when its next tick is, so a term begins without making any rule.
 package ticks

@@ -14,13 +14,15 @@ import (
 )
 
 const (
-	// page is how many schedules are decided in one go, and maxItems how many decisions
-	// are proposed at once.
-	page     = 1000
-	maxItems = 2000
-	// maxPassBytes limits the jobs or runs that one schedule creates in one proposal, so that the
-	// memory and disk limits can take effect during a long catch-up.
-	maxPassBytes = 4 << 20
+	// A round ends when it has maxSchedules schedules, maxItems commands or maxRoundBytes, which
+	// include the rows that apply creates from templates. The memory and disk limits are checked
+	// for each round.
+	maxSchedules  = 1000
+	maxItems      = 2000
+	maxRoundBytes = 4 << 20
+	// maxQueuedInput is the largest input, in bytes, of a run that is queued in its schedule's row
+	// while the memory for such rows is full.
+	maxQueuedInput = 4 << 10
 	// maxCachedParts limits the expressions and exclusions of a rule that stays in memory between
 	// ticks. A parsed rule is much larger than its row, and only the row counts toward the memory budget.
 	maxCachedParts = 4
@@ -28,6 +30,8 @@ const (
 	sleepMost = time.Second
 	// pause is how long to wait after decisions were not recorded.
 	pause = 50 * time.Millisecond
+	// diskPause is how long schedules wait after a rejection for lack of disk space.
+	diskPause = time.Second
 )
 
 // loadPlans takes in all schedules. Their rules are made when they are needed.
@@ -38,71 +42,84 @@ func (t *term) loadPlans() {
 	t.plans.init()
 }
 
-// loop decides what becomes of planned times as they come due.
+// loop decides ticks as they come due, one round at a time.
 func (t *term) loop(ctx context.Context, _ uint64) error {
 	tm := time.NewTimer(sleepMost)
 	defer tm.Stop()
-	var due []*plan
-	for {
-		var wait time.Duration
-		now := wall()
-		due, wait = t.plans.take(due, now, page)
-		if len(due) > 0 {
-			t.decideAll(ctx, due, now)
-			if ctx.Err() != nil {
-				return nil
-			}
+	for ctx.Err() == nil {
+		r, wait := t.nextRound(ctx, wall())
+		if len(r.plans) > 0 {
+			t.commit(ctx, r)
 			continue
 		}
 		tm.Reset(min(wait, sleepMost))
 		select {
 		case <-ctx.Done():
-			return nil
 		case <-tm.C:
 		case <-t.plans.kick:
 		}
 	}
+	return nil
 }
 
-// batch is what one go of a tick loop proposes.
-type batch struct {
-	items []command.Item
-	// at is when the tick of each item should have fired; zero for what fires nothing.
-	at []job.Time
+// round holds the commands of one proposal.
+type round struct {
+	plans   []*plan
+	items   []command.Item
+	sources []source // one for each item
+	bytes   int
 }
 
-// decideAll decides about schedules, has the decisions recorded, and puts the
-// schedules back.
-func (t *term) decideAll(ctx context.Context, due []*plan, now job.Time) {
-	var b batch
-	for _, x := range due {
-		t.decide(ctx, x, now, &b)
+// source describes where a command of a round came from.
+type source struct {
+	plan *plan
+	// at is when the tick should have fired, or zero if the command is not a punctual tick.
+	at job.Time
+}
+
+func (r *round) full() bool {
+	return len(r.items) >= maxItems || r.bytes >= maxRoundBytes
+}
+
+// nextRound decides due schedules until the round is full. If none is due, it returns an empty
+// round and how long to wait.
+func (t *term) nextRound(ctx context.Context, now job.Time) (*round, time.Duration) {
+	r := new(round)
+	for len(r.plans) < maxSchedules && !r.full() {
+		x, wait := t.plans.take(now)
+		if x == nil {
+			return r, wait
+		}
+		r.plans = append(r.plans, x)
+		t.decide(ctx, x, now, r)
 	}
-	for rest := b; len(rest.items) > 0; {
-		n := min(len(rest.items), maxItems)
-		results, err := t.propose(ctx, rest.items[:n]...)
-		if ctx.Err() != nil {
+	return r, 0
+}
+
+// commit proposes a round, waits until it is applied, and puts its schedules back.
+func (t *term) commit(ctx context.Context, r *round) {
+	t.plans.wake() // the other loop takes the schedules that are due meanwhile
+	if len(r.items) > 0 {
+		results, err := t.propose(ctx, r.items...)
+		switch {
+		case ctx.Err() != nil:
 			return
-		}
-		if err != nil {
-			// Whatever became of them: the rows tell.
-			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(n), obs.Err(err))
+		case err != nil:
+			// The outcome is unknown, so the schedules are decided again from their rows.
+			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(r.items)), obs.Err(err))
 			leader.Sleep(ctx, pause)
-			break
-		}
-		if t.ticked(ctx, rest.items[:n], rest.at[:n], results) {
+		case t.ticked(ctx, r, results):
 			leader.Sleep(ctx, pause)
 		}
-		rest.items, rest.at = rest.items[n:], rest.at[n:]
 	}
-	for _, x := range due {
+	for _, x := range r.plans {
 		t.replan(x)
 	}
-	t.plans.give(due)
+	t.plans.give(r.plans)
 }
 
-// decide adds what is to be recorded about one schedule.
-func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
+// decide adds the commands of one schedule to r, as far as they fit.
+func (t *term) decide(ctx context.Context, x *plan, now job.Time, r *round) {
 	row, err := t.machine.Schedule(x.key)
 	if err != nil {
 		return // replan sees it, too
@@ -115,37 +132,31 @@ func (t *term) decide(ctx context.Context, x *plan, now job.Time, b *batch) {
 	}
 	d := deciding{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
 	var admitted *target // shared by all ticks of this pass
-	size := 0
 	for _, c := range d.decide() {
-		if size > maxPassBytes {
-			break // the schedule is still due, so the next pass continues
-		}
 		at := job.Time(0)
-		if cancel, ok := c.(*command.Cancel); ok {
+		switch v := c.(type) {
+		case *command.Cancel: // never separated from the tick before it
 			if admitted != nil && admitted.problem != "" {
 				continue // the tick was skipped, so nothing replaces the open jobs
 			}
-			c = t.cancelCommand(ctx, cancel)
-		}
-		if tick, ok := c.(*command.Tick); ok {
-			if tick.Action.Fires() || tick.Action == job.TickQueued {
+			c = t.cancelCommand(ctx, v)
+		case *command.Tick:
+			if r.full() {
+				return // the schedule is still due, so its next turn continues
+			}
+			if v.Action.Fires() || v.Action == job.TickQueued {
 				if admitted == nil {
-					admitted = t.admit(ctx, row, now)
+					admitted = t.admit(ctx, row, now, v.Action == job.TickQueued)
 				}
-				admitted.addTo(tick)
+				admitted.addTo(v)
 			}
-			if tick.Action.Fires() {
-				size += row.Template.Msgsize() + tick.Msgsize()
-			}
-			switch tick.Action {
-			case job.TickFired:
-				at = due.FireAt(row, tick.Planned)
-			case job.TickMissed:
-				t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(x.key)), obs.Count(tick.Count), obs.Reason(tick.Reason))
-			default:
+			if v.Action == job.TickFired {
+				at = due.FireAt(row, v.Planned)
 			}
 		}
-		b.items, b.at = append(b.items, command.Item{Namespace: row.Namespace, Command: c}), append(b.at, at)
+		item := command.Item{Namespace: row.Namespace, Command: c}
+		r.items, r.sources = append(r.items, item), append(r.sources, source{x, at})
+		r.bytes += item.Size() + t.machine.Expansion(&item)
 	}
 }
 
@@ -185,8 +196,8 @@ func (x *target) addTo(c *command.Tick) {
 }
 
 // admit admits a schedule's job or run. Its type or workflow may have changed since the schedule
-// was saved.
-func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time) *target {
+// was saved. A queued run is stored in the schedule's row, which always stays in memory.
+func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *target {
 	x := new(target)
 	if row.Workflow == "" {
 		template := row.Template
@@ -201,6 +212,8 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time) *targ
 		}
 		if err != nil {
 			x.problem = "workflow " + row.Workflow + " can't run: " + err.Error()
+		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInput && t.machine.Crowded() {
+			x.problem = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}
 	if x.problem != "" {
@@ -211,19 +224,24 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time) *targ
 
 var errNoWorkflows = errors.New("this node knows no workflows")
 
-// ticked counts what was recorded. It reports whether some was refused because the
-// cluster takes no new jobs for a while.
-func (t *term) ticked(ctx context.Context, items []command.Item, at []job.Time, results []command.Result) (overloaded bool) {
+// ticked processes the results of a round. It reports whether a tick was rejected because the
+// cluster is overloaded.
+func (t *term) ticked(ctx context.Context, r *round, results []command.Result) (overloaded bool) {
 	now := wall()
-	for i := range items {
-		c, ok := items[i].Command.(*command.Tick)
+	for i, item := range r.items {
+		from := r.sources[i]
+		if leader.NoDiskSpace(results[i].Error()) {
+			from.plan.noSpace = true
+			continue
+		}
+		c, ok := item.Command.(*command.Tick)
 		if !ok {
 			continue
 		}
 		if err := results[i].Err; err != nil {
 			t.metrics.refused.Inc()
 			if leader.Permanent(err) {
-				t.skipRejected(ctx, items[i].Namespace, c, err)
+				t.skipRejected(ctx, item.Namespace, c, err)
 				continue
 			}
 			// The schedule or its jobs changed meanwhile: it is decided again.
@@ -232,8 +250,11 @@ func (t *term) ticked(ctx context.Context, items []command.Item, at []job.Time, 
 			continue
 		}
 		t.metrics.ticks[c.Action].Add(float64(c.Count))
-		if at[i] != 0 {
-			t.metrics.lag.Observe(max(0, now.Sub(at[i]).Duration().Seconds()))
+		if c.Action == job.TickMissed {
+			t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(from.plan.key)), obs.Count(c.Count), obs.Reason(c.Reason))
+		}
+		if from.at != 0 {
+			t.metrics.lag.Observe(max(0, now.Sub(from.at).Duration().Seconds()))
 		}
 	}
 	return overloaded

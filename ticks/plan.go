@@ -15,11 +15,13 @@ type plan struct {
 	key job.Key
 	// due is wall time; 0 means at once, noMoment never.
 	due job.Time
-	// place is the index in the heap plus one; 0 means that a loop has the plan.
+	// place is the index in the heap plus one; 0 means that the plan is queued or a loop has it.
 	place int
-	// again means that the schedule was changed while a loop had the plan.
+	// again means that the schedule was changed while the plan was not in the heap.
 	again bool
 	gone  bool
+	// noSpace means that a command of its latest turn was rejected for lack of disk space.
+	noSpace bool
 
 	// rule is that of revision rev; nil before it was needed, or if it is too large to cache.
 	rule *cron.Rule
@@ -39,6 +41,15 @@ type plans struct {
 	byKey map[job.Key]*plan
 	heap  planHeap
 	kick  chan struct{} // capacity 1
+
+	// ready holds the due plans in the order of their turns. A plan that is still due after its
+	// turn goes to the end, so a long catch-up does not starve other schedules.
+	ready []*plan
+	// blocked holds the plans that wait for disk space. From retryAt on they alternate with the
+	// ready ones, until there is another rejection.
+	blocked     []*plan
+	retryAt     time.Time
+	blockedTurn bool
 }
 
 func newPlans() plans {
@@ -102,35 +113,50 @@ func (p *plans) look(key job.Key) {
 	p.wake()
 }
 
-// take hands out up to limit plans that are due. When there are none, wait is how
-// long until the first one is.
-func (p *plans) take(into []*plan, now job.Time, limit int) (due []*plan, wait time.Duration) {
+// take returns the plan whose turn it is. If none is due, it returns nil and how long to wait.
+func (p *plans) take(now job.Time) (x *plan, wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	due = into[:0]
-	for len(p.heap) > 0 && p.heap[0].due <= now && len(due) < limit {
-		due = append(due, heap.Pop(&p.heap).(*plan))
+	for len(p.heap) > 0 && p.heap[0].due <= now {
+		p.ready = append(p.ready, heap.Pop(&p.heap).(*plan))
 	}
-	switch {
-	case len(due) > 0:
-		p.wake() // the other loop may take what is left, and what comes meanwhile
-		return due, 0
-	case len(p.heap) == 0 || p.heap[0].due == noMoment:
-		return due, never
+	wait = never
+	if len(p.blocked) > 0 {
+		wait = time.Until(p.retryAt)
 	}
-	return due, p.heap[0].due.Sub(now).Duration()
+	queue := &p.ready
+	if p.blockedTurn = !p.blockedTurn; wait <= 0 && (p.blockedTurn || len(p.ready) == 0) {
+		queue = &p.blocked
+	}
+	if len(*queue) > 0 {
+		x, (*queue)[0] = (*queue)[0], nil
+		*queue = (*queue)[1:]
+		return x, 0
+	}
+	if len(p.heap) > 0 && p.heap[0].due != noMoment {
+		wait = min(wait, p.heap[0].due.Sub(now).Duration())
+	}
+	return nil, wait
 }
 
-// give puts plans back, each with the moment to look at it next.
+// give puts plans back after their turn.
 func (p *plans) give(back []*plan) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, x := range back {
+		noSpace := x.noSpace
+		x.noSpace = false
 		switch {
 		case x.again:
 			x.again, x.gone, x.due = false, false, 0
 		case x.gone:
 			delete(p.byKey, x.key)
+			continue
+		case noSpace:
+			p.blocked = append(p.blocked, x)
+			if now := time.Now(); !p.retryAt.After(now) {
+				p.retryAt = now.Add(diskPause)
+			}
 			continue
 		}
 		heap.Push(&p.heap, x)

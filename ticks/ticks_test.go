@@ -537,7 +537,7 @@ func TestLargeCatchUpIsSplit(t *testing.T) {
 		b.stop()
 		time.Sleep(125 * time.Second)
 		b.Refuse(func(items []command.Item) error {
-			if len(items)*job.MaxPayload > maxPassBytes+job.MaxPayload {
+			if len(items)*job.MaxPayload > maxRoundBytes+job.MaxPayload {
 				t.Errorf("%d ticks were proposed together", len(items))
 			}
 			return nil
