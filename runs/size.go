@@ -24,6 +24,9 @@ const (
 	preparedBytes = 1 << 20
 	// batchBytes is the size at which a shard proposes the transitions that it has computed.
 	batchBytes = 1 << 20
+	// batchRunBytes limits the runs of those transitions. Each run stays in memory until its
+	// transition is applied, and is rewritten however small the transition is.
+	batchRunBytes = 4 << 20
 )
 
 // One log entry stops at most stopsPerEntry jobs and runs, or any number of up to stoppedBytes in total.

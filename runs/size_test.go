@@ -31,6 +31,25 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 	})
 }
 
+func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
+	const size = 200 << 10
+	playOnce(t, `{workflow: w, input: {a: {default: `+strings.Repeat("x", size)+`}}, steps: [{delay: 1h}]}`, false, func(b *bundle) {
+		b.stop()
+		spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON("{}"))
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		shard := newShard()
+		for range batchRunBytes/size + 5 {
+			shard.add("", b.Record(&command.StartRun{Spec: *spec})[0].Job)
+		}
+		leading := &term{Service: b.service, log: b.service.Log}
+		if batch, _ := leading.nextBatch(b.t.Context(), shard, nil); len(batch) != batchRunBytes/size+1 {
+			b.t.Errorf("the batch has %d transitions, want %d", len(batch), batchRunBytes/size+1)
+		}
+	})
+}
+
 func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
 	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(b *bundle) {
 		b.diskLevel.Store(int32(disk.Critical))

@@ -39,7 +39,8 @@ func (t *term) turns(ctx context.Context, s *shard) error {
 // nextBatch computes the transitions of queued runs for one proposal, and appends these runs to taken.
 func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*turn, []queuedRun) {
 	var batch []*turn
-	for size, start := 0, time.Now(); len(taken) < turnsAtOnce && size <= batchBytes && time.Since(start) < batchTime; {
+	size, runBytes := 0, 0
+	for start := time.Now(); len(taken) < turnsAtOnce && size <= batchBytes && runBytes <= batchRunBytes && time.Since(start) < batchTime; {
 		r, ok := s.next(taken)
 		if !ok {
 			break
@@ -58,7 +59,7 @@ func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*t
 		case err == nil && x != nil && waitsForDisk(x, level):
 			s.park(id, level)
 		case err == nil && x != nil:
-			batch, size = append(batch, x), size+x.command.Msgsize()
+			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.run.Msgsize()
 		}
 	}
 	return batch, taken
