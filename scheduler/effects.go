@@ -15,6 +15,8 @@ type effects struct {
 	// place has the newest envelope with messages of each session.
 	place   map[string]int
 	records []record
+	// scheduleBytes counts the local schedules that were encoded; see maxScheduleBytes.
+	scheduleBytes int
 	// after is run without the mutex: what needs the database.
 	after []func(ctx context.Context)
 }

@@ -63,8 +63,12 @@ func (t *term) scheduleChanged(key job.Key) {
 	}
 }
 
-// sendSchedules sends an agent its local schedules, unless it has them. The agent forgets what
-// is not in the list, so only a leader that a majority has confirmed sends one.
+// maxScheduleBytes limits the definitions that are encoded in one round of confirmations. Each
+// has its own copy of its job type's defaults, and all agents may ask at the same time.
+const maxScheduleBytes = 4 << 20
+
+// sendSchedules sends an agent its local schedules, unless it already has them. The agent deletes
+// schedules that are not in the list, so only a leader that a majority has confirmed sends one.
 func (t *term) sendSchedules(a *agent) {
 	if a == nil || !a.local.wants || a.local.sending {
 		return
@@ -72,10 +76,17 @@ func (t *term) sendSchedules(a *agent) {
 	a.local.sending = true
 	t.whenConfirmed(func(_ time.Duration, fx *effects) {
 		a.local.sending = false
+		if fx.scheduleBytes >= maxScheduleBytes {
+			t.sendSchedules(a) // in the next round
+			return
+		}
 		m, err := t.schedulesOf(a)
 		if err != nil {
 			t.log.Error("local schedules not sent", obs.Agent(a.id), obs.Err(err))
 			return
+		}
+		for i := range m.List {
+			fx.scheduleBytes += len(m.List[i].Schedule)
 		}
 		if a.local.wants && m.Version != a.local.version {
 			a.local.version = m.Version
@@ -113,20 +124,22 @@ func (t *term) schedulesOf(a *agent) (*wire.Schedules, error) {
 	return m, nil
 }
 
-// ticksReported has a report recorded, and tells the agent. One that is passed over comes again:
-// there is one at a time of an agent, and they share the room of log lines.
+// ticksReported proposes a report of ticks and acknowledges it. Each agent has one report in flight,
+// and reports share the budget for log lines at the size of the jobs that they create. A report that
+// does not fit is dropped, and the agent sends it again.
 func (t *term) ticksReported(a *agent, m *wire.Ticks, fx *effects) {
-	namespace, _ := a.key.Split()
-	size := m.Msgsize()
-	if a.local.saving || t.logBacklog > 0 && t.logBacklog+size > t.s.cfg.LogBytes {
+	if a.local.saving || t.logBacklog > 0 && t.logBacklog+m.Msgsize() > t.s.cfg.LogBytes {
 		return
 	}
-	a.local.saving = true
-	t.logBacklog += size
 	c := &command.ReportTicks{Schedule: m.Schedule, ID: m.ID, Agent: a.id, Rev: m.Revision, Next: job.Time(m.Next)}
+	namespace, _ := a.key.Split()
+	item := command.Item{Namespace: namespace, Command: c}
 	for i := range m.Ticks {
 		c.Ticks = append(c.Ticks, localTick(&m.Ticks[i]))
 	}
+	size := m.Msgsize() + t.s.machine.Expansion(&item)
+	a.local.saving = true
+	t.logBacklog += size
 	session := a.session
 	done := func(r command.Result, err error, fx *effects) {
 		t.logBacklog -= size
@@ -140,7 +153,7 @@ func (t *term) ticksReported(a *agent, m *wire.Ticks, fx *effects) {
 		}
 		fx.send(a, wire.Message{TicksAck: &ack})
 	}
-	fx.records = append(fx.records, record{command.Item{Namespace: namespace, Command: c}, done})
+	fx.records = append(fx.records, record{item, done})
 }
 
 // localTick converts a tick that the agent's node has checked.

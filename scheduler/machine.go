@@ -3,6 +3,7 @@ package scheduler
 import (
 	"context"
 
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
 )
@@ -32,6 +33,7 @@ type machine interface {
 	Schedule(key job.Key) (*job.Schedule, error)
 	LocalSchedules() []*job.Schedule
 	SchemaVersion() int
+	Expansion(it *command.Item) int
 }
 
 // feedSource is the change feed.
