@@ -129,3 +129,15 @@ func (e *expansion) tooLarge(limit, fix string) error {
 	f.public = f.public.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.items-1), e.noun, fix)
 	return f
 }
+
+// startedBytes returns the size of the runs and scheduled jobs that items start. A request with an
+// empty body can start megabytes of them, so they are charged to the memory for request bodies.
+func (a *API) startedBytes(items []command.Item) (size int64) {
+	for i := range items {
+		switch c := items[i].Command.(type) {
+		case *command.StartRun, *command.RunSchedule:
+			size += int64(c.Msgsize() + a.machine.Expansion(&items[i]))
+		}
+	}
+	return size
+}

@@ -17,7 +17,7 @@ import (
 // proposeTime bounds how long a request waits until its commands are recorded.
 const proposeTime = 30 * time.Second
 
-// propose records commands on behalf of a request, and of whoever sent it.
+// propose records commands on behalf of a request and its sender.
 func (a *API) propose(ctx context.Context, w *response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
 		items[i].Actor, items[i].Namespace = w.who.Name, w.namespace
@@ -27,6 +27,9 @@ func (a *API) propose(ctx context.Context, w *response, items ...command.Item) (
 	}
 	if err := a.checkRelatedJobs(items...); err != nil {
 		return nil, err
+	}
+	if size := a.startedBytes(items); size > freeBody && !w.growBody(size) {
+		return nil, errNoMemory
 	}
 	limit, cancel := context.WithTimeout(ctx, proposeTime)
 	defer cancel()
