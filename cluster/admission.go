@@ -432,10 +432,10 @@ func hasEventTriggers(it command.Item) bool {
 // inserts the rejections among the results of the others. An error rejects all of them. Service is
 // true if a leader service generated the items.
 func (a *admission) admit(service bool, items []command.Item) (pass []command.Item, size int64, fill func([]command.Result) []command.Result, err error) {
-	size = encodedSize(items)
+	size = a.writeSize(items)
 	pass, fill, err = a.filter(a.screen(service, size, a.writes.add(size)), service, items)
 	if len(pass) < len(items) {
-		rejected := size - encodedSize(pass)
+		rejected := size - a.writeSize(pass)
 		a.writes.cancel(rejected)
 		size -= rejected
 	}

@@ -28,6 +28,7 @@ type Machine interface {
 	Settings() *job.SettingsRow
 	Crowded() bool
 	Stays(it *command.Item) bool
+	Expansion(it *command.Item) int
 	CheckTriggers(it *command.Item) *job.Error
 	Operation(key job.Key) (*job.Operation, error)
 

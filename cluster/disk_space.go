@@ -128,11 +128,12 @@ func (w *unmeasuredWrites) cancel(size int64) { w.admitted.Add(-size) }
 // finish reports that the proposal of admitted commands has returned.
 func (w *unmeasuredWrites) finish(size int64) { w.finished.Add(size) }
 
-// encodedSize returns an upper bound for the size of the items in the log, in bytes.
-func encodedSize(items []command.Item) (size int64) {
+// writeSize estimates the bytes that items write: their encoded size, plus the templates and
+// payloads that applying them copies.
+func (a *admission) writeSize(items []command.Item) (size int64) {
 	for i := range items {
 		if items[i].Command != nil {
-			size += int64(items[i].Size())
+			size += int64(items[i].Size() + a.cfg.Machine.Expansion(&items[i]))
 		}
 	}
 	return size

@@ -248,6 +248,9 @@ func (m *Machine) Crowded() bool { return false }
 // CheckTriggers implements cluster.Machine.
 func (m *Machine) CheckTriggers(*command.Item) *job.Error { return nil }
 
+// Expansion implements cluster.Machine.
+func (m *Machine) Expansion(*command.Item) int { return 0 }
+
 // Stays implements cluster.Machine.
 func (m *Machine) Stays(*command.Item) bool { return false }
 
