@@ -58,7 +58,7 @@ func limitConnections(inner net.Listener, cfg connlimit.Config, secure *tls.Conf
 			Name: "orrery_server_unauthenticated_connections", Help: "Open connections that have not authenticated.",
 		}, func() float64 { return float64(l.Stats().Anonymous) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "orrery_server_unauthenticated_bytes", Help: "Estimated memory held by unauthenticated input and requests.",
+			Name: "orrery_server_unauthenticated_bytes", Help: "Estimated memory held by unauthenticated input, requests and socket buffers.",
 		}, func() float64 { return float64(l.Stats().Bytes) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "orrery_server_connections_evicted_total", Help: "Unauthenticated connections closed to make room for others.",

@@ -4,8 +4,9 @@
 // A connection is anonymous from the moment it is accepted until the handler calls
 // [Authenticated] for one of its requests. The handler calls [Begin] for every other request.
 // Two limits apply: the number of anonymous connections, and the estimated memory held by their
-// input, their HTTP/2 streams and all unauthenticated requests. When a limit is reached, an
-// anonymous connection is closed to make room. Authenticated connections are never evicted.
+// input, their HTTP/2 streams, their socket buffers (on Linux) and all unauthenticated requests.
+// When a limit is reached, an anonymous connection is closed to make room. Authenticated
+// connections are never evicted.
 //
 // A legitimate connection is also anonymous until its first request arrives. New connections
 // therefore get a short grace period, during which the listener and the readers wait instead

@@ -91,6 +91,8 @@ func Authenticated(r *http.Request) {
 	defer l.mu.Unlock()
 	c.authenticated.Store(true)
 	c.releaseBuffers()
+	c.setSocketCharge(0)
+	limitUnsent(c.Conn, 0)
 	delete(l.anonymous, c)
 	l.lastAuthenticated = time.Now()
 	l.wake()
@@ -112,8 +114,7 @@ func Begin(r *http.Request) (_ *Request, ok bool) {
 		// request at a time, so it is anonymous again until its next authenticated request.
 		c.listener.mu.Lock()
 		if !c.closed {
-			c.authenticated.Store(false)
-			c.listener.anonymous[c] = struct{}{}
+			c.listener.markAnonymous(c)
 			c.servingHTTP1 = true
 			c.releaseBuffers()
 		}

@@ -39,8 +39,8 @@ type Config struct {
 	MaxConns int
 	// MaxAnonymous is the maximum number of connections that have not authenticated.
 	MaxAnonymous int
-	// MaxBytes is the memory budget for unauthenticated input and requests. An HTTP/2 server
-	// needs at least 8 MiB.
+	// MaxBytes is the memory budget for unauthenticated input, requests and socket buffers. An
+	// HTTP/2 server needs at least 8 MiB.
 	MaxBytes int64
 	// Reject receives a new connection when MaxConns authenticated connections are open. It must
 	// close the connection, and Accept waits until it returns. If it is nil, the connection is closed.
@@ -66,6 +66,7 @@ type Listener struct {
 	stats             Stats
 	anonymous         map[*conn]struct{}
 	lastAuthenticated time.Time
+	measuring         bool          // measureSockets is scheduled
 	closingBytes      int64         // held by closed connections that the server is still processing
 	released          chan struct{} // closed when capacity is released; nil if there is no waiter
 }
@@ -115,7 +116,7 @@ func (l *Listener) admit(inner net.Conn) *conn {
 	}
 	c := &conn{Conn: inner, listener: l, source: sourceOf(inner.RemoteAddr()), accepted: time.Now()}
 	l.stats.Open++
-	l.anonymous[c] = struct{}{}
+	l.markAnonymous(c)
 	return c
 }
 
@@ -160,13 +161,16 @@ func (l *Listener) victim(usage func(*conn) int64) *conn {
 // evictOrWait evicts victim if its grace period is over and notBefore has passed. Otherwise it
 // waits until then, or until capacity is released. The caller holds mu.
 func (l *Listener) evictOrWait(victim *conn, notBefore time.Time) {
-	grace := min(minGrace+max(l.lastAuthenticated.Sub(victim.accepted), 0), maxGrace)
-	remaining := grace - time.Since(victim.accepted)
-	if remaining = max(remaining, time.Until(notBefore)); remaining > 0 {
+	if remaining := max(l.graceLeft(victim), time.Until(notBefore)); remaining > 0 {
 		l.wait(time.After(remaining))
 		return
 	}
 	l.evict(victim)
+}
+
+// graceLeft returns how much longer c is protected from eviction. The caller holds mu.
+func (l *Listener) graceLeft(c *conn) time.Duration {
+	return min(minGrace+max(l.lastAuthenticated.Sub(c.accepted), 0), maxGrace) - time.Since(c.accepted)
 }
 
 // wait releases mu until capacity is released or timeout fires. The caller holds mu.
@@ -186,8 +190,7 @@ func (l *Listener) wait(timeout <-chan time.Time) {
 // evict closes an anonymous connection. The caller holds mu.
 func (l *Listener) evict(c *conn) {
 	l.stats.Evicted++
-	c.remove()
-	_ = c.Conn.Close()
+	c.discard()
 }
 
 // wake wakes the callers of wait. The caller holds mu.
@@ -215,11 +218,13 @@ type conn struct {
 	streamsCharged bool      // bufferCharge includes streamsCharge
 	bufferCharge   int64     // for input and HTTP/2 streams
 	requestCharge  int64     // for unauthenticated requests
+	socketCharge   int64     // for kernel buffers, as last measured
+	drainBy        time.Time // set if the server has closed the connection and only its output remains
 	closingCharge  int64     // this connection's part of closingBytes
 	streamOpened   time.Time // the start of streamGrace
 }
 
-func (c *conn) charged() int64 { return c.bufferCharge + c.requestCharge }
+func (c *conn) charged() int64 { return c.bufferCharge + c.requestCharge + c.socketCharge }
 
 func inputCharge(input int64) int64 { return min(inputFactor*max(input-freeInput, 0), maxInputCharge) }
 
@@ -279,11 +284,17 @@ func (c *conn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close implements net.Conn.
+// Close implements net.Conn. It is idempotent.
 func (c *conn) Close() error {
-	c.listener.mu.Lock()
+	l := c.listener
+	l.mu.Lock()
+	done := c.closed
 	c.remove()
-	c.listener.mu.Unlock()
+	done = done || !c.authenticated.Load() && l.drain(c)
+	l.mu.Unlock()
+	if done {
+		return nil
+	}
 	return c.Conn.Close()
 }
 
@@ -298,6 +309,7 @@ func (c *conn) remove() {
 	c.closingCharge = c.bufferCharge
 	l.closingBytes += c.closingCharge
 	c.releaseBuffers()
+	c.setSocketCharge(0)
 	l.stats.Bytes -= c.requestCharge
 	l.stats.Open--
 	delete(l.anonymous, c)

@@ -1,0 +1,97 @@
+package connlimit
+
+import (
+	"net"
+	"time"
+)
+
+// The kernel buffers of anonymous sockets are measured and charged to Config.MaxBytes. They are not
+// capped with SO_SNDBUF or SO_RCVBUF, because those options permanently turn off autotuning, which
+// a connection needs after it authenticates.
+const (
+	// maxUnsent is the amount of unsent output at which writes to an anonymous socket block. It
+	// limits how much a send buffer can grow between two measurements.
+	maxUnsent = 16 << 10
+	// measureEvery is the interval between measurements while there are anonymous sockets.
+	measureEvery = 250 * time.Millisecond
+	// maxOrphaned is the largest send buffer that a closed anonymous socket may leave to the kernel.
+	maxOrphaned = 8 << 10
+	// drainTimeout is how long a client has to read a larger one.
+	drainTimeout = time.Minute
+)
+
+// markAnonymous subjects c to the limits on anonymous connections. The caller holds mu.
+func (l *Listener) markAnonymous(c *conn) {
+	if _, ok := l.anonymous[c]; ok {
+		return
+	}
+	c.authenticated.Store(false)
+	l.anonymous[c] = struct{}{}
+	if limitUnsent(c.Conn, maxUnsent) && !l.measuring {
+		l.measuring = true
+		time.AfterFunc(measureEvery, l.measureSockets)
+	}
+}
+
+// measureSockets updates the charges for socket buffers, closes drained sockets, and evicts
+// connections until the budget is met. It runs periodically while there are anonymous connections.
+func (l *Listener) measureSockets() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.anonymous {
+		receive, send := socketMemory(c.Conn)
+		switch draining := !c.drainBy.IsZero(); {
+		case draining && (send <= maxOrphaned || time.Now().After(c.drainBy)):
+			c.discard()
+		case l.graceLeft(c) <= 0:
+			c.setSocketCharge(receive + send)
+		}
+	}
+	for l.stats.Bytes > l.cfg.MaxBytes {
+		victim := l.victim(func(c *conn) int64 { return c.socketCharge })
+		if victim == nil {
+			break
+		}
+		l.evict(victim)
+	}
+	if l.measuring = len(l.anonymous) > 0; l.measuring {
+		time.AfterFunc(measureEvery, l.measureSockets)
+	}
+}
+
+// setSocketCharge replaces the charge for c's socket buffers. The caller holds mu.
+func (c *conn) setSocketCharge(n int64) {
+	if n < c.socketCharge {
+		c.listener.wake()
+	}
+	c.listener.stats.Bytes += n - c.socketCharge
+	c.socketCharge = n
+}
+
+// drain takes over the socket of the closed connection c if the client still has much to read, and
+// reports whether it did. The socket remains an anonymous connection until then, because the kernel
+// would keep its buffer outside the budget. The caller holds mu.
+func (l *Listener) drain(c *conn) bool {
+	tcp, ok := c.Conn.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	if _, send := socketMemory(tcp); send <= maxOrphaned || tcp.CloseWrite() != nil {
+		return false
+	}
+	_ = tcp.CloseRead() // unblocks readers
+	l.stats.Open++
+	l.markAnonymous(&conn{Conn: tcp, listener: l, source: c.source, accepted: c.accepted, drainBy: time.Now().Add(drainTimeout)})
+	return true
+}
+
+// discard closes c, and resets it if that is needed to free its send buffer. The caller holds mu.
+func (c *conn) discard() {
+	c.remove()
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		if _, send := socketMemory(tcp); send > maxOrphaned {
+			_ = tcp.SetLinger(0)
+		}
+	}
+	_ = c.Conn.Close()
+}

@@ -1,0 +1,35 @@
+package connlimit
+
+import (
+	"net"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// control calls f with the descriptor of c, and reports whether c is an open TCP socket.
+func control(c net.Conn, f func(fd uintptr)) bool {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	raw, err := tcp.SyscallConn()
+	return err == nil && raw.Control(f) == nil
+}
+
+// limitUnsent makes writes block while n bytes are unsent. Zero restores the system's default. It
+// reports whether c is a socket that socketMemory can measure.
+func limitUnsent(c net.Conn, n int) bool {
+	return control(c, func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, n) })
+}
+
+// socketMemory returns the bytes of kernel memory in c's buffers, or zeros if they are unknown.
+func socketMemory(c net.Conn) (receive, send int64) {
+	var info [unix.SK_MEMINFO_VARS]uint32
+	control(c, func(fd uintptr) {
+		size := uint32(unsafe.Sizeof(info))
+		_, _, _ = unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO,
+			uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0) //nolint:gosec // x/sys has no wrapper for SO_MEMINFO
+	})
+	return int64(info[unix.SK_MEMINFO_RMEM_ALLOC]), int64(info[unix.SK_MEMINFO_WMEM_QUEUED])
+}

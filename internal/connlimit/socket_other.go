@@ -1,0 +1,11 @@
+//go:build !linux
+
+package connlimit
+
+import "net"
+
+// Socket buffers are limited and measured only on Linux.
+
+func limitUnsent(net.Conn, int) bool { return false }
+
+func socketMemory(net.Conn) (receive, send int64) { return 0, 0 }
