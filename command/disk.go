@@ -30,13 +30,16 @@ func AllowedWhenFull(c Command, from Origin) bool {
 }
 
 // ConfiguresCleanup reports whether c stores settings or an operation that may free disk space
-// later. A client can send any number of these, so the leader limits their total size.
+// later, or replaces a workflow with a version that has no triggers. A client can send any number
+// of these, so the leader limits their total size.
 func ConfiguresCleanup(c Command) bool {
 	switch c := c.(type) {
 	case *SetSettings, *SetRetention:
 		return true
 	case *SetType:
 		return c.Spec.Retention != nil
+	case *SetWorkflow:
+		return c.When.Exists && !c.Triggered
 	case *StartOperation:
 		return c.Action == job.BulkDelete
 	}

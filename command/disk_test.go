@@ -29,6 +29,8 @@ func TestFullDiskAllowList(t *testing.T) {
 	}{
 		{&Finish{Result: make(job.JSON, maxResultWhenFull+1)}, Origin{}, false},
 		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultWhenFull)}}, Origin{}, false},
+		{&SetWorkflow{When: Condition{Exists: true}}, Origin{}, true},
+		{&SetWorkflow{When: Condition{Exists: true}, Triggered: true}, Origin{}, false},
 		{&SetAgent{}, Origin{Service: true}, false},
 		{&Cancel{}, Origin{Service: true}, false},
 		{&Cancel{Reason: long}, Origin{}, false},

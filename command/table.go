@@ -163,7 +163,7 @@ var table = [kindEnd]row{
 	KindDeleteTwin:       {"delete_twin", fresh[DeleteTwin], changes, schemaTwins, always},
 	KindSaveStep:         {"save_step", fresh[SaveStep], changes, schemaSteps, never},
 	KindSignalJob:        {"signal_job", fresh[SignalJob], changes, schemaSteps, never},
-	KindSetWorkflow:      {"set_workflow", fresh[SetWorkflow], creates, schemaRuns, never},
+	KindSetWorkflow:      {"set_workflow", fresh[SetWorkflow], creates, schemaRuns, cleanup},
 	KindDeleteWorkflow:   {"delete_workflow", fresh[DeleteWorkflow], changes, schemaRuns, always},
 	KindStartRun:         {"start_run", fresh[StartRun], creates, schemaRuns, never},
 	KindTellRun:          {"tell_run", fresh[TellRun], changes, schemaRuns, clientCancel},

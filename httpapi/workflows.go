@@ -394,10 +394,18 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	if err := a.hooksFree(r.Context(), w.namespace, d); err != nil {
 		return err
 	}
-	res, err := a.changeWorkflow(w, r, name, when, &command.SetWorkflow{
+	set := command.SetWorkflow{
 		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0, TriggerBytes: d.TriggerBytes(),
 		When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
-	})
+	}
+	res, err := a.changeWorkflow(w, r, name, when, new(set))
+	if errors.Is(err, command.ErrDiskFull) && !set.Triggered && !when.exists && !when.absent {
+		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
+		if old := a.machine.Workflow(w.key(name)); old != nil && old.Triggered {
+			set.When.Exists = true
+			res, err = a.changeWorkflow(w, r, name, when, &set)
+		}
+	}
 	if err != nil {
 		return err
 	}

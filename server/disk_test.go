@@ -87,7 +87,24 @@ func TestDiskBudget(t *testing.T) {
 			ids = append(ids, id)
 		}
 	}
+	const untriggered = "{steps: [{log: x}]}"
+	apply := func(name, source string, want int) {
+		t.Helper()
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+v.http+"/v1/workflows/"+name, bytes.NewReader([]byte(source)))
+		req.Header.Set("Content-Type", "application/yaml")
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		if res.StatusCode != want {
+			t.Errorf("applying workflow %s returned %d, want %d", name, res.StatusCode, want)
+		}
+	}
+	apply("triggered", "{triggers: [{name: t, event: {type: queue.paused}}], steps: [{log: x}]}", http.StatusCreated)
 	ids := fill()
+	apply("new", untriggered, http.StatusTooManyRequests)
+	apply("triggered", untriggered, http.StatusOK)
 	if _, err := os.Stat(backup); err == nil {
 		t.Error("new work was rejected while an automatic backup still used space")
 	}
