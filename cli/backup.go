@@ -44,23 +44,35 @@ func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 			e.hint = "name a file, or send the output into a pipe"
 			return e
 		}
-		_, err := c.BackupTo(ctx, a.out, show.tell)
+		info, err := c.BackupTo(ctx, a.out, show.tell)
 		show.end()
+		if err == nil {
+			a.warnAnomalies(info.Anomalies)
+		}
 		return err
 	}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return usagef("%s is no file that could be replaced", path)
 	}
-	size, err := c.Backup(ctx, path, show.tell)
+	info, err := c.Backup(ctx, path, show.tell)
 	show.end()
 	switch {
 	case err != nil:
 		return err
 	case a.json:
-		return a.document(map[string]any{"file": path, "bytes": size})
+		return a.document(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
 	}
-	a.printf("%s in %s after %s\n", byteText(size), path, took(time.Since(began)))
+	a.printf("%s in %s after %s\n", byteText(info.Size), path, took(time.Since(began)))
+	a.warnAnomalies(info.Anomalies)
 	return nil
+}
+
+// warnAnomalies reports the anomalies of a backup on standard error, if there are any.
+func (a *app) warnAnomalies(n int) {
+	if n > 0 {
+		a.notef("warning: anomalies in the backup: %d (backups and restores still work)\n"+
+			"run `orrery cluster verify` to list those that the cluster has now, with a repair for each\n", n)
+	}
 }
 
 func newRestore(a *app) *cobra.Command {
@@ -132,6 +144,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 	if pause {
 		a.printf("its schedules are paused: `orrery schedule ls` shows them, `orrery schedule resume NAME` lets one go on\n")
 	}
+	a.warnAnomalies(cl.Anomalies)
 	return nil
 }
 

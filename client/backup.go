@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -29,18 +30,27 @@ const (
 // total is -1 when that is not known. It is called by one goroutine, often.
 type Progress func(done, total int64)
 
+// BackupInfo describes a backup that was downloaded.
+type BackupInfo struct {
+	// Size is the length of the backup in bytes.
+	Size int64
+	// Anomalies is the number of intact rows that break a rule. They do not prevent a restore.
+	// Verify lists them with repairs.
+	Anomalies int
+}
+
 // Backup writes a backup of the whole cluster to a file: everything that was
 // acknowledged before the call. The file appears at path, and takes the place of an
 // older one, only when it is complete, has the checksum that the node gave, and is
 // synced. progress may be nil.
-func (c *Client) Backup(ctx context.Context, path string, progress Progress) (size int64, err error) {
+func (c *Client) Backup(ctx context.Context, path string, progress Progress) (info BackupInfo, err error) {
 	dir := filepath.Dir(path)
 	file, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*")
 	if err != nil {
 		if at, ok := errors.AsType[*os.PathError](err); ok {
 			at.Path = path // not the temporary name, which nobody has given
 		}
-		return 0, fmt.Errorf("back up: %w", err)
+		return info, fmt.Errorf("back up: %w", err)
 	}
 	defer func() {
 		if err != nil {
@@ -48,16 +58,16 @@ func (c *Client) Backup(ctx context.Context, path string, progress Progress) (si
 			_ = os.Remove(file.Name())
 		}
 	}()
-	if size, err = c.BackupTo(ctx, file, progress); err != nil {
-		return 0, err
+	if info, err = c.BackupTo(ctx, file, progress); err != nil {
+		return info, err
 	}
 	if err = errors.Join(file.Sync(), file.Close()); err != nil {
-		return 0, fmt.Errorf("back up: %w", err)
+		return info, fmt.Errorf("back up: %w", err)
 	}
 	if err = os.Rename(file.Name(), path); err != nil {
-		return 0, fmt.Errorf("back up: %w", err)
+		return info, fmt.Errorf("back up: %w", err)
 	}
-	return size, syncDir(dir)
+	return info, syncDir(dir)
 }
 
 // syncDir makes the name of a new file last.
@@ -74,7 +84,7 @@ func syncDir(dir string) error {
 }
 
 // BackupTo writes a backup to w. What w got is a backup only when the error is nil.
-func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress Progress) (size int64, err error) {
+func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress Progress) (info BackupInfo, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	resp, err := c.do(ctx, request{
@@ -82,9 +92,10 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress Progress) (
 		header: http.Header{"Accept": {"application/octet-stream"}},
 	})
 	if err != nil {
-		return 0, err
+		return info, err
 	}
 	defer resp.Body.Close()
+	info.Anomalies, _ = strconv.Atoi(resp.Header.Get("Orrery-Anomalies")) // a proxy may have removed it
 	stalled := time.AfterFunc(stallTime, func() { cancel(errSlow) })
 	defer stalled.Stop()
 	sum := sha256.New()
@@ -95,24 +106,24 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress Progress) (
 		}
 	}}
 	to := &blamed{w: io.MultiWriter(sum, w)}
-	size, err = io.Copy(to, from)
+	info.Size, err = io.Copy(to, from)
 	switch {
 	case to.err != nil:
-		return size, fmt.Errorf("back up: %w", to.err)
+		return info, fmt.Errorf("back up: %w", to.err)
 	case errors.Is(context.Cause(ctx), errSlow):
-		return size, brokenBackup(resp, size, errSlow)
+		return info, brokenBackup(resp, info.Size, errSlow)
 	case ctx.Err() != nil:
-		return size, context.Cause(ctx)
+		return info, context.Cause(ctx)
 	case err != nil:
-		return size, brokenBackup(resp, size, err)
+		return info, brokenBackup(resp, info.Size, err)
 	case !sameDigest(resp.Header.Get("Repr-Digest"), sum):
-		return size, &Error{
+		return info, &Error{
 			Status: resp.StatusCode, Code: CodeBadAnswer,
 			Detail: fmt.Sprintf("the backup arrived with another checksum than %s gave: it was changed on the way", base(resp)),
 			Hint:   "try again, and look at what is between here and the node",
 		}
 	}
-	return size, nil
+	return info, nil
 }
 
 func brokenBackup(resp *http.Response, size int64, err error) *Error {

@@ -45,6 +45,8 @@ type Cluster struct {
 	// why then.
 	Members      []Member `json:"members,omitempty"`
 	MembersError string   `json:"members_error,omitempty"`
+	// Anomalies is set only by Restore, to the number of anomalies in the backup.
+	Anomalies int `json:"anomalies,omitempty"`
 }
 
 // Server is a member of the cluster.

@@ -144,7 +144,8 @@ func TestBackup(t *testing.T) {
 
 	b := setup(t, backupNode(content, digest(content)))
 	last, total := int64(0), int64(0)
-	size, err := b.client.Backup(t.Context(), path, func(done, all int64) { last, total = done, all })
+	got, err := b.client.Backup(t.Context(), path, func(done, all int64) { last, total = done, all })
+	size := got.Size
 	if err != nil || size != int64(len(content)) || last != size || total != size {
 		t.Errorf("%d bytes (%d of %d), %v", size, last, total, err)
 	}

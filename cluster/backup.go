@@ -18,18 +18,17 @@ import (
 )
 
 // Backup writes everything that was acknowledged before the call, on any node, to one
-// file, fsynced, and returns its size. The copy is made of this node's database while
-// work goes on. A file of that name is replaced once the backup is whole; after an
-// error nothing is left behind. It needs a leader.
-func (n *Node) Backup(ctx context.Context, path string) (size int64, err error) {
+// fsynced file. It copies this node's database without blocking writes. An existing file is
+// replaced only when the backup is complete, and an error leaves no file behind. It needs a leader.
+func (n *Node) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) {
 	if _, err := n.ReadIndex(ctx); err != nil {
-		return 0, err
+		return fsm.BackupInfo{}, err
 	}
 	info, err := n.cfg.Machine.Backup(ctx, path, time.Now(), n.cfg.Version)
 	if err != nil {
-		return 0, fmt.Errorf("back up: %w", err)
+		return fsm.BackupInfo{}, fmt.Errorf("back up: %w", err)
 	}
-	return info.Size, nil
+	return info, nil
 }
 
 // A backup is restored through raft: the leader takes it as a snapshot of an entry
@@ -48,43 +47,47 @@ func (n *Node) Backup(ctx context.Context, path string) (size int64, err error) 
 // The file is validated, and the leader tests it on a copy, before anything changes. The file is
 // left in place unless how.Consume is set. Everything recorded after the backup is discarded, but
 // job IDs and event IDs are not reused and the cluster keeps its ID. Requests that arrive during
-// the restore wait for it.
+// the restore wait for it. Restore returns the number of anomalies in the backup.
 //
 // A *job.Error of kind Invalid means that the file was rejected. After job.ErrOutcomeUnknown,
 // the backup was restored either on every node or on none.
-func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) error {
+func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
 	info, err := fsm.CheckBackup(ctx, path)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if !n.life.enter() {
-		return job.ErrClosed
+		return 0, job.ErrClosed
 	}
 	defer n.life.inflight.Done()
 	consumed := false
-	return n.withLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
+	err = n.withLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
 		if consumed {
 			return job.Errorf(job.Unavailable, "restore_interrupted", "nothing was restored, because the leader changed").WithHint("try again")
 		}
 		if leader != n.cfg.ID {
-			index, err := n.restorer.sendBackup(ctx, leader, path, info, how)
+			taken, err := n.restorer.sendBackup(ctx, leader, path, info, how)
 			if err == nil {
-				n.catchUp(ctx, index)
+				anomalies = taken.Anomalies
+				n.catchUp(ctx, taken.Index)
 			}
 			return err
 		}
 		if how.Consume {
 			if mine, err := n.snaps.Adopt(path); err == nil {
 				consumed = true
-				return n.restorer.restoreHere(ctx, mine, how)
+				anomalies, err = n.restorer.restoreHere(ctx, mine, how)
+				return err
 			}
 		}
 		mine, err := n.restorer.copyBackup(ctx, path, info.Size)
 		if err != nil {
 			return err
 		}
-		return n.restorer.restoreHere(ctx, mine, how)
+		anomalies, err = n.restorer.restoreHere(ctx, mine, how)
+		return err
 	})
+	return anomalies, err
 }
 
 // restorer brings a backup into the cluster.
@@ -112,8 +115,8 @@ type restoration struct {
 	done chan error // capacity 1
 }
 
-// restoreHere has the leader restore a file that belongs to it.
-func (s *restorer) restoreHere(ctx context.Context, path string, how RestoreOptions) error {
+// restoreHere restores a file on the leader, deletes it, and returns its number of anomalies.
+func (s *restorer) restoreHere(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
 	info, err := fsm.CheckBackup(ctx, path)
 	if err == nil {
 		err = s.checkRoom(info.Size)
@@ -126,23 +129,23 @@ func (s *restorer) restoreHere(ctx context.Context, path string, how RestoreOpti
 		fsm.LogAnomalies(ctx, s.log, info.Anomalies)
 	}
 	if err != nil {
-		return errors.Join(err, os.Remove(path))
+		return 0, errors.Join(err, os.Remove(path))
 	}
 	req := &restoration{path: path, info: info, done: make(chan error, 1)}
 	select {
 	case s.waiting <- req:
 	case <-ctx.Done():
-		return errors.Join(context.Cause(ctx), os.Remove(path))
+		return 0, errors.Join(context.Cause(ctx), os.Remove(path))
 	case <-s.node.life.over:
-		return job.ErrClosed
+		return 0, job.ErrClosed
 	}
 	select {
 	case err := <-req.done:
-		return err
+		return info.Anomalies.Count, err
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, context.Cause(ctx))
+		return 0, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, context.Cause(ctx))
 	case <-s.node.life.over:
-		return job.ErrOutcomeUnknown
+		return 0, job.ErrOutcomeUnknown
 	}
 }
 

@@ -26,8 +26,8 @@ func backedUp(t *testing.T, c *dbCluster) (path string, before, after []job.ID) 
 		t.Fatal(err)
 	}
 	path = filepath.Join(t.TempDir(), "backup.db")
-	if size, err := c.node(0).Backup(t.Context(), path); err != nil || size == 0 {
-		t.Fatal(size, err)
+	if info, err := c.node(0).Backup(t.Context(), path); err != nil || info.Size == 0 {
+		t.Fatal(info, err)
 	}
 	for i := range 10 {
 		after = append(after, c.record(t, 0, fmt.Sprint(100+i)))
@@ -80,7 +80,7 @@ func TestRestore(t *testing.T) {
 			for len(c.node(l).leads) > 0 {
 				<-c.node(l).leads
 			}
-			if err := at.Restore(t.Context(), path, RestoreOptions{}); err != nil {
+			if _, err := at.Restore(t.Context(), path, RestoreOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			c.node(l).awaitLead(t) // the term began anew
@@ -121,7 +121,7 @@ func TestRestore(t *testing.T) {
 			l := c.leader(t)
 			// The others get a copy of what is restored now, not of before.
 			ctx, cancel := context.WithTimeout(t.Context(), c.node(l).cfg.PinGrace/2)
-			if err := c.node(l).Restore(ctx, path, RestoreOptions{}); err != nil {
+			if _, err := c.node(l).Restore(ctx, path, RestoreOptions{}); err != nil {
 				t.Fatalf("%d: %v", i, err)
 			}
 			cancel()
@@ -139,7 +139,7 @@ func TestRestore(t *testing.T) {
 		path, before, _ := backedUp(t, old)
 		c := newDBCluster(t, 3, 1, short)
 		l := c.leader(t)
-		if err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
+		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if c.node(l).Status().ClusterID == old.node(0).Status().ClusterID {
@@ -170,7 +170,7 @@ func TestRestore(t *testing.T) {
 		c := &dbCluster{nodes: []*dbNode{w}}
 		w.awaitLead(t)
 		path, before, after := backedUp(t, c)
-		if err := w.Restore(t.Context(), path, RestoreOptions{}); err != nil {
+		if _, err := w.Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitLead(t)
@@ -203,7 +203,7 @@ func TestRestore(t *testing.T) {
 		c := &dbCluster{nodes: []*dbNode{w}}
 		w.awaitLead(t)
 		path, before, after := backedUp(t, c)
-		_ = w.Restore(t.Context(), path, RestoreOptions{}) // whether it was is not known
+		_, _ = w.Restore(t.Context(), path, RestoreOptions{}) // whether it was is not known
 		if err := w.stop(); err != nil {
 			t.Error(err)
 		}
@@ -226,7 +226,7 @@ func TestRestore(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i := range c.nodes {
-				if err := c.node(i).Restore(t.Context(), bad, RestoreOptions{}); job.KindOf(err) != job.Invalid {
+				if _, err := c.node(i).Restore(t.Context(), bad, RestoreOptions{}); job.KindOf(err) != job.Invalid {
 					t.Errorf("node %d: %v", i, err)
 				}
 			}
@@ -238,7 +238,7 @@ func TestRestore(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := c.node(0).Restore(ctx, path, RestoreOptions{}); err == nil {
+		if _, err := c.node(0).Restore(ctx, path, RestoreOptions{}); err == nil {
 			t.Error("restored although it was cancelled")
 		}
 		c.equal(t)
@@ -257,7 +257,7 @@ func TestRestore(t *testing.T) {
 			})
 			path, before, after := backedUp(t, c)
 			l := c.leader(t)
-			if err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
+			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
 			}
 			if _, err := c.node(l).machine.Job(t.Context(), after[0]); err == nil {
@@ -304,7 +304,7 @@ func TestRestore(t *testing.T) {
 			}
 		})
 		l := c.leader(t)
-		if err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
+		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 			t.Fatalf("it says %v", err)
 		}
 		next := c.leader(t, l)
@@ -341,7 +341,7 @@ func TestRestore(t *testing.T) {
 				}
 			})
 			l := c.leader(t)
-			if err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
+			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
 			}
 			next := c.leader(t, l)

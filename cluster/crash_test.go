@@ -117,7 +117,7 @@ func TestKilledRestore(t *testing.T) {
 				})
 				path, before, after := backedUp(t, c)
 				l := c.leader(t)
-				if err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
+				if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 					t.Fatalf("it says %v", err)
 				}
 				c.stop(t, l)

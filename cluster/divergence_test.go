@@ -190,7 +190,9 @@ func TestDivergence(t *testing.T) {
 			c.record(t, c.leader(t), fmt.Sprint(i))
 		}
 		c.wantAlarm(t, false)
-		check(t, c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{}))
+		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{}); err != nil {
+			t.Fatal(err)
+		}
 		c.wantAlarm(t, false)
 		c.submitKeyed(t)
 		c.cut(lagging, false)

@@ -41,7 +41,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 			other := (l + 1) % 3
 			full.Store(int32(other + 1)) //nolint:gosec // small
 			time.Sleep(time.Second)      // until the leader has heard of it
-			err := c.node(l).Restore(t.Context(), path, RestoreOptions{})
+			_, err := c.node(l).Restore(t.Context(), path, RestoreOptions{})
 			if job.KindOf(err) != job.Unavailable || !strings.Contains(err.Error(), string(dbNodeID(other))+" (20 MiB free)") {
 				t.Errorf("it says %v", err)
 			}
@@ -56,7 +56,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 			}
 			full.Store(0)
 			time.Sleep(time.Second)
-			if err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
+			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 				t.Error(err)
 			}
 			c.restored(t, before, after)
@@ -78,7 +78,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 			old.fails = true
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
-			if err := old.Restore(ctx, path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
+			if _, err := old.Restore(ctx, path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
 			}
 			select {
@@ -116,7 +116,7 @@ func TestRestoreRespectsDiskReserveOfEveryNode(t *testing.T) {
 		for i := range reserves {
 			reserves[i].Store(4 * 64 << 20)
 			time.Sleep(time.Second) // until the leader has the node's report
-			err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{})
+			_, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{})
 			if err == nil || !strings.Contains(err.Error(), string(dbNodeID(i))+" (64 MiB free)") {
 				t.Errorf("node %d has only a quarter of its reserve free: %v", i, err)
 			}

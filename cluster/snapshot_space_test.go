@@ -68,7 +68,9 @@ func TestRestoreMovesConsumedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		path, before, after := backedUp(t, c)
-		check(t, c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{Consume: true}))
+		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{Consume: true}); err != nil {
+			t.Fatal(err)
+		}
 		if _, err := os.Stat(path); err == nil {
 			t.Error("the backup was copied instead of moved")
 		}

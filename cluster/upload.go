@@ -48,6 +48,8 @@ type piece struct {
 type pieceTaken struct {
 	// Index is where the log is after the restore; 0 as long as pieces are missing.
 	Index uint64 `json:"index,omitempty"`
+	// Anomalies is the number of anomalies in the restored backup.
+	Anomalies int `json:"anomalies,omitempty"`
 }
 
 // upload is the backup that a leader is receiving. There is one at a time.
@@ -66,10 +68,10 @@ func (s *restorer) restoreHandlers() map[string]Handler {
 
 // sendBackup sends a backup to the leader and has it restored. It returns the index
 // behind it.
-func (s *restorer) sendBackup(ctx context.Context, leader, path string, info fsm.BackupInfo, how RestoreOptions) (uint64, error) {
+func (s *restorer) sendBackup(ctx context.Context, leader, path string, info fsm.BackupInfo, how RestoreOptions) (pieceTaken, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return 0, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
+		return pieceTaken{}, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
 	}
 	defer f.Close()
 	sum := sha256.New()
@@ -78,7 +80,7 @@ func (s *restorer) sendBackup(ctx context.Context, leader, path string, info fsm
 	for p.Offset < p.Size {
 		k, err := io.ReadFull(f, buffer)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return 0, fmt.Errorf("read the backup: %w", err)
+			return pieceTaken{}, fmt.Errorf("read the backup: %w", err)
 		}
 		p.Data = buffer[:k]
 		sum.Write(p.Data)
@@ -86,14 +88,13 @@ func (s *restorer) sendBackup(ctx context.Context, leader, path string, info fsm
 			if job.KindOf(err) == job.Unknown { // nothing was restored by a piece alone
 				err = job.Errorf(job.Unavailable, codeUnreachable, "the leader was lost while the backup was sent to it")
 			}
-			return 0, err
+			return pieceTaken{}, err
 		}
 		p.Offset += int64(k)
 	}
 	p.How = how
 	p.Data, p.Sum = nil, hex.EncodeToString(sum.Sum(nil))
-	taken, err := peers.Request[pieceTaken](ctx, s.cfg.Peers, leader, methodRestore, p)
-	return taken.Index, err
+	return peers.Request[pieceTaken](ctx, s.cfg.Peers, leader, methodRestore, p)
 }
 
 // takePiece takes a piece of a backup from another node.
@@ -108,11 +109,12 @@ func (s *restorer) takePiece(ctx context.Context, _ string, p piece) (pieceTaken
 	if err != nil {
 		return pieceTaken{}, err
 	}
-	if err := s.restoreHere(ctx, path, p.How); err != nil {
+	anomalies, err := s.restoreHere(ctx, path, p.How)
+	if err != nil {
 		return pieceTaken{}, err
 	}
 	applied, _ := s.cfg.Machine.Applied()
-	return pieceTaken{Index: applied}, nil
+	return pieceTaken{Index: applied, Anomalies: anomalies}, nil
 }
 
 func (u *upload) take(s *snapshot.Store, p *piece) error {

@@ -42,7 +42,17 @@ func TestVerifyReportsAnomalies(t *testing.T) {
 		v, err := c.node(1).Verify(t.Context())
 		check(t, err)
 		if !v.Equal || len(v.Hashes) != 3 || v.Anomalies == nil || !strings.Contains(fmt.Sprint(v.Anomalies), "/type") {
-			t.Errorf("%+v", v)
+			t.Fatalf("%+v", v)
+		}
+		path := filepath.Join(t.TempDir(), "backup.db")
+		if info, err := c.node(1).Backup(t.Context(), path); err != nil || info.Anomalies.Count != v.Anomalies.Count {
+			t.Fatalf("backup: %+v, %v", info, err)
+		}
+		for _, offset := range []int{1, 0} { // a follower, then the leader
+			n, err := c.node((c.leader(t)+offset)%3).Restore(t.Context(), path, RestoreOptions{})
+			if err != nil || n != v.Anomalies.Count {
+				t.Errorf("restore: %d anomalies, %v", n, err)
+			}
 		}
 	})
 }

@@ -49,7 +49,7 @@ func (a *API) backupRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/cluster/backup", id: "makeBackup", tag: "cluster", permission: access.Admin,
 			summary:  "Make a backup of the whole cluster in one file",
-			doc:      "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
+			doc:      "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. The header Orrery-Anomalies has the number of intact rows that break a rule; POST /v1/cluster/verify lists them with repairs. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
 			answers:  []answer{{status: http.StatusOK, doc: "The file.", media: map[string]string{typeBinary: "An SQLite database."}}},
 			refusals: []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
 			curl:     `-X POST -fOJ $ORRERY/v1/cluster/backup`,
@@ -96,7 +96,7 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	applied, _ := a.machine.Applied()
 	ctx, stop := disk.Watch(r.Context(), a.scratchDir(), a.diskReserve)
 	defer stop()
-	file, err := c.Backup(ctx)
+	file, anomalies, err := c.Backup(ctx)
 	if err != nil {
 		return backupError(ctx, err)
 	}
@@ -116,6 +116,7 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
 	h.Set("Content-Disposition", `attachment; filename="orrery-`+began.UTC().Format("20060102T150405Z")+`.db"`)
 	h.Set("Repr-Digest", digestText(sum))
+	h.Set("Orrery-Anomalies", strconv.Itoa(anomalies))
 	h.Set("Cache-Control", "no-store")
 	// The deadlines below stay on the connection, so it serves no other request.
 	h.Set("Connection", "close")
@@ -208,7 +209,8 @@ func (a *API) restore(w *response, r *http.Request, q *query) error {
 	// From here on the client's leaving changes nothing: it ends as a whole.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTime)
 	defer cancel()
-	if err := c.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true}); err != nil {
+	anomalies, err := c.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true})
+	if err != nil {
 		if errors.Is(err, job.ErrOutcomeUnknown) {
 			e := *job.ErrOutcomeUnknown
 			e.Message = "leadership changed during the restore: the cluster holds what the file holds, or is as it was"
@@ -217,7 +219,9 @@ func (a *API) restore(w *response, r *http.Request, q *query) error {
 		}
 		return err
 	}
-	return a.replyCluster(w, r)
+	info := a.describeCluster(w, r)
+	info.Anomalies = anomalies
+	return a.reply(w, http.StatusOK, info)
 }
 
 // digestWanted reads which SHA-256 the client says that the body has; nil when it

@@ -35,7 +35,7 @@ func TestBackup(t *testing.T) {
 		t.Errorf("%d bytes, want %d", len(r.body), len(c.content))
 	}
 	h := r.header
-	if h.Get("Content-Type") != typeBinary || h.Get("Orrery-Index") == "" || h.Get("Content-Length") != strconv.Itoa(len(c.content)) || h.Get("Repr-Digest") != sumText(c.content) ||
+	if h.Get("Content-Type") != typeBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.content)) || h.Get("Repr-Digest") != sumText(c.content) ||
 		!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
 		t.Errorf("%v", h)
 	}
@@ -135,7 +135,9 @@ func TestRestore(t *testing.T) {
 	post := func(target string, headers ...string) *reply {
 		return b.post(target, string(file), append([]string{"Content-Type", typeBinary}, headers...)...)
 	}
-	post(target).want(200)
+	if r := post(target).want(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
+		t.Errorf("no anomalies in %s", r.body)
+	}
 	if !bytes.Equal(c.restored, file) || filepath.Dir(c.path) != b.scratch {
 		t.Errorf("%d bytes in %s", len(c.restored), c.path)
 	}

@@ -35,9 +35,9 @@ type Cluster interface {
 	Snapshot(ctx context.Context) (index uint64, err error)
 	// Backup returns a copy of the database, positioned at its beginning. The caller
 	// closes and deletes the file.
-	Backup(ctx context.Context) (file *os.File, err error)
+	Backup(ctx context.Context) (file *os.File, anomalies int, err error)
 	// Restore checks the file, and replaces the state of the whole cluster with it.
-	Restore(ctx context.Context, path string, how cluster.RestoreOptions) error
+	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
 }
 
 // ErrAlone is the answer of a node without others to what needs others.
@@ -78,6 +78,7 @@ type ClusterInfo struct {
 	Members     []cluster.Member    `json:"members,omitempty" doc:"The members of the cluster as the leader sees them, or as this node knows them while there is no leader; absent when neither can be told."`
 	// MembersError is set when Members are not.
 	MembersError string `json:"members_error,omitempty" doc:"Why members is absent."`
+	Anomalies    int    `json:"anomalies,omitempty" doc:"Only in the response to a restore: the number of anomalies in the backup. POST /v1/cluster/verify lists those that remain, with repairs."`
 }
 
 func clusterInfo(version string, st cluster.Status) *ClusterInfo {
@@ -262,6 +263,11 @@ func (a *API) nodes() (Cluster, error) {
 
 // replyCluster answers with how the cluster looks from here now.
 func (a *API) replyCluster(w *response, r *http.Request) error {
+	return a.reply(w, http.StatusOK, a.describeCluster(w, r))
+}
+
+// describeCluster returns this node's view of the cluster and sets the index header.
+func (a *API) describeCluster(w *response, r *http.Request) *ClusterInfo {
 	var members []cluster.Member
 	var err error
 	if a.cluster != nil {
@@ -280,7 +286,7 @@ func (a *API) replyCluster(w *response, r *http.Request) error {
 		info.Waiting = a.waitsFor()
 	}
 	w.index(info.Applied)
-	return a.reply(w, http.StatusOK, info)
+	return info
 }
 
 // nothingIn refuses a body that has anything in it.

@@ -71,29 +71,30 @@ func (c *testCluster) Verify(context.Context) (cluster.Verification, error) {
 	return cluster.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.call("verify")
 }
 func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.call("snapshot") }
-func (c *testCluster) Backup(context.Context) (*os.File, error) {
+func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
 	if c.backup != nil {
-		return c.backup()
+		f, err := c.backup()
+		return f, 0, err
 	}
 	f, err := os.CreateTemp("", "test-backup") //nolint:usetesting // it is removed below
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	_, err = f.Write(c.content)
 	_, err2 := f.Seek(0, 0)
-	return f, errors.Join(err, err2, os.Remove(f.Name()), c.call("backup"))
+	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.call("backup"))
 }
 
-func (c *testCluster) Restore(ctx context.Context, path string, how cluster.RestoreOptions) error {
+func (c *testCluster) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (int, error) {
 	if c.restoring != nil {
 		c.restoring(ctx)
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	c.restored, c.path, c.how = b, path, how
-	return c.call("restore")
+	return 3, c.call("restore")
 }
 
 func withCluster(t *testing.T) (*testBundle, *testCluster) {

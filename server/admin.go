@@ -112,19 +112,20 @@ func (a admin) Verify(ctx context.Context) (cluster.Verification, error) { retur
 func (a admin) Snapshot(ctx context.Context) (uint64, error) { return a.node.Snapshot(ctx) }
 
 // Backup implements httpapi.Cluster.
-func (a admin) Backup(ctx context.Context) (*os.File, error) {
+func (a admin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
 	path := a.data.sub(scratchName) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
-	if _, err := a.node.Backup(ctx, path); err != nil {
-		return nil, err
+	info, err := a.node.Backup(ctx, path)
+	if err != nil {
+		return nil, 0, err
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, errors.Join(err, os.Remove(path))
+		return nil, 0, errors.Join(err, os.Remove(path))
 	}
-	return f, nil
+	return f, info.Anomalies.Count, nil
 }
 
 // Restore implements httpapi.Cluster.
-func (a admin) Restore(ctx context.Context, path string, how cluster.RestoreOptions) error {
+func (a admin) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
 	return a.node.Restore(ctx, path, how)
 }

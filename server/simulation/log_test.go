@@ -285,26 +285,25 @@ func (c *consensus) failover(election time.Duration) {
 
 // Restore follows cluster.Node.Restore: it checks the file, and installs it while the leader's
 // services are stopped. They restart in the same term.
-func (c *consensus) Restore(ctx context.Context, path string, how cluster.RestoreOptions) error {
+func (c *consensus) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
 	mine := filepath.Join(c.log.dir, "restoring.db")
 	if err := copyFile(path, mine); err != nil {
-		return err
+		return 0, err
 	}
 	info, err := fsm.CheckBackup(ctx, mine)
 	if err == nil && how.PauseSchedules {
 		_, err = fsm.PauseSchedules(ctx, mine, "restored from a backup")
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	done := make(chan error)
 	c.interrupts <- func(func()) { done <- c.log.restore(ctx, c.cfg.Machine, mine, info) }
-	return <-done
+	return 0, <-done
 }
 
-func (c *consensus) Backup(ctx context.Context, path string) (int64, error) {
-	info, err := c.cfg.Machine.Backup(ctx, path, time.Now(), c.cfg.Version)
-	return info.Size, err
+func (c *consensus) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) {
+	return c.cfg.Machine.Backup(ctx, path, time.Now(), c.cfg.Version)
 }
 
 // Verify records the hash of the leader's rows, which the replicas must reproduce.

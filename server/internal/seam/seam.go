@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
@@ -33,8 +34,8 @@ type Node interface {
 
 	Verify(ctx context.Context) (cluster.Verification, error)
 	Snapshot(ctx context.Context) (index uint64, err error)
-	Backup(ctx context.Context, path string) (size int64, err error)
-	Restore(ctx context.Context, path string, how cluster.RestoreOptions) error
+	Backup(ctx context.Context, path string) (fsm.BackupInfo, error)
+	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
 }
 
 // Parts holds the replacements. A nil field selects the real implementation.
