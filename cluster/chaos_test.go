@@ -25,7 +25,7 @@ import (
 func TestChaos(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("takes long")
+		t.Skip("skipped with -short: takes too long")
 	}
 	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), testenv.Size("1", "4")), 10, 64)
 	if err != nil {

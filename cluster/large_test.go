@@ -89,7 +89,7 @@ func (c *dbCluster) fill(t *testing.T, size int64) (jobs int) {
 func TestLargeInstall(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("moves large files")
+		t.Skip("skipped with -short: moves large files")
 	}
 	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), testenv.Size("4", "16")), 10, 64)
 	if err != nil {

@@ -179,7 +179,7 @@ func (h *portCluster) record(by *portNode, payload string) (id job.ID) {
 func TestRealMembers(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("takes seconds")
+		t.Skip("skipped with -short: takes several seconds")
 	}
 	ring, err := keyring.New(keyring.Generate())
 	if err != nil {

@@ -169,7 +169,7 @@ func TestChild(t *testing.T) {
 func TestKill(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("kills processes")
+		t.Skip("skipped with -short: kills processes")
 	}
 	dir := t.TempDir()
 	acked := map[job.ID]string{}

@@ -66,7 +66,7 @@ func TestWatchdogChild(t *testing.T) {
 func TestWatchdog(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("starts processes")
+		t.Skip("skipped with -short: starts processes")
 	}
 	for _, fate := range []string{"frozen", "hung", "well"} {
 		t.Run(fate, func(t *testing.T) {

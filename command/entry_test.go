@@ -163,7 +163,7 @@ func TestEntry(t *testing.T) {
 // long: an entry that was encoded and cannot be decoded stops all nodes for good.
 func TestEncodedIsDecoded(t *testing.T) {
 	if testing.Short() {
-		t.Skip("nothing happens at the same time here, and with the race detector it takes minutes")
+		t.Skip("skipped with -short: has no concurrency, and takes minutes with the race detector")
 	}
 	for _, n := range testenv.Size([]int{100_001}, []int{100_000, 100_001, job.MaxPayload, 5 << 20}) {
 		seen := make(map[string]bool)

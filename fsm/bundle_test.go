@@ -77,7 +77,7 @@ func setup(t testing.TB, cfg Config) *bundle {
 func single(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("nothing happens at the same time here, and with the race detector it takes minutes")
+		t.Skip("skipped with -short: has no concurrency, and takes minutes with the race detector")
 	}
 }
 

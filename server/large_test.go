@@ -24,7 +24,7 @@ import (
 func TestLargeRestart(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("too slow with the race detector")
+		t.Skip("skipped with -short: too slow with the race detector")
 	}
 	largeDatabase := testenv.Size[int64](32<<20, 1<<30)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)

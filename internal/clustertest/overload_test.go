@@ -45,7 +45,7 @@ func (s slow) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 func TestOverload(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("takes seconds of real time")
+		t.Skip("skipped with -short: takes seconds of real time")
 	}
 	const keeps = 8 << 20
 	registries := make([]*prometheus.Registry, 3)
