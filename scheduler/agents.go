@@ -171,12 +171,14 @@ type paces map[string]time.Duration
 // maxPaces bounds how many types are remembered; beyond it all are learned anew.
 const maxPaces = 10_000
 
-func (p paces) add(typ string, took time.Duration) {
-	old, known := p[typ]
-	if !known && len(p) >= maxPaces {
+func (p paces) add(typ string, took time.Duration) { p.set(typ, average(p[typ], took)) }
+
+// set stores the pace of a type, within maxPaces.
+func (p paces) set(typ string, pace time.Duration) {
+	if _, known := p[typ]; !known && len(p) >= maxPaces {
 		clear(p)
 	}
-	p[typ] = average(old, took)
+	p[typ] = pace
 }
 
 // short reports whether jobs of a type may wait at an agent.

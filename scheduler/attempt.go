@@ -282,8 +282,7 @@ func (t *term) acknowledge(att *attempt) {
 	t.arm(att)
 }
 
-// begin notes that the handler has been running since a moment, and from when on
-// the leader steps in if the agent does not end it in time.
+// begin records when the handler started, and arms the leader's timeout for the attempt.
 func (t *term) begin(att *attempt, since, now time.Duration) {
 	att.step(stepTake)
 	if att.begunAt == 0 {
@@ -292,7 +291,7 @@ func (t *term) begin(att *attempt, since, now time.Duration) {
 		t.proved(att.agent)
 		if now-att.begunAt >= prefetchBelow {
 			att.agent.runsLong()
-			t.paces[att.typ] = max(t.paces[att.typ], prefetchBelow)
+			t.paces.set(att.typ, max(t.paces[att.typ], prefetchBelow))
 			t.update(att.agent)
 		}
 		if att.timeout > 0 {

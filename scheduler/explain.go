@@ -106,7 +106,10 @@ func (t *term) explain(row *job.Job, matches selectorMatches) []Reason {
 	d := demandOf(row)
 	if t.groups[d] == nil && t.budget.mayBeSpilled(d) {
 		g := t.groupOf(d) // only to ask the gates
-		reasons = append(t.whyGates(g), Reason{Kind: OthersTurn, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
+		reasons = t.whyGates(g)
+		if d.claims != "" {
+			reasons = append(reasons, Reason{Kind: OthersTurn, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
+		}
 		if !g.filling {
 			t.remove(g)
 		}

@@ -135,7 +135,7 @@ func signatureOf(a *job.Agent) string {
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
 }
 
-// classOf returns the class of an agent, a new one if it is the first of its kind.
+// classOf returns the class of an agent, and creates it if necessary.
 func (mt *matching) classOf(a *job.Agent) *class {
 	sig := signatureOf(a)
 	if c := mt.classes[sig]; c != nil {
@@ -149,6 +149,11 @@ func (mt *matching) classOf(a *job.Agent) *class {
 		c.types[x.Type] = struct{}{}
 	}
 	mt.classes[sig] = c
+	if mt.budget.unservedSpilled {
+		for q := range c.queues {
+			mt.budget.spill(q) // the scan loads the groups that now have an agent
+		}
+	}
 	mt.eachOf(c, func(g *group) { mt.link(g, c) })
 	return c
 }
@@ -226,7 +231,7 @@ func (mt *matching) adopt(g *group) {
 	g.win.room = mt.windows
 	mt.list(g, mt.offerFor(g))
 	g.bytes = g.estimateBytes()
-	mt.budget.charge(g.key.queue, g.bytes)
+	mt.budget.charge(g.account(), g.bytes)
 }
 
 // list has the agents serve a group that offer something.
@@ -285,7 +290,7 @@ func (mt *matching) remove(g *group) {
 	g.members = nil
 	delete(mt.groups, g.key)
 	delete(mt.budget.unverified, g)
-	mt.budget.charge(g.key.queue, -g.bytes)
+	mt.budget.charge(g.account(), -g.bytes)
 	if len(mt.pools.all) >= idlePools {
 		kick(mt.budget.kick) // its pool may be idle now
 	}

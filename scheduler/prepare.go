@@ -147,10 +147,8 @@ func (mt *matching) serveable(k demand) *group {
 		}
 		return g
 	}
-	for _, c := range mt.classes {
-		if c.serves(k) {
-			return mt.groupOf(k)
-		}
+	if mt.exempt(k) && !mt.budget.mayBeSpilled(k) {
+		return mt.groupOf(k)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ type shared struct {
 	counters map[job.Key]*counter
 	meters   map[job.Key]*meter
 	// unused holds meter.next for keys that no job refers to, until that time has passed. The log
-	// has it too, but on a clock that can jump.
+	// has it too, but on a clock that can jump. Keys beyond maxUnusedMeters rely on the log.
 	unused  map[job.Key]int64
 	tenants map[tenantKey]*tenant
 	sticks  map[job.Key]*stick
@@ -242,7 +242,10 @@ func (x *shared) weight(key tenantKey) int {
 	return 1
 }
 
-// letGo ends one use of s; what nobody uses is forgotten.
+// maxUnusedMeters limits shared.unused to a few MiB.
+const maxUnusedMeters = 10_000
+
+// letGo releases one reference to s, and deletes the limiters that are no longer used.
 func (x *shared) letGo(s *shares) {
 	if s.refs--; s.refs > 0 {
 		return
@@ -257,7 +260,7 @@ func (x *shared) letGo(s *shares) {
 			x.t.timers.stop(&c.timer)
 			delete(x.meters, c.meter.key)
 			x.logAhead() // an entry has just been applied, so the log's clock is current
-			if c.next > x.marks() {
+			if c.next > x.marks() && len(x.unused) < maxUnusedMeters {
 				x.unused[c.meter.key] = c.next
 			}
 		}

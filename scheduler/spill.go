@@ -14,8 +14,11 @@ import (
 // Every pending job can have claims of its own, and therefore its own group, pool and limiters.
 // Groups with claims share a memory budget. A group that does not fit is spilled: its jobs stay in
 // the database, and spillLoop scans their queue to load them when there is space. If no space
-// becomes free, the loop evicts groups, so that blocked jobs cannot starve the others. Groups
-// without claims are never spilled.
+// becomes free, the loop evicts groups, so that blocked jobs cannot starve the others.
+//
+// Every pending job can also have its own queue or type. A group without claims is spilled only if
+// no agent serves it, and is never evicted. Such groups share one account in the budget, so that
+// nothing is kept per queue. Once one has been spilled, the queues of each new class are scanned.
 
 const (
 	// Estimated bytes of a group with its tenant, of a concurrency or rate key, and of a pool.
@@ -34,12 +37,18 @@ const (
 	blockedTurns, runnableTurns = 1, 10
 )
 
-// groupBudget accounts for the memory of groups with claims.
+// unservedAccount is the key in groupBudget.byQueue for groups without claims that had no agent
+// when they were created.
+const unservedAccount job.Key = ""
+
+// groupBudget accounts for the memory of groups, except those that have an agent and no claims.
 type groupBudget struct {
 	limit, used int
 	byQueue     map[job.Key]int
 	// spilled has the queues that may have pending jobs without a group.
 	spilled map[job.Key]*scan
+	// unservedSpilled is set for the rest of the term once a group without claims has been spilled.
+	unservedSpilled bool
 	// unverified has groups that may have no jobs left, but that no refill will read.
 	unverified map[*group]struct{}
 	kick       chan struct{}
@@ -85,7 +94,7 @@ func (b *groupBudget) charge(queue job.Key, bytes int) {
 // space is reserved for the scan, so that new jobs cannot starve old ones.
 func (b *groupBudget) fits(d demand) bool {
 	if d.claims == "" {
-		return true
+		return b.below(unservedAccount, 3)
 	}
 	if b.spilled[d.queue] != nil {
 		return b.below(d.queue, 2)
@@ -94,7 +103,42 @@ func (b *groupBudget) fits(d demand) bool {
 }
 
 // mayBeSpilled reports whether the database may have jobs for d although there is no group.
-func (b *groupBudget) mayBeSpilled(d demand) bool { return d.claims != "" && b.spilled[d.queue] != nil }
+func (b *groupBudget) mayBeSpilled(d demand) bool {
+	if d.claims == "" {
+		return b.unservedSpilled
+	}
+	return b.spilled[d.queue] != nil
+}
+
+// spillGroup records that d has pending jobs without a group.
+func (b *groupBudget) spillGroup(d demand) {
+	if d.claims == "" {
+		b.unservedSpilled = true
+	} else {
+		b.spill(d.queue)
+	}
+}
+
+// exempt reports whether d has no claims and an agent, so that its group is created in any case.
+func (mt *matching) exempt(d demand) bool {
+	if d.claims != "" {
+		return false
+	}
+	for _, c := range mt.classes {
+		if c.serves(d) {
+			return true
+		}
+	}
+	return false
+}
+
+// account returns the key in groupBudget.byQueue that the group is charged to.
+func (g *group) account() job.Key {
+	if g.key.claims == "" {
+		return unservedAccount
+	}
+	return g.key.queue
+}
 
 // spill records that a queue has pending jobs without a group.
 func (b *groupBudget) spill(queue job.Key) {
@@ -108,7 +152,10 @@ func (b *groupBudget) spill(queue job.Key) {
 // estimateBytes returns the memory that a listed group keeps alive, apart from its window.
 func (g *group) estimateBytes() int {
 	if g.key.claims == "" || g.shares == nil {
-		return 0
+		if g.served() {
+			return 0
+		}
+		return groupBytes + 3*(len(g.key.queue)+len(g.key.typ))
 	}
 	// The claims are held encoded, decoded, and as keys of limiters or of a pool.
 	n := groupBytes + 3*(len(g.key.claims)+len(g.key.queue)+len(g.key.typ)) + keyBytes*(len(g.shares.claims)+len(g.shares.charges))
@@ -124,8 +171,8 @@ func (mt *matching) groupOrSpill(d demand) *group {
 		return g
 	}
 	// A when_full policy must be applied now, so such a group may exceed its queue's share.
-	if b := &mt.budget; !b.fits(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
-		mt.budget.spill(d.queue)
+	if b := &mt.budget; !b.fits(d) && !mt.exempt(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
+		b.spillGroup(d)
 		return nil
 	}
 	return mt.groupOf(d)
@@ -146,10 +193,10 @@ func (t *term) loadGroups(ctx context.Context) error {
 		if found, err := t.s.machine.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
 		}
-		if d := (demand{at.Queue, at.Type, at.Claims}); t.budget.fits(d) {
+		if d := (demand{at.Queue, at.Type, at.Claims}); t.budget.fits(d) || t.exempt(d) {
 			t.adopt(&group{key: d, win: window{through: start}})
 		} else {
-			t.budget.spill(d.queue)
+			t.budget.spillGroup(d)
 		}
 	}
 }
@@ -247,10 +294,10 @@ func (t *term) scanQueue(ctx context.Context, queue job.Key, s *scan) (bool, err
 func (t *term) loadSpilled(d demand) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if d.claims == "" || t.groups[d] != nil {
+	if t.groups[d] != nil || d.claims == "" && !t.exempt(d) {
 		return true
 	}
-	if !t.budget.below(d.queue, 1) {
+	if d.claims != "" && !t.budget.below(d.queue, 1) {
 		return false
 	}
 	t.tidy(t.groupOf(d)) // its jobs may have been canceled since they were read
@@ -286,7 +333,7 @@ func (t *term) evict() {
 	}
 	var victims []*group
 	for _, g := range t.groups {
-		if g.bytes == 0 || t.budget.below(g.key.queue, 2) || g.filling || g.unseen > 0 {
+		if g.key.claims == "" || t.budget.below(g.key.queue, 2) || g.filling || g.unseen > 0 {
 			continue
 		}
 		if c := t.pools.all[g.offer]; c != nil && c.queued && !c.evaluated {

@@ -62,6 +62,49 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 	}
 }
 
+func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+			for i := range 60 {
+				b.submit(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
+			}
+			first := b.submit(job.Spec{Queue: "z"})
+			if restart {
+				b.leadAgain()
+			}
+			b.pass(time.Second)
+			x := b.s.term.Load()
+			x.mu.Lock()
+			groups := len(x.groups)
+			x.mu.Unlock()
+			if _, _, spilled := b.groupUsage(); groups > 15 || spilled != 0 {
+				t.Fatalf("%d groups and %d spilled queues are in memory", groups, spilled)
+			}
+			if why, err := b.s.Explain(t.Context(), first); err != nil || len(why) == 0 || why[0].Kind == OthersTurn {
+				t.Errorf("explanation of a job without an agent: %+v, %v", why, err)
+			}
+			other := b.agent("other", 5)
+			for _, spec := range []job.Spec{{}, {FairnessKey: "k"}} {
+				id := b.submit(spec)
+				b.pass(time.Second)
+				if other.take().Job != id {
+					t.Errorf("job %d was not dispatched", id)
+				}
+			}
+			a := &player{b: b, id: "a", hello: wire.Hello{
+				Protocol: wire.Protocol, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
+			}}
+			b.all = append(b.all, a)
+			a.connect()
+			b.pass(time.Second)
+			if d := a.take(); d.Job != first {
+				t.Errorf("job %d was dispatched instead of %d", d.Job, first)
+			}
+		})
+	}
+}
+
 func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 	t.Parallel()
 	play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
