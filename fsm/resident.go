@@ -48,12 +48,18 @@ func (m *Machine) CheckTriggers(it *command.Item) *job.Error {
 		WithHint("move its steps to a workflow that it calls, delete other workflows with event triggers, or raise --memory on all nodes")
 }
 
-// Stays reports whether a command makes a row that stays in memory, or may make it larger
-// without a bound.
+// Stays reports whether a command creates a row that stays in memory, or may enlarge one without
+// a limit. A client's submission does so if it is the first for its queue.
 func (m *Machine) Stays(it *command.Item) bool {
 	switch c := it.Command.(type) {
 	case *command.SetSchedule, *command.SetType, *command.ChangeTwin:
 		return true
+	case *command.Submit:
+		return m.createsQueue(it.Namespace, *c)
+	case *command.SubmitAll:
+		return m.createsQueue(it.Namespace, c.Jobs...)
+	case *command.CreateBatch:
+		return m.createsQueue(it.Namespace, c.Jobs...)
 	case *command.SetWorkflow:
 		old := m.Workflow(job.KeyOf(it.Namespace, c.Name))
 		return old == nil || len(c.Description) > len(old.Description)
@@ -78,6 +84,16 @@ func (m *Machine) Stays(it *command.Item) bool {
 	case *command.SetAgent:
 		_, err := m.Agent(c.Agent.Key())
 		return err != nil
+	}
+	return false
+}
+
+// createsQueue reports whether any of the jobs is for a queue that does not exist.
+func (m *Machine) createsQueue(namespace string, jobs ...command.Submit) bool {
+	for i := range jobs {
+		if _, err := m.Queue(job.KeyOf(namespace, jobs[i].Spec.Queue)); err != nil {
+			return true
+		}
 	}
 	return false
 }

@@ -28,7 +28,10 @@ func TestCrowded(t *testing.T) {
 		agent("a", 1): false, agent("c", 1): true,
 		&command.SetQueue{Queue: "q"}: false, &command.SetQueue{Queue: "new", Paused: true}: true,
 		&command.SetNamespace{Name: "new"}: true, &command.SetWorkflow{Name: "new"}: true,
-		&command.SetSchedule{}: true, &command.Submit{}: false,
+		&command.SetSchedule{}:                      true,
+		&command.Submit{Spec: job.Spec{Queue: "q"}}: false, &command.Submit{Spec: job.Spec{Queue: "new"}}: true,
+		&command.SubmitAll{Jobs: []command.Submit{{Spec: job.Spec{Queue: "q"}}, {Spec: job.Spec{Queue: "new"}}}}: true,
+		&command.CreateBatch{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}:                             true,
 	} {
 		if got := b.m.Stays(&command.Item{Command: c}); got != want {
 			t.Errorf("%s: stays %v, want %v", c.Kind(), got, want)
