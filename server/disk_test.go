@@ -87,10 +87,10 @@ func TestDiskBudget(t *testing.T) {
 			ids = append(ids, id)
 		}
 	}
-	const untriggered = "{steps: [{log: x}]}"
+	const untriggered = "steps: [{log: x}]"
 	apply := func(name, source string, want int) {
 		t.Helper()
-		req, _ := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+v.http+"/v1/workflows/"+name, bytes.NewReader([]byte(source)))
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+v.http+"/v1/workflows/"+name, bytes.NewBufferString("{workflow: "+name+", "+source+"}"))
 		req.Header.Set("Content-Type", "application/yaml")
 		res, err := http.DefaultClient.Do(req)
 		if err != nil {
@@ -101,7 +101,7 @@ func TestDiskBudget(t *testing.T) {
 			t.Errorf("applying workflow %s returned %d, want %d", name, res.StatusCode, want)
 		}
 	}
-	apply("triggered", "{triggers: [{name: t, event: {type: queue.paused}}], steps: [{log: x}]}", http.StatusCreated)
+	apply("triggered", "triggers: [{name: t, event: {type: queue.paused}}], "+untriggered, http.StatusCreated)
 	ids := fill()
 	apply("new", untriggered, http.StatusTooManyRequests)
 	apply("triggered", untriggered, http.StatusOK)
