@@ -88,10 +88,12 @@ func (m *Machine) Stays(it *command.Item) bool {
 	return false
 }
 
-// createsQueue reports whether any of the jobs is for a queue that does not exist.
+// createsQueue reports whether any of the jobs is for a queue that does not exist. The default
+// queue is exempt, because each namespace has only one.
 func (m *Machine) createsQueue(namespace string, jobs ...command.Submit) bool {
 	for i := range jobs {
-		if _, err := m.Queue(job.KeyOf(namespace, jobs[i].Spec.Queue)); err != nil {
+		name := jobs[i].Spec.Queue
+		if _, err := m.Queue(job.KeyOf(namespace, name)); err != nil && name != job.DefaultQueue {
 			return true
 		}
 	}

@@ -31,6 +31,7 @@ func TestCrowded(t *testing.T) {
 		&command.SetSchedule{}:                      true,
 		&command.Submit{Spec: job.Spec{Queue: "q"}}: false, &command.Submit{Spec: job.Spec{Queue: "new"}}: true,
 		&command.SubmitAll{Jobs: []command.Submit{{Spec: job.Spec{Queue: "q"}}, {Spec: job.Spec{Queue: "new"}}}}: true,
+		&command.Submit{Spec: job.Spec{Queue: job.DefaultQueue}}:                                                 false,
 		&command.CreateBatch{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}:                             true,
 	} {
 		if got := b.m.Stays(&command.Item{Command: c}); got != want {
