@@ -398,18 +398,21 @@ func (a *admission) screen(service bool, size, unmeasured int64) (s screen) {
 	return s
 }
 
-// refusal is why a command may not be recorded, nil when it may.
+// refusal returns the error that rejects the item, or nil if it may be proposed.
 func (s screen) refusal(it *command.Item) *job.Error {
 	if it.Command == nil {
 		return nil // the proposer refuses it
+	}
+	if s.triggers != nil {
+		if err := s.triggers.CheckTriggers(it); err != nil {
+			return err
+		}
 	}
 	switch k := it.Command.Kind(); {
 	case s.schema != 0 && command.Since(it.Command) > s.schema:
 		return command.ErrTooNew(k)
 	case s.crowded != nil && s.crowded.Stays(it):
 		return errCrowded
-	case s.triggers != nil:
-		return s.triggers.CheckTriggers(it)
 	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
 		return s.chargeCleanup(it.Command)
 	case s.diskFull != nil && !s.allowedWhenFull(it):

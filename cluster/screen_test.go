@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/job"
 )
@@ -58,7 +59,8 @@ func TestOlderNode(t *testing.T) {
 // TestScreen asks about every kind while the leader has no room.
 func TestScreen(t *testing.T) {
 	t.Parallel()
-	s := screen{full: errNoMemory}
+	// Passing the check for event triggers must not exempt a command from the other checks.
+	s := screen{full: errNoMemory, triggers: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
 			command.KindSubmit: errNoMemory, command.KindSubmitAll: errNoMemory, command.KindSetSchedule: errNoMemory,

@@ -49,7 +49,7 @@ func (m *Machine) CheckTriggers(it *command.Item) *job.Error {
 }
 
 // Stays reports whether a command creates a row that stays in memory, or may enlarge one without
-// a limit. A client's submission does so if it is the first for its queue.
+// a limit. A new or edited job does so if it is the first in its queue.
 func (m *Machine) Stays(it *command.Item) bool {
 	switch c := it.Command.(type) {
 	case *command.SetSchedule, *command.SetType, *command.ChangeTwin:
@@ -60,11 +60,15 @@ func (m *Machine) Stays(it *command.Item) bool {
 		return m.createsQueue(it.Namespace, c.Jobs...)
 	case *command.CreateBatch:
 		return m.createsQueue(it.Namespace, c.Jobs...)
+	case *command.AdvanceRun:
+		return m.createsQueue(it.Namespace, c.Jobs...)
+	case *command.SetJob:
+		return m.isNewQueue(it.Namespace, c.Set.Queue)
 	case *command.SetWorkflow:
 		old := m.Workflow(job.KeyOf(it.Namespace, c.Name))
 		return old == nil || len(c.Description) > len(old.Description)
 	case *command.StartOperation:
-		return len(c.Set.Payload)+len(c.Set.PayloadBytes) > 0
+		return len(c.Set.Payload)+len(c.Set.PayloadBytes) > 0 || m.isNewQueue(it.Namespace, c.Set.Queue)
 	case *command.PauseType:
 		return m.Type(job.KeyOf(it.Namespace, c.Name)) == nil
 	case *command.SetRetention:
@@ -88,14 +92,22 @@ func (m *Machine) Stays(it *command.Item) bool {
 	return false
 }
 
-// createsQueue reports whether any of the jobs is for a queue that does not exist. The default
-// queue is exempt, because each namespace has only one.
+// createsQueue reports whether any of the jobs is for a new queue.
 func (m *Machine) createsQueue(namespace string, jobs ...command.Submit) bool {
 	for i := range jobs {
-		name := jobs[i].Spec.Queue
-		if _, err := m.Queue(job.KeyOf(namespace, name)); err != nil && name != job.DefaultQueue {
+		if m.isNewQueue(namespace, jobs[i].Spec.Queue) {
 			return true
 		}
 	}
 	return false
+}
+
+// isNewQueue reports whether name is set and no such queue exists. The default queue is exempt,
+// because each namespace has only one.
+func (m *Machine) isNewQueue(namespace, name string) bool {
+	if name == "" || name == job.DefaultQueue {
+		return false
+	}
+	_, err := m.Queue(job.KeyOf(namespace, name))
+	return err != nil
 }
