@@ -73,6 +73,10 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 		before.Payload, _ = pointed(before.Payload, "/0")
 		after.Payload, _ = pointed(after.Payload, "/0")
 	}
+	if len(stored.KeyExpressions) == 0 {
+		return nil
+	}
+	defer budget.EnterValue(len(before.Payload) + len(after.Payload))()
 	oldVars, newVars := keyVars(&before), keyVars(&after)
 	for _, text := range stored.KeyExpressions {
 		// An expression that fails returns "", which is not a valid key.

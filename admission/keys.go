@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/job"
 )
@@ -75,6 +76,7 @@ func keyVars(s *job.Spec) *expression.Vars {
 
 // evaluate sets the keys that expressions over s give.
 func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldError) {
+	defer budget.EnterValue(len(s.Payload))()
 	vars := keyVars(s)
 	for _, x := range list {
 		key, fault := a.expressions.Text(*x.text, vars, a.work)

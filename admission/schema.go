@@ -66,6 +66,7 @@ func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
 		c.ready.Put(row.Key(), x, size)
 	}
 	x.once.Do(func() {
+		defer budget.Stored.Enter()()
 		// The result is cached, so it must not depend on b's remaining steps.
 		work := budget.Meter()
 		x.schema, _ = schema.NewWithin(x.text, work)

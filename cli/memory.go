@@ -8,6 +8,7 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
@@ -26,6 +27,7 @@ const (
 // limitMemory tells the collector how much the heap may have, and how much it may grow
 // before it is collected, until ctx ends: what GOMEMLIMIT and GOGC say goes before.
 func limitMemory(ctx context.Context, b *memory.Budget) {
+	budget.LimitGates(b.Heap())
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(b.Heap())
 	}

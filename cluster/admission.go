@@ -35,8 +35,8 @@ var errNoMemory = job.Errorf(job.Overloaded, "memory_full", "the leader has no m
 	WithHint("try again in a second; --memory is how much it may have")
 
 // errCrowded refuses one more row that would stay in memory.
-var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, queues and agents have taken all the memory that they may have").
-	WithHint("delete schedules that are not needed, those with large payloads first, or give all nodes more with --memory")
+var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues and agents have used their share of the node's memory").
+	WithHint("delete unused schedules and job types, use fewer distinct queues, or raise --memory on all nodes")
 
 const (
 	// watchEvery is how often the leader looks at the others.

@@ -54,3 +54,14 @@ func TestCrowded(t *testing.T) {
 		t.Error("namespaces do not count")
 	}
 }
+
+func TestOtherRowsCannotLockOutAgents(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{ResidentBytes: 20 << 10})
+	for i := 0; !b.m.Crowded(); i++ {
+		b.do(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
+	}
+	if b.m.Stays(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
+		t.Error("the first agent is rejected")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 	"github.com/rogpeppe/go-internal/diff"
 )
@@ -42,16 +43,29 @@ func (a *API) diffWorkflow(w *response, r *http.Request, q *query) error {
 	if from == 0 {
 		from = max(to-1, 1)
 	}
-	old, err := a.definitionOf(r, row, from)
+	text, err := a.diffVersions(r, row, from, to)
 	if err != nil {
 		return err
+	}
+	return a.reply(w, http.StatusOK, &WorkflowDiff{From: from, To: to, Diff: text})
+}
+
+// diffVersions returns the unified diff between two versions of a workflow.
+func (a *API) diffVersions(r *http.Request, row *job.Workflow, from, to int) (string, error) {
+	defer budget.Submitted.Enter()()
+	if err := r.Context().Err(); err != nil {
+		return "", err
+	}
+	old, err := a.definitionOf(r, row, from)
+	if err != nil {
+		return "", err
 	}
 	next, err := a.definitionOf(r, row, to)
 	if err != nil {
-		return err
+		return "", err
 	}
 	name := func(version int) string { return fmt.Sprintf("%s, version %d", row.Name, version) }
-	return a.reply(w, http.StatusOK, &WorkflowDiff{From: from, To: to, Diff: string(diff.Diff(name(from), old.Source, name(to), next.Source))})
+	return string(diff.Diff(name(from), old.Source, name(to), next.Source)), nil
 }
 
 // definitionOf returns a definition that a workflow has had.

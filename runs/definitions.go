@@ -69,6 +69,10 @@ func (d *Definitions) Prune() {
 
 // Parse reads a definition that need not be recorded.
 func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Definition, []workflow.Problem) {
+	defer budget.Submitted.Enter()()
+	if err := ctx.Err(); err != nil {
+		return nil, []workflow.Problem{{Message: err.Error()}}
+	}
 	return workflow.ParseContext(ctx, source, d.options)
 }
 
@@ -98,6 +102,10 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*def
 	}
 	key := versionKey{name, version}
 	if known := d.ready.Get(key); known.isOf(row) {
+		return known, known.err
+	}
+	defer budget.Stored.Enter()()
+	if known := d.ready.Get(key); known.isOf(row) { // parsed while this caller waited
 		return known, known.err
 	}
 	options := d.options
@@ -202,6 +210,7 @@ func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error)
 	if err != nil {
 		return nil, err
 	}
+	defer budget.Submitted.Enter()()
 	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.At(wallclock.Now())}
 	reasons := workflow.Explain(def, r, w)
 	return reasons, w.fault

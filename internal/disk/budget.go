@@ -121,6 +121,7 @@ type Budget struct {
 	level   atomic.Int32
 	room    atomic.Pointer[Room]
 	checked Level    // the result of the latest full check; used only by Run
+	scratch int64    // the size of Config.Scratch at the latest check; used only by Run
 	shrunk  Database // the database at the latest call of Shrink; used only by Run
 }
 
@@ -199,7 +200,10 @@ func (b *Budget) measure() (int64, error) {
 }
 
 func (b *Budget) check(ctx context.Context) {
-	temporary := dirSize(b.cfg.Scratch)
+	// A deleted copy disappears from the directory before the file system has freed its space.
+	previous := b.scratch
+	b.scratch = dirSize(b.cfg.Scratch)
+	temporary := max(previous, b.scratch)
 	free, err := b.measure()
 	reserve := b.Reserve()
 	var db Database

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // SpaceError reports that a temporary copy of the database does not fit. All sizes are in bytes.
@@ -68,12 +71,13 @@ func Watch(ctx context.Context, dir string, reserve func() int64) (_ context.Con
 	}
 }
 
-// dirSize returns the total size of the files directly in dir, or zero if it cannot be read.
+// dirSize returns the space that the files directly in dir use, including preallocated space, or zero if it cannot be read.
 func dirSize(dir string) (size int64) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil {
-			size += info.Size()
+		var s unix.Stat_t
+		if unix.Stat(filepath.Join(dir, e.Name()), &s) == nil {
+			size += max(s.Size, s.Blocks*512)
 		}
 	}
 	return size

@@ -63,7 +63,10 @@ type alone struct{}
 func (alone) Load(string) (any, error) { return nil, errors.New("nothing is loaded") }
 
 // New compiles a schema, which must be valid JSON. Faults are what is wrong with it.
-func New(text []byte) (*Schema, []Fault) { return NewWithin(text, nil) }
+func New(text []byte) (*Schema, []Fault) {
+	defer budget.Submitted.Enter()()
+	return NewWithin(text, nil)
+}
 
 // NewWithin is like New and spends the work from b, which may be nil.
 func NewWithin(text []byte, b *budget.Budget) (*Schema, []Fault) {
@@ -119,14 +122,19 @@ func (s *Schema) Check(value []byte) []Fault { return s.CheckWithin(value, nil) 
 // CheckWithin is like Check and spends the work from b, which may be nil.
 func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []Fault { return s.check(value, b, true) }
 
-// TryCheck is like CheckWithin, but exhausts b instead of waiting for another check with the same
-// schema. b must not be nil.
+// TryCheck is like CheckWithin, but exhausts b instead of waiting for another check: one with the
+// same schema, or any if the value is large. b must not be nil.
 func (s *Schema) TryCheck(value []byte, b *budget.Budget) []Fault { return s.check(value, b, false) }
 
 func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fault) {
 	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjects {
 		return tooLong()
 	}
+	if !wait && budget.IsLargeValue(len(value)) {
+		b.Spend(b.Left() + 1)
+		return tooLong()
+	}
+	defer budget.EnterValue(len(value))()
 	v, faults := decode(value)
 	if len(faults) > 0 {
 		return faults

@@ -1,0 +1,67 @@
+package budget
+
+import "sync/atomic"
+
+// Gate limits how many CPU-bound operations with a large working set run at the same time. The
+// input limits allow one such operation about 64 MB, which can be a hundred times its input, so
+// limiting the size of requests is not enough. Callers are admitted in order of arrival. A Gate is
+// safe for concurrent use.
+type Gate struct {
+	slots atomic.Pointer[chan struct{}]
+}
+
+// The gates are global because the heap is. They are separate so that a flood of one kind of work
+// does not delay the others. A goroutine inside a gate may enter only those declared after it, and
+// must not wait for a client.
+var (
+	// Submitted is for parsing, planning and comparing definitions on behalf of a client.
+	Submitted = newGate()
+	// Stored is for parsing stored definitions and schemas that are not cached.
+	Stored = newGate()
+	// values is for decoding large JSON values; see EnterValue.
+	values = newGate()
+)
+
+const (
+	// gateBytes is the heap per concurrent operation of each gate.
+	gateBytes = 512 << 20
+	// maxGateSlots is the number of concurrent operations per gate on a node with a large heap.
+	maxGateSlots = 16
+	// largeValue is the size above which decoding a JSON value can take more than a megabyte.
+	largeValue = 8 << 10
+)
+
+func newGate() *Gate {
+	g := new(Gate)
+	g.resize(maxGateSlots)
+	return g
+}
+
+func (g *Gate) resize(slots int64) { g.slots.Store(new(make(chan struct{}, slots))) }
+
+// LimitGates sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
+// affects the whole process.
+func LimitGates(heap int64) {
+	for _, g := range []*Gate{Submitted, Stored, values} {
+		g.resize(min(max(heap/gateBytes, 1), maxGateSlots))
+	}
+}
+
+// Enter waits for a slot. The caller must call leave once.
+func (g *Gate) Enter() (leave func()) {
+	slots := *g.slots.Load()
+	slots <- struct{}{}
+	return func() { <-slots }
+}
+
+// EnterValue waits until a JSON value of the given size in bytes may be decoded. It returns
+// immediately for a small value. The caller must call leave once, when it has dropped the result.
+func EnterValue(size int) (leave func()) {
+	if !IsLargeValue(size) {
+		return func() {}
+	}
+	return values.Enter()
+}
+
+// IsLargeValue reports whether EnterValue may wait for a value of the given size.
+func IsLargeValue(size int) bool { return size > largeValue }
