@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -137,30 +136,28 @@ func (w *world) Item(step string, item int64) *job.RunItem {
 
 // Outputs implements workflow.World.
 func (w *world) Outputs(step string) (job.JSON, *job.RunError) {
-	var list []json.RawMessage
-	size := 2
-	w.items(step, nil, 0, false, func(x *job.RunItem) bool {
-		output := json.RawMessage(x.Output)
+	// The outputs are valid JSON, so joining them cannot fail. A failure here would be retried forever.
+	list, count := []byte{'['}, int64(0)
+	add := func(output job.JSON) {
+		if count++; count > 1 {
+			list = append(list, ',')
+		}
 		if len(output) == 0 {
-			output = json.RawMessage("null")
+			output = job.JSON("null")
 		}
-		for int64(len(list)) < x.Item-1 { // items that were never begun
-			list = append(list, json.RawMessage("null"))
-			size += 5
+		list = append(list, output...)
+	}
+	w.items(step, nil, 0, false, func(x *job.RunItem) bool {
+		for count < x.Item-1 { // items that never started
+			add(nil)
 		}
-		list = append(list, output)
-		size += len(output) + 1
-		return size <= job.MaxOutput
+		add(x.Output)
+		return len(list) < job.MaxOutput
 	})
-	if size > job.MaxOutput {
+	if len(list) >= job.MaxOutput {
 		return nil, workflow.TooLarge(step)
 	}
-	if list == nil {
-		return job.JSON("[]"), nil
-	}
-	text, err := json.Marshal(list)
-	w.failed(err)
-	return text, nil
+	return append(list, ']'), nil
 }
 
 // Agents implements workflow.World.

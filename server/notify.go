@@ -72,7 +72,7 @@ func notify(ctx context.Context, client *http.Client, n *workflow.Notify) (job.J
 		Status int `json:"status"`
 		Body   any `json:"body"`
 	}{resp.StatusCode, string(body)}
-	if json.Valid(body) {
+	if raw := job.JSON(body); raw.Valid() && raw.Depth() <= job.MaxDepth {
 		answer.Body = json.RawMessage(body)
 	}
 	return json.Marshal(answer)

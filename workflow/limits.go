@@ -27,6 +27,10 @@ const (
 	maxActSteps = 3_000_000
 )
 
+// maxOutputDepth limits the nesting of a step's output. Without it, each step could wrap the previous
+// output until no JSON parser accepts the run. It leaves room for loops around a job's deepest result.
+const maxOutputDepth = 2 * job.MaxDepth
+
 // maxTriggers limits the triggers of a new definition. Every event is compared with each of them.
 const maxTriggers = 20
 

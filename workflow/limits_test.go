@@ -111,3 +111,17 @@ func TestStepsCannotStoreUnboundedText(t *testing.T) {
 		}
 	}
 }
+
+func TestOutputsCannotNestWithoutLimit(t *testing.T) {
+	t.Parallel()
+	source := "workflow: w\nsteps:\n- {id: s0, set: 1}\n"
+	for i := range 5 {
+		source += fmt.Sprintf("- {id: s%d, set: %s\"${{ steps.s%d.output }}\"%s}\n", i+1, strings.Repeat("[", 40), i, strings.Repeat("]", 40))
+	}
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, source), nil)
+	m.Steps(10)
+	if r := m.Run(id); r.State != job.RunFailed || r.Error.Step != "s4" || !strings.Contains(r.Error.Message, "nested 160 levels deep") {
+		t.Errorf("the run is %s: %+v", r.State, r.Error)
+	}
+}

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/job"
@@ -191,12 +192,16 @@ func (t *turn) completed(s *step, st *job.RunStep, output job.JSON) {
 	t.end(s, st, job.StepCompleted, nil)
 }
 
-// tooLarge returns the error of an output that is too large by itself, or for a run that grows by so many
-// bytes; nil when it fits.
+// tooLarge returns an error if an output is too large or too deeply nested, or if the run cannot grow
+// by the given number of bytes. It returns nil if the output fits.
 func (v *view) tooLarge(s *step, output job.JSON, growth int) *job.RunError {
 	switch {
 	case len(output) > job.MaxOutput:
 		return TooLarge(s.id)
+	case output.Depth() > maxOutputDepth:
+		why := TooLarge(s.id)
+		why.Message = fmt.Sprintf("its output is nested %d levels deep; the limit is %d", output.Depth(), maxOutputDepth)
+		return why
 	case len(output) > 1024 && v.size()+growth > job.MaxRunSize:
 		why := TooLarge(s.id)
 		why.Message = "with its output the run would have more than 4 MiB; keep such data elsewhere and hand on its address"
