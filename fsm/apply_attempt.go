@@ -207,8 +207,30 @@ func (a *apply) closeAttempt(j *job.Job, c *command.Finish) {
 	last.Outcome = c.Outcome
 	last.Error = c.Error
 	last.Sent = c.Sent
+	shortenOldErrors(j.Attempts)
 	if c.Outcome != job.OutcomeSnoozed || c.Wait == nil {
 		countOutcome(j, c.Outcome)
+	}
+}
+
+// fullErrors is the number of attempts that keep their complete error. With 200 stack traces, one job
+// could take hundreds of megabytes to read.
+const fullErrors = 5
+
+// shortenOldErrors removes the stack trace and shortens the message of all but the latest errors.
+// The caller must own the slice, but not the errors.
+func shortenOldErrors(attempts []job.Attempt) {
+	newer := 0
+	for i := range slices.Backward(attempts) {
+		e := attempts[i].Error
+		if e == nil {
+			continue
+		}
+		if newer++; newer > fullErrors && (e.Stack != "" || len(e.Message) > detailBytes+len("…")) {
+			short := *e
+			short.Message, short.Stack = detail(e.Message), ""
+			attempts[i].Error = &short
+		}
 	}
 }
 

@@ -234,3 +234,23 @@ func TestAttemptsAreBounded(t *testing.T) {
 		t.Errorf("the log of a dropped attempt was kept: %d rows, %v", n, err)
 	}
 }
+
+func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	id := b.do(submission(nil)).Job
+	full := job.Failure{Kind: "panic", Message: strings.Repeat("m", 8000), Stack: strings.Repeat("s", 32000)}
+	const shortened = 3
+	for range fullErrors + shortened {
+		b.do(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, Next: job.Pending, Error: new(full)})
+	}
+	for i, at := range b.job(id).Attempts {
+		want := full
+		if i < shortened {
+			want.Message, want.Stack = full.Message[:detailBytes]+"…", ""
+		}
+		if *at.Error != want {
+			t.Errorf("attempt %d has a message of %d bytes and a stack of %d", at.Number, len(at.Error.Message), len(at.Error.Stack))
+		}
+	}
+}

@@ -108,6 +108,7 @@ func (a *apply) localJob(s *job.Schedule, c *command.LocalTick) (*job.Job, error
 		fence = max(fence-1, 1)
 		countOutcome(j, at.Outcome)
 	}
+	shortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
 	w := logWriter{apply: a, head: new(logHead), fence: j.Fence}

@@ -24,17 +24,7 @@ func (a *API) serveAnonymous(w *response, r *http.Request) {
 	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
 	} else {
-		// A future deadline on a stream that was already reset would keep it in memory until then.
-		expired := make(chan struct{})
-		timer := time.AfterFunc(answerTime, func() {
-			defer close(expired)
-			_ = rc.SetWriteDeadline(time.Unix(1, 0))
-		})
-		defer func() {
-			if !timer.Stop() {
-				<-expired
-			}
-		}()
+		defer expireStream(rc)()
 	}
 	// Without a body, an HTTP/1 server is already reading to detect a disconnect, and a
 	// deadline would cancel the request.
@@ -50,5 +40,20 @@ func (a *API) serveAnonymous(w *response, r *http.Request) {
 	if r.ProtoMajor > 1 {
 		// The client can stall the response with flow control. Keep the request charged until then.
 		_ = rc.Flush()
+	}
+}
+
+// expireStream fails the writes of an HTTP/2 stream after answerTime, unless stop is called first.
+// Setting a future deadline instead would keep a stream that was already reset in memory until then.
+func expireStream(rc *http.ResponseController) (stop func()) {
+	expired := make(chan struct{})
+	timer := time.AfterFunc(answerTime, func() {
+		defer close(expired)
+		_ = rc.SetWriteDeadline(time.Unix(1, 0))
+	})
+	return func() {
+		if !timer.Stop() {
+			<-expired
+		}
 	}
 }

@@ -265,6 +265,10 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		return
 	}
 	connlimit.Authenticated(r)
+	if r.ProtoMajor > 1 {
+		a.serveMultiplexed(w, r)
+		return
+	}
 	a.mux.ServeHTTP(w, r)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/connlimit"
@@ -25,6 +26,9 @@ type Room struct {
 	// Streams is for streams and waiting requests; when there is none left they are
 	// refused.
 	Streams *memory.Pool
+	// Multiplexed is for the headers and handlers of authenticated HTTP/2 requests, which the limit
+	// on connections does not bound. When it is used up, they are rejected.
+	Multiplexed *memory.Pool
 	// Full reports whether the node has so little memory left that it takes nothing new;
 	// nil means never.
 	Full func() bool
@@ -55,6 +59,23 @@ var (
 
 // full reports whether nothing new is taken.
 func (a *API) full() bool { return a.memory.Full != nil && a.memory.Full() }
+
+// serveMultiplexed serves an authenticated HTTP/2 request within Room.Multiplexed.
+func (a *API) serveMultiplexed(w *response, r *http.Request) {
+	size := connlimit.RequestSize(r)
+	if !a.memory.Multiplexed.Take(size) {
+		// The response has no body, because the client could stall one with flow control.
+		w.Header().Set("Retry-After", "1")
+		w.WriteHeader(http.StatusTooManyRequests)
+		return
+	}
+	defer a.memory.Multiplexed.Give(size)
+	a.mux.ServeHTTP(w, r)
+	// Keep the request charged until the client has accepted the response.
+	rc := http.NewResponseController(w.ResponseWriter)
+	defer expireStream(rc)()
+	_ = rc.Flush()
+}
 
 // holds is what one request has of the room.
 type holds struct {

@@ -186,3 +186,24 @@ func whoWaitsHoldsNoRow(t *testing.T, query string) {
 	all.Wait()
 	answers.Give(8 << 20)
 }
+
+func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
+	t.Parallel()
+	pool := memory.NewPool("http2_requests", 100<<10)
+	b := setup(t, func(c *Config) { c.Room.Multiplexed = pool })
+	status := func(protoMajor, headerBytes int) int {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/queues", nil)
+		r.ProtoMajor = protoMajor
+		r.Header.Set("Cookie", strings.Repeat("x", headerBytes))
+		w := httptest.NewRecorder()
+		b.ServeHTTP(w, r)
+		return w.Code
+	}
+	pool.Take(40 << 10)
+	if small, large, http1 := status(2, 1), status(2, 30<<10), status(1, 30<<10); small != 200 || large != 429 || http1 != 200 {
+		t.Errorf("small headers got %d, large ones %d, and large ones over HTTP/1 %d", small, large, http1)
+	}
+	if pool.Used() != 40<<10 {
+		t.Errorf("%d bytes are in use after the requests", pool.Used())
+	}
+}

@@ -97,10 +97,11 @@ func clusterMemory(b *memory.Budget, cfg cluster.Config) cluster.Config {
 // largest size in.
 func requestMemory(b *memory.Budget) httpapi.Room {
 	return httpapi.Room{
-		Bodies:  b.Pool("bodies", b.Share(8, 40*mib, 1024*mib)),
-		Answers: b.Pool("answers", b.Share(16, 8*mib, 512*mib)),
-		Streams: b.Pool("streams", b.Share(16, 8*mib, 1024*mib)),
-		Full:    b.Full,
+		Bodies:      b.Pool("bodies", b.Share(8, 40*mib, 1024*mib)),
+		Answers:     b.Pool("answers", b.Share(16, 8*mib, 512*mib)),
+		Streams:     b.Pool("streams", b.Share(16, 8*mib, 1024*mib)),
+		Multiplexed: b.Pool("http2_requests", b.Share(8, 16*mib, 2048*mib)),
+		Full:        b.Full,
 	}
 }
 

@@ -3,6 +3,7 @@ package workflow_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,5 +124,29 @@ func TestOutputsCannotNestWithoutLimit(t *testing.T) {
 	m.Steps(10)
 	if r := m.Run(id); r.State != job.RunFailed || r.Error.Step != "s4" || !strings.Contains(r.Error.Message, "nested 160 levels deep") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
+	}
+}
+
+func TestDeletionsCannotTriggerWorkflows(t *testing.T) {
+	t.Parallel()
+	for _, typ := range []string{"run.deleted", "job.deleted"} {
+		source := []byte("workflow: w\ntriggers: [{event: {type: [run.ended, " + typ + "]}}]\nsteps: [{log: x}]")
+		if d, problems := workflow.Parse(source, workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, typ+" cannot trigger") {
+			t.Errorf("a new definition with %s has the problems %v", typ, problems)
+		}
+		d, problems := workflow.Parse(source, workflow.Options{Stored: true})
+		if d == nil || !slices.Equal(d.Triggers[0].Event.Types, []string{"run.ended"}) {
+			t.Errorf("a stored definition must load without %s: %v", typ, problems)
+		}
+	}
+}
+
+func TestStepErrorsDoNotGrowInJSON(t *testing.T) {
+	t.Parallel()
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, `{workflow: w, steps: [{fail: "${{ input.s }}"}]}`), job.JSON(`{"s":"a\u0001b\nc"}`))
+	m.Steps(2)
+	if got := m.Run(id).Steps[0].Error.Message; got != "a b\nc" {
+		t.Errorf("the message is %q", got)
 	}
 }

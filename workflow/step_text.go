@@ -12,22 +12,39 @@ const maxText, maxShortText = 4096, 256
 
 func clipped(text string) string { return clipTo(text, maxText) }
 
-// clipTo shortens text to limit bytes and an ellipsis. It leaves its own results unchanged.
+// needsLongEscape reports whether JSON needs six bytes for r. A run full of such characters would be
+// six times its size limit in an API response.
+func needsLongEscape(r rune) bool { return r < ' ' && r != '\n' && r != '\t' && r != '\r' }
+
+// clipTo shortens text to limit bytes and an ellipsis, and replaces control characters with spaces.
+// It leaves its own results unchanged.
 func clipTo(text string, limit int) string {
 	const ellipsis = "…"
+	if strings.ContainsFunc(text, needsLongEscape) {
+		text = strings.Map(func(r rune) rune {
+			if needsLongEscape(r) {
+				return ' '
+			}
+			return r
+		}, text)
+	}
 	if len(text) <= limit+len(ellipsis) {
 		return text
 	}
 	return strings.ToValidUTF8(text[:limit], "") + ellipsis
 }
 
-// clipError returns e, which may be nil, or a copy with a shorter message.
+// clipError returns e, which may be nil, or a copy whose message has passed through clipTo.
 func clipError(e *job.RunError, limit int) *job.RunError {
-	if e == nil || len(e.Message) <= limit {
+	if e == nil {
+		return nil
+	}
+	message := clipTo(e.Message, limit)
+	if message == e.Message {
 		return e
 	}
 	short := *e
-	short.Message = clipTo(e.Message, limit)
+	short.Message = message
 	return &short
 }
 

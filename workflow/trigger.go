@@ -94,6 +94,7 @@ func (p *parser) triggers(n *yaml.Node, path string) {
 				t.Name = p.text(v, path)
 			case "event":
 				t.Event = p.event(v, place{}, path)
+				p.dropDeletions(t.Event, v, path)
 			case "webhook":
 				t.Webhook = p.webhook(v, path)
 			case "input":
@@ -110,6 +111,19 @@ func (p *parser) triggers(n *yaml.Node, path string) {
 		names[t.Name] = true
 		p.top.Triggers = append(p.top.Triggers, t)
 	}
+}
+
+// dropDeletions removes the events about deleted jobs and runs from a trigger, and rejects them in a
+// new definition. Such an event cannot be traced to its run chain, and retention emits it without
+// any client, so a cycle of triggers would escape the chain limits and never end.
+func (p *parser) dropDeletions(e *Event, n *yaml.Node, path string) {
+	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
+		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
+		if deletion && !p.o.Stored {
+			p.bad(n, path, "%s cannot trigger a workflow, because retention deletes the triggered runs too; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
+		}
+		return deletion
+	})
 }
 
 // event reads which events are meant, of a trigger or a step that waits.

@@ -120,14 +120,18 @@ func Begin(r *http.Request) (_ *Request, ok bool) {
 		}
 		c.listener.mu.Unlock()
 	}
+	return req, req.Grow(RequestSize(r))
+}
+
+// RequestSize estimates the bytes that a request holds while it is served, apart from a large body.
+func RequestSize(r *http.Request) int64 {
 	size := requestCharge + 2*len(r.RequestURI) + len(r.Host) + len(r.Method)
 	for name, values := range r.Header {
 		for _, value := range values {
 			size += headerCharge + len(name) + len(value)
 		}
 	}
-	size += headerCharge * len(r.Trailer)
-	return req, req.Grow(int64(size))
+	return int64(size + headerCharge*len(r.Trailer))
 }
 
 // Grow charges n more bytes and reports whether they fit. It never waits: it evicts the
