@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/cluster/snapshot"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -89,6 +90,7 @@ func New(cfg Config) (*Node, error) {
 	n.snaps = snapshot.New(snapshot.Config{
 		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: watchedMachine{cfg.Machine, &n.life.stalls.applying}, Log: cfg.Log, Store: n.store, Grace: cfg.PinGrace,
 		Context: n.runCtx, Gate: n.awaitNeed, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
+		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK },
 	})
 	n.applier = snapshot.NewApplier(n.snaps, snapshot.ApplierConfig{Fail: n.life.fail, Damaged: func(err error) error {
 		if n.damaged() {

@@ -49,6 +49,8 @@ type Config struct {
 	Context func() context.Context
 	// Gate waits for a node that needs a copy of the database; nil doesn't wait.
 	Gate func(context.Context) error
+	// DiskLow reports whether this node is low on disk space. Nil means never.
+	DiskLow func() bool
 	// DiskReserve returns the bytes that this node reserves on its disk.
 	DiskReserve func() int64
 	// Registerer gets the metrics; nil means none.
@@ -472,9 +474,14 @@ func (s *Store) makeCopy() (_ *copied, err error) {
 	return c, nil
 }
 
-// discard removes a copy that nobody reads, and lets the log go. The caller holds mu.
+// discard removes a copy that nobody reads, and lets the log be truncated. The caller holds mu.
 func (s *Store) discard(c *copied) {
 	delete(s.pins, c.pin)
+	s.removeFile(c)
+}
+
+// removeFile deletes the file of a copy that nobody reads, if it still exists. The caller holds mu.
+func (s *Store) removeFile(c *copied) {
 	if s.latest == c {
 		s.latest = nil
 	}
@@ -483,13 +490,17 @@ func (s *Store) discard(c *copied) {
 	}
 }
 
-// leave takes note that a reader of c has gone. The copy and the log stay a while: the
-// reader may have received everything and need the entries behind it, or come again.
+// leave records that a reader of c has finished. The log stays for the grace period, because the
+// follower needs the entries after the copy. So does the file, for a retry or another follower,
+// unless disk space is low.
 func (s *Store) leave(c *copied) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.refs--
 	c.left = time.Now()
+	if c.refs == 0 && s.cfg.DiskLow != nil && s.cfg.DiskLow() {
+		s.removeFile(c)
+	}
 	time.AfterFunc(s.grace, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -398,3 +398,29 @@ func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestSentCopyIsDeletedEarlyOnALowDisk(t *testing.T) {
+	t.Parallel()
+	for _, low := range []bool{false, true} {
+		s, applier, _ := testSnapshots(t)
+		s.cfg.DiskLow = func() bool { return low }
+		snap, err := applier.Snapshot()
+		if err == nil {
+			err = take(t, s, snap, 10)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		snap.Release()
+		_, sent, err := s.copy()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := sent.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if files, _ := os.ReadDir(s.dir); (len(files) == 0) != low || len(s.pins) != 1 {
+			t.Errorf("low disk %v: %d files and %d pins of the log remain", low, len(files), len(s.pins))
+		}
+	}
+}
