@@ -35,7 +35,7 @@ var errNoMemory = job.Errorf(job.Overloaded, "memory_full", "the leader has no m
 	WithHint("try again in a second; --memory is how much it may have")
 
 // errCrowded refuses one more row that would stay in memory.
-var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues and agents have used their share of the node's memory").
+var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have used their share of the node's memory").
 	WithHint("delete unused schedules and job types, use fewer distinct queues, or raise --memory on all nodes")
 
 const (

@@ -246,14 +246,16 @@ func limited(word job.RunWord) bool {
 	return word == job.RunSignal || word == job.RunVote || word == job.RunResume || word == job.RunRetry || word == job.RunUndo
 }
 
-func inboxFull(inbox []job.RunMessage) bool {
+// inboxFull reports whether the inbox has no room for another client message with a payload of the
+// given size.
+func inboxFull(inbox []job.RunMessage, size int) bool {
 	n := 0
 	for i := range inbox {
 		if limited(inbox[i].Word) {
-			n++
+			n, size = n+1, size+len(inbox[i].Payload)
 		}
 	}
-	return n >= maxInbox
+	return n >= maxInbox || n > 0 && size > job.MaxRunSignalBytes
 }
 
 // spill stores the payload of m in a row of its own and returns a message that refers to it.
@@ -279,7 +281,7 @@ func (a *apply) tellRun(c *command.TellRun, r *command.Result) error {
 			return err
 		}
 	}
-	if limited(c.Message.Word) && inboxFull(old.Inbox) {
+	if limited(c.Message.Word) && inboxFull(old.Inbox, len(c.Message.Payload)) {
 		return refuse(job.Errorf(job.Overloaded, "run_busy", "run %d has not heard yet what it was told before", old.ID).
 			WithHint("try again in a moment"))
 	}

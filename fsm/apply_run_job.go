@@ -42,7 +42,7 @@ func StepEnded(j *job.Job) *job.RunMessage {
 		m.Error.Step, m.Error.Item = j.Of.Step, j.Of.Item
 	}
 	if m.Item == 0 { // a run could not keep those of a million items
-		m.Inner = j.Steps.Shown()
+		m.Inner = j.Steps.Summary()
 	}
 	return m
 }

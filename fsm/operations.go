@@ -163,9 +163,16 @@ func countFailure(o *job.Operation, id job.ID, message string) {
 	}
 }
 
-// endWith ends an operation in a row that is not stored yet.
+// maxEndedPayload is the largest payload, in bytes, that an operation keeps after it has ended.
+const maxEndedPayload = 1 << 10
+
+// endWith ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
+// keeps only a small payload.
 func (a *apply) endWith(o *job.Operation, s job.OperationState) {
 	o.State, o.FinishedAt, o.Again = s, a.now, nil
+	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedPayload {
+		o.Set.Payload, o.Set.PayloadBytes = nil, nil
+	}
 	text := fmt.Sprintf("%s: %d done, %d skipped, %d failed", s, o.Done, o.Skipped, o.Failed)
 	if o.Error != "" {
 		text += "; " + o.Error

@@ -22,16 +22,16 @@ const (
 
 func workflowWeight(w *job.Workflow) int { return 400 + len(w.Description) }
 
-// runWeight counts a run with what its steps have handed on, and what it was told.
+// runWeight estimates the bytes of a run in memory, including its steps, signals and inbox.
 func runWeight(r *job.Run) int {
-	n := 900 + len(r.RunSpec.Input) + len(r.RunHead.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox)
+	n := 900 + len(r.RunSpec.Input) + len(r.RunHead.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + r.SignalBytes()
 	if r.Chain != nil {
 		for _, name := range r.Chain.Workflows {
 			n += 16 + len(name)
 		}
 	}
 	for i := range r.Steps {
-		n += len(r.Steps[i].Output)
+		n += r.Steps[i].Size()
 	}
 	for i := range r.Inbox {
 		n += len(r.Inbox[i].Payload)

@@ -175,6 +175,9 @@ func (a *API) getBatch(w *response, r *http.Request, q *query) error {
 		applied, _ := a.machine.Applied()
 		w.index(applied)
 	}
+	if err == nil {
+		err = w.reserveAnswer(r, b.Msgsize())
+	}
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func (a *API) foresee(r *http.Request, w *response, body []byte, now job.Time) (
 	}
 	c, err := a.commandAlone(r.Context(), w, s, now)
 	if err == nil {
-		err = a.tooNew(c)
+		err = a.tooNew(r.Context(), c)
 	}
 	if err == nil {
 		err = a.checkRelatedJobs(command.Item{Namespace: w.namespace, Command: c})

@@ -60,7 +60,7 @@ func (a *API) operationResource() resource {
 				"namespace":   "Where its jobs are; absent for the default one.",
 				"action":      "What is done to each job.",
 				"filter":      "Which jobs, in the grammar of GET /v1/jobs.",
-				"set":         "What is changed about them.",
+				"set":         "What is changed about them. A payload of more than 1 KiB is dropped when the operation ends.",
 				"reason":      "Why, as was said at the start.",
 				"per_second":  "How many jobs are changed in a second at most.",
 				"state":       "Where the operation stands.",
@@ -93,7 +93,7 @@ func (a *API) operationRoutes() []route {
 		{
 			method: http.MethodGet, path: "/v1/operations", id: "listOperations", tag: "operations", permission: access.View,
 			summary: "List operations, newest first",
-			doc:     "Those that have ended are kept for a week, the newest 1000 of them.",
+			doc:     "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
 			params:  readParams(),
 			answers: []answer{{status: http.StatusOK, doc: "All of them.", body: typeOf[OperationList]()}},
 			curl:    `$ORRERY/v1/operations`,
@@ -156,11 +156,16 @@ func (a *API) listOperations(w *response, r *http.Request, q *query) error {
 	if err := a.fresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list := OperationList{Operations: []Operation{}}
+	list, size := OperationList{Operations: []Operation{}}, 0
 	for _, o := range a.machine.Operations() {
 		if o.Namespace == w.namespace {
-			list.Operations = append(list.Operations, showOperation(o))
+			shown := showOperation(o)
+			shown.Set.Payload, shown.Set.PayloadBytes = nil, nil
+			list.Operations, size = append(list.Operations, shown), size+shown.Msgsize()
 		}
+	}
+	if err := w.reserveAnswer(r, size); err != nil {
+		return err
 	}
 	return a.reply(w, http.StatusOK, &list)
 }
@@ -187,6 +192,9 @@ func (a *API) getOperation(w *response, r *http.Request, q *query) error {
 	}
 	if err != nil {
 		return unknownOperation(id, err)
+	}
+	if err := w.reserveAnswer(r, o.Msgsize()); err != nil {
+		return err
 	}
 	return a.reply(w, http.StatusOK, showOperation(o))
 }
@@ -362,6 +370,9 @@ func (a *API) cancelOperation(w *response, r *http.Request, _ *query) error {
 	o, err := a.proposeOperation(w, r, &command.EndOperation{Operation: id})
 	if err != nil {
 		return unknownOperation(id, err)
+	}
+	if err := w.reserveAnswer(r, o.Msgsize()); err != nil {
+		return err
 	}
 	return a.reply(w, http.StatusOK, showOperation(o))
 }

@@ -220,3 +220,17 @@ func TestStats(t *testing.T) {
 		t.Errorf("%+v", q)
 	}
 }
+
+func TestOperationsDoNotAccumulatePayloads(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	var o Operation
+	b.post("/v1/operations", `{"action":"set","filter":"type=x","set":{"payload":"`+strings.Repeat("x", 100_000)+`"}}`).want(202).into(&o)
+	path := "/v1/operations/" + o.ID.String()
+	if one, list := len(b.get(path).want(200).body), len(b.get("/v1/operations").want(200).body); one < 100_000 || list > 1000 {
+		t.Errorf("the running operation has %d bytes, and the list %d", one, list)
+	}
+	if n := len(b.post(path+"/cancel", "").want(200).body); n > 1000 {
+		t.Errorf("the cancelled operation has %d bytes", n)
+	}
+}

@@ -138,6 +138,25 @@ func (h *holds) holdAnswer(ctx context.Context, n int64) error {
 	return nil
 }
 
+// reserveAnswer waits for the memory to encode a response of about the given size in bytes, in place
+// of any that the request holds. A write has already been committed, so it waits without a limit
+// instead of being rejected.
+func (h *holds) reserveAnswer(r *http.Request, size int) error {
+	n := 3 * int64(size)
+	if h.room == nil || size <= freeAnswer || n <= h.answer {
+		return nil
+	}
+	h.end() // two requests that wait while they hold memory could block each other
+	if r.Method == http.MethodGet {
+		return h.holdAnswer(r.Context(), n)
+	}
+	err := h.room.Answers.Wait(r.Context(), n)
+	if err == nil {
+		h.answer = n
+	}
+	return err
+}
+
 // keepAnswer gives back what the answer does not need of what it holds.
 func (h *holds) keepAnswer(n int64) {
 	if h.room != nil && n < h.answer {

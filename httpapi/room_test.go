@@ -207,3 +207,17 @@ func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 		t.Errorf("%d bytes are in use after the requests", pool.Used())
 	}
 }
+
+func TestUnpagedListsReserveMemory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, r := roomy(t)
+		r.Answers.Take(8 << 20)
+		defer r.Answers.Give(8 << 20)
+		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
+			b.get(path).problem(429, "memory_full")
+		}
+		b.get("/healthz").want(200)
+		b.get("/v1/jobs/" + b.submit().String()).want(200)
+	})
+}

@@ -95,6 +95,20 @@ func (rt *route) queryNames() []string {
 	return names
 }
 
+// reservesMemory reports whether a request gets listRoom before its handler runs. That is the default
+// for reads, so that a new route cannot forget it. A route that can wait or stream would hold the
+// memory for too long, so it must call reserveAnswer or takeAnswer itself.
+func (rt *route) reservesMemory() bool {
+	names := rt.queryNames()
+	switch {
+	case rt.method != http.MethodGet || rt.always || slices.Contains(names, "wait"):
+		return false
+	case slices.Contains(names, "limit"):
+		return true
+	}
+	return len(rt.answers) > 0 && rt.answers[0].body != nil && len(rt.answers[0].media) == 0
+}
+
 // pathParams are the names in braces.
 func (rt *route) pathParams() []string {
 	var names []string
@@ -111,7 +125,7 @@ func (a *API) register(mux *http.ServeMux, routes []route) {
 	for i := range routes {
 		rt := &routes[i]
 		names := rt.queryNames()
-		lists := rt.method == http.MethodGet && slices.Contains(names, "limit")
+		reserves := rt.reservesMemory()
 		mux.HandleFunc(rt.pattern(), func(rw http.ResponseWriter, r *http.Request) {
 			w, ok := rw.(*response)
 			if !ok {
@@ -133,7 +147,7 @@ func (a *API) register(mux *http.ServeMux, routes []route) {
 				w.namespace, err = a.within(r.Context(), r, q)
 				q.namespace = w.namespace
 			}
-			if err == nil && lists {
+			if err == nil && reserves {
 				err = w.holdAnswer(r.Context(), listRoom)
 			}
 			if err == nil {

@@ -76,7 +76,7 @@ func (a *API) voteRoute(word string, yes bool, summary string) route {
 	return route{
 		method: http.MethodPost, path: "/v1/runs/{id}/steps/{step}/" + word, id: word + "Step", tag: "runs", permission: access.Submit,
 		summary: summary, params: []param{requestParam()}, body: typeOf[VoteBody](), optional: true,
-		answers: oneRun(), refusals: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType},
+		answers: oneRun(), refusals: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		curl: `$ORRERY/v1/runs/42/steps/verify/` + word + ` --json '{"reason":"looks good"}'`,
 		handle: func(w *response, r *http.Request, _ *query) error {
 			m := &job.RunMessage{Word: job.RunVote, Step: r.PathValue("step"), Approve: yes, By: w.who.Name}
@@ -90,6 +90,9 @@ func (a *API) voteRoute(word string, yes bool, summary string) route {
 			if err != nil {
 				return err
 			}
+			if m.Payload.Depth() > job.MaxDepth {
+				return invalid("too_deep", "the form is nested more than %d levels deep", job.MaxDepth)
+			}
 			return a.tellRun(w, r, m)
 		},
 	}
@@ -100,6 +103,9 @@ func (a *API) retryRun(w *response, r *http.Request, _ *query) error {
 	err := a.object(w, r, maxSubmission, true, []string{"input"}, func(_ *decoder, _ path, _ string, value []byte) { m.Payload = bytes.Clone(value) })
 	if err != nil {
 		return err
+	}
+	if m.Payload.Depth() > job.MaxDepth {
+		return invalid("too_deep", "the input is nested more than %d levels deep", job.MaxDepth)
 	}
 	err = a.tellRun(w, r, m)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {

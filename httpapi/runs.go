@@ -155,11 +155,14 @@ func (a *API) listRuns(w *response, r *http.Request, q *query) error {
 	return a.reply(w, http.StatusOK, &list)
 }
 
-// shortSteps are steps without what they have handed on, for lists.
+// shortSteps returns the steps without their outputs and forms, for lists.
 func shortSteps(steps []job.RunStep) []job.RunStep {
 	short := append([]job.RunStep{}, steps...) // never nil, which would be encoded as null
 	for i := range short {
-		short[i].Output = nil
+		short[i].Output, short[i].Votes = nil, slices.Clone(short[i].Votes)
+		for k := range short[i].Votes {
+			short[i].Votes[k].Form = nil
+		}
 	}
 	return short
 }
@@ -245,6 +248,9 @@ func (a *API) awaitRun(ctx context.Context, w *response, id job.ID, wait time.Du
 func (a *API) replyRun(w *response, r *http.Request, status int, run *job.Run, graph bool) error {
 	x := shownRun(run)
 	x.Steps = a.withInner(run.Steps)
+	if err := w.reserveAnswer(r, x.Msgsize()); err != nil {
+		return err
+	}
 	if graph {
 		if d, err := a.definitions.OfRun(r.Context(), run); err == nil {
 			x.Graph = graphOf(d)
@@ -259,7 +265,7 @@ func (a *API) withInner(steps []job.RunStep) []job.RunStep {
 	for i := range all {
 		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
 			if j := a.machine.JobInMemory(s.Job); j != nil {
-				s.Inner = j.Steps.Shown()
+				s.Inner = j.Steps.Summary()
 			}
 		}
 	}
@@ -350,7 +356,7 @@ func runDocs() fieldDocs {
 		"RunStep": {
 			"id": "That of the definition.", "state": "waiting is for a time, a signal, an event or an approval.", "job": "The job that does it.", "run": "The run that does it.",
 			"times": "How often it was begun.", "started_at": "When it began.", "ended_at": "When it ended.", "until": "When it goes on or times out.", "output": "What it hands on.",
-			"error": "Why it did not complete.", "reason": "Why it was skipped, or what it waits for.", "items": "How far it is with its items.", "votes": "The answers to an approval.", "steps": "What its job has done in steps of its code, without results, and what it waits for between them.",
+			"error": "Why it did not complete.", "reason": "Why it was skipped, or what it waits for.", "items": "How far it is with its items.", "votes": "The answers to an approval.", "steps": "The latest durable steps of its job (about 70 at most), without results, and what the job is waiting for.",
 		},
 		"RunCause": {"kind": "schedule, event, webhook or run.", "name": "The name of the schedule or trigger, or the ID of the step.", "id": "Which tick, event or delivery it was."},
 		"StepRef":  {"run": "The run.", "step": "The step.", "item": "The item, from 1; absent when it has none."},

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/job"
@@ -28,4 +29,14 @@ func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 	if text, err := json.Marshal(shortSteps(nil)); err != nil || string(text) != "[]" {
 		t.Errorf("steps = %s, %v; want []", text, err)
 	}
+}
+
+func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	deep := strings.Repeat("[", job.MaxDepth+1) + strings.Repeat("]", job.MaxDepth+1)
+	b.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).problem(400, "too_deep")
+	b.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).problem(400, "too_deep")
+	b.post("/v1/runs/1/retry", `{"input":`+deep+`}`).problem(400, "too_deep")
+	b.post("/v1/runs/1/signals/s", deep).problem(400, "too_deep")
 }

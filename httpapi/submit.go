@@ -21,7 +21,7 @@ const proposeTime = 30 * time.Second
 func (a *API) propose(ctx context.Context, w *response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
 		items[i].Actor, items[i].Namespace = w.who.Name, w.namespace
-		if err := a.tooNew(items[i].Command); err != nil {
+		if err := a.tooNew(ctx, items[i].Command); err != nil {
 			return nil, err
 		}
 	}
@@ -53,13 +53,21 @@ func (a *API) checkRelatedJobs(items ...command.Item) error {
 		WithHint("nothing was created, and only completed dependencies do not count; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on")
 }
 
-// tooNew refuses a command that not all nodes know yet: a leader of an older version would
-// not even see what it doesn't know.
-func (a *API) tooNew(c command.Command) error {
-	if schema := a.machine.SchemaVersion(); schema < fsm.NewestSchema && command.Since(c) > schema {
-		return command.ErrTooNew(c.Kind())
+// tooNew rejects a command that some nodes do not support yet, because an older leader would ignore
+// its unknown fields.
+func (a *API) tooNew(ctx context.Context, c command.Command) error {
+	supported := func() bool {
+		schema := a.machine.SchemaVersion()
+		return schema >= fsm.NewestSchema || command.Since(c) <= schema
 	}
-	return nil
+	if supported() {
+		return nil
+	}
+	// A new version takes effect with the next flush, which may follow the node's readiness.
+	if err := a.machine.Flush(ctx); err != nil || supported() {
+		return err
+	}
+	return command.ErrTooNew(c.Kind())
 }
 
 // proposeOne records one command, waits until this node has applied it, and says

@@ -312,6 +312,8 @@ func (a *API) listVersions(w *response, r *http.Request, q *query) error {
 			return err
 		}
 		if v != nil {
+			v = new(*v)
+			v.Source = nil // the list does not include it, and 100 of them can take 50 MB
 			list.Versions = append(list.Versions, v)
 		}
 	}

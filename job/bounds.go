@@ -73,6 +73,7 @@ func Bounds() []Bound {
 		{"workflow_definition", MaxDefinition, UnitSize, "The definition of a workflow."},
 		{"run_output", MaxOutput, UnitSize, "What a step of a run hands on, and what a run returns."},
 		{"run_size", MaxRunSize, UnitSize, "A run with all that its steps have handed on."},
+		{"run_signal_size", MaxRunSignalBytes, UnitSize, "The payloads of the signals that no step of a run has waited for yet."},
 		{"run_signals", MaxRunSignals, UnitCount, "Signals that no step of a run has waited for yet."},
 		{"run_depth", MaxRunDepth, UnitCount, "Runs in each other."},
 		{"run_chain_depth", MaxChainDepth, UnitCount, "Runs in sequence, each caused by a step or an event of the one before."},

@@ -20,6 +20,8 @@ const (
 	MaxRunSize = 4 << 20
 	// MaxRunSignals bounds the signals that no step has waited for yet.
 	MaxRunSignals = 100
+	// MaxRunSignalBytes limits the payloads of those signals together.
+	MaxRunSignalBytes = 1 << 20
 	// MaxRunDepth bounds how deep runs are nested; one that no run has begun has depth 1.
 	MaxRunDepth = 16
 )
@@ -282,6 +284,29 @@ type RunStep struct {
 	Votes []Vote `json:"votes,omitempty" msg:"v,omitempty"`
 	// Since is the index of the log at which a step began to wait for an event.
 	Since uint64 `json:"-" msg:"si,omitempty"`
+}
+
+// Size returns the bytes of the step's variable data, which count toward MaxRunSize.
+func (s *RunStep) Size() int {
+	n := len(s.Output) + len(s.Reason) + s.Inner.summarySize()
+	if s.Error != nil {
+		n += len(s.Error.Message)
+	}
+	if s.Loop != nil {
+		n += len(s.Loop.Targets)
+	}
+	for i := range s.Votes {
+		n += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
+	}
+	return n
+}
+
+// SignalBytes returns the size of the payloads of the signals that no step has waited for yet.
+func (h *RunHead) SignalBytes() (n int) {
+	for i := range h.Signals {
+		n += len(h.Signals[i].Payload)
+	}
+	return n
 }
 
 // Forgotten reports whether the step is to be taken out of the run, because it is done anew.

@@ -78,6 +78,35 @@ func (s *Steps) Shown() *Steps {
 	return shown
 }
 
+const (
+	// maxSummary limits the size of a Summary, in bytes. A run has one for each of its jobs.
+	maxSummary = 4 << 10
+	// stepOverhead is the approximate size of a step in JSON, apart from its name and result.
+	stepOverhead = 48
+)
+
+// Summary is like Shown, but keeps only the latest steps, about 70 of them.
+func (s *Steps) Summary() *Steps {
+	if s == nil {
+		return nil
+	}
+	from := len(s.Done)
+	for size := 0; from > 0; from-- {
+		if size += stepOverhead + len(s.Done[from-1].Name); size > maxSummary {
+			break
+		}
+	}
+	return (&Steps{Done: s.Done[from:], Wait: s.Wait}).Shown()
+}
+
+// summarySize returns the size of a Summary in bytes.
+func (s *Steps) summarySize() int {
+	if s == nil {
+		return 0
+	}
+	return s.Size() + stepOverhead*len(s.Done)
+}
+
 // Ended reports whether a step has.
 func (s *Steps) Ended(name string) bool {
 	return slices.ContainsFunc(s.Done, func(x Step) bool { return x.Name == name })

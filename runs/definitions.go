@@ -101,11 +101,17 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*def
 		return nil, fsm.ErrNoWorkflow(text)
 	}
 	key := versionKey{name, version}
-	if known := d.ready.Get(key); known.isOf(row) {
+	lookUp := func() *definition {
+		if known := d.ready.Get(key); known.isOf(row) {
+			return known
+		}
+		return nil
+	}
+	if known := lookUp(); known != nil {
 		return known, known.err
 	}
 	defer budget.Stored.Enter()()
-	if known := d.ready.Get(key); known.isOf(row) { // parsed while this caller waited
+	if known := lookUp(); known != nil { // parsed while this caller waited
 		return known, known.err
 	}
 	options := d.options
@@ -252,8 +258,10 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 		if ended {
 			return refused("hears nothing any more", "begin another run instead, or have this one retried")
 		}
-		if m.Word == job.RunSignal && len(r.Signals) >= job.MaxRunSignals && !d.awaits(ctx, r, m.Name) {
-			return refused(fmt.Sprintf("holds %d signals that no step has waited for", len(r.Signals)), "send it when a step waits for it")
+		full := len(r.Signals) >= job.MaxRunSignals || r.SignalBytes()+len(m.Payload) > job.MaxRunSignalBytes
+		if m.Word == job.RunSignal && full && !d.awaits(ctx, r, m.Name) {
+			return refused(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), r.SignalBytes()>>10),
+				"send the signal when a step waits for it")
 		}
 	}
 	return nil

@@ -373,3 +373,26 @@ func TestKeys_retry(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
+	t.Parallel()
+	play(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *bundle) {
+		id := b.start("")
+		signal := func(name string) error {
+			m := job.RunMessage{Word: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
+			err := b.defs.Hears(b.t.Context(), b.run(id), &m)
+			if err == nil {
+				b.Record(&command.TellRun{Run: id, Message: m})
+				synctest.Wait()
+			}
+			return err
+		}
+		accepted := 0
+		for accepted < job.MaxRunSignals && signal("other") == nil {
+			accepted++
+		}
+		if err := signal("wanted"); accepted != 4 || err != nil || b.run(id).State != job.RunCompleted {
+			b.t.Errorf("%d unwanted signals were accepted, the wanted one returned %v, and the run is %s", accepted, err, b.run(id).State)
+		}
+	})
+}

@@ -320,7 +320,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		labels[fmt.Sprint("label-", i)] = strings.Repeat("x", job.MaxLabelValue)
 	}
 	var rejected atomic.Int64
-	many(150, 8, func(i int) {
+	many(200, 8, func(i int) {
 		// A rejected agent keeps trying, so stop it when it logs the rejection.
 		ctx, cancel := context.WithCancel(bounded(t))
 		defer cancel()
@@ -337,7 +337,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		_ = a.Run(ctx)
 	})
 	if rejected.Load() == 0 {
-		t.Error("150 agents with 55 KiB of labels each were taken at once, into 4 MiB")
+		t.Error("200 agents with 55 KiB of labels each were accepted, although their share is 8 MiB")
 	}
 	if _, err := n.client.Submit(bounded(t), client.Submission{Type: "none"}); err != nil {
 		t.Error("a small job is refused: ", err)
@@ -352,7 +352,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 type rejectionLog func()
 
 func (rejected rejectionLog) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("taken all the memory")) {
+	if bytes.Contains(line, []byte("used their share")) {
 		rejected()
 	}
 	return len(line), nil

@@ -150,3 +150,27 @@ func TestStepErrorsDoNotGrowInJSON(t *testing.T) {
 		t.Errorf("the message is %q", got)
 	}
 }
+
+func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
+	t.Parallel()
+	const steps = 80
+	source := "workflow: w\nsteps:\n"
+	for i := range steps {
+		source += fmt.Sprintf("- {id: s%d, approval: {count: 2}, needs: [], on_error: continue}\n", i)
+	}
+	d, m := mustParse(t, source), &workflowtest.Machine{}
+	id := m.Start(d, nil)
+	m.Steps(1)
+	rejected := 0
+	for i := range steps {
+		vote := job.RunMessage{Word: job.RunVote, Step: fmt.Sprint("s", i), Approve: true, Payload: job.JSON(`"` + strings.Repeat("x", 64000) + `"`)}
+		if err := d.Vote(m.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
+			rejected++
+		}
+		m.Tell(id, vote) // as if it had been checked before the others arrived
+		m.Steps(1)
+	}
+	if size := m.Run(id).Msgsize(); rejected == 0 || size > job.MaxRunSize+steps*1000 {
+		t.Errorf("%d answers were rejected, and the run has %d bytes", rejected, size)
+	}
+}

@@ -68,7 +68,9 @@ func (t *turn) stepEnded(m *job.RunMessage) {
 		return
 	}
 	st = t.edit(s)
-	st.Inner = m.Inner
+	if st.Inner = m.Inner; st.Inner != nil && t.size() > job.MaxRunSize/2 {
+		st.Inner = nil // it is only displayed, so it must not take the space of outputs
+	}
 	switch {
 	case m.State == job.StepCompleted, s.undoes != nil && m.Run != 0 && m.State == job.StepCancelled:
 		t.completed(s, st, m.Payload)
@@ -140,6 +142,10 @@ func (t *turn) voted(m *job.RunMessage) {
 		m.Payload = a.form.fill(a.filled(m))
 	}
 	st = t.edit(s)
+	if why := t.tooLarge(s, m.Payload, len(m.Payload)); why != nil { // Definition.Vote misses concurrent answers
+		t.end(s, st, job.StepFailed, why)
+		return
+	}
 	st.Votes = append(slices.Clip(st.Votes), job.Vote{By: m.By, At: m.At, Approve: m.Approve, Reason: m.Text, Form: m.Payload})
 	if !m.Approve {
 		t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "rejected", Message: "it was rejected" + by(m.By, m.Text)})
@@ -228,6 +234,11 @@ func (d *Definition) Vote(r *job.Run, m *job.RunMessage) *job.Error {
 	s := v.asked(m.Step)
 	if s == nil {
 		return job.Errorf(job.Conflict, "not_waiting", "no such step of the run waits for an approval").WithHint("orrery run explain %d says for what it waits; name the step when it is more than one", r.ID)
+	}
+	// The form is stored twice: with the answer and in the step's output.
+	if v.tooLarge(s, m.Payload, 2*len(m.Payload)) != nil {
+		return job.Errorf(job.TooLarge, "run_too_large", "with this form the run would exceed its limit of %d MiB", job.MaxRunSize>>20).
+			WithHint("send a smaller form; store large data elsewhere and pass a reference")
 	}
 	return s.do.(*approves).refuses(v.stands[s.index], m)
 }

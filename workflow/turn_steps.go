@@ -226,18 +226,11 @@ func (t *turn) unlike(s *step, output job.JSON) string {
 	return "it returned something else than it has to: " + describe(faults[0].Pointer, "the output ") + faults[0].Detail
 }
 
-// size returns the bytes of the steps' outputs, targets, reasons and error messages.
+// size returns the bytes of the run that count toward job.MaxRunSize.
 func (v *view) size() (n int) {
 	for _, st := range v.stands {
-		if st == nil {
-			continue
-		}
-		n += len(st.Output) + len(st.Reason)
-		if st.Error != nil {
-			n += len(st.Error.Message)
-		}
-		if st.Loop != nil {
-			n += len(st.Loop.Targets)
+		if st != nil {
+			n += st.Size()
 		}
 	}
 	return n
