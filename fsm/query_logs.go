@@ -18,6 +18,9 @@ type LogQuery struct {
 	Tail int
 	// Limit, when positive, bounds how many lines are given.
 	Limit int
+	// MaxBytes, when positive, ends an attempt's lines one line after their text exceeds it, so that
+	// the caller can detect that there are more.
+	MaxBytes int
 }
 
 // LogRow is one line of a job's log.
@@ -58,12 +61,42 @@ func (m *Machine) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 	return rows, nil
 }
 
+// tailStart returns the value of After that leaves the last q.Tail lines of the query. It keeps only
+// one chunk at a time.
+func (m *Machine) tailStart(ctx context.Context, head *logHead, q LogQuery) (int64, error) {
+	left := q.Tail
+	for _, c := range slices.Backward(head.Chunks) {
+		chunk, err := m.state.chunks.Get(ctx, c.ID)
+		if err != nil {
+			return 0, err
+		}
+		if chunk == nil {
+			continue // cut since the head was read
+		}
+		for _, line := range slices.Backward(chunk.Lines) {
+			if q.Before > 0 && line.Seq >= q.Before {
+				continue
+			}
+			if left--; left == 0 {
+				return max(q.After, line.Seq-1), nil
+			}
+		}
+	}
+	return q.After, nil
+}
+
 // attemptLog appends the lines of one attempt.
 func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
 	head, err := m.state.heads.Get(ctx, attemptKey{id, a.Fence})
 	if err != nil || head == nil {
 		return rows, err
 	}
+	if q.Tail > 0 {
+		if q.After, err = m.tailStart(ctx, head, q); err != nil {
+			return nil, err
+		}
+	}
+	size := 0
 	for i, c := range head.Chunks {
 		chunk, err := m.state.chunks.Get(ctx, c.ID)
 		if err != nil {
@@ -82,6 +115,10 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 				r.CutBytes += head.CutBytes
 			}
 			rows = append(rows, r)
+			if q.MaxBytes > 0 && size > q.MaxBytes {
+				return rows, nil
+			}
+			size += len(line.Text)
 		}
 		if q.Limit > 0 && q.Tail == 0 && len(rows) >= q.Limit {
 			break

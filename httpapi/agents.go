@@ -174,15 +174,23 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
+	selected = slices.DeleteFunc(selected, func(x *job.Agent) bool { return x.ID <= after })
+	more := limit > 0 && len(selected) > limit
+	if more {
+		selected = selected[:limit]
+	}
+	size := 0
 	for _, agent := range selected {
-		if agent.ID <= after {
-			continue
-		}
-		if limit > 0 && len(list.Agents) == limit {
-			list.NextCursor = encodeNameCursor(list.Agents[limit-1].ID, scope)
-			link(w, r, list.NextCursor)
-			break
-		}
+		size += agent.Msgsize()
+	}
+	if err := w.reserveAnswer(r, size); err != nil {
+		return err
+	}
+	if more {
+		list.NextCursor = encodeNameCursor(selected[limit-1].ID, scope)
+		link(w, r, list.NextCursor)
+	}
+	for _, agent := range selected {
 		list.Agents = append(list.Agents, a.showAgentAmong(agent, newest))
 	}
 	return a.reply(w, http.StatusOK, &list)

@@ -9,6 +9,7 @@ import (
 	"math"
 	"net/http"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -281,6 +282,9 @@ func (l *lineCalls) answer(ctx context.Context, hangUp context.CancelCauseFunc, 
 	case last != nil && len(last.Result)+len(last.ResultBytes) > maxCallLine:
 		l.refuse(c, "too_large", "the result has more than 32 KiB; make a request of its own for such a call")
 	case last != nil:
+		if e := last.Error; e != nil && len(e.Message)+len(e.Stack) > maxCallLine {
+			e.Message, e.Stack = strings.Clone(strings.ToValidUTF8(e.Message[:min(len(e.Message), maxCallLine)], "")), ""
+		}
 		l.put(CallReply{c.ID, *last})
 	case err == nil:
 		l.refuse(c, "call_timed_out", "the agent has not answered in time")

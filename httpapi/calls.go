@@ -484,9 +484,7 @@ func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
 		if p.Answer == nil {
 			return nil
 		}
-		if e := p.Answer.Error; e != nil {
-			size += len(e.Message) + len(e.Stack)
-		}
+		size += failureSize(p.Answer.Error)
 		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxAnswers {
 			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxAnswers).WithHint("take them as they come, with Accept: %s", typeNDJSON)
 		}
@@ -502,12 +500,16 @@ func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
 	}); err != nil {
 		return err
 	}
+	if err := w.reserveAnswer(r, size); err != nil {
+		return err
+	}
 	return a.reply(w, http.StatusOK, &res)
 }
 
 // streamCall answers with everything as it comes.
 func (a *API) streamCall(w *response, r *http.Request, c *calling, format string) error {
-	ctx, end, stop, err := a.openCall(w, r, callStream)
+	// Starting the stream releases the memory for the body, but the call keeps its payload.
+	ctx, end, stop, err := a.openCall(w, r, callStream+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
 	if err != nil {
 		return err
 	}

@@ -175,7 +175,7 @@ func attemptOver(j *job.Job, number int) bool {
 // kept shows the kept lines of the current attempt, page by page.
 func (f *logFollower) kept(ctx context.Context, j *job.Job) error {
 	for {
-		page, err := f.api.logPage(ctx, j, logRequest{id: f.id, attempt: f.attempt, after: f.after, tail: f.tail, limit: 1000})
+		page, err := f.api.logPage(ctx, j, logRequest{id: f.id, attempt: f.attempt, after: f.after, tail: f.tail, limit: 1000}, streamPageBytes)
 		if err != nil {
 			return err
 		}

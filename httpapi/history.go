@@ -82,7 +82,7 @@ func (a *API) historyRoutes() []route {
 				{name: "tail", kind: "integer", doc: "Begin so many lines before the end."},
 				{name: "after", kind: "integer", doc: "Begin after the line with this number."},
 				{name: "before", kind: "integer", doc: "End before the line with this number: with tail, the way to read backwards."},
-				{name: "limit", kind: "integer", def: 1000, doc: "How many lines at most, 1 to 10000."},
+				{name: "limit", kind: "integer", def: 1000, doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text; continue with next_after."},
 				follow, resume,
 			}, readParams()),
 			answers: []answer{{
@@ -190,24 +190,48 @@ func (a *API) getLogs(w *response, r *http.Request, q *query) error {
 	if follow {
 		return a.followLog(w, r, format, req)
 	}
-	page, err := a.logPage(r.Context(), j, req)
+	if format != typeJSON {
+		return a.streamLog(w, r, format, outline(j), req)
+	}
+	page, err := a.logPage(r.Context(), j, req, maxPageBytes)
 	if err != nil {
 		return err
 	}
-	if format == typeJSON {
-		return a.reply(w, http.StatusOK, page)
+	return a.reply(w, http.StatusOK, page)
+}
+
+// streamLog sends up to req.limit stored lines, reading one small page at a time.
+func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job, req logRequest) error {
+	ctx, stop, err := a.openStream(w, r, streamRoom)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	page, err := a.logPage(ctx, j, req, streamPageBytes)
+	if err != nil {
+		return err
 	}
 	s := newStream(w, r, format)
 	if s == nil {
 		return nil
 	}
-	for _, l := range page.Lines {
-		if err := s.line(l); err != nil {
-			return err
+	for {
+		for _, l := range page.Lines {
+			if err := s.line(l); err != nil {
+				return err
+			}
+		}
+		req.after, req.tail, req.limit = page.NextAfter, 0, req.limit-len(page.Lines)
+		if req.after == 0 || req.limit == 0 {
+			break
+		}
+		if page, err = a.logPage(ctx, j, req, streamPageBytes); err != nil {
+			a.fail(ctx, s, err)
+			panic(http.ErrAbortHandler) // shows the client that the response is incomplete
 		}
 	}
 	if format == typeSSE {
-		if err := s.event("", "end", ended{id, j.State}); err != nil {
+		if err := s.event("", "end", ended{j.ID, j.State}); err != nil {
 			return err
 		}
 	}
@@ -328,8 +352,11 @@ func (a *API) streamJobEvents(ctx context.Context, s *stream, id job.ID, last jo
 	}
 }
 
-// logPage reads kept lines of one attempt of a job.
-func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest) (*JobLog, error) {
+// streamPageBytes is how much log text a stream reads at a time.
+const streamPageBytes = 128 << 10
+
+// logPage reads stored lines of one attempt. The page ends early once their text exceeds maxBytes as JSON.
+func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes int) (*JobLog, error) {
 	page := &JobLog{Job: j.ID, Attempt: req.attempt, State: j.State, Lines: []LogLine{}}
 	if page.Attempt == 0 {
 		page.Attempt = j.Attempt()
@@ -338,14 +365,17 @@ func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest) (*JobLog,
 		return page, nil
 	}
 	rows, err := a.machine.JobLog(ctx, j.ID, fsm.LogQuery{
-		Attempt: page.Attempt, After: req.after, Before: req.before, Tail: req.tail, Limit: req.limit + 1,
+		Attempt: page.Attempt, After: req.after, Before: req.before, Tail: req.tail, Limit: req.limit + 1, MaxBytes: maxBytes,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if len(rows) > req.limit {
-		rows = rows[:req.limit]
-		page.NextAfter = rows[req.limit-1].Seq
+	n := 0
+	for size := 0; n < min(len(rows), req.limit) && size <= maxBytes; n++ {
+		size += textSize(rows[n].Text)
+	}
+	if n < len(rows) {
+		rows, page.NextAfter = rows[:n], rows[n-1].Seq
 	}
 	for i := range rows {
 		row := &rows[i]

@@ -184,7 +184,7 @@ func (a *API) listTypes(w *response, r *http.Request, q *query) error {
 			break
 		}
 		list.Types = append(list.Types, a.showType(row))
-		size += 1024 + len(row.Schema)
+		size += row.Msgsize()
 	}
 	return a.reply(w, http.StatusOK, &list)
 }

@@ -396,13 +396,41 @@ func searchedSince(w *response, began time.Time) {
 // maxPageBytes ends a page early, so that large payloads don't add up.
 const maxPageBytes = 1 << 20
 
-// jobSize is about how many bytes a job is as JSON.
+// jobSize estimates the size of a job as JSON, in bytes.
 func jobSize(j *job.Job) int {
-	n := 512 + len(j.Payload) + len(j.PayloadBytes) + len(j.Result) + len(j.ResultBytes)
+	n := 512 + len(j.Payload) + len(j.Result) + (len(j.PayloadBytes)+len(j.ResultBytes))*4/3 + failureSize(j.Error)
 	for i := range j.Attempts {
-		n += 200
-		if e := j.Attempts[i].Error; e != nil {
-			n += len(e.Message) + len(e.Stack)
+		n += 200 + failureSize(j.Attempts[i].Error)
+	}
+	for i := range j.Metadata {
+		n += len(j.Metadata[i].Key) + textSize(j.Metadata[i].Value)
+	}
+	if j.Checkpoint != nil {
+		n += len(j.Checkpoint.Data) * 4 / 3
+	}
+	if j.Steps != nil {
+		n += j.Steps.Msgsize()
+	}
+	if j.Collected != nil {
+		n += j.Collected.Bytes
+	}
+	return n
+}
+
+// failureSize estimates the size of e, which may be nil, as JSON.
+func failureSize(e *job.Failure) int {
+	if e == nil {
+		return 0
+	}
+	return textSize(e.Message) + textSize(e.Stack)
+}
+
+// textSize estimates the size of s as a JSON string, in which a control character takes up to six bytes.
+func textSize(s string) int {
+	n := len(s)
+	for i := range len(s) {
+		if s[i] < ' ' {
+			n += 5
 		}
 	}
 	return n

@@ -169,10 +169,17 @@ func (a *API) listLimits(w *response, r *http.Request, q *query) error {
 		return err // without a leader nothing runs or waits for a limit
 	}
 	list.More = all - len(uses)
+	var declared []*job.Limit
+	size := 0
 	for _, l := range a.machine.Limits() {
-		if l.Namespace != w.namespace || !strings.HasPrefix(l.Key, prefix) {
-			continue
+		if l.Namespace == w.namespace && strings.HasPrefix(l.Key, prefix) {
+			declared, size = append(declared, l), size+l.Msgsize()+textSize(l.Description)-len(l.Description)
 		}
+	}
+	if err := w.reserveAnswer(r, size); err != nil {
+		return err
+	}
+	for _, l := range declared {
 		view := Limit{Limit: *l, Declared: l.Declared()}
 		if i := slices.IndexFunc(uses, func(u scheduler.KeyUse) bool { return u.Key == l.Key }); i >= 0 {
 			view.Use = new(uses[i])

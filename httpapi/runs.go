@@ -248,8 +248,19 @@ func (a *API) awaitRun(ctx context.Context, w *response, id job.ID, wait time.Du
 func (a *API) replyRun(w *response, r *http.Request, status int, run *job.Run, graph bool) error {
 	x := shownRun(run)
 	x.Steps = a.withInner(run.Steps)
-	if err := w.reserveAnswer(r, x.Msgsize()); err != nil {
-		return err
+	if size := x.Msgsize(); size > freeAnswer && !w.takeAnswer(3*int64(size)) {
+		// Drop the run while waiting and read it again, because any number of requests can wait.
+		id := run.ID
+		if err := w.reserveAnswer(r, size); err != nil {
+			return err
+		}
+		again, err := a.machine.WorkflowRun(r.Context(), id)
+		if err != nil {
+			return err
+		}
+		applied, _ := a.machine.Applied()
+		w.coversAtLeast(applied)
+		return a.replyRun(w, r, status, again, graph)
 	}
 	if graph {
 		if d, err := a.definitions.OfRun(r.Context(), run); err == nil {

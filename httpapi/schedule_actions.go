@@ -158,5 +158,5 @@ func (a *API) setPaused(w *response, r *http.Request, c *command.PauseSchedule) 
 	if err != nil {
 		return err
 	}
-	return a.replySchedule(w, http.StatusOK, name)
+	return a.replySchedule(w, r, http.StatusOK, name)
 }

@@ -50,6 +50,10 @@ func (a *API) patchSchedule(w *response, r *http.Request, _ *query) error {
 				return nil, unknownSchedule(name, err)
 			}
 		}
+		// Patching copies the whole schedule several times, however small the patch is.
+		if size := old.Msgsize(); size > freeBody && !w.growBody(int64(2*len(patch)+6*size)) {
+			return nil, errNoMemory
+		}
 		return patched(&old.ScheduleSpec, patch)
 	})
 }

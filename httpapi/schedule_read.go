@@ -101,7 +101,7 @@ func (a *API) getSchedule(w *response, r *http.Request, q *query) error {
 	if _, err := a.scheduleNow(r.Context(), w, name); err != nil {
 		return err
 	}
-	return a.replySchedule(w, http.StatusOK, name)
+	return a.replySchedule(w, r, http.StatusOK, name)
 }
 
 // scheduleFilter selects schedules. The zero filter selects all.
@@ -138,6 +138,9 @@ func (f *scheduleFilter) keeps(s *job.Schedule) bool {
 		(f.text == "" || in(s.Name) || in(s.Description) || in(t.Type))
 }
 
+// emptyScheduleSize is the fixed part of Schedule.Msgsize. Most of it is omitted from the encoding.
+var emptyScheduleSize = new(job.Schedule).Msgsize()
+
 func (a *API) listSchedules(w *response, r *http.Request, q *query) error {
 	if _, err := accept(r, typeJSON); err != nil {
 		return err
@@ -167,8 +170,9 @@ func (a *API) listSchedules(w *response, r *http.Request, q *query) error {
 			link(w, r, list.NextCursor)
 			break
 		}
-		list.Schedules = append(list.Schedules, a.show(row, now, false))
-		size += 1024 + len(row.Template.Payload) + len(row.Template.PayloadBytes)
+		shown := a.show(row, now, false)
+		list.Schedules = append(list.Schedules, shown)
+		size += 1024 + shown.Msgsize() - emptyScheduleSize
 	}
 	return a.reply(w, http.StatusOK, &list)
 }

@@ -205,7 +205,7 @@ func (a *API) show(row *job.Schedule, now job.Time, warn bool) *Schedule {
 }
 
 // replySchedule answers with a schedule as it is now.
-func (a *API) replySchedule(w *response, status int, name string) error {
+func (a *API) replySchedule(w *response, r *http.Request, status int, name string) error {
 	row, err := a.machine.Schedule(w.key(name))
 	if err != nil {
 		return unknownSchedule(name, err)
@@ -213,6 +213,9 @@ func (a *API) replySchedule(w *response, status int, name string) error {
 	// The row is not newer than what is applied now.
 	applied, _ := a.machine.Applied()
 	w.coversAtLeast(applied)
+	if err := w.reserveAnswer(r, row.Msgsize()); err != nil {
+		return err
+	}
 	w.tag(row.Rev)
 	return a.reply(w, status, a.show(row, job.At(time.Now()), true))
 }
@@ -307,7 +310,7 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 				return err
 			}
 			if row, err := a.machine.Schedule(w.key(name)); err == nil && row.Rev == old.Rev {
-				return a.replySchedule(w, http.StatusOK, name)
+				return a.replySchedule(w, r, http.StatusOK, name)
 			}
 			continue
 		}
@@ -334,16 +337,16 @@ func (a *API) tryToSet(w *response, r *http.Request, name string, item command.I
 	case err != nil:
 		return true, err
 	}
-	return true, a.replySet(w, name, &res)
+	return true, a.replySet(w, r, name, &res)
 }
 
-func (a *API) replySet(w *response, name string, res *command.Result) error {
+func (a *API) replySet(w *response, r *http.Request, name string, res *command.Result) error {
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
 		w.Header().Set("Location", w.located(schedulePath(name)))
 	}
-	return a.replySchedule(w, status, name)
+	return a.replySchedule(w, r, status, name)
 }
 
 // setBefore looks for the answer to a try of the same request, before anything is
@@ -365,7 +368,7 @@ func (a *API) setBefore(w *response, r *http.Request, name string, part *command
 	if err == nil {
 		if err = a.machine.WaitApplied(r.Context(), res.Index); err == nil {
 			w.index(res.Index)
-			err = a.replySet(w, name, &res)
+			err = a.replySet(w, r, name, &res)
 		}
 	}
 	return true, true, err

@@ -59,6 +59,7 @@ func (p *planner) list(b *branch, will, why string) {
 				x.Items = int64(len(l.at))
 			}
 		}
+		x.Reason = clipTo(x.Reason, 512) // it can quote the input, and every nested step repeats it
 		p.all = append(p.all, x)
 		p.within(s, x)
 	}

@@ -75,11 +75,7 @@ export function useJobFeed(job, attempt) {
     const end = new AbortController();
     set(nothing);
     const read = async () => {
-      const log = await get(path`/v1/jobs/${id}/logs`, {
-        attempt: attempt || null,
-        tail: firstLines,
-        limit: firstLines,
-      });
+      const log = await readTail(id, { attempt: attempt || null });
       if (end.signal.aborted) return;
       set((s) => ({ ...s, loading: false, groups: append([], log.lines) }));
       if (attempt || finished) return;
@@ -100,9 +96,25 @@ export function useJobFeed(job, attempt) {
   const first = state.groups[0]?.[0];
   const earlier = async () => {
     if (!first) return;
-    const query = { attempt: first.attempt, before: first.seq, tail: firstLines, limit: firstLines };
-    const log = await get(path`/v1/jobs/${id}/logs`, query);
+    const log = await readTail(id, { attempt: first.attempt, before: first.seq });
     set((s) => ({ ...s, groups: [...append([], log.lines), ...s.groups] }));
   };
   return { ...state, earlier: first && first.seq > 1 ? () => void earlier() : null };
+}
+
+/**
+ * Reads the last lines of a log. Long lines can take several pages.
+ * @param {any} id
+ * @param {{attempt: number | null, before?: number}} query
+ */
+async function readTail(id, query) {
+  const logs = path`/v1/jobs/${id}/logs`;
+  const log = await get(logs, { ...query, tail: firstLines, limit: firstLines });
+  const lines = [...log.lines];
+  for (let after = log.next_after; after && lines.length < firstLines;) {
+    const page = await get(logs, { ...query, attempt: log.attempt, after, limit: firstLines - lines.length });
+    lines.push(...page.lines);
+    after = page.next_after;
+  }
+  return { ...log, lines };
 }

@@ -1,0 +1,81 @@
+package httpapi
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/job"
+)
+
+func TestLogPagesAreLimitedInBytes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	id := b.submit()
+	// The text is 400 KB, and 2.4 MB as JSON.
+	texts := slices.Repeat([]string{strings.Repeat("\x01", 4000)}, 100)
+	b.propose(&command.AppendLog{Job: id, Fence: b.dispatch(id), Lines: lines(1, texts...)})
+	path := "/v1/jobs/" + id.String() + "/logs"
+	for query, first := range map[string]int64{"": 1, "?tail=90": 11, "?tail=60&before=71": 11} {
+		var page JobLog
+		b.get(path + query).want(200).into(&page)
+		if n := int64(len(page.Lines)); n == 0 || n > 50 || page.Lines[0].Seq != first || page.NextAfter != first+n-1 {
+			t.Errorf("%q returns %d lines and next_after %d", query, n, page.NextAfter)
+		}
+	}
+	for query, want := range map[string]int{"": 100, "?tail=90": 90, "?limit=70": 70, "?tail=60&before=71": 60} {
+		if n := strings.Count(string(b.get(path+query, "Accept", typeText).want(200).body), "\n"); n != want {
+			t.Errorf("%q returns %d lines of text, want %d", query, n, want)
+		}
+	}
+}
+
+func TestJobSizeCountsLargeFields(t *testing.T) {
+	t.Parallel()
+	value := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
+	for name, j := range map[string]*job.Job{
+		"checkpoint": {Checkpoint: &job.Checkpoint{Data: []byte(value)}},
+		"collected":  {Collected: &job.Collected{Payloads: []job.JSON{value}, Bytes: len(value)}},
+		"error":      {Error: &job.Failure{Stack: strings.Repeat("\x01", 20_000)}},
+	} {
+		j.Spec = new(job.Spec)
+		if size := jobSize(j); size < len(value) {
+			t.Errorf("a job with a large %s is estimated at %d bytes", name, size)
+		}
+	}
+}
+
+func TestStreamedCallsReserveTheirPayload(t *testing.T) {
+	t.Parallel()
+	pool := memory.NewPool("streams", 3*callStream)
+	pool.Take(1) // an empty pool accepts any size
+	b := callBundleIn(t, Room{Streams: pool})
+	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callStream)+`"`, "Accept", typeNDJSON).problem(503, "too_many_streams")
+	b.post("/v1/call/echo", `"x"`, "Accept", typeNDJSON).want(200)
+}
+
+func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	input := job.JSON(`{"text":"` + strings.Repeat("x", 600_000) + `"}`)
+	for _, name := range []string{"a", "b", "c"} {
+		spec, err := decodeSchedule([]byte(`{"expressions":"0 3 * * *","workflow":"w"}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		spec.Input = input
+		c, err := setCommand(name, nil, spec, 1_000_000)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Run = &job.RunSpec{Workflow: "w", Version: 1}
+		b.propose(c)
+	}
+	var list ScheduleList
+	b.get("/v1/schedules").want(200).into(&list)
+	if len(list.Schedules) != 2 || list.NextCursor == "" {
+		t.Errorf("the page has %d schedules and the cursor %q", len(list.Schedules), list.NextCursor)
+	}
+}
