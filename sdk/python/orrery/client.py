@@ -169,7 +169,7 @@ class Client:
             query = {"limit": _LOG_PAGE, "after": lines[-1]["seq"] if lines else 0}
             page = await self._requests.call("GET", f"/v1/jobs/{id}/logs", query=query)
             lines += page["lines"]
-            if len(page["lines"]) < _LOG_PAGE:
+            if not page.get("next_after"):
                 return lines
 
     async def jobs(
