@@ -20,10 +20,21 @@ var runEnds = map[job.RunState]job.State{
 	job.RunCompleted: job.Completed, job.RunFailed: job.Failed, job.RunCancelled: job.Cancelled, job.RunTimedOut: job.TimedOut,
 }
 
-// judgeRun keeps a run for as long as its definition says, or as a job that has ended so. One that another has begun
-// is kept as long as that: it may have to undo what it did.
+// minCausedRetention is the shortest retention of a run that a trigger or a step with `wait: false`
+// started. Triggers read the run to find the chain of its events. If it were deleted first, a cycle
+// would start a new chain and escape the limits.
+const minCausedRetention = 10 * job.Minute
+
+// judgeRun returns when a run may be deleted. The retention comes from its definition, or else is that
+// of a job in the same state. A child is kept as long as its parent, which may need to compensate it.
 func (s *Service) judgeRun(ctx context.Context, r *rules, x *job.Run, now job.Time) verdict {
-	keep := func(state job.State) job.Duration { return cmp.Or(x.Retention, r.keptIn(x.Namespace, state)) }
+	var least job.Duration
+	if x.Cause.Kind == "event" || x.Cause.Kind == "run" {
+		least = minCausedRetention
+	}
+	keep := func(state job.State) job.Duration {
+		return max(least, cmp.Or(x.Retention, r.keptIn(x.Namespace, state)))
+	}
 	// It may end at any moment and in any way, also once more.
 	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))
 	if x.State.Ended() {

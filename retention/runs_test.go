@@ -85,3 +85,25 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		sweep("at last", 7)
 	})
 }
+
+func TestCausedRunsOutliveShortRetention(t *testing.T) {
+	play(t, func(t *testing.T, l *logtest.Log) {
+		set(l, "retention_completed", job.Minute)
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		ids := map[string]job.ID{}
+		for _, cause := range []string{"", "event", "run"} {
+			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Cause: job.RunCause{Kind: cause}}
+			ids[cause] = l.Record(&command.StartRun{Spec: spec})[0].Job
+			head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
+			l.Record(&command.AdvanceRun{Run: ids[cause], Change: job.RunTurn{Head: head, Ended: true}})
+		}
+		for _, early := range []bool{true, false} {
+			pass(8 * time.Minute)
+			for cause, id := range ids {
+				if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (early && cause != "") {
+					t.Errorf("cause %q, within ten minutes %t: got %v", cause, early, err)
+				}
+			}
+		}
+	})
+}
