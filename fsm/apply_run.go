@@ -21,11 +21,23 @@ import (
 const maxInbox = 1000
 
 // The output of a step is spilled (see job.SpillRef) if it is larger than maxInlineOutput bytes and
-// the inbox already has inlineMessages messages.
+// the inbox already has inlineMessages messages, or larger than maxBacklogOutput bytes and the inbox
+// already has backlogMessages messages.
 const (
-	inlineMessages  = 8
-	maxInlineOutput = 1 << 10
+	inlineMessages   = 8
+	maxInlineOutput  = 1 << 10
+	backlogMessages  = 2048
+	maxBacklogOutput = 128
 )
+
+func spills(output, messages int) bool {
+	return output > maxInlineOutput && messages >= inlineMessages || output > maxBacklogOutput && messages >= backlogMessages
+}
+
+// longInbox is the number of messages from which further step results are shortened. A run can have
+// thousands of steps and items in flight, and each result can have 4 KiB of error text and 4 KiB of
+// durable steps.
+const longInbox = 256
 
 // ErrNoRun says that there is no such run.
 func ErrNoRun(id job.ID) *job.Error {
@@ -205,7 +217,7 @@ func (a *apply) emitRun(t job.EventType, r *job.Run, text string) {
 	a.emit(t, job.KeyOf(r.Namespace, r.Workflow), text).Subject.ID = r.ID
 }
 
-// inform puts something into the inbox of a run. One that was deleted hears nothing.
+// inform appends a message to the inbox of a run. It does nothing if the run was deleted.
 func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
 	old, err := a.runs.Get(context.Background(), id)
 	if err != nil || old == nil || redundant(old.Inbox, m.Word) {
@@ -213,13 +225,26 @@ func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
 	}
 	next := new(*old)
 	m.At = a.now
-	if m.Word == job.RunStepEnded && len(m.Payload) > maxInlineOutput && len(old.Inbox) >= inlineMessages {
+	if m.Word == job.RunStepEnded && spills(len(m.Payload), len(old.Inbox)) {
 		m = a.spill(old, *m)
+	}
+	if m.Word == job.RunStepEnded && len(old.Inbox) >= longInbox {
+		m = shortened(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
 	a.runs.Put(id, next)
 	a.emitRun(job.RunTold, next, text)
 	return nil
+}
+
+// shortened returns m with a short error message and without its durable steps, which are only displayed.
+func shortened(m job.RunMessage) *job.RunMessage {
+	m.Inner = nil
+	if m.Error != nil {
+		m.Error = new(*m.Error)
+		m.Error.Message = detail(m.Error.Message)
+	}
+	return &m
 }
 
 // redundant reports whether word is a cancellation or pause that is already in the inbox, with no

@@ -92,7 +92,7 @@ func beginChunks(s *state, k *kind, m *memory) rowKind {
 func beginTicks(s *state, k *kind, m *memory) rowKind {
 	s.ticks = rowcache.New(rowcache.Config[tickKey, job.Tick]{
 		Hash:    func(k tickKey) uint32 { return m.spread(k.schedule) + hashID(k.seq) },
-		Size:    func(*job.Tick) int { return 150 },
+		Size:    func(t *job.Tick) int { return 150 + len(t.Reason) },
 		Cold:    func(*job.Tick) bool { return true },
 		MaxRows: 1,
 	})
@@ -121,32 +121,14 @@ func beginQueues(s *state, k *kind, _ *memory) rowKind {
 // jobWeight is roughly what a row keeps in memory, in bytes.
 func jobWeight(j *job.Job) int { return specWeight(j.Spec) + versionWeight(j) }
 
-// specWeight is what all versions of a job have in common.
-func specWeight(s *job.Spec) int {
-	n := 500 + len(s.Payload) + len(s.PayloadBytes)
-	for i := range s.Metadata {
-		n += 32 + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
-	}
-	return n
-}
+// specWeight estimates the memory that all versions of a job share.
+func specWeight(s *job.Spec) int { return 500 + s.VariableSize() }
 
-// versionWeight is what one version of a job has for itself.
+// versionWeight estimates the memory of one version of a job, without its spec.
 func versionWeight(j *job.Job) int {
-	n := 500 + len(j.Result) + len(j.ResultBytes)
-	for i := range j.Attempts {
-		n += 100
-		if e := j.Attempts[i].Error; e != nil {
-			n += len(e.Message) + len(e.Stack)
-		}
-	}
+	n := 500 + j.HistorySize()
 	if j.Checkpoint != nil {
 		n += 100 + len(j.Checkpoint.Data)
-	}
-	if j.Steps != nil {
-		n += 200 + 80*len(j.Steps.Done) + j.Steps.Size()
-	}
-	if j.Collected != nil {
-		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)
 	}
 	if j.Ties != nil {
 		n += 100 + 8*(len(j.Ties.Dependents)+len(j.Ties.Patient))

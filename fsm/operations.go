@@ -12,7 +12,7 @@ import (
 )
 
 func operationWeight(o *job.Operation) int {
-	return 500 + len(o.Filter) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Again) + 300*len(o.Errors)
+	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Again) + 300*len(o.Errors)
 }
 
 // Operations returns all operations, the newest first.

@@ -20,21 +20,27 @@ const (
 	cachedItems    = 16_384
 )
 
-func workflowWeight(w *job.Workflow) int { return 400 + len(w.Description) }
+func workflowWeight(w *job.Workflow) int {
+	return 400 + len(w.Name) + len(w.Description) + len(w.Fault)
+}
 
 // runWeight estimates the bytes of a run in memory, including its steps, signals and inbox.
 func runWeight(r *job.Run) int {
 	n := 900 + len(r.RunSpec.Input) + len(r.RunHead.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + r.SignalBytes()
+	n += len(r.Reason) + r.Error.Size() + 64*len(r.Signals)
+	for _, tag := range r.Tags {
+		n += 16 + len(tag)
+	}
 	if r.Chain != nil {
 		for _, name := range r.Chain.Workflows {
 			n += 16 + len(name)
 		}
 	}
 	for i := range r.Steps {
-		n += r.Steps[i].Size()
+		n += len(r.Steps[i].ID) + r.Steps[i].Size()
 	}
 	for i := range r.Inbox {
-		n += len(r.Inbox[i].Payload)
+		n += r.Inbox[i].Size()
 	}
 	return n
 }
@@ -117,7 +123,7 @@ func beginItems(s *state, k *kind, m *memory) rowKind {
 		Hash: func(ref job.StepRef) uint32 {
 			return m.spread(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
 		},
-		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) },
+		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) + x.Error.Size() },
 		Cold:    func(x *job.RunItem) bool { return x.State.Ended() },
 		Load:    m.load.item,
 		MaxRows: cachedItems, MaxBytes: int64(m.cfg.CachedBytes) / 16,

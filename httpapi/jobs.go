@@ -398,12 +398,12 @@ const maxPageBytes = 1 << 20
 
 // jobSize estimates the size of a job as JSON, in bytes.
 func jobSize(j *job.Job) int {
-	n := 512 + len(j.Payload) + len(j.Result) + (len(j.PayloadBytes)+len(j.ResultBytes))*4/3 + failureSize(j.Error)
+	n := 512 + j.VariableSize() + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + failureSize(j.Error)
 	for i := range j.Attempts {
 		n += 200 + failureSize(j.Attempts[i].Error)
 	}
 	for i := range j.Metadata {
-		n += len(j.Metadata[i].Key) + textSize(j.Metadata[i].Value)
+		n += textSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // only the escapes
 	}
 	if j.Checkpoint != nil {
 		n += len(j.Checkpoint.Data) * 4 / 3

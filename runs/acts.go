@@ -193,12 +193,13 @@ func (t *term) do(ctx context.Context, a *act) {
 	t.tellEnd(ctx, a.run, &a.what, output, failed)
 }
 
-// tellEnd tells a run that a step of it has ended which the leader has done.
+// tellEnd records the result of a step that the leader executed. The error can quote a remote server,
+// so it is shortened before it enters the log.
 func (t *term) tellEnd(ctx context.Context, r *job.Run, of *workflow.Act, output job.JSON, failed *job.RunError) {
 	m := job.RunMessage{Word: job.RunStepEnded, Step: of.Step, Times: of.Times, State: job.StepCompleted, Payload: output}
 	if failed != nil {
 		failed.Step = of.Step
-		m.State, m.Payload, m.Error = job.StepFailed, nil, failed
+		m.State, m.Payload, m.Error = job.StepFailed, nil, workflow.ClipError(failed)
 	}
 	_, err := t.Propose(ctx, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: m}})
 	if err != nil && ctx.Err() == nil {

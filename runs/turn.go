@@ -284,7 +284,7 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
 		e.Step, e.Item = step, item
-		c.Ended = append(c.Ended, job.RunMessage{Word: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: e})
+		c.Ended = append(c.Ended, job.RunMessage{Word: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.ClipError(e)})
 	}
 	for i := range what.Jobs {
 		j := &what.Jobs[i]

@@ -14,15 +14,18 @@ import (
 	"github.com/orrery-io/orrery/workflow"
 )
 
-// notifier sends the requests that steps of workflows ask for: like those of agents, to public addresses only, but for
-// what allow names.
+// maxNotifyHeaders limits the status line and headers of a response, in bytes. The default is 10 MiB.
+const maxNotifyHeaders = 64 << 10
+
+// notifier returns the function that sends the requests of notify steps. It connects only to public
+// addresses and to those in allow.
 func notifier(allow []string) (func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError), error) {
 	dialer, err := builtin.PublicDialer(allow)
 	if err != nil {
 		return nil, err
 	}
 	client := &http.Client{
-		Transport: &http.Transport{DialContext: dialer.DialContext, ForceAttemptHTTP2: true, MaxIdleConns: 20},
+		Transport: &http.Transport{DialContext: dialer.DialContext, ForceAttemptHTTP2: true, MaxIdleConns: 20, MaxResponseHeaderBytes: maxNotifyHeaders},
 		// What is sent may be secret: it goes where the definition says, and nowhere else.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

@@ -34,6 +34,9 @@ func clipTo(text string, limit int) string {
 	return strings.ToValidUTF8(text[:limit], "") + ellipsis
 }
 
+// ClipError returns e, which may be nil, with its message shortened to the length that a run stores.
+func ClipError(e *job.RunError) *job.RunError { return clipError(e, maxText) }
+
 // clipError returns e, which may be nil, or a copy whose message has passed through clipTo.
 func clipError(e *job.RunError, limit int) *job.RunError {
 	if e == nil {
