@@ -181,3 +181,22 @@ func TestOutput_is_bounded(t *testing.T) {
 		t.Errorf("the reader has come to %d of %d", end, sent)
 	}
 }
+
+func TestOutputOfFinishedJobsIsLimited(t *testing.T) {
+	t.Parallel()
+	const limit = 1 << 20
+	l := outputs{limit: limit}
+	for id := range job.ID(2 * limit / outputOverhead) {
+		l.of(attempt{id, 1})
+		l.end(attempt{id, 1})
+	}
+	if l.kept > limit || len(l.all) != limit/outputOverhead {
+		t.Errorf("%d outputs with %d bytes are kept", len(l.all), l.kept)
+	}
+	for _, o := range l.all {
+		l.forget(o)
+	}
+	if l.kept != 0 {
+		t.Errorf("%d bytes are still counted", l.kept)
+	}
+}

@@ -64,6 +64,8 @@ type Config struct {
 	// ReplyBytes limits the replies to calls that callers have not read yet, 256 MiB by default. One
 	// namespace can use half of it. A call whose reply does not fit fails.
 	ReplyBytes int
+	// OutputBytes limits the job output that is kept for late readers, 64 MiB by default.
+	OutputBytes int
 	// QueueMessages bounds the messages that wait, beyond two for each slot; 16,384
 	// by default. An agent that has more waiting is disconnected as slow.
 	QueueMessages int
@@ -90,6 +92,7 @@ func (c Config) withDefaults() Config {
 	c.StopTimeout = cmp.Or(c.StopTimeout, 500*time.Millisecond)
 	c.Silence = cmp.Or(c.Silence, 3)
 	c.PayloadBytes = cmp.Or(c.PayloadBytes, 64<<20)
+	c.OutputBytes = cmp.Or(c.OutputBytes, 64<<20)
 	c.ReplyBytes = cmp.Or(c.ReplyBytes, 256<<20)
 	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
 	c.QueueMessages = cmp.Or(c.QueueMessages, 16<<10)
@@ -143,6 +146,7 @@ func New(cfg Config) *Hub {
 		begun:   make(chan struct{}),
 	}
 	h.followers.dropped = m.followerDropped
+	h.outputs.limit = int64(cfg.OutputBytes)
 	return h
 }
 

@@ -13,10 +13,13 @@ import (
 )
 
 const (
-	// outputKept is how much of an attempt's output is kept when all who follow it have read it, for
-	// those who come, or come back; outputsKept how much of all on this node, in bytes.
-	outputKept  = 1 << 20
-	outputsKept = 64 << 20
+	// outputKept is how much of an attempt's output, in bytes, is kept for late and reconnecting readers
+	// after the current ones have read it. Config.OutputBytes limits the total.
+	outputKept = 1 << 20
+	// outputOverhead is the memory that an attempt's output needs apart from its chunks.
+	outputOverhead = 1 << 10
+	// chunkOverhead is the memory that a stored chunk needs beyond its credit.
+	chunkOverhead = 128
 	// outputWindow is how much credit an agent has at most for an attempt, while those who follow wait for it.
 	outputWindow = 2 << 20
 	// outputLinger is for how long it is kept after the attempt has ended.
@@ -30,6 +33,8 @@ type outputs struct {
 	mu   sync.Mutex
 	all  map[attempt]*output
 	kept int64 // bytes in all of them
+	// limit is Config.OutputBytes. Above it, only unread output is kept.
+	limit int64
 }
 
 // output is that of one attempt. outputs.mu guards it.
@@ -63,6 +68,7 @@ func (l *outputs) of(a attempt) *output {
 		}
 		o = &output{attempt: a, readers: make(map[*OutputReader]struct{}), places: make(map[int]int), changed: make(chan struct{})}
 		l.all[a] = o
+		l.kept += outputOverhead
 		l.count.Add(1)
 	}
 	return o
@@ -102,7 +108,7 @@ func (s *session) sent(c *wire.Chunk) *ending {
 	o.owed += cost
 	o.parts = append(o.parts, *c)
 	o.size += cost
-	l.kept += cost
+	l.kept += cost + chunkOverhead
 	o.signal()
 	l.advance(o)
 	return nil
@@ -118,6 +124,9 @@ func (o *output) signal() {
 // advance gives the agent credit for what all who follow have read, half the first window at a time, and more
 // when they wait for it; and forgets what need not be kept; l.mu is held.
 func (l *outputs) advance(o *output) {
+	if l.all[o.attempt] != o {
+		return // it was removed, and no longer counts
+	}
 	read := o.next()
 	for next := range o.places {
 		read = min(read, next)
@@ -126,10 +135,10 @@ func (l *outputs) advance(o *output) {
 	for i := max(o.credited, o.before); i < read; i++ {
 		more += o.parts[i-o.before].Cost()
 	}
-	if more >= wire.OutputCredit/2 || l.kept > outputsKept || o.ended {
+	if more >= wire.OutputCredit/2 || l.kept > l.limit || o.ended {
 		o.credited = max(o.credited, read)
 		if o.owed -= more; more > 0 && o.s != nil && !o.ended {
-			if read == o.next() && len(o.readers) > 0 && o.window < outputWindow && l.kept < outputsKept/2 {
+			if read == o.next() && len(o.readers) > 0 && o.window < outputWindow && l.kept < l.limit/2 {
 				more += o.window
 				o.window *= 2
 			}
@@ -137,14 +146,16 @@ func (l *outputs) advance(o *output) {
 		}
 	}
 	n := 0
-	for ; o.before+n < min(read, o.credited) && (o.size > outputKept || l.kept > outputsKept); n++ {
+	for ; o.before+n < min(read, o.credited) && (o.size > outputKept || l.kept > l.limit); n++ {
 		cost := o.parts[n].Cost()
 		o.size -= cost
-		l.kept -= cost
+		l.kept -= cost + chunkOverhead
 	}
 	if n > 0 {
 		clear(o.parts[:n])
-		o.parts, o.before = o.parts[n:], o.before+n
+		if o.parts, o.before = o.parts[n:], o.before+n; len(o.parts) == 0 {
+			o.parts = nil // releases the array
+		}
 	}
 }
 
@@ -161,6 +172,10 @@ func (l *outputs) end(a attempt) {
 	}
 	o.ended = true
 	o.signal()
+	if l.kept > l.limit && len(o.readers) == 0 {
+		l.remove(o)
+		return
+	}
 	time.AfterFunc(outputLinger, func() { l.forget(o) })
 }
 
@@ -204,7 +219,7 @@ func (l *outputs) forget(o *output) {
 func (l *outputs) remove(o *output) {
 	if l.all[o.attempt] == o {
 		delete(l.all, o.attempt)
-		l.kept -= o.size
+		l.kept -= o.size + outputOverhead + chunkOverhead*int64(len(o.parts))
 		l.count.Add(-1)
 	}
 }

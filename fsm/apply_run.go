@@ -155,7 +155,7 @@ func (a *apply) storeRun(old, next *job.Run) {
 			a.workflows.Put(w.Key(), w)
 		}
 	}
-	if run.Cause.Kind == causeSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
+	if run.Cause.Kind == CauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
 		a.openOf(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
 	}
 	a.countOpenInChain(old, next)
@@ -208,8 +208,8 @@ func (a *apply) checkStart(namespace string, spec *job.RunSpec) *job.Error {
 	return nil
 }
 
-// causeSchedule is the kind of cause of runs that a tick has begun.
-const causeSchedule = "schedule"
+// CauseSchedule is the job.RunCause.Kind of a run that a schedule started.
+const CauseSchedule = "schedule"
 
 // emitRun appends an event about a run.
 // Its subject has the name of the workflow, too.

@@ -179,7 +179,7 @@ func (a *apply) fire(s *job.Schedule, t *job.Tick, run *job.RunSpec) {
 // beginRun begins a run of a schedule.
 func (a *apply) beginRun(s *job.Schedule, planned job.Time, spec *job.RunSpec) job.ID {
 	own := *spec
-	own.Cause = job.RunCause{Kind: causeSchedule, Name: s.Name, ID: planned.String()}
+	own.Cause = job.RunCause{Kind: CauseSchedule, Name: s.Name, ID: planned.String()}
 	was := a.namespace
 	a.namespace = s.Namespace
 	run := a.newRun(&own, "")

@@ -72,7 +72,7 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 		if run.IdempotencyKey != "" {
 			add(&c.keys, keyOfJob{runKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
-		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == causeSchedule && run.ID > s.id && !run.State.Ended() {
+		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == CauseSchedule && run.ID > s.id && !run.State.Ended() {
 			s.open--
 			if slices.Contains(s.listed, run.ID) {
 				s.found = append(s.found, run.ID)

@@ -36,7 +36,7 @@ func (a *API) nodeResource() resource {
 }
 
 func (a *API) nodeRoutes() []route {
-	metrics := promhttp.HandlerFor(a.gatherer, promhttp.HandlerOpts{})
+	metrics := promhttp.HandlerFor(a.gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 	return []route{
 		{
 			method: http.MethodGet, path: "/healthz", id: "health", tag: "node", permission: access.Public, always: true,
@@ -176,3 +176,6 @@ func progressText(in *cluster.Installing) string {
 	}
 	return fmt.Sprintf("%s of %s (%d %%)", byteText(in.Bytes), byteText(in.Size), 100*in.Bytes/in.Size)
 }
+
+// maxScrapes limits concurrent requests for /metrics, each of which reads all queues. More get 503.
+const maxScrapes = 4

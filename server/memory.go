@@ -110,6 +110,7 @@ func agentMemory(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
 	cfg.In = b.Pool("agents_in", b.Share(16, 8*mib, 256*mib))
 	cfg.QueueBytes = share(b, 32, 4, 64)
 	cfg.PayloadBytes = share(b, 16, 8, 256)
+	cfg.OutputBytes = share(b, 16, 8, 64)
 	cfg.ReplyBytes = share(b, 4, 16, 2048)
 	return cfg
 }

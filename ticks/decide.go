@@ -63,7 +63,7 @@ func (d *deciding) giveWay(planned job.Time) {
 		d.tick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended, and cancelling was asked for"})
 		for _, id := range row.OpenJobs {
 			if !d.cancelling(id) {
-				d.add(&command.Cancel{Job: id, Reason: "the next tick of schedule " + row.Name + " has come"})
+				d.add(&command.Cancel{Job: id, Reason: cancelReason(row)})
 			}
 		}
 	default:
@@ -84,7 +84,9 @@ func (d *deciding) openReason() string {
 	if row.Workflow != "" {
 		noun = "run"
 	}
-	if n := row.Open - int64(len(names)); n > 0 && len(names) > 0 {
+	if n := row.Open - int64(len(names)); len(names) == 0 {
+		return fmt.Sprintf("%d older %ss have", n, noun)
+	} else if n > 0 {
 		return fmt.Sprintf("%ss %s and %d more have", noun, text, n)
 	} else if len(names) == 1 {
 		return noun + " " + text + " has"

@@ -69,11 +69,13 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := s.newTerm(number)
 	// First the place in the feed, so that nothing falls between it and the rows.
 	changes := s.machine.SubscribeTo(s.machine.LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
+	queued := s.machine.SubscribeTo(s.machine.LastEvent(), job.ScheduleQueued)
 	t.loadPlans()
 	s.term.Store(t)
 	defer s.term.CompareAndSwap(t, nil)
 	return leader.Run(ctx, number, []leader.Service{
 		{Name: "changes", Lead: func(ctx context.Context, _ uint64) error { return t.follow(ctx, changes) }},
+		{Name: "backlogs", Lead: func(ctx context.Context, _ uint64) error { return t.cancelBacklogs(ctx, queued) }},
 		// Two: while one waits for its entry to be recorded, the other decides.
 		{Name: "ticks", Lead: t.loop},
 		{Name: "ticks", Lead: t.loop},

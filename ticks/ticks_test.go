@@ -548,3 +548,40 @@ func TestLargeCatchUpIsSplit(t *testing.T) {
 		}
 	})
 }
+
+// A schedule's row lists only its newest open jobs. The policy applies to all of them.
+func TestCancelRunningAfterALargeBackfill(t *testing.T) {
+	for _, workflow := range []string{"", "w"} {
+		play(t, func(b *bundle) {
+			b.stop()
+			b.s.begin = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
+				return &job.RunSpec{Workflow: workflow, Version: 1}, nil
+			}
+			b.lead()
+			b.record(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+			backfill := &command.RunSchedule{Schedule: "s"}
+			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+				if s.Overlap = job.OverlapCancelRunning; workflow != "" {
+					s.Template, s.Workflow, backfill.Run = job.Template{}, workflow, &job.RunSpec{Workflow: workflow, Version: 1}
+				}
+			})
+			const open = job.MaxOpenJobs + cancelPage + 1
+			for i := range open {
+				backfill.Times = append(backfill.Times, job.Time(1000*(i+1)))
+			}
+			b.record(backfill)
+			first := b.row("s").ID + 1
+			b.pass(11 * time.Second)
+			for id := first; id < first+open; id++ {
+				if workflow == "" {
+					b.is(id, job.Cancelled)
+				} else if r, err := b.Machine.WorkflowRun(b.t.Context(), id); err != nil || !r.Told(job.RunCancel) {
+					b.t.Fatalf("run %d was not cancelled: %v", id, err)
+				}
+			}
+			if workflow == "" {
+				b.is(first+open, job.Pending) // the job of the tick
+			}
+		})
+	}
+}
