@@ -18,7 +18,8 @@ const (
 	// MaxRunSize bounds a run with all that its steps have handed on, in bytes: it is written again
 	// while it goes on.
 	MaxRunSize = 4 << 20
-	// MaxRunSignals bounds the signals that no step has waited for yet.
+	// MaxRunSignals is the number of stored signals at which a run rejects those that no step waits for.
+	// Signals that were accepted concurrently may exceed it.
 	MaxRunSignals = 100
 	// MaxRunSignalBytes limits the payloads of those signals together.
 	MaxRunSignalBytes = 1 << 20

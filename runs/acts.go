@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -207,8 +208,9 @@ func (t *term) tellEnd(ctx context.Context, r *job.Run, of *workflow.Act, output
 	}
 }
 
-// resume takes over what the leader before did for runs, before anything new begins: what it listened for
-// is listened for again, and of what else it did the outcome is unknown.
+// resume takes over the steps that the previous leader was executing. Event waits continue, and calls
+// and requests fail with an unknown outcome. A run whose definition is permanently unreadable is
+// aborted, because nothing else would end those steps.
 func (t *term) resume(ctx context.Context) error {
 	ids, err := t.Machine.ActingRuns(ctx)
 	if err != nil {
@@ -223,6 +225,15 @@ func (t *term) resume(ctx context.Context) error {
 			return err
 		}
 		d, err := t.Definitions.OfRun(ctx, r)
+		if permanent(err) {
+			var x *turn
+			if x, err = t.abort(ctx, r, err); err == nil {
+				if !t.commit(ctx, t.shardOf(id), []*turn{x}) {
+					return fmt.Errorf("aborting run %d: the outcome is unknown", id)
+				}
+				continue
+			}
+		}
 		if err != nil {
 			t.log.ErrorContext(ctx, "run not taken over", obs.RunID(r.ID), obs.Err(err))
 			continue

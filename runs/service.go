@@ -102,6 +102,9 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := &term{Service: s, log: s.Log.With(obs.Term(number)), due: newDue(), keys: newKeys(), acts: newActs(), watch: newWatch(s.Machine.LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
 	told := s.Machine.SubscribeTo(s.Machine.LastEvent(), job.RunSubmitted, job.RunTold, job.RunEnded)
+	for i := range t.shards {
+		t.shards[i] = newShard()
+	}
 	if err := t.resume(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // it leads no more
@@ -120,7 +123,6 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		{Name: "parked", Lead: t.resumeParked},
 	}
 	for i := range t.shards {
-		t.shards[i] = newShard()
 		services = append(services, leader.Service{Name: "turns", Lead: func(ctx context.Context, _ uint64) error { return t.turns(ctx, t.shards[i]) }})
 	}
 	s.term.Store(t)
@@ -159,7 +161,11 @@ func (t *term) look(id job.ID) {
 
 // lookIn is like look for a caller that knows the run's namespace.
 func (t *term) lookIn(namespace string, id job.ID) {
-	t.shards[uint64(id)%shards].add(namespace, id) //nolint:gosec // ids are positive
+	t.shardOf(id).add(namespace, id)
+}
+
+func (t *term) shardOf(id job.ID) *shard {
+	return t.shards[uint64(id)%shards] //nolint:gosec // ids are positive
 }
 
 // wall is the wall clock in the words of the log.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -47,7 +48,8 @@ type trigger struct {
 // changesTriggers are the events after which there may be others.
 var changesTriggers = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 
-// triggers reads which triggers listen to events, from where on, and to which types.
+// triggers returns the event triggers, the log index from which they need the feed, and their event
+// types. It records a fault on each workflow whose definition cannot be loaded.
 func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types []job.EventType) {
 	types = slices.Clone(changesTriggers)
 	from, _ = t.Machine.Applied()
@@ -59,6 +61,9 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 		d, err := t.Definitions.load(ctx, w.Key(), w.Version)
 		if err != nil {
 			t.log.ErrorContext(ctx, "triggers of a workflow not read", obs.Workflow(w.Name), obs.Err(err))
+			// The fault is quiet because it recurs whenever any workflow changes.
+			fault := command.TriggerFault{Workflow: w.Key(), Text: fmt.Sprintf("its triggers skip all events: %.1000s", err), Quiet: true}
+			t.record(ctx, command.Item{Command: &command.SeenEvents{Faults: []command.TriggerFault{fault}}})
 			continue
 		}
 		var held *definition

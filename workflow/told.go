@@ -108,7 +108,9 @@ func eventTime(event job.JSON) (at job.Time) {
 	return at
 }
 
-// signalled gives a signal to the first step that waits for it, or keeps it.
+// signalled delivers a signal to the first step that waits for it, or stores it. The API enforces
+// job.MaxRunSignals. Signals that were already in the inbox have been acknowledged, so they are
+// stored even beyond that limit.
 func (t *turn) signalled(m *job.RunMessage) {
 	if t.head.State.Ended() {
 		return
@@ -119,11 +121,7 @@ func (t *turn) signalled(m *job.RunMessage) {
 			return
 		}
 	}
-	kept := t.head.Signals
-	if len(kept) >= job.MaxRunSignals {
-		return // it was refused, unless many came at once
-	}
-	t.head.Signals = append(slices.Clip(kept), job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
+	t.head.Signals = append(slices.Clip(t.head.Signals), job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
 }
 
 // voted takes an answer to an approval.
