@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -24,5 +25,17 @@ func TestLargeHello(t *testing.T) {
 	}
 	if e := checkHello(h); e == nil || !strings.Contains(e.reason, "the limit is 65536") {
 		t.Fatalf("a hello of %d bytes ends with %+v", identity(h), e)
+	}
+}
+
+func TestLargeFrameBeforeHelloIsCharged(t *testing.T) {
+	t.Parallel()
+	pool := memory.NewPool("in", 8<<20)
+	s := &session{hub: New(Config{In: pool})}
+	if _, err := s.readAll(t.Context(), strings.NewReader(strings.Repeat(" ", 1<<20)), nil); err != nil {
+		t.Fatal(err)
+	}
+	if pool.Used() < 1<<20 {
+		t.Errorf("a frame of 1 MiB is charged %d bytes", pool.Used())
 	}
 }

@@ -251,9 +251,9 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *ending) {
 	return msgs, nil
 }
 
-// readAll reads r into b, which it may replace. It reads one byte more than
-// MaxFrame at most, so that the decoder sees that there was more. On a slow line
-// each part of a large frame is a sign of life.
+// readAll reads r into b, which it may replace. It reads at most MaxFrame+1 bytes, so that the decoder
+// detects an oversized frame. Every large frame, including the hello, waits for Config.In. After the
+// hello, each part of a large frame extends the read deadline.
 func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, error) {
 	const part = 64 << 10
 	limit := s.hub.cfg.MaxFrame
@@ -273,8 +273,8 @@ func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, e
 		if err != nil {
 			return b, err
 		}
-		if len(b) >= part && s.hello != nil {
-			if s.frame.taken == 0 || time.Now().Before(s.frame.by) {
+		if len(b) >= part {
+			if s.hello != nil && (s.frame.taken == 0 || time.Now().Before(s.frame.by)) {
 				s.touch()
 			}
 			if err := s.takeLarge(ctx); err != nil {

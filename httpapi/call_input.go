@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -22,7 +23,24 @@ const (
 	inputPart = 64 << 10
 	// inputTime is how long a call with input has when it names no time.
 	inputTime = 24 * time.Hour
+	// inputRoom is the memory for a call's buffered input, in bytes.
+	inputRoom = 448 << 10
+	// valueCopies is how many long input values a call can hold: one being read, one buffered, and
+	// one queued for the agent.
+	valueCopies = 3
 )
+
+// errInputFull is not a 429 or 503, which clients retry: the handlers are already running.
+var errInputFull = job.Errorf(job.TooLarge, "too_large", "this node has no memory to buffer a long value of the input").
+	WithHint("send shorter values, make fewer calls at a time, or raise --memory")
+
+// room returns the bytes that the call takes from Room.Streams when it starts.
+func (c *calling) room() int64 {
+	if c.input != nil {
+		return callStream + inputRoom
+	}
+	return callStream
+}
 
 // readInput prepares a call whose body is what the handler reads while it runs.
 func (c *calling) readInput(r *http.Request) error {
@@ -42,9 +60,9 @@ func (c *calling) readInput(r *http.Request) error {
 	return nil
 }
 
-// send passes the request's body on to the agents while they answer, once one of them wants it. The
-// call ends with the body when that breaks off. stop ends it and waits.
-func (c *calling) send(ctx context.Context, w *response, r *http.Request) (_ context.Context, stop func()) {
+// send streams the request body to the agents once one of them reads it, and cancels the call if that
+// fails. Long JSON values are charged to streams until stop, which ends the copy and waits for it.
+func (c *calling) send(ctx context.Context, w *response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
 	if c.input == nil {
 		return ctx, func() {}
 	}
@@ -56,6 +74,7 @@ func (c *calling) send(ctx context.Context, w *response, r *http.Request) (_ con
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
+	long := &longValues{pool: streams}
 	go func() {
 		defer close(done)
 		if c.input.Wanted(ctx) != nil {
@@ -63,7 +82,7 @@ func (c *calling) send(ctx context.Context, w *response, r *http.Request) (_ con
 		}
 		copyTo := copyBytes
 		if c.values {
-			copyTo = copyValues
+			copyTo = long.copyValues
 		}
 		if err := copyTo(ctx, c.input, r.Body); err != nil {
 			cancel(err)
@@ -75,6 +94,7 @@ func (c *calling) send(ctx context.Context, w *response, r *http.Request) (_ con
 		cancel(nil)
 		_ = rc.SetReadDeadline(time.Unix(1, 0)) // ends a read that waits
 		<-done
+		streams.Give(long.held)
 	}
 }
 
@@ -105,8 +125,24 @@ func copyBytes(ctx context.Context, in *agentconn.Input, body io.Reader) error {
 	}
 }
 
-// copyValues passes on JSON values, a line each.
-func copyValues(ctx context.Context, in *agentconn.Input, body io.Reader) error {
+// longValues is the memory that a call has reserved for input values longer than inputPart.
+type longValues struct {
+	pool *memory.Pool
+	held int64
+}
+
+// reserve reports whether there is memory for values of size bytes.
+func (l *longValues) reserve(size int) bool {
+	more := max(valueCopies*int64(size-inputPart)-l.held, 0)
+	if !l.pool.Take(more) {
+		return false
+	}
+	l.held += more
+	return true
+}
+
+// copyValues copies JSON values, one per line, from body to in.
+func (l *longValues) copyValues(ctx context.Context, in *agentconn.Input, body io.Reader) error {
 	lines := bufio.NewReaderSize(body, inputPart)
 	var line []byte
 	for {
@@ -115,6 +151,8 @@ func copyValues(ctx context.Context, in *agentconn.Input, body io.Reader) error 
 		switch {
 		case len(line) > job.MaxPayload+1:
 			return errTooLarge("", "a value of the input is longer than 1 MiB")
+		case !l.reserve(len(line)):
+			return errInputFull
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue
 		case err != nil && !errors.Is(err, io.EOF):

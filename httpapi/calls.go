@@ -373,12 +373,12 @@ func partOf(agent job.Key, m *wire.Message, began time.Time) *CallPart {
 // answerOne answers with what the one agent returns, as it is. Parts of an answer are written
 // as they come: JSON a line each.
 func (a *API) answerOne(w *response, r *http.Request, c *calling) error {
-	ctx, end, stop, err := a.openCall(w, r, callStream)
+	ctx, end, stop, err := a.openCall(w, r, c.room())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.send(ctx, w, r)
+	ctx, over := c.send(ctx, w, r, a.memory.Streams)
 	defer over()
 	var last *CallAnswer
 	rc := http.NewResponseController(w.ResponseWriter)
@@ -470,12 +470,12 @@ func callFault(x *CallAnswer, end CallEnd) error {
 
 // gatherAnswers answers with all that agents return.
 func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
-	ctx, end, stop, err := a.openCall(w, r, callStream)
+	ctx, end, stop, err := a.openCall(w, r, c.room())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.send(ctx, w, r)
+	ctx, over := c.send(ctx, w, r, a.memory.Streams)
 	defer over()
 	res, size := CallResult{Answers: []CallAnswer{}}, 0
 	var held int64 // of Streams, in addition to callStream
@@ -509,12 +509,12 @@ func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
 // streamCall answers with everything as it comes.
 func (a *API) streamCall(w *response, r *http.Request, c *calling, format string) error {
 	// Starting the stream releases the memory for the body, but the call keeps its payload.
-	ctx, end, stop, err := a.openCall(w, r, callStream+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
+	ctx, end, stop, err := a.openCall(w, r, c.room()+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.send(ctx, w, r)
+	ctx, over := c.send(ctx, w, r, a.memory.Streams)
 	defer over()
 	s := newStream(w, r, format)
 	if s == nil {

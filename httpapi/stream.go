@@ -146,13 +146,17 @@ func (s *stream) alive(id string) error {
 	return s.flush()
 }
 
-// flush writes what was gathered. The client gets writeTime to take it.
+// flush writes the buffer, which the client must read within writeTime. It releases a buffer that
+// a large event has grown, because an idle stream is not charged for that.
 func (s *stream) flush() error {
 	if s.buf.Len() == 0 {
 		return nil
 	}
-	defer s.buf.Reset()
-	return s.write(s.buf.Bytes())
+	err := s.write(s.buf.Bytes())
+	if s.buf.Reset(); s.buf.Cap() > 4*streamBuffer {
+		s.buf = bytes.Buffer{}
+	}
+	return err
 }
 
 func (s *stream) write(b []byte) error {

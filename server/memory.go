@@ -55,6 +55,9 @@ func runsMemory(b *memory.Budget, cfg runs.Config) runs.Config {
 	return cfg
 }
 
+// notifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.
+func notifyRequests(b *memory.Budget) int { return share(b, 16, 8, 256) / (64 << 10) }
+
 // openCaches creates the caches that the API and the leader's services share.
 func (s *Server) openCaches() {
 	s.admitter = admission.NewSized(s.machine, 3*share(s.budget, 128, 1, 32))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/orrery-io/orrery/agent/builtin"
 	"github.com/orrery-io/orrery/job"
@@ -18,8 +19,9 @@ import (
 const maxNotifyHeaders = 64 << 10
 
 // notifier returns the function that sends the requests of notify steps. It connects only to public
-// addresses and to those in allow.
-func notifier(allow []string) (func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError), error) {
+// addresses and to those in allow. At most limit requests are in flight; another one waits for up to
+// its timeout, and then has the full timeout for the request.
+func notifier(allow []string, limit int) (func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError), error) {
 	dialer, err := builtin.PublicDialer(allow)
 	if err != nil {
 		return nil, err
@@ -29,7 +31,15 @@ func notifier(allow []string) (func(ctx context.Context, n *workflow.Notify) (jo
 		// What is sent may be secret: it goes where the definition says, and nowhere else.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+	slots := make(chan struct{}, limit)
 	return func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError) {
+		if !acquireSlot(ctx, slots, n.Timeout.Duration()) {
+			return nil, &job.RunError{
+				Kind:    "memory_full",
+				Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory", limit),
+			}
+		}
+		defer func() { <-slots }()
 		ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
 		defer cancel()
 		answer, err := notify(ctx, client, n)
@@ -42,6 +52,18 @@ func notifier(allow []string) (func(ctx context.Context, n *workflow.Notify) (jo
 		}
 		return nil, &job.RunError{Kind: kind, Message: err.Error()}
 	}, nil
+}
+
+// acquireSlot reports whether it could send to the semaphore slots within timeout.
+func acquireSlot(ctx context.Context, slots chan<- struct{}, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	select {
+	case slots <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 var errRefused = errors.New("the request was refused")

@@ -24,7 +24,7 @@ func TestNotify(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	send, err := notifier([]string{strings.TrimPrefix(s.URL, "http://")})
+	send, err := notifier([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,14 +38,44 @@ func TestNotify(t *testing.T) {
 			t.Errorf("%s: %+v", path, failed)
 		}
 	}
-	strict, err := notifier(nil)
+	strict, err := notifier(nil, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, failed := strict(t.Context(), n); failed == nil || failed.Kind != "unreachable" {
 		t.Errorf("an address that is not public was reached: %+v", failed)
 	}
-	if _, err := notifier([]string{"nowhere"}); err == nil {
+	if _, err := notifier([]string{"nowhere"}, 1); err == nil {
 		t.Error("what is no address was taken")
+	}
+}
+
+func TestNotifyLimitsRequestsInFlight(t *testing.T) {
+	arrived, finish := make(chan struct{}, 3), make(chan struct{})
+	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		arrived <- struct{}{}
+		<-finish
+	}))
+	defer s.Close()
+	send, err := notifier([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	results := make(chan *job.RunError, 2)
+	request := func(timeout job.Duration) *job.RunError {
+		_, failed := send(t.Context(), &workflow.Notify{URL: s.URL, Method: "GET", Timeout: timeout})
+		return failed
+	}
+	go func() { results <- request(job.Minute) }()
+	<-arrived
+	go func() { results <- request(job.Minute) }()
+	if failed := request(job.Second / 20); failed == nil || failed.Kind != "memory_full" || len(arrived) > 0 {
+		t.Errorf("request over the limit: %+v, and %d more requests were sent", failed, len(arrived))
+	}
+	close(finish)
+	for range 2 {
+		if failed := <-results; failed != nil {
+			t.Errorf("request with a long timeout: %+v", failed)
+		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 // runs makes the service that has runs of workflows go on. What it asks of agents goes the way of those
 // who use the API, which is made later.
 func (s *Server) runs() (*runs.Service, error) {
-	send, err := notifier(s.cfg.NotifyAllow)
+	send, err := notifier(s.cfg.NotifyAllow, notifyRequests(s.budget))
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}

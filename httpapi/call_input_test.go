@@ -1,0 +1,51 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/internal/memory"
+)
+
+func TestLongInputValuesAreCharged(t *testing.T) {
+	t.Parallel()
+	const size = 512 << 10
+	pool := memory.NewPool("streams", 2<<20)
+	start := func() (context.Context, func(), error) {
+		c := &calling{input: agentconn.NewInput(), values: true}
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
+		ctx, stop := c.send(t.Context(), &response{ResponseWriter: httptest.NewRecorder()}, r, pool)
+		_, err := c.input.Reader().Next(ctx)
+		return ctx, stop, err
+	}
+	_, stopFirst, err := start()
+	if err != nil || pool.Used() < size {
+		t.Errorf("first call: error %v, %d bytes charged", err, pool.Used())
+	}
+	ctx, stopSecond, _ := start()
+	if err := context.Cause(ctx); !errors.Is(err, errInputFull) {
+		t.Errorf("second call: error %v, want %v", err, errInputFull)
+	}
+	stopFirst()
+	stopSecond()
+	if pool.Used() != 0 {
+		t.Errorf("%d bytes are still charged", pool.Used())
+	}
+}
+
+func TestStreamReleasesLargeBuffer(t *testing.T) {
+	t.Parallel()
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
+	s := newStream(&response{ResponseWriter: httptest.NewRecorder(), holds: holds{room: new(Room)}}, r, typeNDJSON)
+	if err := s.event("", "data", strings.Repeat("x", 1<<20)); err != nil {
+		t.Fatal(err)
+	}
+	if s.buf.Cap() > 4*streamBuffer {
+		t.Errorf("the idle stream keeps %d bytes", s.buf.Cap())
+	}
+}
