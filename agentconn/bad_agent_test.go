@@ -29,7 +29,7 @@ func (b *bundle) welcomed(t *testing.T, id string) *peer {
 // called has an agent called, and returns the exchange and the call's number.
 func (b *bundle) called(t *testing.T, p *peer, id job.Key) (*Exchange, uint64) {
 	t.Helper()
-	x, err := b.hub.Call(id, wire.Call{Type: "echo"})
+	x, err := b.hub.Call(t.Context(), id, wire.Call{Type: "echo"})
 	if err != nil {
 		t.Fatal(err)
 	}

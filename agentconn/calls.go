@@ -48,8 +48,18 @@ type exchanges struct {
 
 // Call has an agent that is connected here answer a call, whose number and credit it fills in.
 // The caller closes the exchange, which is nil for a call that is to be forgotten. Errors are
-// of kind job.Unavailable or job.Overloaded, and mean that the agent has not got the call.
-func (h *Hub) Call(agent job.Key, c wire.Call) (*Exchange, error) {
+// of kind job.Unavailable or job.Overloaded, and mean that the agent has not got the call. A large
+// payload may wait for memory until ctx ends.
+func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *Exchange, err error) {
+	cancel, err := h.payloads.reserveCopy(ctx, c.Payload, c.PayloadBytes)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			cancel()
+		}
+	}()
 	_, id := agent.Split()
 	h.mu.RLock()
 	s := h.byAgent[string(agent)]

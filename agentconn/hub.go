@@ -146,6 +146,7 @@ func New(cfg Config) *Hub {
 		begun:   make(chan struct{}),
 	}
 	h.followers.dropped = m.followerDropped
+	h.payloads.copies = memory.NewPool("payload_copies", int64(cfg.PayloadBytes))
 	h.outputs.limit = int64(cfg.OutputBytes)
 	return h
 }

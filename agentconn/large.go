@@ -13,6 +13,8 @@ const (
 	// largeCopies is how often what is in a large frame is in memory: as it was read,
 	// and decoded.
 	largeCopies = 2
+	// smallFrame is the size in bytes up to which a frame never waits for a congested leader.
+	smallFrame = 4 << 10
 	// congestedFor bounds how long a large frame waits for the leader, and holds its
 	// memory meanwhile; lookAgain is how often it looks.
 	congestedFor = 5 * time.Second
@@ -22,6 +24,7 @@ const (
 // largeFrame is the memory that the reader has taken for the present frame.
 type largeFrame struct {
 	taken int64     // of Config.In
+	size  int       // in bytes, once it has been read
 	by    time.Time // when the rest of the frame must be there
 }
 
@@ -47,16 +50,15 @@ func (s *session) takeLarge(ctx context.Context) error {
 	}
 }
 
-// releaseLarge gives that memory back when the frame has been passed on, and the leader can
-// take more.
-func (s *session) releaseLarge(ctx context.Context) {
-	if s.frame.taken == 0 {
+// finishFrame is called when a frame has been passed on. Unless the frame was small, it waits until
+// the leader can take more. Then it releases the memory of a large frame.
+func (s *session) finishFrame(ctx context.Context) {
+	frame := s.frame
+	s.frame = largeFrame{}
+	defer s.hub.cfg.In.Give(frame.taken)
+	if frame.taken == 0 && frame.size <= smallFrame || !s.hub.cfg.Congested() {
 		return
 	}
-	defer func() {
-		s.hub.cfg.In.Give(s.frame.taken)
-		s.frame.taken = 0
-	}()
 	tick := time.NewTicker(lookAgain)
 	defer tick.Stop()
 	for until := time.Now().Add(congestedFor); s.hub.cfg.Congested() && time.Now().Before(until) && !s.ended(); {

@@ -1,8 +1,11 @@
 package agentconn
 
 import (
+	"context"
 	"sync"
+	"time"
 
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -14,12 +17,34 @@ var errPayloadsFull = job.Errorf(job.Overloaded, "agent_busy", "the agent's node
 const freePayloadBytes = 4 << 10
 
 // payloadSet counts the payloads of the calls and posts in the send queues of all agents. A payload
-// that is sent to many agents counts once. It is safe for concurrent use.
+// that is sent to many agents counts once toward that limit. It is safe for concurrent use.
 type payloadSet struct {
 	mu    sync.Mutex
 	refs  map[payloadKey]int
 	bytes int
+	// copies limits the frames that contain the payloads, because each agent's writer encodes its own.
+	copies *memory.Pool
 }
+
+// reserveCopy waits until the larger of two payloads can be encoded for one more agent, so that a
+// broadcast proceeds at the speed at which agents read. The reservation passes to a successful
+// acquire. Otherwise the caller must call cancel.
+func (p *payloadSet) reserveCopy(ctx context.Context, payload, raw []byte) (cancel func(), err error) {
+	size := int64(max(len(payload), len(raw)))
+	if size <= freePayloadBytes {
+		return func() {}, nil
+	}
+	ctx, stop := context.WithTimeout(ctx, maxCopyWait)
+	defer stop()
+	if p.copies.Wait(ctx, size) != nil {
+		return nil, errPayloadsFull
+	}
+	return func() { p.copies.Give(size) }, nil
+}
+
+// maxCopyWait limits the wait in reserveCopy. It exceeds the default Config.WriteTimeout, which
+// disconnects the agents that do not read.
+const maxCopyWait = time.Minute
 
 type payloadKey struct {
 	first *byte
@@ -60,6 +85,7 @@ func (p *payloadSet) release(held *[]payloadKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, key := range *held {
+		p.copies.Give(int64(key.size))
 		if p.refs[key]--; p.refs[key] == 0 {
 			delete(p.refs, key)
 			p.bytes -= key.size

@@ -2,7 +2,9 @@ package agentconn
 
 import (
 	"testing"
+	"testing/synctest"
 
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -18,7 +20,7 @@ func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
 	h.byAgent["a"], h.byAgent["b"] = a, b
 	call := func(agent job.Key, payload []byte, accepted bool) {
 		t.Helper()
-		if _, err := h.Call(agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true}); (err == nil) != accepted {
+		if _, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true}); (err == nil) != accepted {
 			t.Errorf("%d bytes for %s: got %v, want accepted=%v", len(payload), agent, err, accepted)
 		}
 	}
@@ -32,4 +34,34 @@ func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
 	call("b", make([]byte, size), false) // still being written
 	b.take()
 	call("b", make([]byte, size), true)
+}
+
+func TestBroadcastWaitsForSlowAgents(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		payload := make([]byte, 2*freePayloadBytes)
+		a, _ := unwired(wire.Msgpack)
+		b, _ := unwired(wire.Msgpack)
+		h := a.hub
+		h.payloads.copies = memory.NewPool("copies", int64(len(payload)))
+		b.hub, a.welcomed, b.welcomed = h, true, true
+		h.byAgent["a"], h.byAgent["b"] = a, b
+		call := func(agent job.Key) error {
+			_, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true})
+			return err
+		}
+		if call("absent") == nil || call("a") != nil {
+			t.Fatal("only the connected agent must accept the call")
+		}
+		second := make(chan error, 1)
+		go func() { second <- call("b") }()
+		if synctest.Wait(); len(second) > 0 {
+			t.Fatal("the second copy was queued before the first was written")
+		}
+		a.take()
+		a.take()
+		if err := <-second; err != nil {
+			t.Error(err)
+		}
+	})
 }

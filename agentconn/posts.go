@@ -1,6 +1,7 @@
 package agentconn
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,8 +18,17 @@ const (
 
 // Post gives a message to an agent that is connected here. Errors are of kind job.Unavailable,
 // job.Conflict or job.Overloaded, and mean that the agent does not get it; without one it was put on
-// its way.
-func (h *Hub) Post(agent job.Key, p *wire.Post) error {
+// its way. A large message may wait for memory until ctx ends.
+func (h *Hub) Post(ctx context.Context, agent job.Key, p *wire.Post) (err error) {
+	cancel, err := h.payloads.reserveCopy(ctx, p.Data, p.Bytes)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			cancel()
+		}
+	}()
 	_, id := agent.Split()
 	h.mu.RLock()
 	s := h.byAgent[string(agent)]

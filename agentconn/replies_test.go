@@ -15,7 +15,7 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 	h.cfg.ReplyBytes, h.byAgent["a"], s.welcomed = 3*size, s, true
 	call := func(m wire.Message, want error) *Exchange {
 		t.Helper()
-		x, err := h.Call("a", wire.Call{Type: "t"})
+		x, err := h.Call(t.Context(), "a", wire.Call{Type: "t"})
 		if err != nil {
 			t.Fatal(err)
 		}

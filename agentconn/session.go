@@ -166,7 +166,7 @@ func (s *session) read(ctx context.Context) {
 		if e == nil {
 			e = s.relay(msgs)
 		}
-		s.releaseLarge(ctx)
+		s.finishFrame(ctx)
 		if e != nil {
 			s.end(*e)
 			return
@@ -238,6 +238,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *ending) {
 	if *buf, err = s.readAll(ctx, r, *buf); err != nil {
 		return nil, s.readEnding(err)
 	}
+	s.frame.size = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
 	msgs, err := wire.DecodeFrame(s.format, *buf, wire.Limits{Bytes: s.hub.cfg.MaxFrame})

@@ -92,12 +92,12 @@ func (m *Machine) Stays(it *command.Item) bool {
 	return false
 }
 
-// agentsUsedTheirShare reports whether agents alone use half of Config.ResidentBytes. Below that,
+// agentsUsedTheirShare reports whether agents alone use a quarter of Config.ResidentBytes. Below that,
 // new agents are admitted even if other rows have filled it, because accepted jobs need them.
 func (m *Machine) agentsUsedTheirShare() bool {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	return m.state.agents.Stats.Bytes() >= int64(m.cfg.ResidentBytes/2)
+	return m.state.agents.Stats.Bytes() >= int64(m.cfg.ResidentBytes/4)
 }
 
 // createsQueue reports whether any of the jobs is for a new queue.

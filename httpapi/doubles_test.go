@@ -40,8 +40,8 @@ func (h localHub) Output(ctx context.Context, _ string, opts agentconn.OutputOpt
 	}
 }
 
-func (h localHub) Post(_ context.Context, to *job.Agent, p *wire.Post) error {
-	return h.Hub.Post(to.Key(), p)
+func (h localHub) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
+	return h.Hub.Post(ctx, to.Key(), p)
 }
 
 func (h localHub) Listen(ctx context.Context, _ string, agent job.Key, each func([]*wire.Post, int) error) error {

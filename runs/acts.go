@@ -110,11 +110,16 @@ func (s *acts) set(r *job.Run, want []workflow.Act) (fresh []*act) {
 	return fresh
 }
 
-// act does what was begun, each on its own.
+// tooManyActs is the error message of a call or notify step beyond Config.MaxActs.
+const tooManyActs = "the leader has reached its limit of %d call and notify steps in flight; lower the limit of the loop, retry the step, or raise --memory"
+
+// act executes the steps that have started, each in its own goroutine. Beyond Config.MaxActs, a call
+// or notify step fails, because waiting would keep its payload in memory. A watch of agents waits.
 func (t *term) act(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	start := func(a *act) {
+	slots := make(chan struct{}, t.MaxActs)
+	start := func(a *act) { // the caller has taken a slot
 		ctx, stop := context.WithCancel(ctx)
 		t.acts.mu.Lock()
 		a.stop = stop
@@ -123,20 +128,41 @@ func (t *term) act(ctx context.Context, _ uint64) error {
 		}
 		t.acts.mu.Unlock()
 		wg.Go(func() {
+			defer func() { <-slots }()
 			defer stop()
 			t.do(ctx, a)
 		})
 	}
-	for _, a := range t.acts.resumed {
-		start(a)
-	}
+	waiting := t.acts.resumed
 	t.acts.resumed = nil
+	var failures []command.Item
 	for {
+		if len(failures) > 0 && (len(t.acts.begun) == 0 || len(failures) == cap(t.acts.begun)) {
+			t.proposeResults(ctx, failures...)
+			failures = nil
+		}
+		var free chan<- struct{}
+		if len(waiting) > 0 {
+			free = slots
+		}
 		select {
 		case <-ctx.Done():
 			return nil
+		case free <- struct{}{}:
+			start(waiting[0])
+			waiting[0], waiting = nil, waiting[1:]
 		case a := <-t.acts.begun:
-			start(a)
+			select {
+			case slots <- struct{}{}:
+				start(a)
+			default:
+				if a.what.Targets != nil {
+					waiting = append(waiting, a)
+					continue
+				}
+				why := &job.RunError{Kind: "memory_full", Message: fmt.Sprintf(tooManyActs, t.MaxActs)}
+				failures = append(failures, a.result(nil, why))
+			}
 		}
 	}
 }
@@ -191,20 +217,24 @@ func (t *term) do(ctx context.Context, a *act) {
 	if len(output) > job.MaxOutput {
 		output, failed = nil, workflow.TooLarge(a.what.Step)
 	}
-	t.tellEnd(ctx, a.run, &a.what, output, failed)
+	t.proposeResults(ctx, a.result(output, failed))
 }
 
-// tellEnd records the result of a step that the leader executed. The error can quote a remote server,
-// so it is shortened before it enters the log.
-func (t *term) tellEnd(ctx context.Context, r *job.Run, of *workflow.Act, output job.JSON, failed *job.RunError) {
-	m := job.RunMessage{Word: job.RunStepEnded, Step: of.Step, Times: of.Times, State: job.StepCompleted, Payload: output}
+// result returns the command that records the result of the step. The error can quote a remote
+// server, so it is shortened before it enters the log.
+func (a *act) result(output job.JSON, failed *job.RunError) command.Item {
+	m := job.RunMessage{Word: job.RunStepEnded, Step: a.what.Step, Times: a.what.Times, State: job.StepCompleted, Payload: output}
 	if failed != nil {
-		failed.Step = of.Step
+		failed.Step = a.what.Step
 		m.State, m.Payload, m.Error = job.StepFailed, nil, workflow.ClipError(failed)
 	}
-	_, err := t.Propose(ctx, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: m}})
-	if err != nil && ctx.Err() == nil {
-		t.log.ErrorContext(ctx, "run not told of the end of a step", obs.RunID(r.ID), obs.Err(err))
+	return command.Item{Namespace: a.run.Namespace, Command: &command.TellRun{Run: a.run.ID, Message: m}}
+}
+
+// proposeResults records the results of steps that the leader executed.
+func (t *term) proposeResults(ctx context.Context, results ...command.Item) {
+	if _, err := t.Propose(ctx, results...); err != nil && ctx.Err() == nil {
+		t.log.ErrorContext(ctx, "failed to record the results of call and notify steps", obs.Count(len(results)), obs.Err(err))
 	}
 }
 
@@ -240,15 +270,19 @@ func (t *term) resume(ctx context.Context) error {
 		}
 		want := d.Acts(r, &world{term: t, ctx: ctx, run: r, now: t.wall()})
 		t.watch.set(r, want, true)
+		var unknown []command.Item
 		for i := range want {
 			switch {
 			case want[i].Targets != nil:
 				t.acts.resumed = append(t.acts.resumed, t.acts.add(r, want[i]))
 			case want[i].Event == nil:
-				t.tellEnd(ctx, r, &want[i], nil, &job.RunError{
+				unknown = append(unknown, newAct(r, want[i]).result(nil, &job.RunError{
 					Kind: "unknown", Message: "the leader that did it has gone, and nobody knows whether it was done",
-				})
+				}))
 			}
+		}
+		if len(unknown) > 0 {
+			t.proposeResults(ctx, unknown...)
 		}
 	}
 	return nil

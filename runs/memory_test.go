@@ -179,6 +179,30 @@ func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 	})
 }
 
+func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
+	play(t, "{workflow: w, steps: [{call: t}]}", func(b *bundle) {
+		reply := make(chan struct{})
+		b.stop()
+		b.configure = func(c *Config) {
+			c.MaxActs = 1
+			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
+				<-reply
+				return nil, nil
+			}
+		}
+		b.lead()
+		synctest.Wait()
+		first := b.start("{}")
+		synctest.Wait()
+		second := b.start("{}")
+		synctest.Wait()
+		close(reply)
+		b.wantEnd(first, job.RunCompleted, "")
+		b.wantEnd(second, job.RunFailed, "limit of 1 call and notify steps")
+		b.wantEnd(b.start("{}"), job.RunCompleted, "")
+	})
+}
+
 func TestListCacheIsLimitedAndReleased(t *testing.T) {
 	const source = `{workflow: w, steps: [{job: t, foreach: "${{ range(2000) }}", limit: 1}]}`
 	playOnce(t, source, false, func(b *bundle) {

@@ -45,6 +45,8 @@ type Config struct {
 	TriggerBytes, ConditionBytes, ListBytes int
 	// Payloads limits the payloads of call and notify steps in flight. Nil means no limit.
 	Payloads *memory.Pool
+	// MaxActs limits the number of those steps, 16,384 by default.
+	MaxActs int
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -70,6 +72,7 @@ func New(cfg Config) *Service {
 	cfg.TriggerBytes = cmp.Or(cfg.TriggerBytes, defaultCacheBytes)
 	cfg.ConditionBytes = cmp.Or(cfg.ConditionBytes, defaultCacheBytes)
 	cfg.ListBytes = cmp.Or(cfg.ListBytes, defaultCacheBytes)
+	cfg.MaxActs = cmp.Or(cfg.MaxActs, 1<<14)
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}

@@ -370,8 +370,10 @@ func (t *term) finish(att *attempt, fin *command.Finish, fx *effects, answer fun
 	}
 	t.arm(att)
 	t.free(att)
+	size := finishBytes(fin)
+	t.backlog.Add(size)
 	fx.propose(fin, func(r command.Result, err error, fx *effects) {
-		t.backlog.Add(-int64(len(fin.Result) + len(fin.ResultBytes)))
+		t.backlog.Add(-size)
 		switch {
 		case err != nil:
 			// Unknown, and then the term is over; or never possible. An agent that

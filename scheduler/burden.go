@@ -3,6 +3,7 @@ package scheduler
 import (
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -81,8 +82,23 @@ func (s *Scheduler) Backlog() int64 {
 	return 0
 }
 
-// resultBytes is what a result keeps in memory, as far as it may be much.
-func resultBytes(res *wire.Result) int64 { return int64(len(res.Result) + len(res.ResultBytes)) }
+// resultBytes returns the size of the parts of a result that can be large.
+func resultBytes(res *wire.Result) int64 {
+	n := len(res.Result) + len(res.ResultBytes)
+	if res.Error != nil {
+		n += len(res.Error.Message) + len(res.Error.Stack)
+	}
+	return int64(n)
+}
+
+// finishBytes is like resultBytes for the command that records a result.
+func finishBytes(fin *command.Finish) int64 {
+	n := len(fin.Result) + len(fin.ResultBytes)
+	if fin.Error != nil {
+		n += len(fin.Error.Message) + len(fin.Error.Stack)
+	}
+	return int64(n)
+}
 
 // envelopeBytes is the same of all results in an envelope.
 func envelopeBytes(env *wire.Envelope) (n int64) {

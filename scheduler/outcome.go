@@ -38,18 +38,16 @@ func (t *term) result(env wire.Envelope, res *wire.Result, now time.Duration, fx
 	if a != nil {
 		att = t.owns(a, res.Job, res.Fence)
 	}
+	defer t.backlog.Add(-resultBytes(res)) // finish counts what it proposes
 	switch {
 	case att == nil:
-		t.backlog.Add(-resultBytes(res))
 		t.answerFromState(repeat{from, stripped(res)}, fx)
 		return
 	case att.phase.over():
-		t.backlog.Add(-resultBytes(res))
 		att.repeats = append(att.repeats, repeat{from, stripped(res)})
 		return
 	case t.awaitsLog(att, from, res, fx):
-		t.backlog.Add(-resultBytes(res)) // it comes again
-		return
+		return // it comes again
 	}
 	if att.sentAt > 0 && !att.freed {
 		t.paces.add(att.typ, a.ran(now-att.sentAt, att.inflight))
@@ -60,9 +58,6 @@ func (t *term) result(env wire.Envelope, res *wire.Result, now time.Duration, fx
 	}
 	fin := t.decide(att, res)
 	fin.LogSeq, fin.Sent = res.LogSeq, res.Sent
-	if fin.Result == nil && fin.ResultBytes == nil {
-		t.backlog.Add(-resultBytes(res))
-	}
 	t.finish(att, fin, fx, func(accepted bool, reason string, fx *effects) {
 		if !accepted {
 			t.s.metrics.refusedResults.Inc()

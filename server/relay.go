@@ -53,10 +53,10 @@ type relayHub interface {
 	LeaderChanged()
 	FollowLog(id job.ID) *agentconn.Follower
 	Output(opts agentconn.OutputOptions) *agentconn.OutputReader
-	Post(agent job.Key, p *wire.Post) error
+	Post(ctx context.Context, agent job.Key, p *wire.Post) error
 	Listen(agent job.Key) *agentconn.Listener
 	StopListening(l *agentconn.Listener)
-	Call(agent job.Key, c wire.Call) (*agentconn.Exchange, error)
+	Call(ctx context.Context, agent job.Key, c wire.Call) (*agentconn.Exchange, error)
 }
 
 // relayScheduler is what it needs of the leader; *scheduler.Scheduler has it.

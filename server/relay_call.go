@@ -195,7 +195,7 @@ func (r *relay) askAgent(ctx context.Context, agent job.Key, call *wire.Call, in
 	if input != nil {
 		defer input.Close()
 	}
-	x, err := r.hub.Call(agent, *call)
+	x, err := r.hub.Call(ctx, agent, *call)
 	if err != nil {
 		told.say(ctx, agent, unanswered(err))
 		return

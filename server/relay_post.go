@@ -12,7 +12,7 @@ import (
 func (r *relay) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
 	node := r.holding(to)
 	if node == r.node {
-		return r.hub.Post(to.Key(), p)
+		return r.hub.Post(ctx, to.Key(), p)
 	}
 	body, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(to.Key()), Messages: []wire.Message{{Post: p}}}})
 	if err != nil {
@@ -22,12 +22,12 @@ func (r *relay) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
 	return err
 }
 
-func (r *relay) servePost(_ context.Context, _ string, body []byte) ([]byte, error) {
+func (r *relay) servePost(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	envs, err := wire.DecodeEnvelopes(body, relayLimits())
 	if err != nil || len(envs) != 1 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Post == nil {
 		return nil, job.Errorf(job.Invalid, "invalid_request", "the request has no message")
 	}
-	return nil, r.hub.Post(job.Key(envs[0].Agent), envs[0].Messages[0].Post)
+	return nil, r.hub.Post(ctx, job.Key(envs[0].Agent), envs[0].Messages[0].Post)
 }
 
 // Listen implements httpapi.Hub: it gives each what an agent sends that is connected to node, until ctx
