@@ -95,7 +95,24 @@ func (t *term) poolOf(o offer) *class {
 	} else {
 		p.enqueue(c)
 	}
+	t.chargeMembers(c)
 	return c
+}
+
+// memberBytes is the estimated memory for one agent in one pool.
+const memberBytes = 100
+
+// chargeMembers updates the share of the group budget that a pool's members use. Until its selector
+// has been evaluated, a pool is assumed to contain every agent.
+func (mt *matching) chargeMembers(c *class) {
+	members := len(c.members)
+	if c.closed {
+		members = 0
+	} else if c.queued && !c.evaluated {
+		members = len(mt.pools.agents[c.fact])
+	}
+	mt.budget.charge(c.pool.queue, memberBytes*members-c.charged)
+	c.charged = memberBytes * members
 }
 
 // openPool indexes a pool whose selector has been parsed, and finds its members.
@@ -186,6 +203,7 @@ func (t *term) enter(a *agent, c *class) {
 		c.members = make(map[*agent]*post)
 	}
 	c.members[a] = p
+	t.chargeMembers(c)
 	if c.zones != nil {
 		p.zone = c.zones.at(a)
 	}
@@ -200,6 +218,7 @@ func (t *term) exit(a *agent, i int) {
 	p := a.pools[i]
 	p.class.unready(p)
 	delete(p.class.members, a)
+	t.chargeMembers(p.class)
 	a.pools = slices.Delete(a.pools, i, i+1)
 	t.leave(p.class)
 }
@@ -230,10 +249,10 @@ func (t *term) gauged(a *agent) {
 // idlePools is how many pools without jobs may stay, so that the next job finds its own.
 const idlePools = 64
 
-// sweep closes pools without jobs when there are many.
+// sweep closes the pools without jobs if there are many, or if sweepAt is negative.
 func (mt *matching) sweep() {
 	p := &mt.pools
-	if len(p.all) < max(idlePools, p.sweepAt) {
+	if p.sweepAt >= 0 && len(p.all) < max(idlePools, p.sweepAt) {
 		return
 	}
 	members := make(map[*agent]struct{})
@@ -242,6 +261,7 @@ func (mt *matching) sweep() {
 			continue
 		}
 		c.closed = true
+		mt.chargeMembers(c)
 		delete(p.all, o)
 		delete(p.gauged, c)
 		drop(p.byFact, c.fact, c)

@@ -24,6 +24,8 @@ const (
 // selection is the state of a pool's membership.
 type selection struct {
 	members map[*agent]*post
+	// charged is the part of the group budget that the members use, in bytes.
+	charged int
 	// pending has the agents that wait for selectionLoop; allPending means all candidates.
 	pending    map[*agent]struct{}
 	allPending bool
@@ -187,6 +189,7 @@ func (t *term) finishRound(r *round) {
 			c.rejected = !r.results[i]
 		}
 	}
+	t.chargeMembers(c)
 	t.wake(c)
 	if len(c.pending) > 0 {
 		t.pools.enqueue(c)

@@ -227,7 +227,9 @@ func (t *term) spillLoop(ctx context.Context) error {
 		}
 		t.mu.Lock()
 		t.evict()
-		t.pools.sweepAt = 0
+		if t.pools.sweepAt = 0; len(t.budget.spilled) > 0 {
+			t.pools.sweepAt = -1 // the members of idle pools use the space that the scans need
+		}
 		t.sweep()
 		if len(t.budget.spilled)+len(t.budget.unverified) > 0 {
 			kick(t.budget.kick)

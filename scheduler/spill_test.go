@@ -195,3 +195,39 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 		})
 	}
 }
+
+func TestPoolMembersCountTowardTheBudget(t *testing.T) {
+	t.Parallel()
+	play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+		const agents = 60
+		for i := range agents {
+			b.labelled(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
+			b.submit(job.Spec{}) // occupies the agent
+		}
+		for i := range 40 {
+			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
+		}
+		b.pass(time.Second / 2)
+		if _, pools, _ := b.groupUsage(); pools == 0 || pools*agents*memberBytes > smallBudget/2 {
+			t.Errorf("there are %d pools of %d agents", pools, agents)
+		}
+	})
+}
+
+func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
+	t.Parallel()
+	play(t, Config{}, func(b *bundle) {
+		a := b.agent("a", 1)
+		b.submit(job.Spec{})
+		d := a.take()
+		var during int64
+		b.refusing(func([]command.Item) error {
+			during = max(during, b.s.Backlog())
+			return nil
+		})
+		a.result(d, "failed", &wire.Failure{Kind: "panic", Stack: strings.Repeat("s", 30_000)})
+		if after := b.s.Backlog(); during < 30_000 || after != 0 {
+			t.Errorf("the backlog was %d bytes while the result was proposed, and is %d now", during, after)
+		}
+	})
+}
