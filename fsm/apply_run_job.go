@@ -24,7 +24,7 @@ func StepEnded(j *job.Job) *job.RunMessage {
 		m.State, m.Payload = job.StepCompleted, outputOf(j)
 		if len(m.Payload) > job.MaxOutput {
 			m.State, m.Error = job.StepFailed, &job.RunError{Kind: "output_too_large", Message: fmt.Sprintf(
-				"job %d has returned %d bytes, and a step hands on at most %d: store what is large elsewhere, and return where it is", j.ID, len(m.Payload), job.MaxOutput)}
+				"job %d returned %d bytes, but the output of a step is limited to %d; store large data elsewhere and return a reference", j.ID, len(m.Payload), job.MaxOutput)}
 			m.Payload = nil
 		}
 	case job.Cancelled:

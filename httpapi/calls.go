@@ -346,7 +346,7 @@ func silent(asked []*job.Agent, answered []job.Key) (ids []string) {
 
 // untaken reports whether an agent has not begun to answer, so that another one may.
 func untaken(r *wire.Reply) bool {
-	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining"}, r.Error.Kind)
+	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining", "too_many_streams"}, r.Error.Kind)
 }
 
 func partOf(agent job.Key, m *wire.Message, began time.Time) *CallPart {
@@ -455,7 +455,7 @@ func callFault(x *CallAnswer, end CallEnd) error {
 		kind, message = x.Error.Kind, x.Error.Message
 	}
 	switch kind {
-	case "agent_not_connected", "agent_gone", "draining":
+	case "agent_not_connected", "agent_gone", "draining", "too_many_streams":
 		return job.Errorf(job.Unavailable, kind, "%s", message)
 	case "agent_busy":
 		return job.Errorf(job.Overloaded, kind, "%s", message)

@@ -53,8 +53,8 @@ const (
 var (
 	errNoMemory = job.Errorf(job.Overloaded, "memory_full", "this node has no memory left for the request at the moment").
 			WithHint("try again in a second, or use another node; --memory is how much it may have")
-	errTooManyStreams = job.Errorf(job.Unavailable, "too_many_streams", "this node has as many streams and waiting requests as it takes").
-				WithHint("try again later, or use another node; --memory is how much they may have")
+	errTooManyStreams = job.Errorf(job.Unavailable, "too_many_streams", "this node has reached its memory limit for streams, calls and waiting requests").
+				WithHint("try again later, use another node, or raise --memory")
 )
 
 // full reports whether nothing new is taken.

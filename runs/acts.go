@@ -110,11 +110,24 @@ func (s *acts) set(r *job.Run, want []workflow.Act) (fresh []*act) {
 	return fresh
 }
 
-// tooManyActs is the error message of a call or notify step beyond Config.MaxActs.
-const tooManyActs = "the leader has reached its limit of %d call and notify steps in flight; lower the limit of the loop, retry the step, or raise --memory"
+// tooManyActs is the error message of a step that can neither start nor wait.
+const tooManyActs = "the leader has no memory for more call and notify steps: %d are in flight and %d are waiting; start fewer at a time, or raise --memory"
 
-// act executes the steps that have started, each in its own goroutine. Beyond Config.MaxActs, a call
-// or notify step fails, because waiting would keep its payload in memory. A watch of agents waits.
+// ActBytes is the memory that a step in flight needs: a goroutine and a small payload.
+const ActBytes = 16 << 10
+
+// waitingBytes returns the memory that a step needs while it waits for a slot. A watch of agents
+// counts as nothing, because it shares its data with the run and must not fail.
+func (a *act) waitingBytes() int {
+	const overhead = 512
+	if a.what.Targets != nil {
+		return 0
+	}
+	return overhead + payloadSize(&a.what)
+}
+
+// act executes the steps that have started, each in its own goroutine. Beyond Config.MaxActs they
+// wait in order. A step fails if the waiting ones use as much memory as those in flight.
 func (t *term) act(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -135,6 +148,7 @@ func (t *term) act(ctx context.Context, _ uint64) error {
 	}
 	waiting := t.acts.resumed
 	t.acts.resumed = nil
+	waitingBytes := 0
 	var failures []command.Item
 	for {
 		if len(failures) > 0 && (len(t.acts.begun) == 0 || len(failures) == cap(t.acts.begun)) {
@@ -149,20 +163,16 @@ func (t *term) act(ctx context.Context, _ uint64) error {
 		case <-ctx.Done():
 			return nil
 		case free <- struct{}{}:
+			waitingBytes -= waiting[0].waitingBytes()
 			start(waiting[0])
 			waiting[0], waiting = nil, waiting[1:]
 		case a := <-t.acts.begun:
-			select {
-			case slots <- struct{}{}:
-				start(a)
-			default:
-				if a.what.Targets != nil {
-					waiting = append(waiting, a)
-					continue
-				}
-				why := &job.RunError{Kind: "memory_full", Message: fmt.Sprintf(tooManyActs, t.MaxActs)}
-				failures = append(failures, a.result(nil, why))
+			if size := a.waitingBytes(); size == 0 || waitingBytes < t.MaxActs*ActBytes {
+				waiting, waitingBytes = append(waiting, a), waitingBytes+size
+				continue
 			}
+			why := &job.RunError{Kind: "memory_full", Message: fmt.Sprintf(tooManyActs, len(slots), len(waiting))}
+			failures = append(failures, a.result(nil, why))
 		}
 	}
 }
@@ -171,9 +181,8 @@ func (t *term) act(ctx context.Context, _ uint64) error {
 // large payloads cannot make ordinary steps fail.
 const freePayloadBytes = 4 << 10
 
-// payloadBytes returns the bytes that a call or request takes from Config.Payloads.
-func payloadBytes(a *workflow.Act) int64 {
-	n := 0
+// payloadSize returns the size of what a call or request sends, in bytes.
+func payloadSize(a *workflow.Act) (n int) {
 	switch {
 	case a.Call != nil:
 		n = len(a.Call.Payload) + len(a.Call.Agents)
@@ -183,14 +192,14 @@ func payloadBytes(a *workflow.Act) int64 {
 			n += len(h.Key) + len(h.Value)
 		}
 	}
-	return int64(max(n-freePayloadBytes, 0))
+	return n
 }
 
 // do does one thing, and tells the run how it ended.
 func (t *term) do(ctx context.Context, a *act) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
-	size := payloadBytes(&a.what)
+	size := int64(max(payloadSize(&a.what)-freePayloadBytes, 0))
 	fits := t.Payloads.Take(size)
 	if fits {
 		defer t.Payloads.Give(size)

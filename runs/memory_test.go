@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -183,22 +184,29 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 	play(t, "{workflow: w, steps: [{call: t}]}", func(b *bundle) {
 		reply := make(chan struct{})
 		b.stop()
+		var calls atomic.Int32
 		b.configure = func(c *Config) {
 			c.MaxActs = 1
 			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
+				calls.Add(1)
 				<-reply
 				return nil, nil
 			}
 		}
 		b.lead()
 		synctest.Wait()
-		first := b.start("{}")
-		synctest.Wait()
-		second := b.start("{}")
-		synctest.Wait()
+		var ids []job.ID
+		for range 40 {
+			ids = append(ids, b.start("{}"))
+			synctest.Wait()
+		}
+		if calls.Load() != 1 {
+			b.t.Errorf("%d calls are in flight", calls.Load())
+		}
 		close(reply)
-		b.wantEnd(first, job.RunCompleted, "")
-		b.wantEnd(second, job.RunFailed, "limit of 1 call and notify steps")
+		b.wantEnd(ids[0], job.RunCompleted, "")
+		b.wantEnd(ids[30], job.RunCompleted, "") // it has waited
+		b.wantEnd(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
 		b.wantEnd(b.start("{}"), job.RunCompleted, "")
 	})
 }

@@ -45,7 +45,7 @@ type Config struct {
 	TriggerBytes, ConditionBytes, ListBytes int
 	// Payloads limits the payloads of call and notify steps in flight. Nil means no limit.
 	Payloads *memory.Pool
-	// MaxActs limits the number of those steps, 16,384 by default.
+	// MaxActs limits the number of those steps, 16,384 by default. Further steps wait.
 	MaxActs int
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger

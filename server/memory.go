@@ -51,7 +51,7 @@ func runsMemory(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.TriggerBytes = triggerBytes(b)
 	cfg.ConditionBytes = share(b, 64, 2, 32)
 	cfg.ListBytes = share(b, 64, 2, 64)
-	cfg.MaxActs = share(b, 16, 8, 1024) / (16 << 10) // a goroutine and a small payload
+	cfg.MaxActs = share(b, 16, 8, 1024) / runs.ActBytes
 	cfg.Payloads = memory.NewPool("step_payloads", b.Share(32, 4*mib, 128*mib))
 	return cfg
 }

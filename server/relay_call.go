@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/wire"
 )
 
-// callRoom is what a request of another node to call agents counts, in bytes: what waits of
-// their answers.
-const callRoom = 256 << 10
+// callRoom is the memory, in bytes, that a call from another node counts as, and callInputRoom what it
+// adds if it streams input. Unread replies are limited separately, by agentconn.Config.ReplyBytes.
+const callRoom, callInputRoom = 64 << 10, 512 << 10
 
 // Ask implements httpapi.Caller: the agents answer a call, each on the node that it is
 // connected to.
@@ -230,8 +230,11 @@ func (r *relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		return job.Errorf(job.Invalid, "invalid_request", "the request has no call")
 	}
 	size := callRoom + int64(len(body)) // the decoded call stays in memory until all agents have replied
+	if envs[0].Messages[0].Call.Input {
+		size += callInputRoom
+	}
 	if !r.streams.Take(size) {
-		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has as many streams as it takes", r.node)
+		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
 	defer r.streams.Give(size)
 	x := asked{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}

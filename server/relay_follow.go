@@ -97,7 +97,7 @@ func (r *relay) serveFollow(ctx context.Context, _ string, body []byte, send fun
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no job")
 	}
 	if !r.streams.Take(followRoom) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has as many streams as it takes", r.node)
+		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
 	defer r.streams.Give(followRoom)
 	f := r.hub.FollowLog(job.ID(id))

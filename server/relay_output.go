@@ -63,7 +63,7 @@ func (r *relay) serveOutput(ctx context.Context, _ string, body []byte, send fun
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no attempt")
 	}
 	if !r.streams.Take(followRoom) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has as many streams as it takes", r.node)
+		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
 	defer r.streams.Give(followRoom)
 	return r.outputHere(ctx, opts, func(c *wire.Chunk) error {

@@ -81,7 +81,7 @@ func (r *relay) listenHere(ctx context.Context, agent job.Key, each func(posts [
 // serveListen sends another node what an agent of this one sends.
 func (r *relay) serveListen(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
 	if !r.streams.Take(followRoom) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has as many streams as it takes", r.node)
+		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
 	defer r.streams.Give(followRoom)
 	return r.listenHere(ctx, job.Key(body), func(posts []*wire.Post, dropped int) error {
