@@ -36,7 +36,7 @@ var errNoMemory = job.Errorf(job.Overloaded, "memory_full", "the leader has no m
 
 // errCrowded refuses one more row that would stay in memory.
 var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have used their share of the node's memory").
-	WithHint("delete unused schedules and job types, use fewer distinct queues, or raise --memory on all nodes")
+	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
 
 const (
 	// watchEvery is how often the leader looks at the others.

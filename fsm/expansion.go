@@ -39,6 +39,8 @@ func (m *Machine) Expansion(it *command.Item) int {
 			}
 		}
 		return size
+	case *command.LabelAgents:
+		return len(c.IDs) * c.Set.Msgsize()
 	case *command.Redrive:
 		return max(0, len(c.Jobs)-1) * len(c.Payload)
 	case *command.StepOperation:

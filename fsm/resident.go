@@ -14,11 +14,15 @@ const queueBytes = 400
 func (m *Machine) Crowded() bool {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	var bytes int64
+	return m.residentBytes() >= int64(m.cfg.ResidentBytes)
+}
+
+// residentBytes returns the size of the rows that always stay in memory. The caller holds m.gate.
+func (m *Machine) residentBytes() (bytes int64) {
 	for _, k := range m.state.rows {
 		bytes += k.stays()
 	}
-	return bytes >= int64(m.cfg.ResidentBytes)
+	return bytes
 }
 
 // CheckTriggers returns an error if a command would raise the total of job.Workflow.TriggerBytes
@@ -60,6 +64,8 @@ func (m *Machine) Stays(it *command.Item) bool {
 		return m.createsQueue(it.Namespace, c.Jobs...)
 	case *command.CreateBatch:
 		return m.createsQueue(it.Namespace, c.Jobs...)
+	case *command.LabelAgents:
+		return len(c.Set) > 0
 	case *command.AdvanceRun:
 		return m.createsQueue(it.Namespace, c.Jobs...)
 	case *command.SetJob:
@@ -92,12 +98,13 @@ func (m *Machine) Stays(it *command.Item) bool {
 	return false
 }
 
-// agentsUsedTheirShare reports whether agents alone use a quarter of Config.ResidentBytes. Below that,
-// new agents are admitted even if other rows have filled it, because accepted jobs need them.
+// agentsUsedTheirShare reports whether there is no memory for new agents. Accepted jobs need them, so
+// they may exceed Config.ResidentBytes by a quarter, and may always use that much themselves.
 func (m *Machine) agentsUsedTheirShare() bool {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	return m.state.agents.Stats.Bytes() >= int64(m.cfg.ResidentBytes/4)
+	limit := int64(m.cfg.ResidentBytes)
+	return m.state.agents.Stats.Bytes() >= limit/4 && m.residentBytes() >= limit+limit/4
 }
 
 // createsQueue reports whether any of the jobs is for a new queue.

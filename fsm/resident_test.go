@@ -20,7 +20,7 @@ func TestCrowded(t *testing.T) {
 	if b.m.Crowded() {
 		t.Error("half of the room is too much")
 	}
-	b.do(agent("b", 12_000))
+	b.do(agent("b", 17_000))
 	if !b.m.Crowded() {
 		t.Error("more than the room is not too much")
 	}
@@ -31,6 +31,7 @@ func TestCrowded(t *testing.T) {
 		&command.SetJob{Set: job.Change{Queue: "new"}}: true, &command.SetJob{Set: job.Change{Queue: "q"}}: false,
 		&command.StartOperation{Set: job.Change{Queue: "new"}}: true, &command.StartOperation{}: false,
 		&command.AdvanceRun{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}: true, &command.AdvanceRun{}: false,
+		&command.LabelAgents{Set: job.Labels{{Key: "k"}}}: true, &command.LabelAgents{Reset: []string{"k"}}: false,
 		&command.SetSchedule{}:                      true,
 		&command.Submit{Spec: job.Spec{Queue: "q"}}: false, &command.Submit{Spec: job.Spec{Queue: "new"}}: true,
 		&command.SubmitAll{Jobs: []command.Submit{{Spec: job.Spec{Queue: "q"}}, {Spec: job.Spec{Queue: "new"}}}}: true,

@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -220,6 +222,9 @@ func (a *API) instructAgent(read instructions) handler {
 // instructMost is how many agents one command is about.
 const instructMost = 1000
 
+// maxInstructBytes limits the size of a change times the number of agents in one command.
+const maxInstructBytes = 1 << 20
+
 // instructAgents records what is said of all agents that the selector takes.
 func (a *API) instructAgents(read instructions, perCommand int) handler {
 	return func(w *response, r *http.Request, q *query) error {
@@ -250,6 +255,8 @@ func (a *API) instructAgents(read instructions, perCommand int) handler {
 		if dry {
 			return a.reply(w, http.StatusOK, said)
 		}
+		// Each agent stores its own copy of the change, and memory is checked before each command.
+		perCommand := max(1, min(perCommand, maxInstructBytes/of(nil).Msgsize()))
 		part := uint32(0)
 		for some := range slices.Chunk(keys, perCommand) {
 			item, err := w.item(r, of(some))
@@ -259,7 +266,11 @@ func (a *API) instructAgents(read instructions, perCommand int) handler {
 			item.Part = part
 			part++
 			res, err := a.proposeOne(r.Context(), w, item)
-			if err != nil {
+			if e, ok := errors.AsType[*job.Error](err); ok && said.Changed > 0 && e.Kind != job.Unknown {
+				partial := *e
+				partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", said.Changed, len(keys), e.Message)
+				return &partial
+			} else if err != nil {
 				return err
 			}
 			said.Changed += int64(res.Count)

@@ -2,7 +2,9 @@ package httpapi
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/command"
@@ -59,5 +61,34 @@ func TestLargeFleet(t *testing.T) {
 	}
 	if len(ids) != 1090 || !slices.IsSorted(ids) || len(slices.Compact(ids)) != 1090 {
 		t.Errorf("the pages have %d agents, or not each once in order", len(ids))
+	}
+}
+
+func TestLargeLabels(t *testing.T) {
+	t.Parallel()
+	const size = 60
+	b := setup(t)
+	for i := range size {
+		b.propose(&command.SetAgent{Agent: job.Agent{ID: fmt.Sprintf("a%02d", i), Status: job.AgentReady, Session: "s"}})
+	}
+	var labels []string
+	for i := range 50 {
+		labels = append(labels, fmt.Sprintf(`"k%d":"%s"`, i, strings.Repeat("<", 1000)))
+	}
+	before := b.node.proposed()
+	b.send(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", typeJSON).want(200)
+	if n := b.node.proposed() - before; n < 3 {
+		t.Errorf("3 MB of labels were proposed in %d commands, so memory was not checked in between", n)
+	}
+
+	var all, page AgentList
+	r := b.get("/v1/agents").want(200)
+	r.into(&all)
+	b.get("/v1/agents?limit=20").want(200).into(&page)
+	if r.header.Get("Content-Length") != "" || len(all.Agents) != size || all.NextCursor != "" || len(all.Agents[size-1].ServerLabels) != len(labels) {
+		t.Errorf("the list has %d agents, the cursor %q and the headers %v", len(all.Agents), all.NextCursor, r.header)
+	}
+	if len(page.Agents) != 20 || page.NextCursor == "" {
+		t.Errorf("the page has %d agents and the cursor %q", len(page.Agents), page.NextCursor)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/access"
@@ -179,21 +181,54 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 	if more {
 		selected = selected[:limit]
 	}
+	if more {
+		list.NextCursor = encodeNameCursor(selected[limit-1].ID, scope)
+		link(w, r, list.NextCursor)
+	}
 	size := 0
 	for _, agent := range selected {
 		size += agent.Msgsize()
 	}
-	if err := w.reserveAnswer(r, size); err != nil {
-		return err
-	}
-	if more {
-		list.NextCursor = encodeNameCursor(selected[limit-1].ID, scope)
-		link(w, r, list.NextCursor)
+	if size > maxPageBytes/2 {
+		a.streamAgents(w, selected, newest, list.NextCursor)
+		return nil
 	}
 	for _, agent := range selected {
 		list.Agents = append(list.Agents, a.showAgentAmong(agent, newest))
 	}
 	return a.reply(w, http.StatusOK, &list)
+}
+
+// streamAgents sends an AgentList one agent at a time. The list has no pages by default, and its JSON
+// can be several times the memory that all agents may use.
+func (a *API) streamAgents(w *response, agents []*job.Agent, newest map[string]string, nextCursor string) {
+	w.keepAnswer(maxPageBytes)
+	w.Header().Set("Content-Type", typeJSON)
+	w.WriteHeader(http.StatusOK)
+	rc := http.NewResponseController(w.ResponseWriter)
+	_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
+	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
+	b := a.buffers.get()
+	defer a.buffers.put(b)
+	b.WriteString(`{"agents":[`)
+	for i, agent := range agents {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		err := encode(b, a.showAgentAmong(agent, newest))
+		if err == nil && b.Len() > socketBuffer {
+			_, err = b.WriteTo(w)
+		}
+		if err != nil {
+			panic(http.ErrAbortHandler) // the client must not take a part for the whole list
+		}
+	}
+	b.WriteByte(']')
+	if nextCursor != "" {
+		b.WriteString(`,"next_cursor":` + strconv.Quote(nextCursor))
+	}
+	b.WriteString("}\n")
+	_, _ = b.WriteTo(w)
 }
 
 func (a *API) getAgent(w *response, r *http.Request, q *query) error {

@@ -112,7 +112,9 @@ func (mt *matching) chargeMembers(c *class) {
 		members = len(mt.pools.agents[c.fact])
 	}
 	mt.budget.charge(c.pool.queue, memberBytes*members-c.charged)
-	c.charged = memberBytes * members
+	if c.charged = memberBytes * members; mt.budget.used > mt.budget.limit {
+		kick(mt.budget.kick)
+	}
 }
 
 // openPool indexes a pool whose selector has been parsed, and finds its members.

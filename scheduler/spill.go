@@ -322,7 +322,7 @@ func (t *term) finishScan(queue job.Key, s *scan) {
 }
 
 // evict makes space for stalled scans. It spills groups that have had their turn, from the queues
-// that use a large part of the budget.
+// that use a large part of the budget. While the budget is exceeded, groups do not get their turn.
 func (t *term) evict() {
 	stalled := false
 	for _, s := range t.budget.spilled {
@@ -330,7 +330,9 @@ func (t *term) evict() {
 			s.stalledAt = t.now()
 		}
 	}
-	if !stalled {
+	// Pools grow after their groups were admitted, when more agents connect.
+	excess := t.budget.used - t.budget.limit
+	if !stalled && excess <= 0 {
 		return
 	}
 	var victims []*group
@@ -341,8 +343,11 @@ func (t *term) evict() {
 		if c := t.pools.all[g.offer]; c != nil && c.queued && !c.evaluated {
 			continue // its agents are not known yet
 		}
-		if g.turns++; g.turns > runnableTurns || g.turns > blockedTurns && g.blocked() {
-			victims = append(victims, g)
+		if g.turns++; excess > 0 || g.turns > runnableTurns || g.turns > blockedTurns && g.blocked() {
+			victims, excess = append(victims, g), excess-g.bytes
+			if c := t.pools.all[g.offer]; c != nil && len(t.offers[g.offer]) == 1 {
+				excess -= c.charged
+			}
 		}
 	}
 	for _, g := range victims {

@@ -231,3 +231,23 @@ func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 		}
 	})
 }
+
+func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
+	t.Parallel()
+	play(t, Config{GroupBytes: smallBudget}, func(b *bundle) {
+		const agents = 120
+		for range agents {
+			b.submit(job.Spec{Priority: 9}) // these occupy the agents
+		}
+		for i := range 8 {
+			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
+		}
+		for i := range agents {
+			b.labelled(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
+		}
+		b.pass(2 * cleanEvery)
+		if bytes, _, _ := b.groupUsage(); bytes > smallBudget {
+			t.Errorf("groups and pools use %d bytes", bytes)
+		}
+	})
+}

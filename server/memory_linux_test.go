@@ -320,7 +320,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		labels[fmt.Sprint("label-", i)] = strings.Repeat("x", job.MaxLabelValue)
 	}
 	var rejected atomic.Int64
-	many(200, 8, func(i int) {
+	many(260, 8, func(i int) {
 		// A rejected agent keeps trying, so stop it when it logs the rejection.
 		ctx, cancel := context.WithCancel(bounded(t))
 		defer cancel()
@@ -337,7 +337,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		_ = a.Run(ctx)
 	})
 	if rejected.Load() == 0 {
-		t.Error("200 agents with 55 KiB of labels each were accepted, although their share is 8 MiB")
+		t.Error("260 agents with 55 KiB of labels each were accepted, although there is room for 12 MiB")
 	}
 	if _, err := n.client.Submit(bounded(t), client.Submission{Type: "none"}); err != nil {
 		t.Error("a small job is refused: ", err)
