@@ -31,7 +31,7 @@ var entryPoints = map[string]string{
 	"httpapi.redrive":            "TestAdmission",
 	"httpapi.readCall":           "TestAdmission",
 	"httpapi.answer":             "TestAdmission",
-	"httpapi.CallForRun":         "TestAdmissionOfWorkflowCall",
+	"httpapi.tryCall":            "TestAdmissionOfWorkflowCall",
 	"httpapi.startOperation":     "TestAdmissionOfBulkEdit",
 	"httpapi.changeMany":         "TestAdmissionOfBulkEdit",
 	"operations.change":          "TestAdmissionOfBulkEdit",

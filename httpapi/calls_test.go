@@ -9,12 +9,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/workflow"
 )
 
 // testCaller answers as agents would: by what the type says.
@@ -182,4 +184,35 @@ func TestCollectedRepliesUseStreamMemory(t *testing.T) {
 	payload := `"` + strings.Repeat("x", 2*callStream) + `"`
 	b.post("/v1/call/echo?target=all", payload).problem(413, "too_large")
 	b.post("/v1/call/echo?target=2", payload).want(200)
+}
+
+// busyCaller rejects the first calls as a node without capacity does.
+type busyCaller struct {
+	Caller
+	rejections int
+}
+
+func (c *busyCaller) Ask(ctx context.Context, req *agentconn.Request, tell func(job.Key, *wire.Message) error) error {
+	if c.rejections == 0 {
+		return c.Caller.Ask(ctx, req, tell)
+	}
+	c.rejections--
+	return tell(req.To[0].Key(), &wire.Message{Reply: &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "too_many_streams"}}})
+}
+
+func TestCallStepWaitsForCapacity(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := callBundle(t)
+		busy := &busyCaller{Caller: b.caller, rejections: 10}
+		b.caller = busy
+		call := &workflow.Call{Type: "echo", Agents: "id=a1", Payload: job.JSON("7"), Timeout: job.Minute}
+		if output, err := b.CallForRun(t.Context(), "", call); err != nil || string(output) != "7" {
+			t.Errorf("got %s, %+v", output, err)
+		}
+		busy.rejections = 1000
+		if _, err := b.CallForRun(t.Context(), "", call); err == nil || err.Kind != "too_many_streams" {
+			t.Errorf("after the timeout: got %+v", err)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/selector"
@@ -32,8 +33,25 @@ func (a *API) NamedAgents(namespace, text string) []string {
 	return ids
 }
 
-// CallForRun has an agent answer a call that is a step of a run.
+// CallForRun executes a call step. While the agents or their nodes have no capacity for another call,
+// it retries for up to the step's timeout. That is safe because no handler has received the call.
 func (a *API) CallForRun(ctx context.Context, namespace string, of *workflow.Call) (job.JSON, *job.RunError) {
+	deadline := time.Now().Add(of.Timeout.Duration())
+	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+		output, failed := a.tryCall(ctx, namespace, of)
+		if failed == nil || failed.Kind != "too_many_streams" && failed.Kind != "agent_busy" || time.Until(deadline) < backoff {
+			return output, failed
+		}
+		select {
+		case <-ctx.Done():
+			return nil, failed
+		case <-time.After(backoff/2 + rand.N(backoff/2)):
+		}
+	}
+}
+
+// tryCall sends the call of a step to one of its agents.
+func (a *API) tryCall(ctx context.Context, namespace string, of *workflow.Call) (job.JSON, *job.RunError) {
 	s, err := selector.Parse(of.Agents)
 	if err != nil {
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}

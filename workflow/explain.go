@@ -128,7 +128,7 @@ func (v *view) explain(s *step, st *job.RunStep) string {
 	case st.Run != 0:
 		return fmt.Sprintf("%srun %d does it; orrery run explain %[2]d says where that stands.%s", name, st.Run, stopping)
 	}
-	return name + "is being done by the leader." + stopping
+	return name + "is being executed by the leader, or waits there because the leader has reached its limit of call and notify steps (see --memory)." + stopping
 }
 
 // firstItem names what does the first item of a step that is under way, "" when none is.

@@ -174,3 +174,13 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 		t.Errorf("%d answers were rejected, and the run has %d bytes", rejected, size)
 	}
 }
+
+func TestInvalidComputedSelectorIsReported(t *testing.T) {
+	t.Parallel()
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, `{workflow: w, steps: [{job: t, agents: {match: "${{ input.s }}"}}]}`), job.JSON(`{"s":"e=x &&& ("}`))
+	m.Steps(2)
+	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "is invalid") {
+		t.Errorf("the run is %s: %+v", r.State, r.Error)
+	}
+}

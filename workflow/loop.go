@@ -72,6 +72,12 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 			return
 		}
 		agents := t.w.Agents(text)
+		if len(agents) == 0 && inlineBudget(t.w) == nil { // an inline caller discards this transition
+			if _, err := selector.Parse(text); err != nil {
+				fail(expressionKind, fmt.Sprintf("the selector %q is invalid: %v", text, err))
+				return
+			}
+		}
 		if len(agents) == 0 {
 			fail("no_agents", fmt.Sprintf("no agent is connected that fits %q", text))
 			return
