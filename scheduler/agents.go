@@ -22,7 +22,8 @@ type agent struct {
 	key job.Key
 	id  string // in its namespace
 	// row is what was last recorded or proposed of it.
-	row job.Agent
+	row     job.Agent
+	breadth breadth
 	// session and node are those of the newest session.
 	session string
 	node    string
@@ -284,6 +285,12 @@ func (t *term) newcomer(key job.Key) bool {
 // up opens a session: of an agent that has just connected, or again because the
 // leader has changed. The agent is welcomed as soon as its row is recorded.
 func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
+	row := rowOf(env)
+	breadth := breadthOf(&row)
+	if err := t.checkBreadth(job.Key(env.Agent), breadth); err != nil {
+		fx.down(env, err)
+		return
+	}
 	_, met := t.agents[job.Key(env.Agent)]
 	a := t.agentOf(job.Key(env.Agent))
 	if !met && !env.Again && env.Up.Seen == 0 && t.newcomer(a.key) {
@@ -313,7 +320,7 @@ func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
 	t.renew(a, now)
 	first := a.row.FirstSeenAt
 	draining := a.row.Session == env.Session && a.row.Status == job.AgentDraining
-	a.row = rowOf(env)
+	a.row, a.breadth = row, breadth
 	if draining {
 		a.row.Status = job.AgentDraining // said on this connection, after its hello
 	}
