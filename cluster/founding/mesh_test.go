@@ -265,7 +265,7 @@ func (w *world) call(ctx context.Context, from string, life int, to, method stri
 	travel := func() error {
 		time.Sleep(w.pause())
 		w.mu.Lock()
-		lost := !w.connected(from, to) || w.rng.Float64() < w.loss || w.nodes[from].life != life
+		lost := !w.connected(from, to) || w.rng.Float64() < w.loss || w.nodes[from] == nil || w.nodes[from].life != life
 		w.mu.Unlock()
 		if lost {
 			<-ctx.Done()

@@ -209,6 +209,7 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		innermostFirst += `{"$ref": "#/x` + strings.Repeat("/not", 55-i) + `"},`
 	}
 	long, keys, padding := strings.Repeat("k", 450_000), fill(`"k§":1`, ",", 90), strings.Repeat(" ", 550_000)
+	emptySubschemas := repeated(`{"allOf": [`+strings.Repeat(`{"title": ""},`, 1000)+`true]}`, "")
 	schemas := map[string][2]string{
 		"long unevaluated key":       {repeated(`{"allOf": [`+strings.Repeat(`{"type": "object"},`, 500)+`true]}`, `"unevaluatedProperties": false,`), `{"` + long + long + `":1,` + keys + "}"},
 		"long dependency":            {repeated(`{"dependentSchemas": {"`+long+`": true}}`, ""), "{" + keys + "}" + padding + padding[:450_000]},
@@ -220,6 +221,9 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"errors for every item":      {`{"items": {"required": [` + fill(`"n§"`, ",", 50_000) + `]}}`, "[" + fill("{}", ",", 100_000) + "]"},
 		"long name in pointers":      {`{"additionalProperties": {"items": false}}`, `{"` + strings.Repeat("k", 500_000) + `": [` + fill("1", ",", 20_000) + "]}"},
 		"payload is a pattern":       {`{"format": "regex"}`, `"` + fill("a{999}", "", 18_000) + `"`},
+		"empty subschemas, string":   {emptySubschemas, `"` + long + long + `"`},
+		"empty subschemas, object":   {emptySubschemas, "{" + fill(`"k§":1`, ",", 300_000) + "}"},
+		"empty subschemas, array":    {emptySubschemas, "[" + fill("1", ",", 300_000) + "]"},
 		"large numbers":              {`{"items": {"multipleOf": 1e-999}}`, "[" + fill("1e999", ",", 200_000) + "]"},
 	}
 	if testenv.Long() { // these use most of their budget

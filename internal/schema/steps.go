@@ -190,6 +190,12 @@ func (s *Schema) spend(steps int) {
 func (p *part) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	s := p.owner
 	s.spend(1 + s.nesting/16)
+	switch v := v.(type) { // even for an empty subschema, the library copies a string and walks an object
+	case string:
+		s.spend(len(v) / 32)
+	case map[string]any:
+		s.spend(len(v) / 4)
+	}
 	if s.tracksEvaluated { // the library builds a set of the properties or items, twice
 		s.spend(8 * length(v))
 		object, _ := v.(map[string]any)
