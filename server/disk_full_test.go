@@ -115,6 +115,11 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, v.stderr)
 		}
 	}
+	for _, id := range withheld[1:] { // in the long run, the results alone leave the disk low
+		if err := v.client.Delete(ctx, id); err != nil {
+			t.Fatal(err)
+		}
+	}
 	// The agent reconnected while the disk was full. It must get new jobs again.
 	var last *job.Job
 	f.eventually("jobs are accepted again", func() (bool, string) {
