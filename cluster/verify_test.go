@@ -54,5 +54,9 @@ func TestVerifyReportsAnomalies(t *testing.T) {
 				t.Errorf("restore: %d anomalies, %v", n, err)
 			}
 		}
+		// The in-memory transport cannot be interrupted, so a leader that is still sending the
+		// snapshot to a stopped node would exceed its time to shut down.
+		c.record(t, 0, "2")
+		c.equal(t)
 	})
 }
