@@ -121,6 +121,10 @@ func (c *call) answer(h HandlerFunc, raw *RawJob) {
 		if r == nil {
 			r = &wire.Result{Outcome: "cancelled", Error: failureOf(err)}
 		}
+		if r.Error != nil && (r.Error.Kind == "no_handler" || r.Error.Kind == "draining") {
+			// These kinds mean that no handler ran, so the node would try another agent.
+			r.Error.Kind = "handler_" + r.Error.Kind
+		}
 		c.end(&wire.Reply{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
 	}()
 	out, err = h(c.ctx, raw)

@@ -2,6 +2,7 @@ package agentconn
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/coder/websocket"
@@ -244,11 +245,18 @@ func (s *session) hangUp() {
 	}
 }
 
-// boundReply makes of an answer that can't be passed on a failure.
+// nodeErrorKinds are the errors with which a node reports that it could not deliver a call. Most of
+// them make the caller retry, so a handler that returned one would run twice.
+var nodeErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "too_many_streams"}
+
+// boundReply turns an invalid or oversized reply into a failure, and renames reserved error kinds.
 func boundReply(r *wire.Reply) {
 	same := wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error}
 	boundResult(&same)
 	r.Outcome, r.Result, r.ResultBytes, r.Error = same.Outcome, same.Result, same.ResultBytes, same.Error
+	if r.Error != nil && slices.Contains(nodeErrorKinds, r.Error.Kind) {
+		r.Error.Kind = "handler_" + r.Error.Kind
+	}
 }
 
 func boundChunk(c *wire.Chunk) {

@@ -47,3 +47,27 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 		t.Errorf("%d bytes were not released", h.replies.total)
 	}
 }
+
+func TestAgentCannotReplyWithNodeErrorKinds(t *testing.T) {
+	t.Parallel()
+	s, _ := unwired(wire.Msgpack)
+	s.hub.byAgent["a"], s.welcomed = s, true
+	for sent, want := range map[string]string{
+		"agent_busy":          "handler_agent_busy",
+		"agent_gone":          "handler_agent_gone",
+		"agent_not_connected": "handler_agent_not_connected",
+		"too_many_streams":    "handler_too_many_streams",
+		"draining":            "draining",
+		"smtp":                "smtp",
+	} {
+		x, err := s.hub.Call(t.Context(), "a", wire.Call{Type: "t"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.exchanged(&wire.Message{Reply: &wire.Reply{Call: x.call, Outcome: "failed", Error: &wire.Failure{Kind: sent}}})
+		if m, err := x.Next(t.Context()); err != nil || m.Reply.Error.Kind != want {
+			t.Errorf("kind %q: got %+v, %v, want %q", sent, m.Reply.Error, err, want)
+		}
+		x.Close("")
+	}
+}

@@ -190,6 +190,10 @@ class Calls:
     def _finish(self, call: Call, value: Any, error: BaseException | None) -> None:
         assert call.run is not None
         outcome = _result.conclude(value, error, call.run.why, call.run.reason)
+        failure = outcome.fields.get("error") if outcome else None
+        if failure and failure["kind"] in ("no_handler", "draining"):
+            # These kinds mean that no handler ran, so the node would try another agent.
+            failure["kind"] = "handler_" + failure["kind"]
         with self._executor.lock:
             call.end(outcome or _result.cancelled(call.run.reason))
             self._close(call)

@@ -134,6 +134,10 @@ class OpenCall implements Reporter {
 			outcome = failed(error, this.#stop.signal.reason as StopError | undefined);
 		}
 		clearTimeout(timer);
+		if (outcome?.error?.kind === "no_handler" || outcome?.error?.kind === "draining") {
+			// These kinds mean that no handler ran, so the node would try another agent.
+			outcome.error.kind = `handler_${outcome.error.kind}`;
+		}
 		if (!this.#ended) {
 			this.#ended = true;
 			this.tell(reply(this.id, outcome ?? { outcome: "cancelled", error: { kind: "cancelled", message: "the agent is stopping" } }));
