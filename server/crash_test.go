@@ -64,9 +64,10 @@ func TestNodeKilled(t *testing.T) {
 	acked := map[job.ID]int{}
 	acks := make(chan struct{}, 1<<16)
 	submitCtx, stopSubmit := context.WithCancel(ctx)
+	var submitters sync.WaitGroup
 	for w := range 8 {
 		c := newClient(t, addr)
-		background.Go(func() {
+		submitters.Go(func() {
 			for n := w; submitCtx.Err() == nil; n += 8 {
 				j, err := c.Submit(submitCtx, client.Submission{
 					Type: "work", Payload: n, IdempotencyKey: fmt.Sprintf("key-%d", n),
@@ -117,6 +118,7 @@ func TestNodeKilled(t *testing.T) {
 		restarts = append(restarts, node.ready)
 	}
 	stopSubmit()
+	submitters.Wait()
 
 	c := newClient(t, addr)
 	for id, n := range acked {

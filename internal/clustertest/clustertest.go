@@ -277,15 +277,17 @@ func Submit(payload, requestID string) command.Item {
 	return it
 }
 
-// Record proposes items on a node, again and again while nothing of them was recorded.
+// Record proposes items on a node. Like a client, it retries if nothing was recorded, and after an
+// unknown outcome if every item has a request ID.
 func (c *Cluster) Record(n *Node, items ...command.Item) []command.Result {
 	c.t.Helper()
+	idempotent := !slices.ContainsFunc(items, func(it command.Item) bool { return it.Request == nil })
 	for {
 		results, err := n.Propose(c.t.Context(), items...)
 		if err == nil {
 			return results
 		}
-		if job.KindOf(err) != job.Unavailable {
+		if job.KindOf(err) != job.Unavailable && (!idempotent || !errors.Is(err, job.ErrOutcomeUnknown)) {
 			c.t.Fatalf("propose on %s: %v", n.ID, err)
 		}
 	}

@@ -55,7 +55,7 @@ func TestUnique_race(t *testing.T) {
 				if winners != 1 {
 					t.Errorf("job %d was made for %d clients", id, winners)
 				}
-				c.Record(c.Leader(), command.Item{Command: &command.Cancel{Job: id}})
+				c.Record(c.Leader(), command.Item{Request: command.NewRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
 			}
 		}
 		if round%4 == 3 {
