@@ -31,6 +31,7 @@ func clusterFaults() []fault {
 		}},
 		{name: "install", hold: 2 * time.Second, nodes: 3, run: install},
 		{name: "install-frozen-leader", hold: 1500 * time.Millisecond, nodes: 3, run: installFrozen},
+		{name: "wipe", hold: 500 * time.Millisecond, nodes: 3, run: wipe},
 		{name: "replace", hold: time.Second, nodes: 3, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
 			n, err := e.follower(ctx, r)
 			if err != nil {
@@ -45,6 +46,36 @@ func clusterFaults() []fault {
 			return e.replace(ctx, n, st.Node)
 		}},
 	}
+}
+
+// wipe restarts any node with an empty data directory and unchanged flags. When it is ready, its old ID
+// must be gone.
+func wipe(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+	n := e.nodes[r.IntN(len(e.nodes))]
+	for _, o := range e.nodes {
+		if err := e.cluster.ready(ctx, o, 60*time.Second); err != nil {
+			return err
+		}
+	}
+	e.kill(n)
+	pauseFor(ctx, hold)
+	if err := os.RemoveAll(n.data()); err != nil {
+		return err
+	}
+	if err := e.start(n); err != nil {
+		return err
+	}
+	if err := e.cluster.ready(ctx, n, 60*time.Second); err != nil {
+		if ctx.Err() == nil {
+			e.found.violated(7, "wiped node: %v", err)
+		}
+		return err
+	}
+	st, err := e.cluster.status(ctx, n)
+	if err == nil && len(st.Servers) != len(e.nodes) {
+		e.found.violated(7, "%s is ready after a wipe, but the members are %v", n.name, st.Servers)
+	}
+	return err
 }
 
 // rolling restarts every node as an operator would: one after the other, each once

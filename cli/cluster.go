@@ -224,6 +224,9 @@ func concerns(cl *client.Cluster, members []client.Member, now time.Time) []stri
 		if m.Divergence != "" {
 			say("%s reports diverged replicas without a majority: %s; keep all data directories and start any voters that are down", m.ID, m.Divergence)
 		}
+		for _, conflict := range m.Conflicts {
+			say("%s reports: %s", m.ID, conflict)
+		}
 		if m.Memory != nil && m.Memory.Full {
 			say("%s is near the end of its memory and takes no new jobs; give it more with --memory, or less to do", m.ID)
 		}

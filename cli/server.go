@@ -38,9 +38,10 @@ give with --token-file, and TLS, lest others read it on the way: --tls-cert and
 
 With --cluster it is one of several nodes that hold the same state: three stand
 the loss of one, five of two. All nodes have the same file with the cluster key.
-The first ones begin the cluster together, each with --bootstrap-expect and their
-number; later ones name any node that lives with --join. Once a node has been in a
-cluster it finds the others again by itself.
+Start the first nodes with --bootstrap-expect and their number, and list them all
+in --join. Start later nodes with --join only. These flags are safe to keep: a node
+with an empty data directory rejoins the cluster and replaces its old ID. To grow a
+single node into a cluster, restart it with --cluster and --join.
 
 Every flag can also be given in the environment, in capitals with ORRERY_ before
 it and _ for - (ORRERY_HTTP_ADVERTISE), and in a YAML file with the flag's name as
@@ -99,7 +100,7 @@ func serverFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.StringVar(&cfg.Advertise, "advertise", "", "`address` at which other nodes reach --cluster (default: that, or the host's private address)")
 	flags.StringVar(&cfg.HTTPAdvertise, "http-advertise", "", "`URL` at which others reach --http (default: derived from the addresses)")
 	flags.StringSliceVar(&cfg.Join, "join", nil, "cluster `addresses` of other nodes, separated by commas; may be repeated, one that lives is enough")
-	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "begin a new cluster together with so many new nodes, this one included; the same `number` on each")
+	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "start a new cluster with this `number` of new nodes, including this one; if you use 1, replace it with --join after the first start")
 	flags.StringVar(&cfg.KeyFile, "cluster-key-file", "", "`file` with the cluster key, the same on every node; see `orrery cluster key`")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", 500*time.Millisecond, "how long a follower hears nothing from the leader before it asks for an election")
 	flags.Var(sizeFlag{&cfg.Memory, memory.Least}, "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -100,6 +101,8 @@ type Config struct {
 	// Contacts returns the ids of nodes that may know the cluster, while this node is
 	// no member yet; nil means none.
 	Contacts func() []string
+	// Conflicts is included in this node's status. Nil creates an empty set.
+	Conflicts *membership.Conflicts
 	// Draining tells whether this node gives its agents away, Receiving how much has come
 	// of the copy of the database that it receives (size zero: it receives none). Each may be nil.
 	Draining func() bool
@@ -229,6 +232,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Conflicts == nil {
+		cfg.Conflicts = membership.NewConflicts(cfg.Log)
 	}
 	cfg.newest = cmp.Or(cfg.newest, fsm.NewestSchema)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)

@@ -74,7 +74,7 @@ type Verification struct {
 // address. It may be called on any member.
 //
 // Refusals are *job.Error of kind job.Conflict with the codes "foreign_cluster",
-// "schema_too_new", "node_removed" and "address_taken".
+// "schema_too_new", "node_removed", "duplicate_node" and "address_taken".
 func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.JoinReply, error) {
 	a, err := askLeader[membership.JoinReply](ctx, n, membership.MethodAdmit, j)
 	if err == nil {

@@ -69,6 +69,10 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 				Name: "orrery_cluster_write_path_stuck",
 				Help: "1 while a stage of this node's write path makes no progress.",
 			}, func() float64 { return oneIf(n.life.stalls.cause() != "") }),
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "orrery_cluster_conflicts",
+				Help: "Nodes of other clusters with the same key, and duplicate node IDs, seen in the last two minutes.",
+			}, func() float64 { return float64(len(n.cfg.Conflicts.List())) }),
 			prometheus.NewCounterFunc(prometheus.CounterOpts{
 				Name: "orrery_cluster_resyncs_total",
 				Help: "Times that this node diverged from the majority and resynchronized. The count survives restarts.",

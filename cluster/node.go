@@ -84,7 +84,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n.members = membership.New(membership.Config{
 		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTP, Version: cfg.Version, Schema: cfg.newest,
-		Node: host{n}, Machine: cfg.Machine, Store: n.store, Peers: cfg.Peers, Contacts: cfg.Contacts,
+		Node: host{n}, Machine: cfg.Machine, Store: n.store, Peers: cfg.Peers, Contacts: cfg.Contacts, Conflicts: cfg.Conflicts,
 		CleanupFloor: cfg.CleanupFloor, Cleanup: cfg.cleanup, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
 	n.snaps = snapshot.New(snapshot.Config{
@@ -230,6 +230,8 @@ type Status struct {
 	Refetching bool `json:"refetching,omitempty"`
 	// Stuck is the cause while this node's write path is stuck.
 	Stuck string `json:"stuck,omitempty"`
+	// Joining is why this node has not finished joining the cluster, or "" if it has.
+	Joining string `json:"joining,omitempty"`
 }
 
 // Status returns how the node stands. Before Run and after it most of it is empty.
@@ -267,5 +269,6 @@ func (n *Node) Status() Status {
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		st.Servers = append(st.Servers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
+	st.Joining = n.members.Joining(st.Servers)
 	return st
 }

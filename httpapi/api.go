@@ -89,6 +89,8 @@ type Config struct {
 	// Waiting says what this node waits for while it belongs to no cluster, "" for
 	// nothing in particular; nil never says.
 	Waiting func() string
+	// ReadOnly returns the error for writes while this node must not accept any. Nil means never.
+	ReadOnly func() error
 	// Expiry returns when the TLS certificate of this node expires; nil means that it has none.
 	Expiry func() time.Time
 	// Scratch is a folder for bodies that are too large for memory, on the disk of the
@@ -157,6 +159,7 @@ type API struct {
 type nodeStatus struct {
 	draining    func() bool
 	waiting     func() string
+	readOnly    func() error
 	expiry      func() time.Time
 	diskReserve func() int64
 	diskLow     func() bool
@@ -178,7 +181,7 @@ func New(cfg Config) *API {
 		caller:     cfg.Caller,
 		admitter:   cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
 		cluster:    cfg.Cluster,
-		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, expiry: cfg.Expiry, diskReserve: cfg.DiskReserve, diskLow: cfg.DiskLow},
+		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, readOnly: cfg.ReadOnly, expiry: cfg.Expiry, diskReserve: cfg.DiskReserve, diskLow: cfg.DiskLow},
 		scratch:    cfg.Scratch,
 		version:    cfg.Version,
 		memory:     cfg.Room,

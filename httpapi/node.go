@@ -50,7 +50,7 @@ func (a *API) nodeRoutes() []route {
 		{
 			method: http.MethodGet, path: "/readyz", id: "readiness", tag: "node", permission: access.Public, always: true,
 			summary: "Ask whether the node can do its work",
-			doc:     "It can when it knows a leader that a majority follows, is abreast of it within two seconds, and is not being drained. It is not ready while its write path is stuck. For load balancers; a node that is not ready still answers what it can.",
+			doc:     "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
 			answers: []answer{{status: http.StatusOK, doc: "It can.", body: typeOf[Health]()}}, refusals: []int{http.StatusServiceUnavailable},
 			curl:   `$ORRERY/readyz`,
 			handle: a.ready,
@@ -119,8 +119,14 @@ func (a *API) ready(w *response, r *http.Request, _ *query) error {
 		return a.nothingYet(&st)
 	case st.Leader == "":
 		return job.ErrNotLeader
+	case st.Joining != "":
+		return job.Errorf(job.Unavailable, "joining", "this node has not finished joining the cluster: %s", st.Joining).
+			WithHint("do not stop another node yet; `orrery cluster status` shows the progress")
 	case a.draining():
 		return job.Errorf(job.Unavailable, "draining", "this node is being drained").WithHint("use another node; `orrery cluster drain %s --off` ends the draining", st.ID)
+	}
+	if err := a.checkWritable(); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readyTime)
 	defer cancel()
@@ -132,6 +138,24 @@ func (a *API) ready(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	return a.reply(w, http.StatusOK, &Health{Status: "ready", Version: a.version})
+}
+
+// unavailable returns why this node cannot serve a route now, or nil if it can.
+func (a *API) unavailable(rt *route) error {
+	if rt.always {
+		return nil
+	}
+	if err := a.stateless(); err != nil || rt.method == http.MethodGet || rt.tag == "cluster" {
+		return err
+	}
+	return a.checkWritable()
+}
+
+func (a *API) checkWritable() error {
+	if a.readOnly == nil {
+		return nil
+	}
+	return a.readOnly()
 }
 
 // stateless returns why this node has nothing to show or to change, nil when it has: a

@@ -135,7 +135,7 @@ func (a *API) register(mux *http.ServeMux, routes []route) {
 				a.refuse(w, r, err)
 				return
 			}
-			if err := a.stateless(); err != nil && !rt.always {
+			if err := a.unavailable(rt); err != nil {
 				a.refuse(w, r, err)
 				return
 			}

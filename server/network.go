@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/gossip"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/cluster/link"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
 )
@@ -30,6 +31,8 @@ type network struct {
 	gossip    *gossip.Gossip
 	founding  *founding.Founding
 	transport *transport.Transport
+	conflicts *membership.Conflicts
+	claim     addressClaim
 }
 
 // joinNetwork opens the cluster port and makes s.net. It starts nothing.
@@ -38,7 +41,7 @@ func (s *Server) joinNetwork() (err error) {
 	if err := s.checkNetwork(); err != nil {
 		return err
 	}
-	n := &network{node: s.data.id.Node}
+	n := &network{node: s.data.id.Node, conflicts: membership.NewConflicts(cfg.Log)}
 	s.net = n
 	if n.ring, err = keyring.Load(cfg.KeyFile); err != nil {
 		return err
@@ -52,6 +55,7 @@ func (s *Server) joinNetwork() (err error) {
 		Version:       cfg.Version,
 		Cluster:       s.clusterID,
 		Ring:          n.ring,
+		OnMismatch:    s.onMismatch,
 		MaxHandshakes: anonymousConnections(s.budget),
 		Log:           cfg.Log,
 		Registerer:    s.metrics,
@@ -73,17 +77,18 @@ func (s *Server) joinNetwork() (err error) {
 		Log:      cfg.Log,
 	})
 	if n.gossip, err = gossip.New(gossip.Config{
-		Node:       id,
-		Advertise:  n.port.Advertise(),
-		PacketConn: n.port.PacketConn(),
-		Listener:   n.port.Listener(port.Gossip),
-		Dial:       s.dialGossip,
-		Keys:       n.ring.GossipKeys,
-		Meta:       s.meta,
-		Join:       cfg.Join,
-		Known:      s.data.peers,
-		Log:        cfg.Log,
-		Registerer: s.metrics,
+		Node:        id,
+		Advertise:   n.port.Advertise(),
+		PacketConn:  n.port.PacketConn(),
+		Listener:    n.port.Listener(port.Gossip),
+		Dial:        s.dialGossip,
+		Keys:        n.ring.GossipKeys,
+		Meta:        s.meta,
+		Join:        cfg.Join,
+		Known:       s.data.peers,
+		OnDuplicate: n.conflicts.DuplicateID,
+		Log:         cfg.Log,
+		Registerer:  s.metrics,
 	}); err != nil {
 		return err
 	}
@@ -93,6 +98,7 @@ func (s *Server) joinNetwork() (err error) {
 		File:     s.data.sub(foundingName),
 		Expect:   cfg.BootstrapExpect,
 		Cluster:  s.memberOf,
+		Hold:     s.bootstrapHold,
 		Peers:    n.gossip.Peers,
 		OnChange: n.gossip.OnChange,
 		Call:     n.mesh.Call,
@@ -111,11 +117,11 @@ func (s *Server) checkNetwork() error {
 	case cfg.KeyFile == "":
 		return configErrorf("a node of a cluster needs the cluster key; make one with `orrery cluster key --out FILE`, give the same file to every node, and name it with --cluster-key-file")
 	case cfg.BootstrapExpect == 1 && len(cfg.Join) > 0:
-		return configErrorf("--bootstrap-expect 1 begins a new cluster, and --join enters one that is there; give one of the two")
+		return configErrorf("--bootstrap-expect 1 starts a new cluster, and --join enters an existing one; use only one of the two (--join, if the cluster already exists)")
 	case cfg.BootstrapExpect < 0:
 		return configErrorf("--bootstrap-expect %d is no number of nodes; give the number of nodes that begin the cluster together, such as 3", cfg.BootstrapExpect)
 	case cfg.BootstrapExpect == 0 && len(cfg.Join) == 0 && s.data.id.Cluster == "" && len(s.data.peers()) == 0:
-		return configErrorf("this node knows no other; name one with --join HOST:PORT, or begin a new cluster with --bootstrap-expect 3 (on each of its first three nodes) or 1")
+		return configErrorf("this node knows no other node; name one with --join HOST:PORT, or start a new cluster with --bootstrap-expect 3 and --join on each of its first three nodes")
 	}
 	for _, addr := range cfg.Join {
 		if host, p, err := net.SplitHostPort(addr); err != nil || host == "" || p == "" {
@@ -171,8 +177,8 @@ func (s *Server) meta() gossip.Meta {
 	}
 }
 
-// addressOf is where the cluster port of a node is: as it says itself, or else as the
-// configuration has it; "" when neither is known.
+// addressOf returns the cluster address of a node, or "" if it is unknown. Gossip has the latest
+// address. If it reports two, the Raft configuration decides, so that a clone receives no traffic.
 func (s *Server) addressOf(node string) string {
 	if s.net == nil || s.node == nil {
 		return ""
@@ -180,15 +186,12 @@ func (s *Server) addressOf(node string) string {
 	if node == s.net.node {
 		return s.net.port.Advertise() // raft asks for it with each message
 	}
-	if p, ok := s.net.gossip.Peer(node); ok && p.Address != "" {
+	p, _ := s.net.gossip.Peer(node)
+	if p.Address != "" && !p.Ambiguous {
 		return p.Address
 	}
-	for _, m := range s.node.Status().Servers {
-		if m.ID == node && m.Address != m.ID {
-			return m.Address
-		}
-	}
-	return ""
+	member, _ := membership.Find(s.node.Status().Servers, node)
+	return cmp.Or(member.KnownAddress(), p.Address)
 }
 
 // advertisedURL is where others reach the API of this node, with the scheme that it

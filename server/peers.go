@@ -56,6 +56,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 	tick := time.NewTicker(lookAtPeers)
 	defer tick.Stop()
 	var linked, told []string
+	warned := false
 	for {
 		nodes := s.otherNodes()
 		for _, id := range nodes {
@@ -72,6 +73,10 @@ func (s *Server) keepPeers(ctx context.Context) error {
 		if urls := s.urls(); !slices.Equal(urls, told) {
 			told = urls
 			s.hub.NodesChanged()
+		}
+		if len(nodes) > 0 && s.cfg.BootstrapExpect == 1 && !warned {
+			warned = true
+			s.log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; if this node loses its data while they are unreachable, it starts a second cluster")
 		}
 		if err := s.rememberPeers(nodes); err != nil {
 			return err

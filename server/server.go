@@ -193,7 +193,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 	if s.net != nil {
 		conf.Transport, conf.Receiving = s.net.transport, s.net.transport.Receiving
 		conf.Found, conf.Contacts = s.net.founding.Found, s.net.founding.Contacts
-		conf.Peers, conf.Address = s.net.mesh, s.net.port.Advertise()
+		conf.Peers, conf.Address, conf.Conflicts = s.net.mesh, s.net.port.Advertise(), s.net.conflicts
 		conf.HTTP, conf.Draining, conf.Leaving = s.url, s.draining.Load, s.leaving.Load
 	}
 	return conf
@@ -254,6 +254,7 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		Version:     s.cfg.Version,
 		Draining:    s.draining.Load,
 		Waiting:     waiting,
+		ReadOnly:    s.secondCluster,
 		Expiry:      expiry,
 		Scratch:     s.data.sub(scratchName),
 		DiskReserve: s.disk.Reserve,

@@ -36,6 +36,9 @@ type Config struct {
 	OnChange func(func())
 	// Call reaches another node; see Handlers. Required.
 	Call func(ctx context.Context, node, method string, body []byte) ([]byte, error)
+	// Hold returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the time
+	// since New. A held node can still join an existing cluster. Nil means never.
+	Hold func(waited time.Duration) string
 	// Retry is the longest pause between two looks; zero means 500ms.
 	Retry time.Duration
 	// Log gets what people should know; nil means nowhere.
@@ -58,6 +61,7 @@ type Founding struct {
 	cfg     Config
 	log     *slog.Logger
 	store   store
+	created time.Time
 	changed chan struct{} // capacity 1: look again
 	state   atomic.Pointer[state]
 
@@ -98,8 +102,11 @@ func newFounding(cfg Config, s store) (*Founding, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Hold == nil {
+		cfg.Hold = func(time.Duration) string { return "" }
+	}
 	cfg.Retry = cmp.Or(cfg.Retry, 500*time.Millisecond)
-	f := &Founding{cfg: cfg, log: cfg.Log, store: s, changed: make(chan struct{}, 1), limit: askLimit}
+	f := &Founding{cfg: cfg, log: cfg.Log, store: s, created: time.Now(), changed: make(chan struct{}, 1), limit: askLimit}
 	var err error
 	if f.rec, err = s.load(); err != nil {
 		return nil, err
@@ -282,6 +289,7 @@ func (f *Founding) rest(ctx context.Context) error {
 // step does what can be done now. It returns what this node waits for, "" when it
 // should look again at once.
 func (f *Founding) step(ctx context.Context, rec record) (waiting string, err error) {
+	hold := f.hold() // before the view, which then includes whatever the search has found
 	view := look(f.cfg, f.cfg.Peers())
 	for _, cluster := range view.clusters {
 		if rec.Promised == nil || rec.Promised.Cluster == cluster {
@@ -291,11 +299,13 @@ func (f *Founding) step(ctx context.Context, rec record) (waiting string, err er
 	if rec.Promised != nil {
 		return f.followUp(ctx, *rec.Promised)
 	}
-	if waiting := view.waiting(f.cfg); waiting != "" {
+	if waiting := cmp.Or(view.waiting(f.cfg), hold); waiting != "" {
 		return waiting, nil
 	}
 	return f.attempt(ctx, view.founders)
 }
+
+func (f *Founding) hold() string { return f.cfg.Hold(time.Since(f.created)) }
 
 // join ends the founding: the cluster is there. A promise that was given meanwhile
 // goes first.

@@ -93,6 +93,7 @@ func (f *Founding) idle() string {
 
 // ready says whether this node would promise the list, and promises nothing.
 func (f *Founding) ready(from string, q readyQuestion) (agreement, error) {
+	hold := f.hold()
 	v := look(f.cfg, f.cfg.Peers())
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -108,6 +109,8 @@ func (f *Founding) ready(from string, q readyQuestion) (agreement, error) {
 		return no(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", f.cfg.Expect, from, q.Expect)), nil
 	case len(v.clusters) > 0:
 		return no("it sees a cluster that is there already"), nil
+	case hold != "":
+		return no(hold), nil
 	case !slices.Equal(ids(v.founders), ids(q.Servers)):
 		return no("it sees " + v.names(f.cfg.Node)), nil
 	}

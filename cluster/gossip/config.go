@@ -39,6 +39,9 @@ type Config struct {
 	// Known returns more of them, such as those of the members as they were last known.
 	// It is asked at every try; nil means none.
 	Known func() []string
+	// OnDuplicate is called once per probe interval while two processes use the same node ID. It must
+	// not block. Nil does nothing.
+	OnDuplicate func(node, address, otherAddress string)
 
 	// ProbeInterval is how often another node is asked whether it lives; zero means 1s.
 	// One that is gone is noticed after about five of them.
@@ -72,6 +75,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.OnDuplicate == nil {
+		cfg.OnDuplicate = func(_, _, _ string) {}
 	}
 	if cfg.Known == nil {
 		cfg.Known = func() []string { return nil }

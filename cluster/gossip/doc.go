@@ -14,8 +14,8 @@
 // address is taken in at once; memberlist alone would call that a conflict until it
 // has given up the old address. Peers are told by node id: of several starts the
 // newest one that answers counts. When two starts of one id go on answering beside
-// each other, somebody runs two processes on copies of one data folder; that is logged
-// as an error.
+// each other, somebody runs two processes on copies of one data folder; see
+// Config.OnDuplicate.
 //
 // # Joining
 //

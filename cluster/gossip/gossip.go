@@ -32,6 +32,9 @@ type Gossip struct {
 	update  chan struct{} // capacity 1: Update was called
 	running atomic.Pointer[session]
 
+	discovered chan string // capacity 1: an address from Discover
+	searched   atomic.Bool // every configured address has been tried once
+
 	mu       sync.Mutex
 	onChange []func()
 	extra    []string        // addresses given to Join
@@ -58,7 +61,7 @@ func New(cfg Config) (*Gossip, error) {
 		cfg: cfg, log: cfg.Log, name: startName(cfg.Node, time.Now()),
 		seenAll: &registry{starts: make(map[string]*sighting)},
 		changed: make(chan struct{}, 1), update: make(chan struct{}, 1),
-		told: make(map[string]tale),
+		discovered: make(chan string, 1), told: make(map[string]tale),
 	}
 	g.metrics = newMetrics(g, cfg.Registerer)
 	if _, err := g.refresh(); err != nil {
@@ -122,6 +125,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	g.running.Store(s)
 	var work sync.WaitGroup
 	work.Go(func() { g.joinAll(ctx, s) })
+	work.Go(func() { g.joinDiscovered(ctx, s) })
 	work.Go(func() { g.tend(ctx, s) })
 	<-ctx.Done()
 	s.net.hush() // the farewell needs no connections
@@ -188,7 +192,9 @@ func (g *Gossip) tend(ctx context.Context, s *session) {
 		case <-tick.C:
 			g.spread(ctx, s)
 			g.seenAll.forget()
-			g.report(ctx)
+			for _, c := range g.seenAll.conflicts(conflictAfter * g.cfg.ProbeInterval) {
+				g.cfg.OnDuplicate(c.node, c.a, c.b)
+			}
 		}
 	}
 }
@@ -209,18 +215,9 @@ func (g *Gossip) spread(ctx context.Context, s *session) {
 	g.notify() // who is a stranger may have changed
 }
 
-// conflictAfter is after how many probe intervals two starts that both live are two
-// processes, not one that has come back.
-const conflictAfter = 60
-
-// report tells of ids that are used twice.
-func (g *Gossip) report(ctx context.Context) {
-	for _, c := range g.seenAll.conflicts(conflictAfter * g.cfg.ProbeInterval) {
-		g.metrics.conflicts.Inc()
-		g.log.ErrorContext(ctx, "two processes use the same node id, from copies of one data folder; stop one of them, and let it join again with an empty folder",
-			obs.Node(c.node), obs.Addr(c.a), slog.String("other_addr", c.b))
-	}
-}
+// conflictAfter is the number of probe intervals after which two live starts of a node count as two
+// processes. It is longer than memberlist takes to notice that a killed process is gone.
+const conflictAfter = 30
 
 // seen takes in that a start lives, or has gone.
 func (g *Gossip) seen(n *memberlist.Node, alive bool) {

@@ -146,12 +146,17 @@ func TestSameAddressAfterRestart(t *testing.T) {
 	again.sees("n-a")
 }
 
-func TestTwoProcessesWithOneIdAreReported(t *testing.T) {
+func TestDuplicateIDIsReported(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", setup{})
+	a := start(t, "n-a", setup{change: func(cfg *Config) {
+		cfg.OnDuplicate = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
+	}})
 	start(t, "n-b", setup{join: []string{a.addr()}})
 	start(t, "n-b", setup{join: []string{a.addr()}})
-	a.logs("two processes use the same node id")
+	a.logs("duplicate id=n-b")
+	if p, _ := a.Peer("n-b"); !p.Ambiguous {
+		t.Errorf("got %+v, want an ambiguous address", p)
+	}
 }
 
 func TestForeignCluster(t *testing.T) {

@@ -40,6 +40,7 @@ func (g *Gossip) joinAll(ctx context.Context, s *session) {
 				g.tellFailure(ctx, at.given, err)
 			}
 		}
+		g.searched.Store(true)
 		wait := pause
 		switch {
 		case g.alive() == 0:
@@ -52,6 +53,38 @@ func (g *Gossip) joinAll(ctx context.Context, s *session) {
 		}
 		if !g.rest(ctx, jitter(wait)) {
 			return
+		}
+	}
+}
+
+// Searched reports whether every address in Config.Join and Config.Known has been tried at least once.
+func (g *Gossip) Searched() bool { return g.searched.Load() }
+
+// Discover makes one attempt in the background to join the node at addr. It does not block, and does
+// nothing if another address is already waiting.
+func (g *Gossip) Discover(addr string) {
+	select {
+	case g.discovered <- addr:
+	default:
+	}
+}
+
+// joinDiscovered joins the addresses passed to Discover, until ctx ends.
+func (g *Gossip) joinDiscovered(ctx context.Context, s *session) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case addr := <-g.discovered:
+			found, err := resolve(ctx, addr)
+			for _, a := range found {
+				if err = g.join(s, a); err == nil {
+					break
+				}
+			}
+			if err != nil && ctx.Err() == nil {
+				g.tellFailure(ctx, addr, err)
+			}
 		}
 	}
 }

@@ -4,11 +4,10 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // metrics is everything that this package measures.
 type metrics struct {
-	refused   prometheus.Counter
-	dropped   prometheus.Counter
-	joins     *prometheus.CounterVec
-	conflicts prometheus.Counter
-	foreign   prometheus.Counter
+	refused prometheus.Counter
+	dropped prometheus.Counter
+	joins   *prometheus.CounterVec
+	foreign prometheus.Counter
 }
 
 func newMetrics(g *Gossip, reg prometheus.Registerer) *metrics {
@@ -25,10 +24,6 @@ func newMetrics(g *Gossip, reg prometheus.Registerer) *metrics {
 			Name: "orrery_gossip_joins_total",
 			Help: "Tries to reach a node that was not known to live, by outcome.",
 		}, []string{"outcome"}),
-		conflicts: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_gossip_conflicts_total",
-			Help: "Node ids that were seen in use by two processes at once.",
-		}),
 		foreign: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "orrery_gossip_foreign_total",
 			Help: "Nodes of other clusters that were refused.",
@@ -37,7 +32,7 @@ func newMetrics(g *Gossip, reg prometheus.Registerer) *metrics {
 	m.joins.WithLabelValues(joinOK)
 	m.joins.WithLabelValues(joinFailed)
 	if reg != nil {
-		reg.MustRegister(m.refused, m.dropped, m.joins, m.conflicts, m.foreign,
+		reg.MustRegister(m.refused, m.dropped, m.joins, m.foreign,
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_gossip_peers_alive",
 				Help: "Other nodes that answer.",

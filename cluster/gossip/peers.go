@@ -22,6 +22,9 @@ type Peer struct {
 	// was seen to change. Both are hints.
 	Alive bool
 	Since time.Time
+	// Ambiguous is true if the node also appears to be alive at another address. Either it has just
+	// been restarted there, or its data directory was cloned.
+	Ambiguous bool
 }
 
 // nameSeparator stands between a node's id and the time of its start.
@@ -53,9 +56,8 @@ type registry struct {
 
 // sighting is one start of a node.
 type sighting struct {
-	peer     Peer
-	at       int64
-	reported bool // as a conflict
+	peer Peer
+	at   int64
 }
 
 // put takes in what memberlist says of a start.
@@ -120,7 +122,11 @@ func (r *registry) peers(self, cluster string) []Peer {
 	}
 	list := make([]Peer, 0, len(best))
 	for _, s := range best {
-		list = append(list, s.peer)
+		peer := s.peer
+		for _, t := range r.starts {
+			peer.Ambiguous = peer.Ambiguous || t.peer.Alive && t.peer.Node == peer.Node && t.peer.Address != peer.Address
+		}
+		list = append(list, peer)
 	}
 	slices.SortFunc(list, func(a, b Peer) int { return strings.Compare(a.Node, b.Node) })
 	return list
@@ -137,8 +143,7 @@ func (s *sighting) counts(t *sighting) bool {
 // conflict is a node id that two processes use.
 type conflict struct{ node, a, b string }
 
-// conflicts returns each pair of starts of one node that have both answered for
-// longer than patience, once.
+// conflicts returns the nodes that have had two live starts for longer than patience.
 func (r *registry) conflicts(patience time.Duration) []conflict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -154,10 +159,7 @@ func (r *registry) conflicts(patience time.Duration) []conflict {
 			continue
 		}
 		slices.SortFunc(starts, func(a, b *sighting) int { return cmp.Compare(a.at, b.at) })
-		if last := starts[len(starts)-1]; !last.reported {
-			last.reported = true
-			found = append(found, conflict{node: node, a: starts[0].peer.Address, b: last.peer.Address})
-		}
+		found = append(found, conflict{node: node, a: starts[0].peer.Address, b: starts[len(starts)-1].peer.Address})
 	}
 	return found
 }

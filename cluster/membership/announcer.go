@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,9 +104,14 @@ func (b *announcer) unsettled() string {
 		b.led = time.Now()
 	}
 	s, member := Find(Servers(b.raft), n.cfg.ID)
+	if member && !s.Voter {
+		n.joining.CompareAndSwap(nil, new(notVoter))
+	}
 	switch {
 	case !member:
 		return "it is no member yet"
+	case n.joining.Load() != nil:
+		return "it has not finished joining"
 	case b.raft.State() == raft.Leader:
 		return "" // see moveSelf
 	case s.Address != n.cfg.Address:
@@ -130,10 +136,7 @@ func (b *announcer) announce(ctx context.Context, why string) error {
 		cancel()
 		switch {
 		case err == nil:
-			if b.due("admitted by " + a.Leader) {
-				n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(a.Leader), obs.Cluster(a.Cluster))
-			}
-			b.next = time.Now().Add(admittedPause)
+			b.admitted(ctx, a)
 			return nil
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // this node stops
@@ -149,12 +152,31 @@ func (b *announcer) announce(ctx context.Context, why string) error {
 	return nil
 }
 
+// admitted handles the leader's reply. A joining node keeps asking until nothing is pending.
+func (b *announcer) admitted(ctx context.Context, reply JoinReply) {
+	n := b.m
+	switch {
+	case reply.Voter && n.joining.Load() == nil:
+		b.next = time.Now().Add(admittedPause)
+		if b.due("admitted by " + reply.Leader) {
+			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster))
+		}
+	case reply.Pending == "":
+		n.joining.Store(nil)
+	default:
+		n.joining.Store(&reply.Pending)
+		if b.due(reply.Pending) {
+			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster), obs.Reason(reply.Pending))
+		}
+	}
+}
+
 // joining describes this node to the cluster.
 func (b *announcer) joining() (JoinRequest, error) {
 	n := b.m
 	was, err := n.cfg.Store.Text(logstore.KeyMember)
 	return JoinRequest{
-		ID: n.cfg.ID, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), Fresh: was == "",
+		ID: n.cfg.ID, Instance: n.instance, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), Fresh: was == "",
 		Version: n.cfg.Version, Schema: n.cfg.Schema,
 	}, err
 }
@@ -194,6 +216,9 @@ func (b *announcer) fatal(j JoinRequest, err error) error {
 			return err
 		}
 		return ErrRemoved
+	case codeDuplicate:
+		// Permanent, or a restarted copy would take over with its stale log when the original is down.
+		return cmp.Or(b.m.leave(duplicateMark), ErrDuplicate)
 	case codeSchema:
 		if j.Fresh {
 			return errors.New(sentence(err))

@@ -1,11 +1,14 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 )
@@ -15,6 +18,8 @@ import (
 type JoinRequest struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
+	// Instance is the sender's Report.Instance.
+	Instance string `json:"instance,omitempty"`
 	// Cluster is the cluster that its data belongs to, "" for none.
 	Cluster string `json:"cluster,omitempty"`
 	// Fresh is true for a node that was never a member.
@@ -32,18 +37,24 @@ type JoinReply struct {
 	Cluster string `json:"cluster"`
 	// Voter is false while it has to catch up.
 	Voter bool `json:"voter"`
+	// Pending is why the node has not finished joining; see Members.Joining.
+	Pending string `json:"pending,omitempty"`
 }
 
 // The codes of refusals after which a node need not ask again.
 const (
-	codeForeign = "foreign_cluster"
-	codeSchema  = "schema_too_new"
-	codeRemoved = "node_removed"
+	codeForeign   = "foreign_cluster"
+	codeSchema    = "schema_too_new"
+	codeRemoved   = "node_removed"
+	codeDuplicate = "duplicate_node"
 )
 
-// placeholder is the address in the configuration of a server that is known not to be
-// where it was: its id. Whoever sends to it looks its address up by its id anyway.
-func placeholder(id string) string { return id }
+// notVoter is why a node that is still catching up has not finished joining.
+const notVoter = "it is not a voter yet"
+
+// displaced returns the placeholder that the configuration holds for a server after another one has
+// taken its address. It includes that address so that any leader can tell which node replaces it.
+func displaced(id, address string) string { return id + "@" + address }
 
 // admit is Join on the leader.
 func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
@@ -52,6 +63,9 @@ func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 		return JoinReply{}, err
 	}
 	if err := m.admissible(j); err != nil {
+		return JoinReply{}, err
+	}
+	if err := m.checkDuplicate(ctx, r, j); err != nil {
 		return JoinReply{}, err
 	}
 	release, err := m.changeMembers(ctx)
@@ -77,7 +91,62 @@ func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.Member(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{Leader: m.cfg.ID, Cluster: m.cfg.Machine.ClusterID(), Voter: s.Voter}, nil
+	return JoinReply{Leader: m.cfg.ID, Cluster: m.cfg.Machine.ClusterID(), Voter: s.Voter, Pending: m.pending(r, c, s)}, nil
+}
+
+// checkDuplicate rejects a request from a second process that uses the ID of a running member. Two
+// voters with one ID could vote twice, and each would lack entries that the other has acknowledged.
+func (m *Members) checkDuplicate(ctx context.Context, r *raft.Raft, j JoinRequest) error {
+	if _, member := Find(Servers(r), j.ID); !member || j.Instance == "" {
+		return nil
+	}
+	running := Report{Instance: m.instance, Address: m.cfg.Address}
+	if j.ID != m.cfg.ID {
+		limited, cancel := context.WithTimeout(ctx, PollLimit)
+		defer cancel()
+		var err error
+		if running, err = peers.Request[Report](limited, m.cfg.Peers, j.ID, MethodStatus, struct{}{}); err != nil {
+			return context.Cause(ctx) // the member is down, so the sender is its successor
+		}
+	}
+	if running.Instance == j.Instance {
+		return nil
+	}
+	m.cfg.Conflicts.DuplicateID(j.ID, running.Address, j.Address)
+	return job.Errorf(job.Conflict, codeDuplicate, "node %s is already running at %s", j.ID, running.Address)
+}
+
+// pending returns why server s has not finished joining, or "" if it has. An operator who waits for a
+// new node and then replaces the next one must not lose the quorum, so s has to be a voter, and either
+// all voters are healthy or the cluster can lose one more.
+func (m *Members) pending(r *raft.Raft, c *peerHealth, s Server) string {
+	if !s.Voter {
+		return notVoter
+	}
+	changed, _ := m.cfg.Machine.Configuration()
+	followers := c.followers(0)
+	voters, healthy, problem := 0, 0, ""
+	for _, v := range Servers(r) {
+		if !v.Voter {
+			continue
+		}
+		voters++
+		i := slices.IndexFunc(followers, func(f Follower) bool { return f.ID == v.ID })
+		switch {
+		case v.ID == m.cfg.ID:
+			healthy++
+		case i < 0 || !followers[i].Alive:
+			problem = fmt.Sprintf("voter %s is not responding, so the cluster cannot tolerate another failure; start it, or run `orrery cluster remove %s` if this node replaces it", v.ID, v.ID)
+		case followers[i].Report.LogLast < changed:
+			problem = cmp.Or(problem, fmt.Sprintf("voter %s has not received the membership change yet", v.ID))
+		default:
+			healthy++
+		}
+	}
+	if healthy > majority(voters) {
+		return ""
+	}
+	return problem
 }
 
 // admissible refuses what can be refused without looking at the members.
@@ -135,8 +204,8 @@ func (m *Members) place(ctx context.Context, r *raft.Raft, c *peerHealth, s Serv
 			return job.Errorf(job.Conflict, "address_taken", "nodes %s and %s both say that they are reached at %s", other.ID, s.ID, s.Address).
 				WithHint("give each node an address of its own with --cluster or --advertise")
 		}
-		m.log.InfoContext(ctx, "a node is not any more where it was", obs.Member(other.ID), obs.Addr(other.Address))
-		other.Address = placeholder(other.ID)
+		m.log.InfoContext(ctx, "another node has taken the address of a member", obs.Member(other.ID), obs.Addr(other.Address))
+		other.Address = displaced(other.ID, other.Address)
 		if err := m.set(r, other); err != nil {
 			return err
 		}

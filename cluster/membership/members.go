@@ -2,7 +2,9 @@ package membership
 
 import (
 	"context"
+	"crypto/rand"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -65,10 +67,11 @@ type Machine interface {
 type Config struct {
 	ID, Address, HTTP, Version string
 	// Schema is the newest schema that the program knows.
-	Schema  int
-	Node    Node
-	Machine Machine
-	Store   *logstore.Store
+	Schema    int
+	Node      Node
+	Machine   Machine
+	Store     *logstore.Store
+	Conflicts *Conflicts
 	// Peers is nil for a node that has no others, and Contacts names who else may know the
 	// cluster.
 	Peers    peers.Peers
@@ -89,17 +92,38 @@ type Members struct {
 	log      *slog.Logger
 	changing chan struct{}              // capacity 1: held while the members are changed
 	health   atomic.Pointer[peerHealth] // nil while this node doesn't lead
+	instance string                     // random; see Report.Instance
+	joining  atomic.Pointer[string]     // see Joining; nil once this node has joined
 }
 
 // New makes Members. It starts nothing.
 func New(cfg Config) *Members {
-	return &Members{cfg: cfg, node: cfg.Node, log: cfg.Log, changing: make(chan struct{}, 1)}
+	return &Members{cfg: cfg, node: cfg.Node, log: cfg.Log, changing: make(chan struct{}, 1), instance: rand.Text()}
+}
+
+// report describes this node.
+func (m *Members) report() Report {
+	rep := m.node.Report()
+	rep.Instance, rep.Conflicts = m.instance, m.cfg.Conflicts.List()
+	return rep
+}
+
+// Joining returns why this node has not finished joining the cluster, or "" if it has. servers is the
+// current configuration. A new node has finished when it is a voter and it is safe to replace the next node.
+func (m *Members) Joining(servers []Server) string {
+	if why := m.joining.Load(); why != nil {
+		return *why
+	}
+	if s, _ := Find(servers, m.cfg.ID); !s.Voter {
+		return notVoter
+	}
+	return ""
 }
 
 // Handlers answers other nodes.
 func (m *Members) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
-		MethodStatus:   peers.Answer(func(context.Context, string, struct{}) (Report, error) { return m.node.Report(), nil }),
+		MethodStatus:   peers.Answer(func(context.Context, string, struct{}) (Report, error) { return m.report(), nil }),
 		MethodMembers:  peers.Answer(func(ctx context.Context, _ string, _ struct{}) ([]Member, error) { return m.countMembers(ctx) }),
 		MethodJoin:     peers.Answer(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
 		MethodAdmit:    peers.Answer(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.admit(ctx, j) }),
@@ -161,7 +185,7 @@ func (m *Members) countMembers(ctx context.Context) ([]Member, error) {
 
 // self is this node as a member.
 func (m *Members) self(s Server, leads bool) Member {
-	f := Follower{Server: s, Report: m.node.Report(), Heard: time.Now(), Alive: true}
+	f := Follower{Server: s, Report: m.report(), Heard: time.Now(), Alive: true}
 	return f.member().as(leads)
 }
 
@@ -174,11 +198,9 @@ func (f *Follower) member() Member {
 	m := Member{
 		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.Heard,
 		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, Trouble: f.Report.Trouble,
-		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Memory: f.Report.Memory, State: f.state(),
+		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
 	}
-	if m.Address == placeholder(m.ID) {
-		m.Address = "" // it is not where it was, and has not said where it is
-	}
+	m.Address = m.KnownAddress()
 	return m
 }
 
@@ -201,7 +223,7 @@ func (f *Follower) state() MemberState {
 		return MemberInstalling
 	case f.Report.Restoring:
 		return MemberRestoring
-	case f.Report.Trouble != "", f.Report.Divergence != "", f.Report.Stuck != "":
+	case f.Report.Trouble != "", f.Report.Divergence != "", f.Report.Stuck != "", len(f.Report.Conflicts) > 0:
 		return MemberTroubled
 	case f.Report.Draining:
 		return MemberDraining
@@ -242,6 +264,15 @@ type Server struct {
 	Voter   bool   `json:"voter"`
 }
 
+// KnownAddress returns the server's address, or "" if the configuration has only a placeholder: another
+// node has taken the address, or the server has never had a cluster port.
+func (s Server) KnownAddress() string {
+	if s.Address == s.ID || strings.HasPrefix(s.Address, displaced(s.ID, "")) {
+		return ""
+	}
+	return s.Address
+}
+
 // Member is one server of the cluster as the leader sees it.
 type Member struct {
 	Server
@@ -261,6 +292,8 @@ type Member struct {
 	Divergence string `json:"divergence,omitempty"`
 	// Stuck is the cause while the node's write path is stuck.
 	Stuck string `json:"stuck,omitempty"`
+	// Conflicts describes nodes of other clusters and duplicate node IDs that this node has seen recently.
+	Conflicts []string `json:"conflicts,omitempty"`
 	// Stale is true when there was no leader to ask: this is what the node that was
 	// asked knows itself, and of the others it knows little.
 	Stale bool `json:"stale,omitempty"`
@@ -296,7 +329,7 @@ const (
 	MemberInstalling MemberState = "installing" // it receives a copy of the database
 	MemberRestoring  MemberState = "restoring"  // a backup takes the place of what it had
 	MemberDraining   MemberState = "draining"
-	MemberTroubled   MemberState = "troubled" // see Trouble, Divergence and Stuck
+	MemberTroubled   MemberState = "troubled" // see Trouble, Divergence, Stuck and Conflicts
 	MemberStopping   MemberState = "stopping" // it was told to stop
 	MemberStopped    MemberState = "stopped"  // it was, and says nothing any more
 	MemberSilent     MemberState = "silent"   // it says nothing, and nobody knows why

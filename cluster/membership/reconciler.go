@@ -162,6 +162,9 @@ func (t *reconciler) promote(ctx context.Context) {
 			if !ok || now.Voter || t.health.notYet(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
 				return nil // removed, or gone, while this waited
 			}
+			if err := t.retireDisplaced(ctx, now.Address); err != nil {
+				return err
+			}
 			now.Voter = true
 			if err := n.set(t.raft, now); err != nil {
 				return err
@@ -174,6 +177,24 @@ func (t *reconciler) promote(ctx context.Context) {
 		}
 		return
 	}
+}
+
+// retireDisplaced removes the unresponsive servers that used to be at address, which now belongs to a
+// new node that has caught up. Removing them before the promotion keeps the quorum from growing.
+func (t *reconciler) retireDisplaced(ctx context.Context, address string) error {
+	for _, old := range Servers(t.raft) {
+		if old.Address != displaced(old.ID, address) || t.health.alive(old.ID) {
+			continue
+		}
+		if err := t.m.removable(t.health, Servers(t.raft), Removal{ID: old.ID}); err != nil {
+			return err
+		}
+		t.m.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
+		if err := t.m.removeServer(ctx, t.raft, t.health, old.ID); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // notYet says why a server can't have a vote, "" when it can.

@@ -25,6 +25,13 @@ const (
 // Its data folder is of no use any more.
 var ErrRemoved = errors.New("this node was removed from its cluster; start it with an empty data folder to let it join again as a new node")
 
+// ErrDuplicate is returned by a node that was started while another process was running with its ID.
+var ErrDuplicate = errors.New("this data directory is a copy: another process was running with the same node ID; " +
+	"if the cluster is healthy (`orrery cluster status`), move this directory aside and start the node again to add it as a new node")
+
+// duplicateMark is the value of logstore.KeyRemoved for a copy. Otherwise the value is a cluster ID.
+const duplicateMark = "duplicate"
+
 // Removal is the request for one.
 type Removal struct {
 	ID    string `json:"id"`
@@ -137,20 +144,27 @@ func (m *Members) dismissed(clusterID string) error {
 	return m.leave(clusterID)
 }
 
-// leave ends this node for good: it starts no more.
-func (m *Members) leave(clusterID string) error {
-	if err := m.cfg.Store.Set(logstore.KeyRemoved, []byte(clusterID)); err != nil {
-		return fmt.Errorf("remember that this node was removed: %w", err)
+// leave stops this node permanently. mark is the ID of the cluster that removed it, or duplicateMark.
+func (m *Members) leave(mark string) error {
+	if err := m.cfg.Store.Set(logstore.KeyRemoved, []byte(mark)); err != nil {
+		return fmt.Errorf("record that this node was removed: %w", err)
 	}
-	m.node.Fail(ErrRemoved)
+	m.node.Fail(removalError(mark))
 	return nil
+}
+
+func removalError(mark string) error {
+	if mark == duplicateMark {
+		return ErrDuplicate
+	}
+	return ErrRemoved
 }
 
 // CheckRemoved refuses to start a node that knows that it was removed.
 func (m *Members) CheckRemoved() error {
 	id, err := m.cfg.Store.Text(logstore.KeyRemoved)
 	if err == nil && id != "" {
-		return ErrRemoved
+		return removalError(id)
 	}
 	return err
 }

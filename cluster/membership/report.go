@@ -20,11 +20,13 @@ const (
 
 // Report is what a node says of itself when the leader asks.
 type Report struct {
-	ID      string `json:"id"`
-	Cluster string `json:"cluster,omitempty"`
-	State   string `json:"state"`
-	Applied uint64 `json:"applied"`
-	LogLast uint64 `json:"log_last"`
+	ID string `json:"id"`
+	// Instance distinguishes processes that use the same ID.
+	Instance string `json:"instance,omitempty"`
+	Cluster  string `json:"cluster,omitempty"`
+	State    string `json:"state"`
+	Applied  uint64 `json:"applied"`
+	LogLast  uint64 `json:"log_last"`
 	// Leader is whom it follows, and Silence how long it has heard nothing of it.
 	Leader  string        `json:"leader,omitempty"`
 	Silence time.Duration `json:"silence,omitempty"`
@@ -46,6 +48,8 @@ type Report struct {
 	Divergence string `json:"divergence,omitempty"`
 	// Stuck is the cause while the node's write path is stuck.
 	Stuck string `json:"stuck,omitempty"`
+	// Conflicts is the node's Conflicts.List.
+	Conflicts []string `json:"conflicts,omitempty"`
 	// Free is how much room its disk has, in bytes; zero when it doesn't say.
 	Free int64 `json:"free,omitempty"`
 	// Reserve is the size of the node's disk reserve in bytes. Free includes it.

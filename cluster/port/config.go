@@ -35,6 +35,9 @@ type Config struct {
 	Cluster func() string
 	// Ring has the cluster keys. Required.
 	Ring *keyring.Ring
+	// OnMismatch is called when a peer has the key but belongs to another cluster, or wants to reach
+	// another node. It must not block. Nil does nothing.
+	OnMismatch func(Mismatch)
 
 	// HandshakeTimeout is how long a connection may take until both sides have said
 	// hello, from the moment it is there; zero means 5s.
@@ -54,6 +57,14 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
+// Mismatch describes a peer whose connection was rejected although it has the cluster key.
+type Mismatch struct {
+	// Node, Address and Cluster identify the peer. Cluster is empty if it belongs to none.
+	Node, Address, Cluster string
+	// Expected is set if the peer dialed this node's address to reach another node.
+	Expected string
+}
+
 func (cfg Config) withDefaults() (Config, error) {
 	switch {
 	case cfg.Listen == "":
@@ -65,6 +76,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() string { return "" }
+	}
+	if cfg.OnMismatch == nil {
+		cfg.OnMismatch = func(Mismatch) {}
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

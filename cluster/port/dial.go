@@ -87,7 +87,7 @@ func outcome(err error) string {
 	case errors.Is(err, ErrIncompatible):
 		return reasonIncompatible
 	case errors.Is(err, ErrWrongNode):
-		return "wrong_node"
+		return reasonWrongNode
 	case errors.Is(err, ErrProtocol):
 		return reasonProtocol
 	case errors.Is(err, ErrBusy):
@@ -146,16 +146,21 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 		return nil, p.handshakeError(addr, wantNode, err)
 	case state.NegotiatedProtocol != proto:
 		return nil, dialError(addr, ErrProtocol, nil, "node %s at %s doesn't speak %s; is its version older?", who.Node, addr, proto)
-	case wantNode != "" && who.Node != wantNode:
-		return nil, dialError(addr, ErrWrongNode, nil, "at %s is node %s, not %s", addr, who.Node, wantNode)
 	}
+	// The wrong node gets a hello too: if its disk was replaced, that is how it finds its cluster.
 	mine := p.hello()
+	mine.Want = wantNode
 	if err := writeHello(conn, mine); err != nil {
 		return nil, p.handshakeError(addr, who.Node, err)
 	}
 	// TLS 1.3: only this tells whether the other side has accepted our certificate.
 	h, err := readHello(conn)
+	if err == nil && foreign(mine.Cluster, h.Cluster) {
+		p.cfg.OnMismatch(Mismatch{Node: who.Node, Address: addr, Cluster: h.Cluster})
+	}
 	switch {
+	case wantNode != "" && who.Node != wantNode:
+		return nil, dialError(addr, ErrWrongNode, nil, "at %s is node %s, not %s", addr, who.Node, wantNode)
 	case errors.Is(err, errHello), err == nil && h.Node != who.Node:
 		return nil, dialError(addr, ErrProtocol, err, "node %s at %s doesn't introduce itself as it should; is its version older?", who.Node, addr)
 	case err != nil:

@@ -27,6 +27,10 @@ type hello struct {
 	Version string `json:"version,omitempty"`
 	// Protocol is the sender's NodeProtocol. Builds with protocol 1 omit it.
 	Protocol int `json:"protocol,omitempty"`
+	// Address is the sender's advertised cluster address.
+	Address string `json:"address,omitempty"`
+	// Want is the node ID that the dialer expects to reach; empty means any node.
+	Want string `json:"want,omitempty"`
 	// Refused says why there will be no connection, as one of the refusals; empty
 	// means that there is one.
 	Refused string `json:"refused,omitempty"`
@@ -34,9 +38,10 @@ type hello struct {
 
 // Refusals that a hello may carry.
 const (
-	refusedForeign  = "foreign_cluster"
-	refusedBusy     = "busy"
-	refusedStopping = "stopping"
+	refusedForeign   = "foreign_cluster"
+	refusedWrongNode = "wrong_node"
+	refusedBusy      = "busy"
+	refusedStopping  = "stopping"
 )
 
 var errHello = errors.New("malformed hello")
@@ -73,7 +78,7 @@ func readHello(r io.Reader) (hello, error) {
 	if err := json.Unmarshal(body, &h); err != nil {
 		return hello{}, fmt.Errorf("%w: %w", errHello, err)
 	}
-	for _, s := range []string{h.Node, h.Cluster, h.Version, h.Refused} {
+	for _, s := range []string{h.Node, h.Cluster, h.Version, h.Address, h.Want, h.Refused} {
 		if len(s) > maxName || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
 			return hello{}, fmt.Errorf("%w: a name is too long or contains control characters", errHello)
 		}

@@ -10,6 +10,7 @@ const (
 	reasonProtocol    = "protocol"       // one that is not spoken here
 	reasonHello       = "hello"          // malformed, or not by the one of the certificate
 	reasonForeign     = refusedForeign
+	reasonWrongNode   = refusedWrongNode // the dialer wants another node
 	reasonTimeout     = "timeout"
 	reasonClosed      = "closed"  // by the other side, before it was done
 	reasonCrowded     = "crowded" // pushed out by newer ones
@@ -21,7 +22,7 @@ const (
 
 var reasons = []string{
 	reasonNoTLS, reasonKey, reasonCertificate, reasonProtocol, reasonHello,
-	reasonForeign, reasonTimeout, reasonClosed, reasonCrowded, reasonBusy, reasonStopping, reasonIncompatible,
+	reasonForeign, reasonWrongNode, reasonTimeout, reasonClosed, reasonCrowded, reasonBusy, reasonStopping, reasonIncompatible,
 }
 
 // metrics is everything that this package measures.

@@ -90,10 +90,19 @@ func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring
 		return
 	}
 	var why error
-	if foreign(mine.Cluster, h.Cluster) {
+	peer := Mismatch{Node: h.Node, Address: h.Address, Cluster: h.Cluster}
+	if h.Want != mine.Node {
+		peer.Expected = h.Want
+	}
+	switch {
+	case foreign(mine.Cluster, h.Cluster):
 		mine.Refused = refusedForeign
 		why = fmt.Errorf("node %s belongs to cluster %s, this one to %s", h.Node, h.Cluster, mine.Cluster)
-	} else {
+		p.cfg.OnMismatch(peer)
+	case peer.Expected != "":
+		mine.Refused = refusedWrongNode
+		p.cfg.OnMismatch(peer)
+	default:
 		mine.Refused = l.reserve()
 	}
 	err := writeHello(conn, mine)
@@ -115,7 +124,7 @@ func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring
 }
 
 func (p *Port) hello() hello {
-	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version, Protocol: NodeProtocol}
+	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise}
 }
 
 // foreign reports whether two nodes belong to two clusters. One that belongs to none

@@ -91,6 +91,7 @@ function Member({ member: m, here, many }) {
     ${m.trouble && html`<p class="wrong">${m.trouble}</p>`}
     ${m.stuck && html`<p class="wrong">The write path is stuck: ${m.stuck}</p>`}
     ${m.divergence && html`<p class="wrong">Replicas have diverged and no majority agrees: ${m.divergence}</p>`}
+    ${m.conflicts?.map((/** @type {string} */ text) => html`<p class="wrong">${text}</p>`)}
     ${many && html`<${Actions} about=${m.id} of=${actionsOf(m)} />`}
   </>`;
 }

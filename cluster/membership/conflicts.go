@@ -1,0 +1,72 @@
+package membership
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+const (
+	// conflictLifetime is how long a conflict is reported after it was last seen. It is longer than
+	// the interval at which gossip retries an address.
+	conflictLifetime = 2 * time.Minute
+	// maxConflicts limits the conflicts that a node reports at a time.
+	maxConflicts = 16
+)
+
+// Conflicts holds recent evidence of a misconfigured node: one that has the cluster key but belongs to
+// another cluster, or one that uses a member's ID. It is safe for concurrent use.
+type Conflicts struct {
+	log *slog.Logger
+
+	mu   sync.Mutex
+	seen map[string]time.Time // by description
+}
+
+// NewConflicts returns an empty set that logs each new conflict.
+func NewConflicts(log *slog.Logger) *Conflicts {
+	return &Conflicts{log: log, seen: map[string]time.Time{}}
+}
+
+// ForeignNode records contact with a node of another cluster.
+func (c *Conflicts) ForeignNode(node, address, cluster string) {
+	c.add("node " + node + " at " + address + " has the same cluster key but belongs to another cluster (" + cluster + "), with different jobs; " +
+		"if they should be one cluster, stop the nodes of the unwanted one, move their data directories aside and start them with --join and without --bootstrap-expect; " +
+		"otherwise correct --join and give each cluster its own key")
+}
+
+// DuplicateID records that the processes at two addresses use the same node ID.
+func (c *Conflicts) DuplicateID(node, address, other string) {
+	c.add("duplicate node ID " + node + " at " + address + " and " + other + ": one data directory is a copy of the other; " +
+		"stop the copy, move its data directory aside and start it again to add it as a new node")
+}
+
+func (c *Conflicts) add(description string) {
+	c.mu.Lock()
+	c.expire()
+	_, known := c.seen[description]
+	fits := known || len(c.seen) < maxConflicts
+	if fits {
+		c.seen[description] = time.Now()
+	}
+	c.mu.Unlock()
+	if fits && !known {
+		c.log.Error("cluster conflict", obs.Reason(description))
+	}
+}
+
+// List describes the current conflicts and how to resolve them, in sorted order.
+func (c *Conflicts) List() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expire()
+	return slices.Sorted(maps.Keys(c.seen))
+}
+
+func (c *Conflicts) expire() {
+	maps.DeleteFunc(c.seen, func(_ string, at time.Time) bool { return time.Since(at) > conflictLifetime })
+}

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/cluster/port"
+	"github.com/orrery-io/orrery/job"
+)
+
+// A node with an empty data directory cannot tell a first start from a replaced disk. This file keeps
+// it from bootstrapping a second cluster in the latter case. The evidence is that the existing cluster
+// keeps connecting to the address of its lost member.
+
+const (
+	// soloBootstrapDelay is how long a node with --bootstrap-expect 1 listens for an existing cluster.
+	// Members reconnect at least every two seconds.
+	soloBootstrapDelay = 5 * time.Second
+	// claimLifetime is how long a claim counts after the last connection attempt.
+	claimLifetime = 30 * time.Second
+)
+
+// addressClaim is the latest node that connected to this address looking for a member of its cluster.
+type addressClaim struct {
+	mu   sync.Mutex
+	peer port.Mismatch
+	at   time.Time
+}
+
+func (c *addressClaim) set(peer port.Mismatch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.peer, c.at = peer, time.Now()
+}
+
+func (c *addressClaim) get() (port.Mismatch, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.peer, !c.at.IsZero() && time.Since(c.at) < claimLifetime
+}
+
+// onMismatch handles a connection that the cluster port rejected although the peer has the key.
+func (s *Server) onMismatch(peer port.Mismatch) {
+	mine := s.clusterID()
+	if peer.Cluster == "" || peer.Cluster == mine {
+		return
+	}
+	if peer.Expected != "" {
+		s.net.claim.set(peer)
+	}
+	if mine == "" {
+		s.net.gossip.Discover(peer.Address)
+		return
+	}
+	s.net.conflicts.ForeignNode(peer.Node, peer.Address, peer.Cluster)
+}
+
+// bootstrapHold returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
+// time since it started looking for other nodes.
+func (s *Server) bootstrapHold(waited time.Duration) string {
+	if peer, ok := s.net.claim.get(); ok {
+		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.Cluster, peer.Node, peer.Address)
+	}
+	switch {
+	case !s.net.gossip.Searched():
+		return "looking for an existing cluster at the --join addresses"
+	case s.cfg.BootstrapExpect == 1 && waited < soloBootstrapDelay:
+		return fmt.Sprintf("listening for an existing cluster for %s before starting a new one", soloBootstrapDelay)
+	}
+	return ""
+}
+
+// secondCluster returns an error if this node has bootstrapped a cluster of its own at the address of
+// another cluster's member. That happens if the other cluster was unreachable when this node started.
+func (s *Server) secondCluster() error {
+	if s.net == nil || s.cfg.BootstrapExpect != 1 {
+		return nil
+	}
+	peer, ok := s.net.claim.get()
+	mine := s.clusterID()
+	if !ok || mine == "" || mine == peer.Cluster || len(s.otherNodes()) > 0 {
+		return nil
+	}
+	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
+		peer.Node, peer.Address, peer.Expected, peer.Cluster).
+		WithHint("to rejoin that cluster, note this node's jobs (`orrery job ls`), stop it, move its data directory aside and start it with --join %s instead of --bootstrap-expect 1; to keep the new cluster, stop the other one", peer.Address)
+}

@@ -1,0 +1,248 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// readyz returns the node's response to GET /readyz, and whether it is ready.
+func (v *testNode) readyz() (bool, string) {
+	req, err := http.NewRequestWithContext(bounded(v.f.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
+	if err != nil {
+		v.f.t.Fatal(err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return false, err.Error()
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(resp.Body)
+	return resp.StatusCode == http.StatusOK, string(body)
+}
+
+// unready waits until /readyz fails with text.
+func (v *testNode) unready(text string) {
+	v.f.t.Helper()
+	v.f.eventually("/readyz reports "+text, func() (bool, string) {
+		ready, body := v.readyz()
+		return !ready && strings.Contains(body, text), body
+	})
+}
+
+// reportsConflict waits until the node's cluster status has a conflict that contains text.
+func (v *testNode) reportsConflict(text string) {
+	v.f.t.Helper()
+	v.f.eventually("the status reports "+text, func() (bool, string) {
+		c, err := v.status()
+		if err != nil {
+			return false, err.Error()
+		}
+		return slices.ContainsFunc(c.Members, func(m client.Member) bool {
+			return m.State == "troubled" && strings.Contains(strings.Join(m.Conflicts, "\n"), text)
+		}), fmt.Sprintf("%+v", c.Members)
+	})
+}
+
+// wipe kills the node and gives it an empty data directory.
+func (v *testNode) wipe() {
+	v.kill()
+	v.data = dataFolder(v.f.t)
+}
+
+// submitContinuously submits jobs to any of the nodes. stop returns the payload of each acknowledged job.
+func submitContinuously(t *testing.T, nodes []*testNode) (stop func() map[job.ID]int) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	var mu sync.Mutex
+	var submitters sync.WaitGroup
+	acked := map[job.ID]int{}
+	for i, v := range nodes {
+		c := newClient(t, "http://"+v.http)
+		submitters.Go(func() {
+			for n := i; ctx.Err() == nil; n += len(nodes) {
+				if j, err := c.Submit(ctx, client.Submission{Type: "none", Payload: n}); err == nil {
+					mu.Lock()
+					if other, ok := acked[j.ID]; ok {
+						t.Errorf("ID %d was issued for payloads %d and %d", j.ID, other, n)
+					}
+					acked[j.ID] = n
+					mu.Unlock()
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+		})
+	}
+	stop = func() map[job.ID]int {
+		cancel()
+		submitters.Wait()
+		return acked
+	}
+	t.Cleanup(func() { stop() })
+	return stop
+}
+
+// TestRollingReplacement replaces every node's disk under load, with unchanged flags and /readyz as the
+// only signal to continue, for each way to start a cluster.
+func TestRollingReplacement(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name string
+		long bool
+		// flags returns the configuration of node i. It may prepare the node's first start.
+		flags func(nodes []*testNode, i int) []string
+	}{
+		{"bootstrap three", true, func(nodes []*testNode, _ int) []string { return []string{expects(3), joins(nodes...)} }},
+		{"grow a single node", true, func(nodes []*testNode, i int) []string {
+			if i == 0 {
+				startChild(nodes[0].f.t, "node", dataEnv+"="+nodes[0].data, httpEnv+"="+nodes[0].http).stop()
+			}
+			return []string{joins(nodes...)}
+		}},
+		{"bootstrap one", false, func(nodes []*testNode, i int) []string {
+			if i == 0 {
+				return []string{expects(1)}
+			}
+			return []string{joins(nodes[0])}
+		}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			if tt.long {
+				testenv.RequireLong(t, "replaces three nodes")
+			}
+			f := newTestCluster(t)
+			nodes := f.add(3)
+			var flags [][]string
+			for i, v := range nodes {
+				flags = append(flags, tt.flags(nodes, i))
+				v.spawn(flags[i]...)
+			}
+			for _, v := range nodes {
+				f.eventually("ready", v.readyz)
+			}
+			before := f.agree(3, nodes...)
+			stop := submitContinuously(t, nodes)
+			for i, v := range nodes {
+				v.wipe()
+				v.spawn(flags[i]...)
+				f.eventually("ready after the replacement", v.readyz)
+			}
+			acked := stop()
+			if after := f.agree(3, nodes...); after.ClusterID != before.ClusterID {
+				t.Errorf("the cluster ID changed from %s to %s", before.ClusterID, after.ClusterID)
+			}
+			if len(acked) == 0 {
+				t.Fatal("no job was acknowledged")
+			}
+			for id, n := range acked {
+				if j, err := nodes[0].client.Get(bounded(t), id); err != nil || string(j.Payload) != fmt.Sprint(n) {
+					t.Fatalf("job %d with payload %d: got %+v, %v", id, n, j, err)
+				}
+			}
+		})
+	}
+}
+
+// A replacement at a new address cannot retire the old ID, so it must not signal that it is safe to continue.
+func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t)
+	nodes := f.bootstrap(3)
+	v, old := nodes[2], nodes[2].id()
+	v.wipe()
+	v.cluster = freeAddr(t)
+	v.spawn(joins(nodes[0]))
+	v.unready("orrery cluster remove " + old)
+	if _, err := v.client.RemoveMember(bounded(t), old, false); err != nil {
+		t.Fatal(err)
+	}
+	f.eventually("ready", v.readyz)
+	f.agree(3, nodes...)
+}
+
+// A wiped founder cannot find its cluster while the other nodes are down.
+func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t)
+	nodes := f.bootstrap(3)
+	submitToEach(t, nodes...)
+	for _, v := range nodes[1:] {
+		v.kill()
+	}
+	founder := nodes[0]
+	founder.wipe()
+	founder.spawn(expects(1))
+	mustBeReady(t, founder)
+	for _, v := range nodes[1:] {
+		v.spawn()
+	}
+	founder.unready("second_cluster")
+	req, err := http.NewRequestWithContext(bounded(t), http.MethodPost, "http://"+founder.http+"/v1/jobs", strings.NewReader(`{"type":"none"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _ = resp.Body.Close(); resp.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("a submission to the second cluster got %s", resp.Status)
+	}
+	for _, v := range nodes {
+		v.reportsConflict("belongs to another cluster")
+	}
+
+	// Follow the hint.
+	founder.wipe()
+	founder.spawn(joins(nodes[1]))
+	f.eventually("ready", founder.readyz)
+	f.agree(3, nodes...)
+	founder.has(1)
+}
+
+func TestClonedDataDirectory(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t)
+	nodes := f.bootstrap(3)
+	original, clone := nodes[0], f.add(1)[0]
+	id := original.id()
+	original.stop()
+	if err := os.CopyFS(clone.data, os.DirFS(original.data)); err != nil {
+		t.Fatal(err)
+	}
+	original.spawn()
+	mustBeReady(t, original)
+	f.agree(3, nodes...)
+
+	clone.spawn()
+	nodes[1].reportsConflict("duplicate node ID " + id)
+	clone.says("this data directory is a copy")
+	<-clone.exited
+	f.agree(3, nodes...)
+	submitToEach(t, nodes...)
+
+	// The copy lacks acknowledged entries, so it may not take over when the original is down.
+	original.stop()
+	clone.spawn()
+	clone.says("this data directory is a copy")
+	<-clone.exited
+	original.spawn()
+
+	// Follow the hint.
+	clone.wipe()
+	clone.spawn(joins(nodes...))
+	f.agree(4, f.all...)
+}
