@@ -355,21 +355,52 @@ func TestMove(t *testing.T) {
 		w.start("n4")
 		w.awaitMember("n4", func(m Member) bool { return m.Address == "n4:2" && !m.Voter })
 	})
-	inBubble(t, "a new node takes the place of one whose disk was lost", func(t *testing.T) {
+	inBubble(t, "a new node at the same address retires the old ID once it can vote", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
 		if err := w.stop("n3"); err != nil {
 			t.Fatal(err)
 		}
-		w.build("n4", func(cfg *Config) { cfg.Address = "n3:1" })
+		var hasSpace atomic.Bool
+		w.build("n4", func(cfg *Config) {
+			cfg.Address = "n3:1"
+			cfg.DiskLevel = func() disk.Level {
+				if hasSpace.Load() {
+					return disk.OK
+				}
+				return disk.Low
+			}
+		})
 		w.start("n4")
-		w.awaitMember("n4", func(m Member) bool { return m.Voter && m.Address == "n3:1" })
+		w.awaitMember("n4", func(m Member) bool { return m.Applied > 0 })
+		time.Sleep(time.Minute)
 		w.awaitMember("n3", func(m Member) bool { return m.Voter && m.Address == "" && !m.Alive })
-		if err := w.node("n4").Remove(t.Context(), "n3", false); err != nil {
+		if w.node("n4").Status().Joining == "" {
+			t.Error("a node without a vote has finished joining")
+		}
+		// The next leader must know whom n4 replaces.
+		if _, err := w.node("n1").Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
+		hasSpace.Store(true)
 		w.awaitVoters("n1", "n2", "n4")
 		w.agree("n4")
+	})
+	inBubble(t, "a member that moves to a stopped member's address does not retire it", func(t *testing.T) {
+		w := newMemCluster(t, 3, nil)
+		w.record("1")
+		for _, id := range []string{"n2", "n3"} {
+			if err := w.stop(id); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.memNode("n2").cfg.Address = "n3:1"
+		w.start("n2")
+		w.awaitMember("n2", func(m Member) bool { return m.Address == "n3:1" })
+		time.Sleep(time.Minute)
+		w.memNode("n3").cfg.Address = "n3:2"
+		w.start("n3")
+		w.awaitMember("n3", func(m Member) bool { return m.Address == "n3:2" && m.Voter && m.Alive })
 	})
 	inBubble(t, "a node that was alone becomes a cluster of one, and others join it", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
