@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import logging
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
@@ -16,13 +15,12 @@ from ._bell import Bell
 from ._holdings import Holdings
 from ._lease import Lease, seconds
 from ._lines import Kept
+from ._log import log
 from ._outgoing import Outgoing
 from ._output import WINDOW
 from ._run import Handler, Run, Runner
 from ._within import within
 from .outcomes import Stop
-
-log = logging.getLogger("orrery.agent")
 
 # After how many seconds without an answer a checkpoint is sent again: it may have been lost with
 # a connection or a leader.

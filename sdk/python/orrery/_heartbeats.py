@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import math
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
@@ -11,8 +10,7 @@ from . import _clock
 from ._attempt import Held, Phase
 from ._executor import Executor
 from ._lease import Terms
-
-log = logging.getLogger("orrery.agent")
+from ._log import log
 
 # All of these are in seconds.
 _START_AFTER = 1.0  # how long an attempt runs before the cluster is told

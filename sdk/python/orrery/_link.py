@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
-import logging
 import math
 import random
 import threading
@@ -21,12 +20,11 @@ from ._addresses import Nodes, Tls, normalize, trusted
 from ._calls import Calls
 from ._executor import Executor
 from ._heartbeats import Heartbeats
+from ._log import log
 from ._session import Fatal, Redirected, Replaced, Session
 from ._silence import leaderless
 from ._websocket import Refused, WebSocket
 from ._within import within
-
-log = logging.getLogger("orrery.agent")
 
 # All of these are in seconds. The pause before a new connection grows between the first two.
 _MIN_PAUSE, _MAX_PAUSE = 0.1, 10.0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import logging
 from collections.abc import Callable
 from typing import Any
 
@@ -12,10 +11,9 @@ from . import _clock, _text
 from ._calls import Calls
 from ._executor import Executor
 from ._heartbeats import Heartbeats
+from ._log import log
 from ._websocket import WebSocket
 from ._within import within
-
-log = logging.getLogger("orrery.agent")
 
 # How long a node may take to answer the hello, in seconds. A cluster without a leader can't.
 _WELCOME = 10.0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import os
 import re
 import secrets
@@ -21,11 +20,10 @@ from ._calls import Calls
 from ._executor import Executor
 from ._heartbeats import Heartbeats
 from ._link import Access, Link
+from ._log import log
 from ._run import Handler, Runner, Threads, adapt
 from ._session import Fatal
 from .job import Job
-
-log = logging.getLogger("orrery.agent")
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -208,6 +206,7 @@ class Agent:
             await self._stop(link, e, calls, heartbeats, polite=not ended.done())
             threads.abandoned = True
             await asyncio.wait([ended])
+            log.flush()
         try:
             ended.result()
         except Fatal as why:

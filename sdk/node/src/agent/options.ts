@@ -3,6 +3,7 @@ import { availableParallelism, hostname } from "node:os";
 
 import { checkPlain, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
 import type { ConnectOptions } from "../transport.js";
+import { streamLogger } from "./log.js";
 
 /** What an agent is made from. Everything has a default. */
 export interface AgentOptions extends ConnectOptions {
@@ -32,7 +33,7 @@ export interface AgentOptions extends ConnectOptions {
 	gauges?: () => Record<string, number>;
 	/** Are told what happens to the agent. */
 	hooks?: AgentHooks;
-	/** Is told about the agent's own doings. Without one, warnings go to the console. */
+	/** Receives the agent's own log. It runs on the event loop and must not block. By default, warnings go to stderr. */
 	logger?: Logger;
 }
 
@@ -84,7 +85,7 @@ export function settings(o: AgentOptions): Settings {
 		queues: o.queues?.length ? o.queues : ["default"],
 		slots: o.slots || availableParallelism(),
 		drainTimeout: o.drainTimeout ?? 30_000,
-		logger: o.logger ?? { info: () => {}, warn: (text) => console.warn(`orrery: ${text}`) },
+		logger: o.logger ?? streamLogger(process.stderr),
 		bearer: typeof token === "function" ? token : () => token,
 	};
 	checkName("the id", all.id);

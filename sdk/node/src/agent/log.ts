@@ -1,0 +1,30 @@
+import type { Logger } from "./options.js";
+
+/** Warnings are dropped while more than this many bytes wait in the stream. */
+const maxBuffered = 1 << 20;
+
+/**
+ * Returns the default logger, which writes warnings to a stream. A pipe that is not read uses bounded memory, and one
+ * that is closed does not end the process. The number of dropped warnings is reported with the next one.
+ */
+export function streamLogger(stream: NodeJS.WritableStream & { writableLength: number }): Logger {
+	let dropped = 0;
+	return {
+		info: () => {},
+		warn(text) {
+			if (stream.writableLength > maxBuffered) {
+				dropped++;
+				return;
+			}
+			const earlier = dropped;
+			dropped = 0;
+			const report = earlier ? `orrery: ${earlier} log lines were dropped because stderr was blocked or closed\n` : "";
+			stream.write(`${report}orrery: ${text}\n`, (error) => {
+				if (!error) return;
+				dropped += earlier + 1;
+				// The stream emits the error next, which is fatal without a listener.
+				if (stream.listenerCount("error") === 0) stream.once("error", () => {});
+			});
+		},
+	};
+}
