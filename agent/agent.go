@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/local"
+	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
 )
@@ -27,13 +28,15 @@ const goodbyeTimeout = 2 * time.Second
 // Agent executes jobs. Make one with New, give it handlers with Handle, and call
 // Run once.
 type Agent struct {
-	cfg   Config
-	log   *slog.Logger
-	exec  *executor
-	calls calls
-	inbox inbox
-	twin  twin
-	nodes *nodes
+	cfg      Config
+	log      *slog.Logger
+	exec     *executor
+	calls    calls
+	inbox    inbox
+	twin     twin
+	nodes    *nodes
+	logQueue *logqueue.Queue
+	tokens   *tokenSource
 	// local is nil without Config.Outbox.
 	local *local.Runner
 	// dial and leaderless are replaced by tests.
@@ -66,9 +69,12 @@ func New(cfg Config) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	log, queue := logqueue.Wrap(cfg.Log)
 	a := &Agent{
 		cfg:      cfg,
-		log:      cfg.Log.With("agent", cfg.ID),
+		log:      log.With("agent", cfg.ID),
+		logQueue: queue,
+		tokens:   newTokenSource(cfg.Token, cfg.TokenFile),
 		nodes:    newNodes(cfg.Addrs),
 		woken:    make(chan struct{}, 1),
 		closing:  make(chan struct{}),
@@ -120,6 +126,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		return err
 	}
 	defer close(a.done)
+	defer a.logQueue.Flush()
 	if err := a.prepare(ctx); err != nil {
 		return err
 	}
@@ -132,7 +139,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	// Handlers and the connection outlive ctx by the time that draining takes.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
+	var running, storing sync.WaitGroup
+	defer a.finishStoring(&storing)
 	defer running.Wait()
 	defer end()
 	running.Go(func() { a.runHeartbeats(life) })
@@ -140,8 +148,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		running.Go(func() { a.runTwin(life) })
 	}
 	if a.local != nil {
-		running.Go(func() { a.local.Run(life) })
-		running.Go(func() { a.exec.runShelf(life) })
+		storing.Go(func() { a.local.Run(life) })
+		storing.Go(func() { a.exec.runShelf(life) })
 	}
 	refused := make(chan error, 1)
 	running.Go(func() { refused <- a.stayConnected(life) })
@@ -162,6 +170,26 @@ func (a *Agent) Run(ctx context.Context) error {
 		return ErrRestart
 	}
 	return err
+}
+
+// finishStoring waits for the goroutines that write to Config.Outbox, and then brings the stored
+// results up to date. It gives up after stopGrace.
+func (a *Agent) finishStoring(storing *sync.WaitGroup) {
+	if a.local == nil {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		storing.Wait()
+		a.exec.shelve()
+		a.exec.removeObsolete()
+	}()
+	select {
+	case <-done:
+	case <-time.After(stopGrace):
+		a.log.Warn("the outbox directory is not responding; undelivered results may be lost", "path", a.cfg.Outbox)
+	}
 }
 
 // begin ends the time in which handlers can be added.
@@ -203,7 +231,8 @@ func (a *Agent) drain(refused <-chan error) error {
 	defer timeout.Stop()
 	awaited := append(a.calls.returned(), a.exec.empty())
 	if a.local != nil {
-		awaited = append(awaited, a.local.Drain())
+		go a.local.Drain() // it may be waiting for the disk
+		awaited = append(awaited, a.local.Idle())
 	}
 	for _, done := range awaited {
 		select {
@@ -228,7 +257,8 @@ func (a *Agent) stopHandlers() {
 	defer grace.Stop()
 	awaited := append(a.calls.returned(), a.exec.idle())
 	if a.local != nil {
-		awaited = append(awaited, a.local.Abort(&stopCause{why: ErrStopped}))
+		go a.local.Abort(&stopCause{why: ErrStopped}) // it may be waiting for the disk
+		awaited = append(awaited, a.local.Idle())
 	}
 	for _, idle := range awaited {
 		select {

@@ -15,7 +15,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/wire"
@@ -87,7 +86,10 @@ type Config struct {
 	// HTTP is the client that connects. Nil means one with the default transport.
 	// Its Timeout bounds the handshake.
 	HTTP *http.Client
-	// Log is where the agent tells about its own doings. Nil means slog.Default().
+	// Log receives the agent's own log. Nil means slog.Default(). Its handler is called from a
+	// separate goroutine through a 1 MiB queue, so it may block. The oldest lines are dropped when
+	// the queue is full, and counted in the gauge "log_lines_dropped". Run waits up to a second for
+	// queued lines. To survive a closed stderr pipe, the program must handle SIGPIPE with signal.Notify.
 	Log *slog.Logger
 }
 
@@ -218,14 +220,6 @@ func (c *Config) client() (*http.Client, error) {
 	t = t.Clone()
 	t.TLSClientConfig = secure
 	return trust.Direct(&http.Client{Transport: t}), nil
-}
-
-// bearer returns the token to send, "" for none.
-func (c *Config) bearer() (string, error) {
-	if c.TokenFile == "" {
-		return c.Token, nil
-	}
-	return token.First(c.TokenFile)
 }
 
 // trusts reports whether an address that a node told over a connection to another one

@@ -52,6 +52,10 @@ type webSocket struct {
 // dial connects to the node at addr. An error that wraps *RefusedError means that
 // the node doesn't want this agent.
 func (a *Agent) dialWebSocket(ctx context.Context, addr string) (conn, error) {
+	secret, err := a.tokens.get(ctx, a.log)
+	if err != nil {
+		return nil, err
+	}
 	timeout := dialTimeout
 	if a.nodes.count() > 1 {
 		timeout = shortDial
@@ -59,10 +63,6 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	header := http.Header{}
-	secret, err := a.cfg.bearer()
-	if err != nil {
-		return nil, err
-	}
 	if secret != "" {
 		header.Set("Authorization", "Bearer "+secret)
 	}

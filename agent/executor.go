@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -42,8 +41,10 @@ type executor struct {
 	begun  time.Time
 	outbox outbox
 	shelf  shelf
-	recent recent
-	lease  lease
+	// obsolete lists stored results that runShelf has yet to delete. It is guarded by mu.
+	obsolete []string
+	recent   recent
+	lease    lease
 	// leaseChange is closed when a lease may have changed; nil when nobody waits for that.
 	leaseChange chan struct{}
 	pacing      pacing
@@ -303,7 +304,7 @@ func (e *executor) forget(at *attempt) {
 		e.outbox.remove(at)
 	}
 	if at.shelved {
-		_ = os.Remove(e.shelf.file(at))
+		e.discardFile(at)
 	}
 	at.phase = ended
 	at.detach(false)

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ const (
 	soonPace = 200 * time.Millisecond
 	// doubtFor is how long the agent still listens after an answer was found to be missing.
 	doubtFor = 300 * time.Millisecond
+	// maxGauges is the number of gauges that a node accepts in a heartbeat.
+	maxGauges = 64
 	// idleWait is the time to the next tick when there is nothing at all to do.
 	idleWait = time.Hour
 )
@@ -69,17 +72,28 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		}
 		s, t := a.link.Load(), a.exec.tick()
 		if t.heartbeat {
-			var gauges map[string]float64
-			if a.cfg.Gauges != nil {
-				gauges = a.cfg.Gauges()
-			}
-			a.exec.heartbeat(gauges)
+			a.exec.heartbeat(a.gauges())
 		}
 		if s != nil && !s.silent.Swap(t.silent) && t.silent {
 			givingUp.Go(func() { s.giveUp(ctx) })
 		}
 		timer.Reset(t.wait)
 	}
+}
+
+// gauges returns the values of Config.Gauges, plus the number of dropped log lines if there are any.
+func (a *Agent) gauges() map[string]float64 {
+	var gauges map[string]float64
+	if a.cfg.Gauges != nil {
+		gauges = a.cfg.Gauges()
+	}
+	dropped := a.logQueue.Dropped()
+	if dropped == 0 || len(gauges) >= maxGauges {
+		return gauges
+	}
+	all := map[string]float64{"log_lines_dropped": float64(dropped)}
+	maps.Copy(all, gauges)
+	return all
 }
 
 // todo is what a tick leaves to be done.

@@ -78,7 +78,7 @@ func (a *Agent) serve(ctx context.Context, addr string, c conn) (welcomed bool, 
 	writing.Wait()
 	a.link.Store(nil)
 	a.exec.unlink()
-	a.exec.store()
+	kick(a.exec.shelf.overdue) // reconnecting must not wait for the disk
 	a.calls.disconnected()
 	if told := a.cfg.Hooks.Disconnected; told != nil {
 		told(addr, s.why)

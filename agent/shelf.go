@@ -22,6 +22,8 @@ type shelf struct {
 	dir string
 	// overdue has room for one token: a result has waited for shelveAfter.
 	overdue chan struct{}
+	// sweep has room for one token: executor.obsolete is not empty.
+	sweep chan struct{}
 }
 
 const (
@@ -79,7 +81,7 @@ func (s shelf) read(name string, e *executor) (*attempt, error) {
 
 // open puts what is on the shelf into the outbox. It is called before there is a connection.
 func (e *executor) open(dir string) error {
-	e.shelf = shelf{dir: dir, overdue: make(chan struct{}, 1)}
+	e.shelf = shelf{dir: dir, overdue: make(chan struct{}, 1), sweep: make(chan struct{}, 1)}
 	files, err := folder.List(dir, shelfEnd)
 	if err != nil {
 		return err
@@ -109,12 +111,34 @@ func (e *executor) store() {
 	}
 }
 
-// runShelf writes results to disk whose acknowledgement is overdue, until ctx ends.
+// discardFile schedules the deletion of a stored result. The caller holds e.mu, which heartbeats
+// need, so it must not wait for the disk. A file that survives a crash is only delivered again.
+func (e *executor) discardFile(at *attempt) {
+	e.obsolete = append(e.obsolete, e.shelf.file(at))
+	kick(e.shelf.sweep)
+}
+
+// removeObsolete deletes the files passed to discardFile.
+func (e *executor) removeObsolete() {
+	e.mu.Lock()
+	files := e.obsolete
+	e.obsolete = nil
+	e.mu.Unlock()
+	for _, file := range files {
+		_ = os.Remove(file)
+	}
+}
+
+// runShelf stores results whose acknowledgement is overdue and deletes acknowledged ones, until
+// ctx ends.
 func (e *executor) runShelf(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-e.shelf.sweep:
+			e.removeObsolete()
+			continue
 		case <-e.shelf.overdue:
 		}
 		if !e.shelve() {
@@ -142,7 +166,7 @@ func (e *executor) shelve() bool {
 		err := e.shelf.write(at)
 		e.mu.Lock()
 		if e.find(at.id(), at.fence()) != at {
-			_ = os.Remove(e.shelf.file(at)) // it was answered meanwhile
+			e.discardFile(at) // it was acknowledged in the meantime
 		}
 		if err != nil {
 			at.shelved, ok = false, false // it stays in memory, and is tried again

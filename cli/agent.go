@@ -58,7 +58,7 @@ func newAgent(a *app) *cobra.Command {
 			return err
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Log = logs.logger(a.err)
+			cfg.Log = a.daemonize(cmd.Context(), &logs)
 			ctx, ended, err := a.keepAgent(cmd.Context(), &with.update, cfg.Log)
 			if ended || err != nil {
 				return err
@@ -80,6 +80,7 @@ func newAgent(a *app) *cobra.Command {
 			case with.update.kept != nil:
 				return with.update.kept.Restart()
 			}
+			a.flush()
 			return beginAnew()
 		},
 	}

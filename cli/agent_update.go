@@ -37,7 +37,7 @@ func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ co
 		return ctx, false, usagef("--update-key doesn't work on Windows")
 	}
 	within, cancel := context.WithCancelCause(ctx)
-	if u.kept = keeper.Child(func() { cancel(errInterrupted) }, func() { os.Exit(exitFailure) }); u.kept != nil {
+	if u.kept = keeper.Child(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.kept != nil {
 		return within, false, nil
 	}
 	cancel(nil)
@@ -52,7 +52,9 @@ func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ co
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
 		log.Warn("programs of jobs can look into the agent's process", "error", err)
 	}
-	code, err := keeper.Run(ctx, keeper.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: a.out, Stderr: a.err})
+	a.started()
+	streams := a.daemon.Load()
+	code, err := keeper.Run(ctx, keeper.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: streams.stdout, Stderr: streams.stderr})
 	if err == nil && code != 0 {
 		err = &exitError{code: code} // the agent has said why
 	}

@@ -35,12 +35,12 @@ shows their payloads). Everything works as it does in a cluster.`,
   orrery dev --exec --data /tmp/try`,
 		Args: nothing(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg.Log = a.daemonize(cmd.Context(), &logs)
 			var err error
 			if cfg.Token, err = a.nodeToken(); err != nil {
 				return err
 			}
 			cfg.TokenFile = a.tokenPath()
-			cfg.Log = logs.logger(a.err)
 			cfg.Version = version()
 			cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // one tries things out
 			return a.withNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {

@@ -13,9 +13,9 @@ func Main() int {
 	builtin.Main()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	hangup := new(Hangup)
-	heed(cancel, hangup)
-	return Run(ctx, Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, Hangup: hangup}, os.Args[1:])
+	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, Hangup: new(Hangup)})
+	heed(cancel, a.hangup, a.exit)
+	return a.execute(ctx, os.Args[1:])
 }
 
 // Env is what a command sees of the process.
@@ -31,12 +31,21 @@ type Env struct {
 // Run runs one command line, without the program's name, and returns the exit
 // code. It returns soon after ctx has ended.
 func Run(ctx context.Context, env Env, args []string) int {
-	a := &app{in: env.In, out: env.Out, err: env.Err, getenv: env.Getenv, hangup: env.Hangup}
+	return newApp(env).execute(ctx, args)
+}
+
+func newApp(env Env) *app {
+	return &app{in: env.In, out: env.Out, err: env.Err, getenv: env.Getenv, hangup: env.Hangup}
+}
+
+func (a *app) execute(ctx context.Context, args []string) int {
+	defer a.flush() // also during a panic
+	defer a.started()
 	root := newRoot(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		err = a.unwritten()
 	}
-	return report(env.Err, err, a.scoped)
+	return report(a.err, err, a.scoped)
 }

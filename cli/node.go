@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -27,10 +26,9 @@ func (a *app) withNode(ctx context.Context, cfg server.Config, body func(context
 	defer stopTuning()
 	limitMemory(tuning, memory.New(cfg.Memory))
 	cfg.OnHang = func(err error) {
-		// Nothing can be stopped in order any more: whatever waits for the disk waits
-		// for ever, and a node that hangs must not look alive.
-		_, _ = fmt.Fprintf(os.Stderr, "orrery: %s\n", err)
-		os.Exit(exitFailure)
+		// An orderly shutdown would wait for the disk forever, and a hung node must not look alive.
+		_, _ = fmt.Fprintf(a.err, "orrery: %s\n", err)
+		a.exit(exitFailure)
 	}
 	err := a.anew(ctx, func() error { return a.runNode(ctx, cfg, body) })
 	if failed, ok := errors.AsType[*nodeError](err); ok {
@@ -63,6 +61,7 @@ func (a *app) anew(ctx context.Context, run func() error) error {
 
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
 	srv, err := server.New(cfg)
+	a.started()
 	if errors.Is(err, server.ErrConfig) {
 		return usagef("%s", err)
 	} else if err != nil {
@@ -130,6 +129,7 @@ func untilInterrupted(ctx context.Context) error {
 
 // runAgent runs an agent until ctx ends, and tells that ending may take a while.
 func (a *app) runAgent(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
+	a.started()
 	told := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(told)

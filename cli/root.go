@@ -25,6 +25,10 @@ type app struct {
 	hangup   *Hangup
 	lost     atomic.Pointer[error] // see printf
 
+	// Both are nil unless the command has called daemonize.
+	daemon     atomic.Pointer[daemonOutput]
+	endStartup func()
+
 	addrs     []string
 	tokenFile string
 	namespace string

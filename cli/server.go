@@ -64,12 +64,12 @@ the key. A flag goes before the environment, and that before the file.`,
 			if err := checkCluster(cmd, &cfg); err != nil {
 				return err
 			}
+			cfg.Log = a.daemonize(cmd.Context(), &logs)
 			var err error
 			if cfg.Token, err = a.nodeToken(); err != nil {
 				return err
 			}
 			cfg.TokenFile, cfg.Insecure = a.tokenPath(), a.isInsecure()
-			cfg.Log = logs.logger(a.err)
 			cfg.Version, cfg.Watchdog = version(), nodeWatchdog
 			if cfg.MetricNames == 0 {
 				cfg.MetricNames = -1 // zero is the default there

@@ -44,31 +44,32 @@ func (h *Hangup) come() bool {
 	return true
 }
 
-// heed turns signals into the end of a command: the first Ctrl-C or SIGTERM ends it in
-// order, a second one at once. SIGQUIT is Go's own: it shows what every goroutine does,
-// and ends the process with code 2. What comes after heed has returned is heeded.
-func heed(cancel context.CancelCauseFunc, hangup *Hangup) {
+// heed installs the signal handlers. The first SIGINT or SIGTERM cancels the command, and the
+// second calls exit. SIGQUIT keeps Go's default behavior: a stack dump and exit code 2.
+func heed(cancel context.CancelCauseFunc, hangup *Hangup, exit func(code int)) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	hups := make(chan os.Signal, 1)
-	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		signal.Notify(hups, syscall.SIGHUP)
 	}
-	go func() {
-		ending := false
-		for {
-			select {
-			case <-hups:
-				if ending || hangup.come() {
-					continue // who ends is not to be hurried by it
-				}
-			case <-signals:
-				if ending {
-					os.Exit(exitInterrupted)
-				}
+	stopping, stop := context.WithCancel(context.Background())
+	go func() { // a reload reads files, so it must not delay the other signals
+		defer stop()
+		for range hups {
+			if stopping.Err() != nil || !hangup.come() {
+				return
 			}
-			ending = true
-			cancel(errInterrupted)
 		}
+	}()
+	go func() {
+		select {
+		case <-signals:
+			stop()
+		case <-stopping.Done():
+		}
+		cancel(errInterrupted)
+		<-signals
+		exit(exitInterrupted)
 	}()
 }

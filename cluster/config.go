@@ -176,6 +176,9 @@ type Config struct {
 	// DiskRoom returns how much this node's disk can take before its level is measured again. Nil
 	// means disk.Unlimited.
 	DiskRoom func() disk.Room
+	// DiskFree returns the latest measurement of the free space in bytes, without blocking. It keeps
+	// the file system out of replies to status polls. Nil means to measure for each reply.
+	DiskFree func() int64
 	// DiskReserve returns the bytes that this node reserves on its disk. Nil means none.
 	DiskReserve func() int64
 

@@ -185,7 +185,9 @@ func (n *Node) report() membership.Report {
 		m := n.cfg.Memory()
 		rep.Memory = &m
 	}
-	if free, err := n.cfg.free(n.cfg.Dir); err == nil {
+	if n.cfg.DiskFree != nil {
+		rep.Free, rep.Reserve = max(n.cfg.DiskFree(), 1), n.cfg.DiskReserve()
+	} else if free, err := n.cfg.free(n.cfg.Dir); err == nil {
 		rep.Free, rep.Reserve = max(free, 1), n.cfg.DiskReserve()
 	}
 	rep.Room = n.cfg.DiskRoom()

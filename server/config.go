@@ -86,7 +86,10 @@ type Config struct {
 	// OnRepair is told when the leader had counted wrong what agents have, which is
 	// repaired; nil does nothing. See scheduler.Config.
 	OnRepair func(what string)
-	// Log gets what the node has to tell; nil means nowhere.
+	// Log receives the node's log; nil discards it. Its handler is called from a separate goroutine
+	// through a 1 MiB queue, so it may block. The oldest lines are dropped when the queue is full.
+	// Run and Close wait up to a second for queued lines. To survive a closed stdout or stderr
+	// pipe, the program must handle SIGPIPE with signal.Notify.
 	Log *slog.Logger
 
 	parts seam.Parts // set by NewSimulated

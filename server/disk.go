@@ -3,18 +3,27 @@ package server
 import (
 	"context"
 
+	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
 // openDisk creates the disk budget. Its callbacks run only after New has built the whole node.
 func (s *Server) openDisk(context.Context) (err error) {
+	pruning := blocking.NewGuard(pruneTimeout)
+	reclaim := func(ctx context.Context, target int64) {
+		// After a timeout, the next check finds the space that was freed in the meantime.
+		_, _ = blocking.Call(ctx, pruning, func() (struct{}, error) {
+			s.backups.Prune(ctx, target)
+			return struct{}{}, nil
+		})
+	}
 	s.disk, err = disk.New(disk.Config{
 		Dir:        s.data.path,
 		Scratch:    s.data.sub(scratchName),
 		Reserve:    s.cfg.DiskReserve,
 		Database:   func(ctx context.Context) (disk.Database, error) { return s.machine.DiskUsage(ctx) },
 		Shrink:     func() error { return s.machine.Shrink() },
-		Reclaim:    func(ctx context.Context, target int64) { s.backups.Prune(ctx, target) },
+		Reclaim:    reclaim,
 		Log:        s.log,
 		Registerer: s.metrics,
 	})

@@ -46,7 +46,7 @@ func (s *Server) joinNetwork() (err error) {
 	if n.ring, err = keyring.Load(cfg.KeyFile); err != nil {
 		return err
 	}
-	s.onReload("cluster key", n.ring.Reload)
+	s.onReload("cluster key", n.ring.Reload, cfg.KeyFile)
 	id := s.data.id.Node
 	if n.port, err = port.Listen(port.Config{
 		Listen:        cfg.Cluster,

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -13,7 +14,7 @@ type reload struct {
 	name string
 	// read reads it, and reports whether it has changed. After an error everything is as
 	// it was.
-	read func() (changed bool, err error)
+	read func(context.Context) (changed bool, err error)
 	// watched means that it is read again every few seconds, too; complaint is what was
 	// wrong the last time.
 	watched   bool
@@ -26,14 +27,28 @@ type reloads struct {
 	mu   sync.Mutex
 }
 
-// onReload has read called by Reload. It is called by New and what New calls.
-func (s *Server) onReload(name string, read func() (changed bool, err error)) {
-	s.reloads.list = append(s.reloads.list, reload{name: name, read: read})
+// rereadTimeout is how long the node waits for a configuration file that it reads while running.
+const rereadTimeout = 2 * time.Second
+
+// newReload wraps read, which reads the given files, so that it cannot block its caller for long.
+func newReload(name string, read func() (changed bool, err error), paths []string) reload {
+	guard := blocking.NewGuard(rereadTimeout)
+	return reload{name: name, read: func(ctx context.Context) (bool, error) {
+		return blocking.Reread(ctx, guard, read, paths...)
+	}}
 }
 
-// onChange is onReload for what is also read again when its files change.
-func (s *Server) onChange(name string, read func() (changed bool, err error)) {
-	s.reloads.list = append(s.reloads.list, reload{name: name, read: read, watched: true})
+// onReload registers a function that Reload calls to read the given files again. Call it only
+// during New.
+func (s *Server) onReload(name string, read func() (changed bool, err error), paths ...string) {
+	s.reloads.list = append(s.reloads.list, newReload(name, read, paths))
+}
+
+// onChange is like onReload, but the files are also polled for changes.
+func (s *Server) onChange(name string, read func() (changed bool, err error), paths ...string) {
+	r := newReload(name, read, paths)
+	r.watched = true
+	s.reloads.list = append(s.reloads.list, r)
 }
 
 // lookAtFiles is how often files are read again that may have changed.
@@ -61,8 +76,10 @@ func (s *Server) readChanges(ctx context.Context) {
 		if !r.watched {
 			continue
 		}
-		changed, err := r.read()
+		changed, err := r.read(ctx)
 		switch {
+		case ctx.Err() != nil:
+			return
 		case err != nil && err.Error() != r.complaint:
 			s.log.ErrorContext(ctx, "a file has changed and is wrong; what it said before stays in force", obs.Part(r.name), obs.Err(err))
 		case changed:
@@ -81,7 +98,7 @@ func (s *Server) Reload(ctx context.Context) {
 	s.reloads.mu.Lock()
 	defer s.reloads.mu.Unlock()
 	for _, r := range s.reloads.list {
-		changed, err := r.read()
+		changed, err := r.read(ctx)
 		switch {
 		case err != nil:
 			s.log.ErrorContext(ctx, "a part of the configuration could not be read again, and stays as it was", obs.Part(r.name), obs.Err(err))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -87,7 +86,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.net != nil {
 		begin("members", s.keepPeers)
 	}
-	serve("backups", s.backups.Run)
+	serve("backups", s.runBackups)
 	if s.profile != nil {
 		serve("profiles", s.serveProfile)
 	}
@@ -172,11 +171,6 @@ func (s *Server) damaged(err error) {
 	}
 }
 
-// makeBackup writes what this node has to a file.
-func (s *Server) makeBackup(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error) {
-	return s.machine.Backup(ctx, path, madeAt, s.cfg.Version)
-}
-
 // Addr is the address that the node listens on, with the real port.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
@@ -203,9 +197,10 @@ func (s *Server) ClusterAddr() string {
 // with it.
 func (s *Server) Ready() <-chan struct{} { return s.ready }
 
-// Close releases what New opened. Run does it itself.
+// Close releases the resources that New opened and flushes the log. Run calls it before returning.
 func (s *Server) Close() {
 	s.onClose.Do(func() {
+		defer s.logQueue.Flush()
 		if s.listener != nil {
 			_ = s.listener.Close()
 		}

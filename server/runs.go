@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/runs"
@@ -46,7 +47,17 @@ func (s *Server) prepare(workflows *runs.Service) func([]command.Item) func([]co
 	}
 }
 
-// webhookSecret reads what the bodies of a webhook are signed with.
+// webhookSecrets returns a function that calls webhookSecret with a timeout, so that requests do
+// not pile up on a hung file system.
+func (s *Server) webhookSecrets() func(name string) ([]byte, error) {
+	guard := blocking.NewGuard(rereadTimeout)
+	return func(name string) ([]byte, error) {
+		read := func() ([]byte, error) { return s.webhookSecret(name) }
+		return blocking.Reread(context.Background(), guard, read, s.cfg.WebhookSecrets)
+	}
+}
+
+// webhookSecret reads the signing secret with the given name.
 func (s *Server) webhookSecret(name string) ([]byte, error) {
 	if s.cfg.WebhookSecrets == "" {
 		return nil, errors.New("there is no file with secrets of webhooks")

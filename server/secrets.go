@@ -25,7 +25,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 			return err
 		}
 		s.warnOpen(ctx, "the token file", cfg.TokenFile)
-		s.onChange("token file", s.readTokens)
+		s.onChange("token file", s.readTokens, cfg.TokenFile)
 	case cfg.Token != "":
 		s.tokens = token.NewSet(token.Token{Name: "default", Secret: cfg.Token})
 	}
@@ -47,7 +47,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 		// The cluster needs the node nevertheless.
 		s.log.ErrorContext(ctx, "nobody will accept the certificate", obs.Path(cfg.TLSCert), obs.Err(err))
 	}
-	s.onChange("TLS certificate", c.read)
+	s.onChange("TLS certificate", c.read, cfg.TLSCert, cfg.TLSKey)
 	return nil
 }
 

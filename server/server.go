@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/leader"
@@ -32,6 +33,7 @@ import (
 type Server struct {
 	cfg      Config
 	log      *slog.Logger
+	logQueue *logqueue.Queue
 	data     *dataDir
 	listener net.Listener
 	certs    *certificate // nil for plain HTTP
@@ -70,7 +72,8 @@ func New(cfg Config) (_ *Server, err error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg, log: cfg.Log, budget: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
+	s := &Server{cfg: cfg, budget: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
+	s.queueLog()
 	defer func() {
 		if err != nil {
 			s.Close()
@@ -163,6 +166,9 @@ func (s *Server) openNode(context.Context) (err error) {
 	s.services = s.leaderServices(workflows)
 	conf := clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))
 	conf.DiskReserve, conf.DiskRoom = s.disk.Reserve, s.disk.Room
+	if s.cfg.DiskReserve >= 0 { // a disabled budget measures too rarely
+		conf.DiskFree = s.disk.Free
+	}
 	conf.DiskLevel, conf.SnapshotThreshold = s.disk.Level, s.snapshotThreshold(conf.SnapshotThreshold)
 	if s.node, err = s.newNode(conf); err != nil {
 		return err
@@ -250,7 +256,7 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		Hub:         s.relay,
 		Caller:      s.relay,
 		Tokens:      s.tokens,
-		Secret:      s.webhookSecret,
+		Secret:      s.webhookSecrets(),
 		Version:     s.cfg.Version,
 		Draining:    s.draining.Load,
 		Waiting:     waiting,

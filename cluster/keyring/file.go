@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/token"
 )
@@ -31,6 +32,9 @@ func Load(path string) (*Ring, error) {
 	}
 	return r, nil
 }
+
+// readTimeout is how long Watch waits for the key file before it reports an error.
+const readTimeout = 2 * time.Second
 
 // Reload reads the file again, and reports whether the keys have changed. After an
 // error, which is as those of Load, they are what they were. A ring without a file
@@ -95,7 +99,8 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 		return
 	}
 	log = log.With(obs.Path(r.path))
-	if token.OpenToAll(r.path) {
+	guard := blocking.NewGuard(readTimeout)
+	if open, _ := blocking.Call(ctx, guard, func() (bool, error) { return token.OpenToAll(r.path), nil }); open {
 		log.WarnContext(ctx, "everybody on this machine may read the cluster key, or write it; take that away with chmod 600")
 	}
 	tick := time.NewTicker(poll)
@@ -107,8 +112,10 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 			return
 		case <-tick.C:
 		}
-		changed, err := r.Reload()
+		changed, err := blocking.Reread(ctx, guard, r.Reload, r.path)
 		switch {
+		case ctx.Err() != nil:
+			return
 		case err != nil && err.Error() != complaint:
 			log.ErrorContext(ctx, "the cluster key file is wrong, the keys stay as they were", obs.Err(err))
 		case changed:

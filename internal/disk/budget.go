@@ -156,6 +156,9 @@ func New(cfg Config) (*Budget, error) {
 // Level returns the level as of the latest check.
 func (b *Budget) Level() Level { return Level(b.level.Load()) }
 
+// Free returns the free space in bytes as of the latest check.
+func (b *Budget) Free() int64 { return b.free.Load() }
+
 // Room returns the room as of the latest check.
 func (b *Budget) Room() Room { return *b.room.Load() }
 

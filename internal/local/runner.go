@@ -172,6 +172,9 @@ func (r *Runner) Drain() <-chan struct{} {
 	return r.idle
 }
 
+// Idle returns the channel that Drain and Abort return. Unlike them, it never blocks.
+func (r *Runner) Idle() <-chan struct{} { return r.idle }
+
 // Abort is Drain that also ends the contexts of the attempts.
 func (r *Runner) Abort(cause error) <-chan struct{} {
 	r.do(func() {

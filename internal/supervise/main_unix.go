@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -55,10 +56,24 @@ func Main() {
 		err = s.run()
 	}
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "%s: %s\n", Title, err)
+		warnf("%s", err)
 		os.Exit(1)
 	}
 	os.Exit(0)
+}
+
+// warnf writes a line to the stderr shared with the agent. It waits at most a second, because a
+// blocked log must not keep the supervisor from cleaning up and exiting.
+func warnf(format string, args ...any) {
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		fmt.Fprintf(os.Stderr, "%s: %s\n", Title, fmt.Sprintf(format, args...))
+	}()
+	select {
+	case <-written:
+	case <-time.After(time.Second):
+	}
 }
 
 // Ready reports whether Main was called, so that supervisors can be started.

@@ -5,7 +5,6 @@ package supervise
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"time"
@@ -269,7 +268,7 @@ func (s *supervisor) check() {
 // finish reports how the command ended, and which processes could not be killed.
 func (s *supervisor) finish(survivors []string) {
 	if len(survivors) > 0 && s.agentGone {
-		fmt.Fprintf(os.Stderr, "%s: the agent has ended, and of the command %d what cannot be killed lives on: %s\n", Title, s.cmd.pid, strings.Join(survivors, ", "))
+		warnf("the agent has ended, and of the command %d what cannot be killed lives on: %s", s.cmd.pid, strings.Join(survivors, ", "))
 	}
 	if s.agentGone {
 		RemoveGroup(s.cmd.group)

@@ -1,0 +1,54 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/blocking"
+	"github.com/orrery-io/orrery/internal/token"
+)
+
+// tokenTimeout is how long a connection attempt waits for the token file. It is short because
+// leases expire while the agent is disconnected.
+const tokenTimeout = 500 * time.Millisecond
+
+// tokenSource provides the token for each connection. It is safe for concurrent use.
+type tokenSource struct {
+	file  string // "" if the token is fixed
+	guard *blocking.Guard
+	last  atomic.Pointer[string]
+}
+
+func newTokenSource(initial, file string) *tokenSource {
+	s := &tokenSource{file: file, guard: blocking.NewGuard(tokenTimeout)}
+	s.last.Store(&initial)
+	return s
+}
+
+// get returns the token, or "" if there is none. If reading the file would block, it returns the
+// previous token.
+func (s *tokenSource) get(ctx context.Context, log *slog.Logger) (string, error) {
+	last := *s.last.Load()
+	if s.file == "" {
+		return last, nil
+	}
+	read := func() (string, error) {
+		secret, err := token.First(s.file)
+		if err == nil {
+			s.last.Store(&secret) // a late result still serves the next attempt
+		}
+		return secret, err
+	}
+	if last == "" {
+		return blocking.Call(ctx, s.guard, read)
+	}
+	secret, err := blocking.Reread(ctx, s.guard, read, s.file)
+	if errors.Is(err, blocking.ErrTimeout) || errors.Is(err, blocking.ErrPipe) {
+		log.Warn("cannot read the token file; using the previous token", "error", err)
+		return last, nil
+	}
+	return secret, err
+}

@@ -1,0 +1,22 @@
+//go:build unix
+
+package agent
+
+import (
+	"log/slog"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func TestTokenFileReplacedByPipeKeepsPreviousToken(t *testing.T) {
+	const secret = "a-token-for-this-test"
+	file := filepath.Join(t.TempDir(), "token")
+	if err := syscall.Mkfifo(file, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := newTokenSource(secret, file)
+	if got, err := s.get(t.Context(), slog.New(slog.DiscardHandler)); got != secret || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+}

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/logqueue"
+)
+
+// startupGrace is how long a node or an agent may keep starting after it was told to stop.
+const startupGrace = 5 * time.Second
+
+// daemonOutput is the queued output of a node or an agent.
+type daemonOutput struct {
+	// stdout and stderr are the unqueued streams, for child processes.
+	stdout, stderr io.Writer
+	// The streams have separate queues, so that one cannot block the other.
+	outQueue, errQueue *logqueue.Queue
+}
+
+// daemonize prepares a long-running command and returns its logger. From then on, a blocked or
+// closed stdout or stderr can neither stall nor kill the process.
+//
+// The command must call a.started once it responds to ctx. Until then it may be stuck reading a
+// file, so the process exits startupGrace after ctx ends.
+func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
+	// Unlike an ignored signal, a handled one is reset to its default in child processes.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	log, queue := logqueue.Wrap(logs.logger(a.err))
+	d := &daemonOutput{stdout: a.out, stderr: a.err, outQueue: new(logqueue.Queue), errQueue: queue}
+	a.out, a.err = d.outQueue.Writer(d.stdout), d.errQueue.Writer(d.stderr)
+	a.daemon.Store(d)
+
+	starting, started := context.WithCancel(context.WithoutCancel(ctx))
+	a.endStartup = started
+	context.AfterFunc(ctx, func() {
+		select {
+		case <-starting.Done():
+		case <-time.After(startupGrace):
+			say(a.err, "interrupted during startup", "")
+			a.exit(exitInterrupted)
+		}
+	})
+	return log
+}
+
+// started ends the startup phase described at daemonize.
+func (a *app) started() {
+	if a.endStartup != nil {
+		a.endStartup()
+	}
+}
+
+// flush writes any queued output. It waits at most a second for each stream.
+func (a *app) flush() {
+	if d := a.daemon.Load(); d != nil {
+		d.errQueue.Flush()
+		d.outQueue.Flush()
+	}
+}
+
+// exit ends the process without an orderly shutdown. Any goroutine may call it.
+func (a *app) exit(code int) {
+	a.flush()
+	os.Exit(code)
+}

@@ -1,0 +1,197 @@
+//go:build unix
+
+package cli
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/client"
+)
+
+// pipe returns a pipe that is closed when the test ends.
+func pipe(t *testing.T) (r, w *os.File) {
+	t.Helper()
+	r, w, err := os.Pipe()
+	must(t, err)
+	t.Cleanup(func() { _, _ = r.Close(), w.Close() })
+	return r, w
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fullPipe returns a pipe on which every write blocks until r is read.
+func fullPipe(t *testing.T) (r, w *os.File) {
+	t.Helper()
+	r, w = pipe(t)
+	fd := int(w.Fd())
+	must(t, syscall.SetNonblock(fd, true))
+	for _, size := range []int{4096, 1} {
+		for err := error(nil); err == nil; {
+			_, err = syscall.Write(fd, []byte(strings.Repeat("\n", size)))
+		}
+	}
+	must(t, syscall.SetNonblock(fd, false))
+	return r, w
+}
+
+// closedPipe returns the write end of a pipe that has no reader.
+func closedPipe(t *testing.T) *os.File {
+	t.Helper()
+	r, w := pipe(t)
+	must(t, r.Close())
+	return w
+}
+
+// daemon is an orrery process, which is killed after a minute.
+type daemon struct {
+	t   *testing.T
+	cmd *exec.Cmd
+}
+
+func startDaemon(t *testing.T, output *os.File, args ...string) daemon {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	cmd := exec.CommandContext(ctx, "orrery", args...) // TestMain puts it on the PATH
+	cmd.Stdout, cmd.Stderr = output, output
+	must(t, cmd.Start())
+	t.Cleanup(func() { cancel(); _ = cmd.Wait() })
+	return daemon{t, cmd}
+}
+
+// terminate sends SIGTERM and expects exit code 0.
+func (d daemon) terminate() {
+	d.t.Helper()
+	must(d.t, d.cmd.Process.Signal(syscall.SIGTERM))
+	must(d.t, d.cmd.Wait())
+}
+
+func unusedAddr(t *testing.T) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer l.Close()
+	return l.Addr().String()
+}
+
+// awaitBody polls url until its body satisfies ok.
+func awaitBody(t *testing.T, url string, ok func(body string) bool) {
+	t.Helper()
+	web := &http.Client{Timeout: 10 * time.Second}
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		if resp, err := web.Get(url); err == nil {
+			body, _ := io.ReadAll(resp.Body)
+			_ = resp.Body.Close()
+			if resp.StatusCode == http.StatusOK && ok(string(body)) {
+				return
+			}
+		}
+	}
+	t.Fatalf("%s did not return the expected response", url)
+}
+
+func TestDaemonsSurviveBlockedAndClosedOutput(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"blocked", "closed"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			output := closedPipe(t)
+			if name == "blocked" {
+				_, output = fullPipe(t)
+			}
+			addr := unusedAddr(t)
+			url := "http://" + addr
+			node := startDaemon(t, output, "server", "-v", "--data", t.TempDir(), "--http", addr)
+			awaitBody(t, url+"/readyz", func(string) bool { return true })
+			agent := startDaemon(t, output, "agent", "-v", "--exec", "--addr", url)
+
+			// The job succeeds only if its child is killed by SIGPIPE.
+			const payload = `{"argv":["sh","-c","sh -c 'kill -PIPE $$'; test $? = 141"]}`
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			out, err := exec.CommandContext(ctx, "orrery", "job", "submit", "exec", "--addr", url, "--wait", "--payload", payload).CombinedOutput()
+			if err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			if name == "closed" {
+				awaitBody(t, url+"/metrics", func(body string) bool {
+					_, value, found := strings.Cut(body, "\norrery_server_log_lines_dropped_total ")
+					return found && value[0] != '0'
+				})
+				awaitBody(t, url+"/v1/agents", func(body string) bool { return strings.Contains(body, "log_lines_dropped") })
+			}
+			agent.terminate()
+			node.terminate()
+		})
+	}
+}
+
+func TestOrdinaryCommandDiesOfSIGPIPE(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, closedPipe(t), "version")
+	_ = d.cmd.Wait()
+	if status, _ := d.cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != syscall.SIGPIPE {
+		t.Errorf("ended with %s", d.cmd.ProcessState)
+	}
+}
+
+func TestFatalErrorWithBlockedOutputStillExits(t *testing.T) {
+	t.Parallel()
+	_, output := fullPipe(t)
+	d := startDaemon(t, output, "dev", "--data", t.TempDir(), "--http", "no address")
+	if _ = d.cmd.Wait(); d.cmd.ProcessState.ExitCode() != exitUsage {
+		t.Errorf("ended with %s", d.cmd.ProcessState)
+	}
+}
+
+func TestFilesReplacedByPipesBlockNeitherReloadNorShutdown(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	key, tokens := filepath.Join(dir, "key"), filepath.Join(dir, "token")
+	const secret = "a-token-for-this-test"
+	must(t, exec.CommandContext(t.Context(), "orrery", "cluster", "key", "--out", key).Run())
+	must(t, os.WriteFile(tokens, []byte(secret), 0o600))
+	r, w := pipe(t)
+	must(t, r.SetReadDeadline(time.Now().Add(time.Minute)))
+	lines := bufio.NewScanner(r)
+	expect := func(text string) {
+		t.Helper()
+		for lines.Scan() {
+			if strings.Contains(lines.Text(), text) {
+				return
+			}
+		}
+		t.Fatalf("%q was not printed: %v", text, lines.Err())
+	}
+	addr := unusedAddr(t)
+	node := startDaemon(t, w, "server", "--data", filepath.Join(dir, "data"), "--http", addr, "--token-file", tokens,
+		"--cluster", "127.0.0.1:0", "--cluster-key-file", key, "--bootstrap-expect", "1")
+	expect("node ready")
+	for _, path := range []string{key, tokens} {
+		must(t, syscall.Mkfifo(path+".new", 0o600))
+		must(t, os.Rename(path+".new", path))
+	}
+	expect(fmt.Sprintf("%s: a pipe cannot be read again", tokens))
+	c, err := client.New(client.Config{Addr: "http://" + addr, Token: secret})
+	must(t, err)
+	_, err = c.Submit(t.Context(), client.Submission{Type: "echo"})
+	must(t, err)
+	must(t, node.cmd.Process.Signal(syscall.SIGHUP))
+	node.terminate()
+}

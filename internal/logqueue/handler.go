@@ -1,0 +1,124 @@
+package logqueue
+
+import (
+	"context"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"time"
+)
+
+// Wrap returns a logger that passes its records to the handler of log through a queue. If log
+// already uses a queue, Wrap returns log and that queue.
+func Wrap(log *slog.Logger) (*slog.Logger, *Queue) {
+	next := log.Handler()
+	if h, ok := next.(*handler); ok {
+		return log, h.queue
+	}
+	q := &Queue{report: func(dropped int64) error {
+		// The report ignores the log level, because the dropped lines may have been errors.
+		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because the log destination was blocked or closed", 0)
+		r.AddAttrs(slog.Int64("dropped", dropped))
+		return next.Handle(context.Background(), r)
+	}}
+	return slog.New(&handler{q, next}), q
+}
+
+type handler struct {
+	queue *Queue
+	next  slog.Handler
+}
+
+// Enabled implements slog.Handler.
+func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
+	return h.next.Enabled(ctx, level)
+}
+
+// WithAttrs implements slog.Handler.
+func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &handler{h.queue, h.next.WithAttrs(attrs)}
+}
+
+// WithGroup implements slog.Handler.
+func (h *handler) WithGroup(name string) slog.Handler {
+	return &handler{h.queue, h.next.WithGroup(name)}
+}
+
+// Handle queues a copy of r. Errors are urgent lines.
+func (h *handler) Handle(ctx context.Context, r slog.Record) error {
+	record, size := slog.NewRecord(r.Time, r.Level, r.Message, r.PC), len(r.Message)
+	r.Attrs(func(a slog.Attr) bool {
+		record.AddAttrs(copyAttr(a, &size))
+		return true
+	})
+	h.queue.add(size, func() error { return h.next.Handle(context.WithoutCancel(ctx), record) })
+	if r.Level >= slog.LevelError {
+		h.queue.wait(urgentTimeout)
+	}
+	return nil
+}
+
+// copyAttr returns a copy of a that shares no mutable memory with the caller, and adds its
+// estimated size in bytes to *size. Errors are assumed to be immutable.
+func copyAttr(a slog.Attr, size *int) slog.Attr {
+	const attrOverhead = 40
+	*size += attrOverhead
+	a.Value = a.Value.Resolve()
+	switch a.Value.Kind() {
+	case slog.KindString:
+		*size += len(a.Value.String())
+	case slog.KindGroup:
+		var group []slog.Attr
+		for _, member := range a.Value.Group() {
+			group = append(group, copyAttr(member, size))
+		}
+		a.Value = slog.GroupValue(group...)
+	case slog.KindAny:
+		switch v := a.Value.Any().(type) {
+		case nil:
+		case error:
+			*size += len(fmt.Sprint(v))
+		default:
+			f := format(v)
+			*size += len(f.text) + len(f.json)
+			a.Value = slog.AnyValue(f)
+		}
+	default: // numbers, booleans, times and durations are values
+	}
+	return a
+}
+
+// formatted is a value in both of the forms that the standard handlers write.
+type formatted struct {
+	text string
+	json []byte
+}
+
+func format(v any) (f formatted) {
+	defer func() {
+		if recover() != nil { // a marshaler with a nil receiver, which slog tolerates too
+			f = formatted{text: fmt.Sprint(v)}
+		}
+	}()
+	f.json, _ = json.Marshal(v) // MarshalJSON falls back to the text
+	if m, ok := v.(encoding.TextMarshaler); ok {
+		if text, err := m.MarshalText(); err == nil {
+			f.text = string(text)
+			return f
+		}
+	}
+	f.text = fmt.Sprintf("%+v", v)
+	return f
+}
+
+// String implements fmt.Stringer.
+func (f formatted) String() string { return f.text }
+
+// MarshalJSON implements json.Marshaler.
+func (f formatted) MarshalJSON() ([]byte, error) {
+	if f.json == nil {
+		return json.Marshal(f.text)
+	}
+	return f.json, nil
+}

@@ -1,0 +1,148 @@
+package logqueue
+
+import (
+	"bytes"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxBytes limits the memory used by queued lines. A single larger line is still accepted.
+	maxBytes = 1 << 20
+	// lineOverhead estimates the memory used by a queued line apart from its text.
+	lineOverhead = 256
+	// flushTimeout limits how long Flush waits.
+	flushTimeout = time.Second
+	// urgentTimeout limits how long the caller waits for an urgent line to be written. A panic in
+	// another goroutine cannot be intercepted, so this wait is what saves the error before it.
+	urgentTimeout = 5 * time.Millisecond
+	// reportInterval is the minimum time between reports of dropped lines while there is a backlog.
+	reportInterval = 10 * time.Second
+)
+
+// line is one pending write.
+type line struct {
+	write func() error
+	size  int
+}
+
+// Queue is a bounded queue of lines for one destination. It is safe for concurrent use, and the
+// zero value is ready to use. It runs a goroutine only while it has lines to write.
+type Queue struct {
+	// report writes the number of dropped lines to the destination. It may be nil.
+	report  func(dropped int64) error
+	dropped atomic.Int64
+
+	// Only the writing goroutine uses these.
+	reported   int64
+	reportedAt time.Time
+
+	mu    sync.Mutex
+	lines []line
+	bytes int
+	// idle is closed when the writing goroutine exits. It is nil while there is none.
+	idle chan struct{}
+	// timedOut is the longest wait that the current backlog has outlasted.
+	timedOut time.Duration
+}
+
+// Dropped returns the number of lines that were lost because the queue was full or a write failed.
+func (q *Queue) Dropped() int64 { return q.dropped.Load() }
+
+// Flush waits up to one second for all queued lines to be written. Call it before the process
+// exits. After a timeout, further calls return immediately until the backlog is gone.
+func (q *Queue) Flush() { q.wait(flushTimeout) }
+
+// Writer returns a writer that queues each write to w as one urgent line and never fails.
+func (q *Queue) Writer(w io.Writer) io.Writer { return &writer{q, w} }
+
+type writer struct {
+	queue *Queue
+	to    io.Writer
+}
+
+// Write implements io.Writer.
+func (w *writer) Write(p []byte) (int, error) {
+	text := bytes.Clone(p)
+	w.queue.add(len(text), func() error {
+		_, err := w.to.Write(text)
+		return err
+	})
+	w.queue.wait(urgentTimeout)
+	return len(p), nil
+}
+
+func (q *Queue) add(size int, write func() error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.lines = append(q.lines, line{write, size + lineOverhead})
+	q.bytes += size + lineOverhead
+	for q.bytes > maxBytes && len(q.lines) > 1 {
+		q.pop()
+		q.dropped.Add(1)
+	}
+	if q.idle == nil {
+		q.idle = make(chan struct{})
+		go q.drain()
+	}
+}
+
+// pop removes the oldest line. The caller holds q.mu.
+func (q *Queue) pop() line {
+	l := q.lines[0]
+	q.lines[0] = line{}
+	q.lines = q.lines[1:]
+	q.bytes -= l.size
+	return l
+}
+
+// drain writes lines until the queue is empty.
+func (q *Queue) drain() {
+	for {
+		q.mu.Lock()
+		if len(q.lines) == 0 {
+			close(q.idle)
+			q.lines, q.idle, q.timedOut = nil, nil, 0
+			q.mu.Unlock()
+			return
+		}
+		l := q.pop()
+		last := len(q.lines) == 0
+		q.mu.Unlock()
+		if err := l.write(); err != nil {
+			q.dropped.Add(1)
+		} else if last || time.Since(q.reportedAt) >= reportInterval {
+			q.reportDropped()
+		}
+	}
+}
+
+func (q *Queue) reportDropped() {
+	total := q.dropped.Load()
+	if total > q.reported && q.report != nil && q.report(total-q.reported) == nil {
+		q.reported, q.reportedAt = total, time.Now()
+	}
+}
+
+// wait waits for the queue to drain, unless the current backlog has already outlasted timeout.
+func (q *Queue) wait(timeout time.Duration) {
+	q.mu.Lock()
+	idle, hopeless := q.idle, q.timedOut >= timeout
+	q.mu.Unlock()
+	if idle == nil || hopeless {
+		return
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-idle:
+	case <-timer.C:
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if q.idle == idle {
+			q.timedOut = max(q.timedOut, timeout)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package logqueue
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// sink is a destination that blocks until open is closed, and fails while err is set.
+type sink struct {
+	open chan struct{}
+	err  error
+	text bytes.Buffer
+}
+
+func (s *sink) Write(p []byte) (int, error) {
+	<-s.open
+	if s.err != nil {
+		return 0, s.err
+	}
+	return s.text.Write(p)
+}
+
+func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &sink{open: make(chan struct{})}
+		log, q := Wrap(slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelError})))
+		start := time.Now()
+		const lines = 10_000
+		for i := range lines {
+			log.With("part", "test").Error("line", "n", i)
+		}
+		q.Flush()
+		q.Flush()
+		if waited := time.Since(start); waited != urgentTimeout+flushTimeout {
+			t.Errorf("waited %s in total", waited)
+		}
+		close(s.open)
+		synctest.Wait()
+		text, dropped := s.text.String(), q.Dropped()
+		if written := int64(strings.Count(text, "msg=line")); dropped == 0 || written+dropped != lines {
+			t.Errorf("%d lines written and %d dropped, want %d in total", written, dropped, lines)
+		}
+		if !strings.Contains(text, fmt.Sprintf("dropped=%d\n", dropped)) || !strings.HasSuffix(text, "n=9999\n") {
+			t.Error("the report or the newest line is missing")
+		}
+	})
+}
+
+func TestFailedWritesAreReportedAfterRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &sink{open: make(chan struct{}), err: syscall.EPIPE}
+		close(s.open)
+		log, q := Wrap(slog.New(slog.NewTextHandler(s, nil)))
+		log.Info("lost")
+		fmt.Fprintln(q.Writer(s), "lost too")
+		s.err = nil
+		log.Error("written") // an error needs no flush
+		if text := s.text.String(); !strings.Contains(text, "written") || !strings.Contains(text, "dropped=2") {
+			t.Errorf("log: %s", text)
+		}
+		if _, again := Wrap(log.With("a", 1)); again != q {
+			t.Error("a queued logger got a second queue")
+		}
+	})
+}
+
+func TestOutputMatchesTheWrappedHandlerAfterValuesChange(t *testing.T) {
+	opts := &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}}
+	for _, newHandler := range []func(*sink) slog.Handler{
+		func(s *sink) slog.Handler { return slog.NewTextHandler(s, opts) },
+		func(s *sink) slog.Handler { return slog.NewJSONHandler(s, opts) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			direct, queued := &sink{open: make(chan struct{})}, &sink{open: make(chan struct{})}
+			close(direct.open)
+			log, q := Wrap(slog.New(newHandler(queued)))
+			for _, l := range []*slog.Logger{slog.New(newHandler(direct)), log} {
+				names := []string{"a", "b"}
+				l.Info("first")
+				l.WithGroup("g").Info("second", "error", errors.New("no"), "nil", nil, "level", slog.LevelWarn, slog.Group("in", "names", names))
+				names[0] = "changed"
+			}
+			close(queued.open)
+			q.Flush()
+			if got, want := queued.text.String(), direct.text.String(); got != want {
+				t.Errorf("got\n%swant\n%s", got, want)
+			}
+		})
+	}
+}

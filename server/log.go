@@ -1,0 +1,23 @@
+package server
+
+import (
+	"github.com/orrery-io/orrery/internal/logqueue"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// queueLog puts a bounded queue in front of Config.Log, so that no part of the node waits for the
+// handler. It must run before any part is created.
+func (s *Server) queueLog() {
+	s.log, s.logQueue = logqueue.Wrap(s.cfg.Log)
+	s.cfg.Log = s.log
+	if onHang := s.cfg.OnHang; onHang != nil {
+		s.cfg.OnHang = func(err error) {
+			s.logQueue.Flush() // onHang usually exits
+			onHang(err)
+		}
+	}
+	s.metrics.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "orrery_server_log_lines_dropped_total",
+		Help: "Lines of this node's own log that were lost because the destination was blocked or closed.",
+	}, func() float64 { return float64(s.logQueue.Dropped()) }))
+}
