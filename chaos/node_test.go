@@ -76,7 +76,7 @@ func (c *cluster) start(n *node) error {
 			argv = append(argv, "--snapshot-threshold", "32768") // tiny: logs are cut all the time
 		}
 	}
-	p, err := spawn(n.space, n.name, n.log, []string{"ORRERY_CHAOS_CLOCK=" + n.clock}, argv...)
+	p, err := spawnWith(true, n.space, n.name, n.log, []string{"ORRERY_CHAOS_CLOCK=" + n.clock}, argv...)
 	if err != nil {
 		return err
 	}

@@ -19,27 +19,42 @@ type process struct {
 	exited chan struct{}
 	err    error // how it ended, once exited is closed
 	began  time.Time
+	output *logPipe // nil except for nodes
 }
 
-// spawn starts a program in a network namespace (nil: this one's) whose output goes to the end of a file.
+// spawn starts a program in a network namespace (nil: this one's) and appends its output to a file.
 func spawn(ns *os.File, name, log string, env []string, argv ...string) (*process, error) {
+	return spawnWith(false, ns, name, log, env, argv...)
+}
+
+// spawnWith is like spawn. If piped is set, the output passes through a logPipe.
+func spawnWith(piped bool, ns *os.File, name, log string, env []string, argv ...string) (*process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	defer out.Close()
 	fmt.Fprintf(out, "=== start %s\n", time.Now().Format(time.RFC3339Nano))
 	p := &process{name: name, exited: make(chan struct{}), began: time.Now()}
+	closeOutput := func() { _ = out.Close() }
+	if piped {
+		if p.output, err = newLogPipe(out); err != nil {
+			closeOutput()
+			return nil, err
+		}
+		out, closeOutput = p.output.w, p.output.close
+	}
 	p.cmd = exec.Command(argv[0], argv[1:]...)
 	p.cmd.Env = append(append(os.Environ(), "ORRERY_INSECURE=true"), env...) // in namespaces, which nobody else is in
 	p.cmd.Stdout, p.cmd.Stderr = out, out
 	if err := startIn(ns, p.cmd); err != nil {
+		closeOutput()
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
 	processes.add(name, p.pid())
 	go func() {
 		p.err = p.cmd.Wait()
 		processes.remove(p.pid())
+		closeOutput()
 		close(p.exited)
 	}()
 	return p, nil

@@ -1,0 +1,105 @@
+//go:build linux
+
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"time"
+)
+
+// logPipe carries a node's output to its log file, as a log collector would.
+type logPipe struct {
+	w      *os.File
+	copied chan struct{} // closed when all output is in the file
+
+	mu      sync.Mutex
+	resumed chan struct{} // nil unless the reader is stalled
+}
+
+// newLogPipe starts copying to file, and closes file when it is done.
+func newLogPipe(file *os.File) (*logPipe, error) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	p := &logPipe{w: w, copied: make(chan struct{})}
+	go func() {
+		defer close(p.copied)
+		defer file.Close()
+		defer r.Close()
+		buf := make([]byte, 32<<10)
+		for {
+			n, err := r.Read(buf)
+			if err != nil {
+				return
+			}
+			_, _ = file.Write(bytes.ReplaceAll(buf[:n], []byte{0}, nil))
+			p.mu.Lock()
+			resumed := p.resumed
+			p.mu.Unlock()
+			if resumed != nil {
+				<-resumed
+			}
+		}
+	}()
+	return p, nil
+}
+
+// stall stops reading and fills the pipe with zero bytes, which never reach the file.
+func (p *logPipe) stall() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.resumed = make(chan struct{})
+	go func() { _, _ = p.w.Write(make([]byte, 2<<20)) }() // more than a pipe holds
+}
+
+func (p *logPipe) resume() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.resumed != nil {
+		close(p.resumed)
+		p.resumed = nil
+	}
+}
+
+// close waits until the output of the exited process is in the file.
+func (p *logPipe) close() {
+	p.resume()
+	_ = p.w.Close()
+	<-p.copied
+}
+
+func logFaults() []fault {
+	return []fault{{name: "blocked-log", hold: 2 * time.Second, nodes: 3, run: blockLogs}}
+}
+
+// blockLogs stalls the log reader of every node, and isolates a follower so that Raft has something
+// to log. The cluster must keep accepting jobs, and the leader must still stop on SIGTERM.
+func blockLogs(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+	follower, err := e.follower(ctx, r)
+	if err != nil {
+		return err
+	}
+	for _, n := range e.nodes {
+		output := n.process().output
+		output.stall()
+		defer output.resume()
+	}
+	e.net.block(between([]string{follower.name}, e.others(follower))...)
+	pauseFor(ctx, hold)
+	if _, err := e.probe(ctx, refusedFor); err != nil && ctx.Err() == nil {
+		e.found.violated(7, "no job could be submitted while the logs were blocked: %v", err)
+	}
+	e.net.heal()
+	pauseFor(ctx, hold)
+	leader, err := e.leader(ctx)
+	if err != nil {
+		return err
+	}
+	e.stopUnderLoad(ctx, leader)
+	return nil
+}
