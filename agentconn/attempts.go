@@ -189,11 +189,13 @@ type holdings struct {
 	sent []wire.Held
 	// welcomed means that the agent has got its welcome.
 	welcomed bool
+	// number is the highest number that the agent can have seen in this session.
+	number uint64
 }
 
 func (s *session) holdings() (all holdings) {
 	s.mu.Lock()
-	all.welcomed = s.welcomed
+	all.welcomed, all.number = s.welcomed, s.beats.number
 	for a, h := range s.attempts.state {
 		x := wire.Held{Job: a.job, Fence: a.fence, Waiting: h == holdsWaiting}
 		switch h {

@@ -87,6 +87,7 @@ type beats struct {
 	last     uint64        // that the agent has sent
 	answered uint64        // the last one that the leader has answered
 	silence  time.Duration // after which the agent is taken for dead
+	number   uint64        // the highest number that was queued for the agent
 	numbered bool          // the welcome had a number, so heartbeats must say what they have seen
 }
 
@@ -211,6 +212,7 @@ func (s *session) announce() {
 	s.collectRefusals()
 	hello, has := *s.hello, s.holdings()
 	hello.Held, hello.Outbox = has.held, has.outbox
+	hello.Seen = max(hello.Seen, has.number) // a new leader must continue above it
 	s.toLeader(wire.Envelope{Up: &hello, Again: has.welcomed, Sent: has.sent, Messages: s.rejects.all()})
 }
 

@@ -87,6 +87,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 		case m.Call != nil, m.Post != nil:
 			s.queue.bytes += m.Msgsize()
 		}
+		s.beats.number = max(s.beats.number, numberOf(&m))
 		s.queue.msgs = wire.Append(s.queue.msgs, &m)
 		s.queue.count++
 	}
@@ -95,6 +96,19 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	}
 	s.startWriter()
 	return len(s.refusals.unsent) > 0
+}
+
+// numberOf returns the number of a message, or zero if it has none.
+func numberOf(m *wire.Message) uint64 {
+	switch {
+	case m.Dispatch != nil:
+		return m.Dispatch.Number
+	case m.Beat != nil:
+		return m.Beat.Number
+	case m.Welcome != nil:
+		return m.Welcome.Number
+	}
+	return 0
 }
 
 // welcome fills in what only this node knows, and takes note of the heartbeat.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -43,7 +44,9 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 				return err
 			}
 			if versions[0] == 0 {
-				versions[0] = max(next.Version-1, 1)
+				if versions[0], err = versionBefore(cmd.Context(), c, next); err != nil {
+					return err
+				}
 			}
 			old, err := c.Workflow(cmd.Context(), args[0], versions[0])
 			if err != nil {
@@ -84,4 +87,23 @@ func (a *app) printDiff(from, old, to, next string) {
 		return
 	}
 	a.notef("%s and %s are the same\n", from, to)
+}
+
+// versionBefore returns the version that precedes w's, or w's own if it is the first. The numbers
+// skip ahead after a restore.
+func versionBefore(ctx context.Context, c *client.Client, w *client.Workflow) (int, error) {
+	const listed = 100 // the server lists only this many, newest first
+	list, err := c.WorkflowVersions(ctx, w.Name)
+	if err != nil {
+		return 0, err
+	}
+	for _, v := range list {
+		if v.Version < w.Version {
+			return v.Version, nil
+		}
+	}
+	if len(list) < listed {
+		return w.Version, nil
+	}
+	return max(w.Version-1, 1), nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/until"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -36,8 +37,7 @@ func (n *Node) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) 
 // it like any snapshot. Nothing is put in place by hand, so nobody can miss it, and a
 // node that joins or comes back later gets the same.
 //
-// The entry lies behind the backup's own last entry too, because fences are log
-// indexes: in a new cluster, too, the next fence of a job is higher than its last.
+// The index of that entry is the new base of all counters: see fsm.NextBase.
 //
 // What is true afterwards is true of the restored rows: the leader ends its term
 // before and begins it anew behind, so that nothing it knew of the rows before is
@@ -190,6 +190,10 @@ func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoration) 
 
 func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoration, f *os.File) error {
 	before, _ := s.cfg.Machine.Applied()
+	base, err := s.cfg.baseAbove(max(r.LastIndex(), req.info.Index, uint64(req.info.LastID))) //nolint:gosec // IDs are positive
+	if err != nil {
+		return err
+	}
 	p := snapshot.NewPrepared(f, req.path)
 	if s.cfg.Peers != nil {
 		waiting, end := context.WithCancel(ctx)
@@ -197,7 +201,8 @@ func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restorati
 		go s.spread(waiting, r)
 	}
 	s.log.InfoContext(ctx, "restoring a backup", obs.Index(before))
-	err := r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: req.info.Index, Term: req.info.Term, Size: req.info.Size}, p, 0)
+	// Raft installs the snapshot at the index after the given one.
+	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.info.Term, Size: req.info.Size}, p, 0)
 	applied, _ := s.cfg.Machine.Applied()
 	switch {
 	case err == nil:
@@ -213,6 +218,12 @@ func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restorati
 		return job.ErrClosed
 	}
 	return job.Errorf(job.Unavailable, "restore_refused", "the backup could not be restored now (%v)", err).WithHint("try again in a few seconds")
+}
+
+// baseAbove returns the log index at which the cluster continues after a restore or recovery. It
+// is above known and above the IDs that this node has applied.
+func (cfg *Config) baseAbove(known uint64) (uint64, error) {
+	return cfg.nextBase(max(known, uint64(cfg.Machine.LastID())), wallclock.Now()) //nolint:gosec // IDs are positive
 }
 
 // copyBackup copies a file to where the sink can take it.

@@ -248,6 +248,9 @@ func TestRestore(t *testing.T) {
 		run("a backup that reached no other node is given up when the leader sends "+by, func(t *testing.T) {
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
+				if by == "the log" { // without a gap, so that the log of the others reaches the marker
+					cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
+				}
 				cfg.fault = func(step string) error {
 					if step == "restore" {
 						c.cut(i, true) // it doesn't know yet
@@ -328,6 +331,8 @@ func TestRestore(t *testing.T) {
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 				short(i, cfg)
 				cfg.MaxAppend = 2 // what the leader sends at once doesn't reach the marker
+				// Without a gap, so that the log of the others can reach the marker.
+				cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				cut := false
 				cfg.fault = func(step string) error {
 					if step == "restore" {

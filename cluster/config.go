@@ -24,6 +24,7 @@ type Machine interface {
 	Applied() (index, term uint64)
 	WaitApplied(ctx context.Context, index uint64) error
 	LastTime() job.Time
+	LastID() job.ID
 	ClusterID() string
 	SchemaVersion() int
 	Settings() *job.SettingsRow
@@ -193,8 +194,9 @@ type Config struct {
 
 	logFile func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
 
-	free  func(folder string) (int64, error) // for tests: in the place of disk.Free
-	fault func(step string) error            // for tests: called between two steps; an error ends the work there
+	free     func(folder string) (int64, error)                // for tests: in the place of disk.Free
+	fault    func(step string) error                           // for tests: called between two steps; an error ends the work there
+	nextBase func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextBase
 }
 
 func (cfg Config) withDefaults() (Config, error) {
@@ -229,6 +231,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.free == nil {
 		cfg.free = disk.Free
+	}
+	if cfg.nextBase == nil {
+		cfg.nextBase = fsm.NextBase
 	}
 	if cfg.fault == nil {
 		cfg.fault = func(string) error { return nil }

@@ -101,23 +101,12 @@ func (n *Node) applyAll(ctx context.Context) (uint64, error) {
 			return 0, err
 		}
 	}
-	if applied <= end.Index {
-		return end.Index, nil
-	}
-	// The database came from another node, and the log ends before it.
-	index, conf := m.Configuration()
-	_, term := m.Applied()
-	if err := n.snaps.Mark(ctx, fsm.Marker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf}); err != nil {
-		return 0, err
-	}
-	if err := n.store.SetUint64(logstore.KeyInstalled, applied); err != nil {
-		return 0, err
-	}
-	return applied, n.store.DeleteAll()
+	return max(applied, end.Index), nil // a database from another node may be ahead of the log
 }
 
-// begin writes and applies the two entries with which the new cluster begins: this
-// node is its only server, and it has another id.
+// begin starts the new cluster, with a new ID and this node as its only member, at a log index above
+// every number that the lost nodes can have issued. The log cannot have a gap, so this works like
+// the installation of a snapshot: one transaction moves the database, and then the log is dropped.
 func (n *Node) begin(ctx context.Context, rec *Recovery) error {
 	term, err := n.store.Number(logstore.KeyCurrentTerm)
 	if err != nil {
@@ -131,15 +120,15 @@ func (n *Node) begin(ctx context.Context, rec *Recovery) error {
 	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
 	e := command.Entry{Time: job.At(wallclock.Now()), Version: n.cfg.Version, Items: []command.Item{
-		{Command: &command.Init{ClusterID: rec.ClusterID, Replaces: n.cfg.Machine.ClusterID()}},
+		{Command: &command.Init{ClusterID: rec.ClusterID, Replaces: n.cfg.Machine.ClusterID(), Recovered: true}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {
 		return err
 	}
-	logs := []*raft.Log{
-		{Index: rec.Last + 1, Term: term, Type: raft.LogConfiguration, Data: conf},
-		{Index: rec.Last + 2, Term: term, Type: raft.LogCommand, Data: data},
+	base, err := n.cfg.baseAbove(rec.Last)
+	if err != nil {
+		return err
 	}
 	if err := n.cfg.fault("apply"); err != nil {
 		return err
@@ -150,22 +139,28 @@ func (n *Node) begin(ctx context.Context, rec *Recovery) error {
 	if err := n.cfg.fault("term"); err != nil {
 		return err
 	}
-	if err := n.store.StoreLogs(logs); err != nil {
+	// With this set, a start after a crash drops the old log instead of reporting that it was cut.
+	if err := n.store.SetUint64(logstore.KeyInstalled, base); err != nil {
 		return err
 	}
-	if err := n.cfg.fault("entries"); err != nil {
+	if err := n.cfg.fault("announced"); err != nil {
 		return err
 	}
-	results, err := n.cfg.Machine.Apply([]fsm.Entry{{Index: rec.Last + 2, Term: term, Data: data}})
+	results, err := n.cfg.Machine.Apply([]fsm.Entry{{Index: base, Term: term, Data: data}})
 	if err != nil {
 		return err
 	}
 	if err := results[0][0].Error(); err != nil {
 		return err
 	}
-	marker := fsm.Marker{Index: rec.Last + 2, Term: term, ConfigurationIndex: rec.Last + 1, Configuration: conf}
-	n.cfg.Machine.StoreConfiguration(rec.Last+1, conf)
-	return errors.Join(n.snaps.Mark(ctx, marker), n.startup.claim())
+	n.cfg.Machine.StoreConfiguration(base, conf)
+	if err := n.snaps.Mark(ctx, fsm.Marker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
+		return err
+	}
+	if err := n.cfg.fault("marked"); err != nil {
+		return err
+	}
+	return errors.Join(n.store.DeleteAll(), n.startup.claim())
 }
 
 // address is where this node is, as the cluster knows it.

@@ -32,7 +32,7 @@ func TestRecover(t *testing.T) {
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
-	for _, step := range []string{"", "apply", "term", "entries"} {
+	for _, step := range []string{"", "apply", "term", "announced", "marked"} {
 		run("a node goes on alone, and others join it; interrupted "+step, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, short)
 			var ids []job.ID
@@ -45,9 +45,11 @@ func TestRecover(t *testing.T) {
 			}
 			c.equal(t)
 			old := c.node(0).Status().ClusterID
-			for i := range c.nodes {
-				c.stop(t, i)
-			}
+			c.stop(t, 1)
+			lost := c.record(t, 0, `"lost"`)
+			lostIndex, _ := c.node(0).machine.Applied()
+			c.stop(t, 0)
+			c.stop(t, 2)
 			if step != "" {
 				killed := errors.New("killed")
 				_, err := recoverNode(t, c.dirs[1], "n2", func(at string) error {
@@ -64,7 +66,7 @@ func TestRecover(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if rec.Former != old || rec.ClusterID == old || rec.ClusterID == "" || rec.Last == 0 || rec.Time == 0 {
+			if rec.Former != old && step != "marked" || rec.ClusterID == old || rec.ClusterID == "" || rec.Last == 0 || rec.Time == 0 {
 				t.Errorf("%+v", rec)
 			}
 			if step == "" && len(rec.Gone) != 2 {
@@ -81,6 +83,9 @@ func TestRecover(t *testing.T) {
 				t.Errorf("%d entries were replayed", got)
 			}
 			ids = append(ids, c.record(t, 1, "55"))
+			if index, _ := c.node(1).machine.Applied(); ids[55] <= lost || index <= lostIndex+1000 {
+				t.Errorf("ID %d at index %d follows the lost ID %d at index %d", ids[55], index, lost, lostIndex)
+			}
 			c.admit(t, 0)
 			c.admit(t, 2)
 			ids = append(ids, c.record(t, 0, "56"))
@@ -100,6 +105,30 @@ func TestRecover(t *testing.T) {
 			c.equal(t)
 		})
 	}
+
+	run("a node starts after a recovery that was interrupted before the log was dropped", func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, short)
+		before := c.record(t, 0, "1")
+		c.equal(t)
+		for i := range c.nodes {
+			c.stop(t, i)
+		}
+		killed := errors.New("killed")
+		_, err := recoverNode(t, c.dirs[0], "n1", func(at string) error {
+			if at == "marked" {
+				return killed
+			}
+			return nil
+		})
+		if !errors.Is(err, killed) {
+			t.Fatal(err)
+		}
+		c.start(t, 0)
+		c.node(0).awaitLead(t)
+		if id := c.record(t, 0, "2"); id <= before+1000 {
+			t.Errorf("ID %d follows %d", id, before)
+		}
+	})
 
 	run("a node that has less than it had is refused", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, short)

@@ -41,6 +41,8 @@ type Init struct {
 	ClusterID string `msg:"c"`
 	// Replaces is the id before, "" for a new cluster.
 	Replaces string `msg:"r,omitempty"`
+	// Recovered marks the first entry after a recovery. Its index becomes the base of all counters.
+	Recovered bool `msg:"b,omitempty"`
 }
 
 // Kind implements Command.

@@ -176,12 +176,16 @@ func (z *ForgetAgents) Msgsize() (s int) {
 func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
 	if z.Replaces == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.Recovered == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -195,6 +199,11 @@ func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Replaces)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendBool(o, z.Recovered)
 		}
 	}
 	return
@@ -234,6 +243,12 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Replaces")
 				return
 			}
+		case "b":
+			z.Recovered, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Recovered")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -248,7 +263,7 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z Init) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.Replaces)
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.Replaces) + 2 + msgp.BoolSize
 	return
 }
 

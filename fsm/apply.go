@@ -121,7 +121,7 @@ func (a *apply) attempt(id job.ID, fence job.Fence) (*job.Job, error) {
 
 // store makes next the newest version of the job that was old.
 func (a *apply) store(old, next *job.Job) {
-	next.Rev = old.Rev + 1
+	next.Rev = a.nextRev(old.ID, old.Rev)
 	next.Trail = trail(old.Trail, a.index)
 	if next.State != job.Scheduled {
 		next.Paused = nil

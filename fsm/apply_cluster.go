@@ -5,12 +5,15 @@ import (
 	"github.com/orrery-io/orrery/job"
 )
 
-// initialize gives a new cluster its id, or one that was recovered another.
+// initialize sets the ID of a new or recovered cluster.
 func (a *apply) initialize(c *command.Init) error {
 	if a.clusterID != c.Replaces {
 		return refuse(job.Errorf(job.Conflict, "already_initialized", "this cluster has the id %s already", a.clusterID))
 	}
 	a.clusterID = c.ClusterID
+	if c.Recovered {
+		a.startRecovered()
+	}
 	return nil
 }
 

@@ -202,7 +202,7 @@ func (a *apply) checkAncestors(r *job.Run) error {
 
 // checkStart returns an error if the workflow version that spec names does not exist.
 func (a *apply) checkStart(namespace string, spec *job.RunSpec) *job.Error {
-	if w, _ := a.workflows.Peek(job.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version > w.Version {
+	if w, _ := a.workflows.Peek(job.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
 		return ErrNoWorkflow(spec.Workflow)
 	}
 	return nil

@@ -15,6 +15,11 @@ func ErrNoWorkflow(name string) *job.Error {
 		WithHint("GET /v1/workflows lists those that there are")
 }
 
+// ErrNoVersion returns the error for a version that a workflow does not have.
+func ErrNoVersion(w *job.Workflow, version int) *job.Error {
+	return job.Errorf(job.NotFound, "version_not_found", "workflow %s has no version %d; the newest is %d", w.Name, version, w.Version)
+}
+
 // workflowWhen reads a workflow for a command that changes it, nil when there is none; the error is a
 // refusal when the condition does not hold.
 func (a *apply) workflowWhen(name string, when command.Condition) (*job.Workflow, error) {
@@ -54,7 +59,7 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 		return refuse(job.Errorf(job.Overloaded, "too_many_workflows", "there are %d workflows, and there can't be more", job.MaxWorkflows).
 			WithHint("remove one that is not needed any more"))
 	}
-	next.Version++
+	next.AddVersion(int(a.inForce.Base)) //nolint:gosec // see maxKnown
 	if !next.Triggered {
 		next.Seen = a.index // what happened before it listened doesn't count
 	}
@@ -84,7 +89,7 @@ func (a *apply) deleteWorkflow(c *command.DeleteWorkflow) error {
 		return refuse(job.Errorf(job.Conflict, "runs_open", "workflow %s has %d runs that have not ended", c.Name, n).
 			WithHint("cancel them or wait until they finish; the count includes child runs of other runs"))
 	}
-	for v := 1; v <= old.Version; v++ {
+	for v := old.Version; v > 0; v = old.VersionBefore(v) {
 		a.definitions.Remove(job.VersionKey(old.Key(), v))
 	}
 	a.workflows.Remove(old.Key())

@@ -25,6 +25,8 @@ type BackupInfo struct {
 	ClusterID string
 	// Index and Term are those of the last log entry that it holds.
 	Index, Term uint64
+	// LastID is the highest ID that had been issued.
+	LastID job.ID
 	// Version is that of the program that made it.
 	Version string
 	Size    int64
@@ -42,7 +44,7 @@ const (
 INSERT INTO backup SELECT ?, cluster_id, applied_index, applied_term, ? FROM meta;
 UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 0, conf = NULL, marker_index = 0, marker_term = 0, marker_conf_index = 0, marker_conf = NULL`
 	sqlIsBackup   = "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'backup'"
-	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version FROM backup"
+	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version, (SELECT last_id FROM meta) FROM backup"
 	// The recorded time goes on from the later one, but not from one that the clock has
 	// not reached: a clock that was set forward and back is forgotten with a restore.
 	// The jobs that were submitted since the backup are gone, but their ids are not
@@ -53,7 +55,7 @@ UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 
 DELETE FROM feed WHERE idx >= ?1;
 UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker_term = ?2, conf_index = ?3, conf = ?4, marker_conf_index = ?3, marker_conf = ?4,
 	cluster_id = CASE ?5 WHEN '' THEN cluster_id ELSE ?5 END,
-	last_id = max(last_id, ?6), last_chunk = max(last_chunk, ?7), last_time = min(max(last_time, ?8), ?9),
+	last_id = max(last_id, ?6, ?1), last_chunk = max(last_chunk, ?7), last_time = min(max(last_time, ?8), ?9),
 	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
 )
 
@@ -275,7 +277,7 @@ func readBackup(ctx context.Context, path string) (info BackupInfo, err error) {
 			return info, bad(cmp.Or(err, errors.New(detail)))
 		}
 	}
-	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.Version); err != nil {
+	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.Version, &info.LastID); err != nil {
 		return info, bad(err)
 	}
 	info.MadeAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
@@ -298,8 +300,8 @@ func isBackup(ctx context.Context, path string) bool {
 	return db.QueryRowContext(ctx, sqlIsBackup).Scan(&marked) == nil && marked == 1
 }
 
-// useBackup makes a snapshot of a backup: one that stands for the entry at, and that
-// goes on where this machine is.
+// useBackup turns a backup into a snapshot at the given log index, which becomes the base of all
+// counters (see NextBase).
 func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 	size, err := checkTrailer(ctx, path)
 	if err != nil {
@@ -317,13 +319,28 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 	cluster, id, chunk, last := m.state.clusterID, m.state.lastID, m.state.lastChunk, m.state.lastTime
 	schema, longest := m.state.schema, m.state.inForce.LongestLease
 	m.applyMu.Unlock()
-	err = rewrite(ctx, path, sqlUseBackup, int64(at.Index), int64(at.Term), int64(at.ConfigurationIndex), sealCopy(at.Configuration), //nolint:gosec // log indexes
-		cluster, int64(id), chunk, int64(last), int64(now))
-	if err == nil {
-		err = edit(ctx, path, func(tx *sql.Tx) error {
-			return errors.Join(clearDigest(ctx, tx), carryLeases(ctx, tx, schema, longest, now, silent))
-		})
-	}
+	silent = max(silent, m.Settings().HoldLeft(now))
+	err = edit(ctx, path, func(tx *sql.Tx) error {
+		var foreign bool
+		if err := tx.QueryRowContext(ctx, "SELECT cluster_id <> ? FROM meta", cluster).Scan(&foreign); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, sqlUseBackup, int64(at.Index), int64(at.Term), int64(at.ConfigurationIndex), sealCopy(at.Configuration), //nolint:gosec // log indexes
+			cluster, int64(id), chunk, int64(last), int64(now))
+		if err != nil {
+			return err
+		}
+		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, schema, func(row *job.SettingsRow) {
+			own := row.Settings().LongestLease
+			if foreign { // the agents of the backup's cluster may still run attempts
+				silent = max(silent, own)
+			}
+			if longest > own { // agents may hold a lease that was granted after the backup
+				row.LongestLease = longest
+			}
+			row.Base, row.RestoredAt, row.SilentFor = at.Index, now, silent
+		}))
+	})
 	if err != nil {
 		return fmt.Errorf("make a snapshot of the backup: %w", explain(path, err))
 	}
@@ -346,12 +363,10 @@ func (m *Machine) silentFor(ctx context.Context) (longest job.Duration, err erro
 	return longest, err
 }
 
-// carryLeases has a backup remember what agents were granted since it was made: the settings
-// say with which lease the leader reckons for agents that it doesn't hear, and for how long
-// from now on they may execute what the backup doesn't know of. A backup from before there
-// were settings is migrated just far enough to store them, if the cluster's schema allows that.
-// The leader proposes the later migrations, which also change rows.
-func carryLeases(ctx context.Context, tx *sql.Tx, schema int, longest job.Duration, now job.Time, silent job.Duration) error {
+// editSettings changes the settings row of a backup. A backup that predates settings is migrated
+// just far enough to store them, if the cluster's schema allows that. The leader proposes the later
+// migrations, which also change rows.
+func editSettings(ctx context.Context, tx *sql.Tx, schema int, change func(*job.SettingsRow)) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
@@ -372,17 +387,10 @@ func carryLeases(ctx context.Context, tx *sql.Tx, schema int, longest job.Durati
 			}
 		}
 	}
-	was := *row
-	row.RestoredAt, row.SilentFor = 0, 0 // of a restore before the backup
-	if silent > 0 {
-		row.RestoredAt, row.SilentFor = now, silent
+	if max(version, schema) < schemaSettings {
+		return nil // the cluster has a node that is too old for settings
 	}
-	if longest > row.Settings().LongestLease {
-		row.LongestLease = longest
-	}
-	if row.LongestLease == was.LongestLease && row.RestoredAt == was.RestoredAt || max(version, schema) < schemaSettings {
-		return nil // nothing is new, or nobody knows settings: a node of an old version is in the cluster
-	}
+	change(row)
 	if version < schemaSettings {
 		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
 		if err := migrateTo(exec, migrations(), version, schemaSettings); err != nil {

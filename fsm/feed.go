@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -243,7 +244,7 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 // and still advance the cursor. If the cursor does not move, it is at the end of the feed.
 func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
 	if trimmed := s.m.trimmed.Load(); !s.stored && s.behind(trimmed) {
-		return nil, errTrimmed(s.cursor, trimmed)
+		return nil, cmp.Or(s.m.CheckCursor(s.cursor), errTrimmed(s.cursor, trimmed))
 	}
 	most := nextEvents
 	if s.light {
@@ -318,6 +319,17 @@ func IsTrimmed(err error) bool {
 func errTrimmed(after job.EventID, trimmed uint64) error {
 	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer kept", after).
 		WithHint("begin again after event %d", trimmed)
+}
+
+// CheckCursor returns an "events_trimmed" error if an event ID is from before the last restore or
+// recovery.
+func (m *Machine) CheckCursor(after job.EventID) error {
+	base := m.Settings().Base
+	if after.Index >= base {
+		return nil
+	}
+	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer kept: the cluster was restored or recovered, and earlier events may have been rolled back", after).
+		WithHint("read the current state, and begin again after event %d", m.FirstEvent().Index)
 }
 
 // FirstEvent is the place before the oldest event that is kept.

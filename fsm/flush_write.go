@@ -160,7 +160,8 @@ func (s *store) writeFeed(f *flush, size int64) (int64, error) {
 			return 0, err
 		}
 	}
-	if f.trimmed > s.trimmed {
+	// A recovery hides the stored events but keeps them until the next trim: see SubscribeStored.
+	if f.trimmed > max(s.trimmed, f.base) {
 		gone, err := s.feedSum(f.trimmed)
 		if err != nil {
 			return 0, err

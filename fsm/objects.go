@@ -118,7 +118,7 @@ type rule struct{ text, query string }
 // the number of rows which break it.
 var rules = []rule{
 	{"there is not one row of meta", "SELECT count(*) <> 1 FROM meta"},
-	{"counters are negative or too large", `SELECT count(*) FROM meta WHERE last_id NOT BETWEEN 0 AND 1 << 47 OR last_chunk NOT BETWEEN 0 AND 1 << 62
+	{"counters are negative or too large", `SELECT count(*) FROM meta WHERE last_id NOT BETWEEN 0 AND (1 << 48) - 1 OR last_chunk NOT BETWEEN 0 AND 1 << 62
 		OR last_time NOT BETWEEN 0 AND 253402300799999 OR applied_index < 0 OR feed_trimmed < 0 OR marker_index < 0`},
 	{"jobs have ids that were never given", "SELECT count(*) FROM jobs WHERE id NOT BETWEEN 1 AND (SELECT last_id FROM meta)"},
 	{"chunks of logs have ids that were never given", "SELECT count(*) FROM log_chunks WHERE id NOT BETWEEN 1 AND (SELECT last_chunk FROM meta)"},

@@ -90,7 +90,7 @@ func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error
 		return refuse(job.Errorf(job.Conflict, "revision_conflict", "operation %d has gone on, its revision is %d", old.ID, old.Rev))
 	}
 	o := new(*old)
-	o.Rev++
+	o.Rev = a.nextRev(o.ID, o.Rev)
 	o.Position, o.Again = min(max(old.Position, c.Position), old.Through), nil
 	for _, x := range c.Rejected {
 		countFailure(o, x.Job, x.Message)
@@ -187,7 +187,7 @@ func (a *apply) endOperation(c *command.EndOperation, r *command.Result) error {
 		return err
 	}
 	o := new(*old)
-	o.Rev++
+	o.Rev = a.nextRev(o.ID, o.Rev)
 	state := job.OperationCancelled
 	if c.Error != "" {
 		state, o.Error = job.OperationFailed, detail(c.Error)

@@ -218,7 +218,7 @@ func (c *crossCheck) readSettings(ctx context.Context, s *contents) error {
 		switch fault := x.Check(); {
 		case fault != "":
 			return fmt.Errorf("the settings have %s", fault)
-		case name != settingsKey || x.Rev > c.index:
+		case name != settingsKey || max(x.Rev, x.Base) > c.index:
 			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
 		}
 		if problem := x.OutOfRange(); problem != "" {

@@ -34,8 +34,15 @@ func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
 		if w.Key() != key || w.Rev > c.index {
 			return fmt.Errorf("workflow %.40q has another name or a revision from the future", key)
 		}
-		if versions[key] != w.Version {
-			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", w.Version, key, versions[key])
+		want, last := w.Version, 0
+		for _, g := range w.Gaps {
+			if g.After < last || g.Next <= g.After || g.Next > w.Version {
+				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
+			}
+			want, last = want-(g.Next-g.After-1), g.Next
+		}
+		if versions[key] != want {
+			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", want, key, versions[key])
 		}
 		c.reportKey("workflow", key, cmp.Or(when(job.CheckName(w.Name) != "", problemName), when(!areTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
 		own := *w

@@ -142,10 +142,8 @@ func backup(ctx context.Context, raw any, path string) error {
 // next generation, and is opened. The file is moved away. Nobody calls Apply
 // meanwhile; readers wait.
 //
-// A backup has no marker: it is made to stand for at, which is ignored otherwise. Its
-// rows become those of this cluster, whose id it takes; ids of jobs go on where they
-// are, also those of jobs that the backup doesn't have, and the events from before
-// count as trimmed.
+// A backup has no marker and is installed at the given one, which is ignored for other files. The
+// cluster keeps its ID. New IDs are above at.Index, and earlier events count as trimmed.
 //
 // A file that is refused leaves everything as it was.
 func (m *Machine) Install(ctx context.Context, path string, at Marker) (Marker, error) {

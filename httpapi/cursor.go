@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"hash/crc32"
+	"strconv"
+	"strings"
 
 	"github.com/orrery-io/orrery/job"
 )
@@ -67,4 +69,25 @@ func decodeNameCursor(text, scope string) (string, bool) {
 	}
 	name := b[nameCursorHead:]
 	return string(name), binary.BigEndian.Uint32(b[1:]) == cursorSum(name, scope)
+}
+
+// baseSuffix ties a position to the history since the last restore or recovery. It is for positions
+// whose numbers can repeat after one, such as attempt numbers. It is empty if there was none.
+func (a *API) baseSuffix() string {
+	if base := a.machine.Settings().Base; base != 0 {
+		return "-" + strconv.FormatUint(base, 10)
+	}
+	return ""
+}
+
+// cutBaseSuffix removes the baseSuffix from the Last-Event-ID of a log or output stream. It rejects
+// an ID from before the last restore or recovery.
+func (a *API) cutBaseSuffix(id string) (string, error) {
+	suffix := a.baseSuffix()
+	position, ok := strings.CutSuffix(id, suffix)
+	if !ok {
+		return "", job.Errorf(job.NotFound, "events_trimmed", "the stream cannot resume after %q: the cluster was restored or recovered since", clip(id)).
+			WithHint("read the stream again without Last-Event-ID")
+	}
+	return position, nil
 }

@@ -10,7 +10,7 @@ import (
 
 // An entity tag is the revision of what the answer shows, which If-Match is about, and a
 // checksum of the answer, which If-None-Match is about: ticks, say, change a schedule's
-// answer and not its revision, and a restore can bring a revision back.
+// answer and not its revision.
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

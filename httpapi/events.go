@@ -227,6 +227,9 @@ func (a *API) listEvents(w *response, r *http.Request, q *query) error {
 	if err := q.err(); err != nil {
 		return err
 	}
+	if err := a.checkIssued(r.Context(), after); err != nil {
+		return err
+	}
 	if follow {
 		return a.followEvents(w, r, format, after, filter)
 	}
@@ -245,6 +248,24 @@ func (a *API) listEvents(w *response, r *http.Request, q *query) error {
 		limit = math.MaxInt
 	}
 	return a.storedEvents(w, r, format, after, filter, limit)
+}
+
+// checkIssued rejects an event ID that is beyond the end of the log. Such an ID is from another
+// cluster, and a consumer that waited for it would silently miss events.
+func (a *API) checkIssued(ctx context.Context, after job.EventID) error {
+	if applied, _ := a.machine.Applied(); after.Index <= applied {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	if _, err := a.node.ReadIndex(ctx); err != nil {
+		return err
+	}
+	if applied, _ := a.machine.Applied(); after.Index > applied {
+		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster, whose log ends at %d", eventPlace(after), applied).
+			WithHint("read the current state, and begin again with after=oldest or after=latest")
+	}
+	return nil
 }
 
 // storedEvents streams what there is now.

@@ -78,6 +78,7 @@ func (a *API) followLog(w *response, r *http.Request, format string, req logRequ
 	if s == nil {
 		return nil
 	}
+	s.idSuffix = a.baseSuffix()
 	s.retry()
 	f := &logFollower{api: a, to: s, id: req.id, attempt: req.attempt, after: req.after, tail: req.tail}
 	if req.only {
@@ -282,7 +283,7 @@ func (s *stream) line(l LogLine) error {
 			return err
 		}
 	}
-	return s.event(lineID(l), "log", l)
+	return s.event(lineID(l)+s.idSuffix, "log", l)
 }
 
 // progress adds how far a handler is, where the format has a place for it.

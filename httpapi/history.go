@@ -165,6 +165,10 @@ func (a *API) getLogs(w *response, r *http.Request, q *query) error {
 		q.fail("invalid_value", "before", "is for pages; a stream that is followed has no end")
 	}
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
+		text, err := a.cutBaseSuffix(text)
+		if err != nil {
+			return err
+		}
 		attempt, after, err := parseLineID(text)
 		if err != nil {
 			return err
@@ -215,6 +219,7 @@ func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job,
 	if s == nil {
 		return nil
 	}
+	s.idSuffix = a.baseSuffix()
 	for {
 		for _, l := range page.Lines {
 			if err := s.line(l); err != nil {
@@ -282,6 +287,11 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 	}
 	if _, err := a.jobNow(r.Context(), w, id); err != nil {
 		return unknownJob(id, err)
+	}
+	if last != (job.EventID{}) {
+		if err := a.machine.CheckCursor(last); err != nil {
+			return err
+		}
 	}
 	events, err := a.machine.JobEvents(r.Context(), id)
 	if err != nil {

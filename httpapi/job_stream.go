@@ -109,6 +109,7 @@ func (a *API) streamJob(w *response, r *http.Request, q *query) error {
 	if f.s = newStream(w, r, format); f.s == nil {
 		return nil
 	}
+	f.s.idSuffix = a.baseSuffix()
 	f.s.retry()
 	err = f.run(ctx)
 	if errors.Is(err, errOutputGap) {
@@ -141,10 +142,14 @@ type jobStream struct {
 
 // id is that of the last part: attempt, line and length of the output.
 func (f *jobStream) id() string {
-	return strconv.Itoa(f.logs.attempt) + "." + strconv.FormatInt(f.logs.after, 10) + "." + strconv.FormatInt(f.at, 10)
+	return strconv.Itoa(f.logs.attempt) + "." + strconv.FormatInt(f.logs.after, 10) + "." + strconv.FormatInt(f.at, 10) + f.s.idSuffix
 }
 
 func (f *jobStream) resume(text string) error {
+	text, err := f.api.cutBaseSuffix(text)
+	if err != nil {
+		return err
+	}
 	attempt, rest, _ := strings.Cut(text, ".")
 	line, at, _ := strings.Cut(rest, ".")
 	n, err1 := strconv.Atoi(attempt)

@@ -64,7 +64,7 @@ func jobDocs() fieldDocs {
 			"payload_bytes":    "What the handler gets, in base64.",
 			"expires_at":       "The job ends as expired when it was not started by then.",
 			"state":            "Where the job stands.",
-			"revision":         "Grows by one with every recorded change. The ETag begins with it.",
+			"revision":         "Grows with every recorded change. The ETag begins with it.",
 			"created_at":       "When the submission was recorded.",
 			"ready_at":         "When a waiting job may run; absent while it waits for other jobs.",
 			"started_at":       "The dispatch of the newest attempt.",

@@ -75,7 +75,7 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, r
 			case "input":
 				input = bytes.Clone(value)
 			case "version":
-				version = int(d.number(at, value, 1, 1<<31))
+				version = int(d.number(at, value, 1, job.HighestVersion))
 			case "tags":
 				tags = d.texts(at, value, job.MaxTags)
 			case "idempotency_key":

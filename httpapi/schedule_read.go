@@ -235,7 +235,7 @@ func (a *API) listTicks(w *response, r *http.Request, q *query) error {
 	if _, err := accept(r, typeJSON); err != nil {
 		return err
 	}
-	p := q.page("ticks/" + name)
+	p := q.page("ticks/" + name + a.baseSuffix()) // a restore reuses the sequence numbers of ticks
 	if err := a.fresh(r.Context(), w, q, true); err != nil {
 		return err
 	}

@@ -36,6 +36,8 @@ type stream struct {
 	format string
 	buf    bytes.Buffer
 	enc    *json.Encoder
+	// idSuffix ends the IDs of log lines and output: see baseSuffix.
+	idSuffix string
 }
 
 // newStream begins an answer that goes on. A nil stream means that only the

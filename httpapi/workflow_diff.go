@@ -1,10 +1,12 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 
 	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/job"
 	"github.com/rogpeppe/go-internal/diff"
@@ -32,7 +34,7 @@ func (a *API) workflowDiffRoute() route {
 }
 
 func (a *API) diffWorkflow(w *response, r *http.Request, q *query) error {
-	from, to := int(q.number("from", 0, 1, 1<<31)), int(q.number("to", 0, 1, 1<<31))
+	from, to := int(q.number("from", 0, 1, job.HighestVersion)), int(q.number("to", 0, 1, job.HighestVersion))
 	row, err := a.askedWorkflow(w, r, q)
 	if err != nil {
 		return err
@@ -41,7 +43,7 @@ func (a *API) diffWorkflow(w *response, r *http.Request, q *query) error {
 		to = row.Version
 	}
 	if from == 0 {
-		from = max(to-1, 1)
+		from = cmp.Or(row.VersionBefore(to), to)
 	}
 	text, err := a.diffVersions(r, row, from, to)
 	if err != nil {
@@ -72,7 +74,7 @@ func (a *API) diffVersions(r *http.Request, row *job.Workflow, from, to int) (st
 func (a *API) definitionOf(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
 	v, err := a.machine.Definition(r.Context(), row.Key(), version)
 	if err == nil && v == nil {
-		err = job.Errorf(job.NotFound, "version_not_found", "workflow %s has %d versions, and not %d", row.Name, row.Version, version)
+		err = fsm.ErrNoVersion(row, version)
 	}
 	return v, err
 }

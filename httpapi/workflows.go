@@ -116,7 +116,7 @@ func (a *API) workflowResource() resource {
 				"runs":        "How many runs it has in each state; states without any are left out.",
 			},
 			"WorkflowVersion": {
-				"namespace": "Where it is; absent for the default one.", "name": "That of the workflow.", "version": "From 1.",
+				"namespace": "Where it is; absent for the default one.", "name": "That of the workflow.", "version": "Counts from 1, and skips ahead after a restore or recovery.",
 				"created_at": "When it was set.", "created_by": "The name of the token with which that was done; absent when there was none.",
 			},
 			"WorkflowProblem": {
@@ -272,7 +272,7 @@ func (a *API) askedWorkflow(w *response, r *http.Request, q *query) (*job.Workfl
 }
 
 func (a *API) getWorkflow(w *response, r *http.Request, q *query) error {
-	version := int(q.number("version", 0, 1, 1<<31))
+	version := int(q.number("version", 0, 1, job.HighestVersion))
 	row, err := a.askedWorkflow(w, r, q)
 	if err != nil {
 		return err
@@ -306,7 +306,7 @@ func (a *API) listVersions(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	list := WorkflowVersions{Versions: []*job.WorkflowVersion{}}
-	for n := row.Version; n > 0 && n > row.Version-100; n-- {
+	for n := row.Version; n > 0 && len(list.Versions) < 100; n = row.VersionBefore(n) {
 		v, err := a.machine.Definition(r.Context(), row.Key(), n)
 		if err != nil {
 			return err

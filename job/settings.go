@@ -13,6 +13,8 @@ import (
 type Settings struct {
 	// Rev is the log index of the newest change.
 	Rev uint64
+	// Base is SettingsRow.Base.
+	Base uint64
 	// Lease is how long an agent may be silent before its work is given to another. An
 	// agent may still hold a longer one, up to LongestLease, that it was granted before.
 	Lease, LongestLease Duration
@@ -190,7 +192,7 @@ func (r *SettingsRow) Settings() *Settings {
 				}
 			}
 		}
-		s.Rev, s.LongestLease = r.Rev, r.LongestLease
+		s.Rev, s.Base, s.LongestLease = r.Rev, r.Base, r.LongestLease
 	}
 	s.LongestLease = max(s.LongestLease, s.Lease)
 	return s

@@ -15,12 +15,21 @@ type SettingsRow struct {
 	// LongestLease is the longest lease that an agent may still hold, when that is longer
 	// than the one in force.
 	LongestLease Duration `msg:"ll,omitempty"`
-	// RestoredAt is when a backup was restored, by the leader's clock, and SilentFor how long
-	// after that agents may still execute what the backup does not know of.
+	// Base is the log index of the last restore or recovery, or zero if there was none. Every
+	// number that was issued before it is lower.
+	Base uint64 `msg:"b,omitempty"`
+	// RestoredAt is the time of that restore or recovery. For SilentFor after it, agents may still
+	// run attempts from the discarded history.
 	RestoredAt Time     `msg:"ra,omitempty"`
 	SilentFor  Duration `msg:"sf,omitempty"`
 	// Values are what is not left to its default, by name.
 	Values []SettingValue `msg:"v,omitempty"`
+}
+
+// HoldLeft returns how much of SilentFor remains at now. It is at most SilentFor, even if the
+// clock was set back.
+func (r *SettingsRow) HoldLeft(now Time) Duration {
+	return max(0, min(r.RestoredAt.Add(r.SilentFor).Sub(now), r.SilentFor))
 }
 
 // SettingValue is a setting that was set.

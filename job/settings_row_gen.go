@@ -71,8 +71,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -86,17 +86,21 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.RestoredAt == 0 {
+	if z.Base == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.SilentFor == 0 {
+	if z.RestoredAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if len(z.Values) == 0 {
+	if z.SilentFor == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if len(z.Values) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -122,16 +126,21 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.LongestLease))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendUint64(o, z.Base)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendInt64(o, int64(z.RestoredAt))
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "sf"
 			o = append(o, 0xa2, 0x73, 0x66)
 			o = msgp.AppendInt64(o, int64(z.SilentFor))
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Values)))
@@ -198,6 +207,12 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 				z.LongestLease = Duration(zb0003)
+			}
+		case "b":
+			z.Base, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Base")
+				return
 			}
 		case "ra":
 			{
@@ -281,7 +296,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SettingsRow) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Values {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.Values[za0001].Name) + 2 + msgp.Int64Size
 	}

@@ -5,7 +5,11 @@ package job
 //msgp:replace Time with:int64
 //msgp:replace ID with:int64
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+	"slices"
+)
 
 // Limits of workflows.
 const (
@@ -22,8 +26,10 @@ type Workflow struct {
 	Namespace   string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	Name        string `json:"name" msg:"n"`
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
-	// Version is the newest, from 1. All are kept.
+	// Version is the newest version. All are kept. They count from 1, except for Gaps.
 	Version int `json:"version" msg:"v"`
+	// Gaps lists the numbers that were skipped because of a restore or recovery, in ascending order.
+	Gaps []VersionGap `json:"-" msg:"g,omitempty"`
 	// Rev is the log index of the last change of the definition, or of the pause.
 	Rev uint64 `json:"revision" msg:"rv"`
 	// CreatedAt and UpdatedAt are the leader's clock. UpdatedBy is the name of the token with which the
@@ -48,6 +54,40 @@ type Workflow struct {
 	Runs RunCounts `json:"runs" msg:"r"`
 	// OpenChildren counts the open runs that Runs omits because they have a parent.
 	OpenChildren int64 `json:"-" msg:"oc,omitempty"`
+}
+
+// HighestVersion is the highest workflow version that a request may name.
+const HighestVersion = min(math.MaxInt, 1<<53-1)
+
+// VersionGap is a range of unused version numbers: those between After and Next, exclusive.
+type VersionGap struct {
+	After int `msg:"a"`
+	Next  int `msg:"n"`
+}
+
+// AddVersion advances Version to the next number that is at least base.
+func (w *Workflow) AddVersion(base int) {
+	next := max(w.Version+1, base)
+	if next > w.Version+1 {
+		w.Gaps = append(slices.Clip(w.Gaps), VersionGap{After: w.Version, Next: next})
+	}
+	w.Version = next
+}
+
+// HasVersion reports whether the workflow has the given version.
+func (w *Workflow) HasVersion(version int) bool {
+	return version >= 1 && version <= w.Version &&
+		!slices.ContainsFunc(w.Gaps, func(g VersionGap) bool { return g.After < version && version < g.Next })
+}
+
+// VersionBefore returns the version that precedes the given one, or zero for the first.
+func (w *Workflow) VersionBefore(version int) int {
+	for _, g := range w.Gaps {
+		if g.After < version && version <= g.Next {
+			return g.After
+		}
+	}
+	return version - 1
 }
 
 // Count adds n to the counter that includes r, if there is one.

@@ -46,11 +46,72 @@ func (z *RunCounts) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z VersionGap) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 2
+	// string "a"
+	o = append(o, 0x82, 0xa1, 0x61)
+	o = msgp.AppendInt(o, z.After)
+	// string "n"
+	o = append(o, 0xa1, 0x6e)
+	o = msgp.AppendInt(o, z.Next)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *VersionGap) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "a":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "After")
+				return
+			}
+		case "n":
+			z.Next, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Next")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z VersionGap) Msgsize() (s int) {
+	s = 1 + 2 + msgp.IntSize + 2 + msgp.IntSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -60,37 +121,41 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.UpdatedBy == "" {
+	if len(z.Gaps) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80
+		zb0001Mask |= 0x10
 	}
-	if z.Triggered == false {
+	if z.UpdatedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.TriggerBytes == 0 {
+	if z.Triggered == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Seen == 0 {
+	if z.TriggerBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Fault == "" {
+	if z.Seen == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.FaultAt == 0 {
+	if z.Fault == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Since == 0 {
+	if z.FaultAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
+	if z.Since == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
 	if z.OpenChildren == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8000
+		zb0001Mask |= 0x10000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -113,6 +178,20 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "v"
 		o = append(o, 0xa1, 0x76)
 		o = msgp.AppendInt(o, z.Version)
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "g"
+			o = append(o, 0xa1, 0x67)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Gaps)))
+			for za0001 := range z.Gaps {
+				// map header, size 2
+				// string "a"
+				o = append(o, 0x82, 0xa1, 0x61)
+				o = msgp.AppendInt(o, z.Gaps[za0001].After)
+				// string "n"
+				o = append(o, 0xa1, 0x6e)
+				o = msgp.AppendInt(o, z.Gaps[za0001].Next)
+			}
+		}
 		// string "rv"
 		o = append(o, 0xa2, 0x72, 0x76)
 		o = msgp.AppendUint64(o, z.Rev)
@@ -122,37 +201,37 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ua"
 		o = append(o, 0xa2, 0x75, 0x61)
 		o = msgp.AppendInt64(o, int64(z.UpdatedAt))
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "ub"
 			o = append(o, 0xa2, 0x75, 0x62)
 			o = msgp.AppendString(o, z.UpdatedBy)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendBool(o, z.Triggered)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "tb"
 			o = append(o, 0xa2, 0x74, 0x62)
 			o = msgp.AppendInt(o, z.TriggerBytes)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendUint64(o, z.Seen)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendString(o, z.Fault)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FaultAt))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendInt64(o, int64(z.Since))
@@ -160,10 +239,10 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "r"
 		o = append(o, 0xa1, 0x72)
 		o = msgp.AppendArrayHeader(o, uint32(11))
-		for za0001 := range z.Runs {
-			o = msgp.AppendInt64(o, z.Runs[za0001])
+		for za0002 := range z.Runs {
+			o = msgp.AppendInt64(o, z.Runs[za0002])
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			o = msgp.AppendInt64(o, z.OpenChildren)
@@ -214,6 +293,54 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Version")
 				return
 			}
+		case "g":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Gaps")
+				return
+			}
+			if cap(z.Gaps) >= int(zb0002) {
+				z.Gaps = (z.Gaps)[:zb0002]
+			} else {
+				z.Gaps = make([]VersionGap, zb0002)
+			}
+			for za0001 := range z.Gaps {
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Gaps", za0001)
+					return
+				}
+				for zb0003 > 0 {
+					zb0003--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Gaps", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "a":
+						z.Gaps[za0001].After, bts, err = msgp.ReadIntBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Gaps", za0001, "After")
+							return
+						}
+					case "n":
+						z.Gaps[za0001].Next, bts, err = msgp.ReadIntBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Gaps", za0001, "Next")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Gaps", za0001)
+							return
+						}
+					}
+				}
+			}
 		case "rv":
 			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -222,23 +349,23 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ca":
 			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CreatedAt")
 					return
 				}
-				z.CreatedAt = Time(zb0002)
+				z.CreatedAt = Time(zb0004)
 			}
 		case "ua":
 			{
-				var zb0003 int64
-				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "UpdatedAt")
 					return
 				}
-				z.UpdatedAt = Time(zb0003)
+				z.UpdatedAt = Time(zb0005)
 			}
 		case "ub":
 			z.UpdatedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -272,39 +399,39 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "fa":
 			{
-				var zb0004 int64
-				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "FaultAt")
 					return
 				}
-				z.FaultAt = Time(zb0004)
+				z.FaultAt = Time(zb0006)
 			}
 		case "si":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Since")
 					return
 				}
-				z.Since = ID(zb0005)
+				z.Since = ID(zb0007)
 			}
 		case "r":
-			var zb0006 uint32
-			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Runs")
 				return
 			}
-			if zb0006 != uint32(11) {
-				err = msgp.ArrayError{Wanted: uint32(11), Got: zb0006}
+			if zb0008 != uint32(11) {
+				err = msgp.ArrayError{Wanted: uint32(11), Got: zb0008}
 				return
 			}
-			for za0001 := range z.Runs {
-				z.Runs[za0001], bts, err = msgp.ReadInt64Bytes(bts)
+			for za0002 := range z.Runs {
+				z.Runs[za0002], bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Runs", za0001)
+					err = msgp.WrapError(err, "Runs", za0002)
 					return
 				}
 			}
@@ -328,7 +455,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Fault) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.Gaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Fault) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
 	return
 }
 

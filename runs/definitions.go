@@ -63,7 +63,7 @@ func NewDefinitions(machine *fsm.Machine, options workflow.Options, maxBytes int
 func (d *Definitions) Prune() {
 	d.ready.Prune(func(key versionKey) bool {
 		w := d.machine.Workflow(key.workflow)
-		return w == nil || key.version > w.Version
+		return w == nil || !w.HasVersion(key.version)
 	})
 }
 
@@ -93,7 +93,7 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*def
 	}
 	if row == nil {
 		_, text := name.Split()
-		if w := d.machine.Workflow(name); w != nil && version >= 1 && version <= w.Version {
+		if w := d.machine.Workflow(name); w != nil && w.HasVersion(version) {
 			// Every version is kept, so the damage is local. It must not fail the run on all nodes.
 			return nil, job.Errorf(job.Unavailable, fsm.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text).
 				WithHint("run `orrery cluster verify`")
@@ -177,11 +177,11 @@ func (d *Definitions) BeginWithin(ctx context.Context, namespace, name string, v
 	if row == nil {
 		return nil, fsm.ErrNoWorkflow(name)
 	}
-	if version > row.Version {
-		return nil, job.Errorf(job.NotFound, "version_not_found", "workflow %s has %d versions, and not %d", name, row.Version, version)
-	}
 	if version == 0 {
 		version = row.Version
+	}
+	if !row.HasVersion(version) {
+		return nil, fsm.ErrNoVersion(row, version)
 	}
 	def, err := d.Of(ctx, key, version)
 	if err != nil {

@@ -100,7 +100,7 @@ func (t *term) since(ctx context.Context, w *job.Workflow, of *workflow.Trigger)
 	if w.Seen >= w.Rev {
 		return w.Seen
 	}
-	before, err := t.Definitions.Of(ctx, w.Key(), w.Version-1)
+	before, err := t.Definitions.Of(ctx, w.Key(), w.VersionBefore(w.Version))
 	if err == nil && slices.ContainsFunc(before.Triggers, func(x workflow.Trigger) bool { return x.Name == of.Name && x.Event != nil }) {
 		return w.Seen
 	}

@@ -109,6 +109,8 @@ type sight struct {
 	// listed is the mark of its newest list of what it has, and seen the number up to
 	// which its newest heartbeat had seen dispatches.
 	listed, seen uint64
+	// ahead is the highest number issued to an agent whose numbers are ahead of the term's: see skipPast.
+	ahead uint64
 	// due is the first number over its session that no heartbeat has seen, 0 when there is
 	// none; it was sent at dueAt.
 	due   uint64
@@ -314,6 +316,7 @@ func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
 	}
 	a.session, a.node, a.connected, a.welcomed, a.gone, a.left = env.Session, env.Node, true, false, false, false
 	a.greeted, a.due, a.heard, a.ordered = 0, 0, 0, 0
+	t.skipPast(a, env.Up.Seen)
 	a.twin = twinSightOf(env.Up)
 	a.local.wants = false // it asks after each welcome
 	lastBeat, leaseEnd := a.lastBeat, a.leaseEnd
@@ -471,7 +474,7 @@ func (t *term) welcome(a *agent, again bool, drop []wire.Held, fx *effects) {
 	now := t.now()
 	for _, att := range a.held {
 		if att.number == 0 && att.phase != unsent {
-			att.number = t.number // of another leader, and ahead of this welcome
+			att.number = t.lastNumber(a) // of another leader, and ahead of this welcome
 		}
 		switch {
 		case att.phase == unsent:
@@ -497,10 +500,34 @@ func (t *term) welcome(a *agent, again bool, drop []wire.Held, fx *effects) {
 	})
 }
 
-// nextNumber returns a number greater than all that were given before.
-func (t *term) nextNumber() uint64 {
+// nextNumber returns a number greater than all that the agent was sent before.
+func (t *term) nextNumber(a *agent) uint64 {
 	t.number++
-	return t.number
+	if a.ahead < t.number {
+		return t.number
+	}
+	a.ahead++
+	return a.ahead
+}
+
+// lastNumber returns a number that is at least as high as any that the agent was sent.
+func (t *term) lastNumber(a *agent) uint64 { return max(t.number, a.ahead) }
+
+// skipPast handles an agent that has seen a number that this leader has not issued. Numbers derive
+// from the Raft term, which can be lower after a recovery or a restore into a new cluster. Such a
+// number proves nothing, so the agent's attempts and later messages are renumbered above it.
+func (t *term) skipPast(a *agent, seen uint64) {
+	if seen <= t.lastNumber(a) {
+		return
+	}
+	a.ahead = seen
+	n := t.nextNumber(a)
+	for _, att := range a.held {
+		if att.number != 0 {
+			att.number = n
+		}
+	}
+	a.offer = n
 }
 
 // numberBits is how many bits of a number count within one term.

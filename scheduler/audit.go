@@ -118,7 +118,7 @@ func (t *term) audit(ctx context.Context, before map[difference]bool) (map[diffe
 			a := t.agentOf(row.AgentKey())
 			t.repaired(a, "held", 0, 1)
 			att := t.hold(a, row)
-			att.session, att.number = a.session, t.nextNumber()
+			att.session, att.number = a.session, t.nextNumber(a)
 			t.await(att, t.now())
 			t.arm(att)
 			t.update(a)

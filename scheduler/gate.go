@@ -87,21 +87,21 @@ func (t *term) setPaused(queue job.Key, paused bool) {
 	}
 }
 
-// restored is the gate after a restore: agents that nobody hears may still execute jobs of
-// which the backup does not know, until their leases are over.
+// restored holds back dispatch after a restore or recovery, until the leases of attempts from the
+// discarded history have expired.
 type restored struct{ *refusal }
 
 func (r *restored) ask(*group) *refusal { return r.refusal }
 
 // awaitLeases closes that gate for as long as the leases may last.
 func (t *term) awaitLeases(row *job.SettingsRow) {
-	left := min(row.RestoredAt.Add(row.SilentFor).Sub(wall()), row.SilentFor) // whatever the clock says
+	left := row.HoldLeft(wall())
 	if left <= 0 {
 		return
 	}
-	t.log.Info("nothing is dispatched until agents can't execute any more what a restored backup does not know of", obs.Took(left.Duration()))
+	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Took(left.Duration()))
 	t.restored.refusal = newRefusal(func() Reason {
-		return Reason{Kind: Restored, Text: "a backup was restored, and agents may still execute what it does not know of, for " + row.SilentFor.String() + " after that"}
+		return Reason{Kind: Restored, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.SilentFor.String() + " after that"}
 	})
 	t.setTimer(&timer{owner: t.restored}, t.now()+left.Duration())
 }

@@ -138,6 +138,7 @@ func (t *term) heartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duratio
 		fx.down(env, &wire.Error{Code: "unknown_session", Message: "the leader does not know this session; connect again"})
 		return
 	}
+	t.skipPast(a, hb.Seen)
 	if t.stalled(a, hb.Seen, now) {
 		fx.down(env, &wire.Error{Code: "stalled", Message: "for as long as its lease the agent has not seen what it was given; seen must be the greatest number that it was sent"})
 		t.down(a, job.AgentDisconnected, fx)
@@ -193,7 +194,7 @@ func (t *term) stalled(a *agent, seen uint64, now time.Duration) bool {
 
 // numberFor returns the number of a message to an agent.
 func (t *term) numberFor(a *agent, now time.Duration) uint64 {
-	n := t.nextNumber()
+	n := t.nextNumber(a)
 	if a.due == 0 {
 		a.due, a.dueAt = n, now
 	}
@@ -207,7 +208,7 @@ func (t *term) missing(att *attempt, seen uint64) bool {
 	if att.mark == t.marks || att.phase.over() || att.phase == unsent {
 		return false
 	}
-	return att.number != 0 && att.number <= seen && seen <= t.number
+	return att.number != 0 && att.number <= seen
 }
 
 // rebind ties what the agent has kept to its new session, and ends what it certainly

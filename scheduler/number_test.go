@@ -84,6 +84,25 @@ func TestNumber(t *testing.T) {
 		})
 	})
 
+	t.Run("a missing attempt is detected when the agent has seen a higher term of a lost cluster", func(t *testing.T) {
+		play(t, Config{}, func(b *bundle) {
+			x := b.agent("x", 1)
+			x.seen = 100 << numberBits
+			x.drop()
+			x.connect()
+			late := stale(x)
+			id := b.submit(job.Spec{})
+			d := x.take()
+			x.say(late)
+			single(t, b, id, d.Fence)
+			x.held = nil
+			x.beat()
+			if j := b.job(id); j.Attempts[0].Outcome != job.OutcomeLost {
+				t.Errorf("the attempt that the agent no longer has is %+v", j.Attempts[0])
+			}
+		})
+	})
+
 	t.Run("a number of the leader before says nothing of what this one has given", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 2)

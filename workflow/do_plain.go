@@ -79,7 +79,7 @@ func (p *parser) compensation(s *step, n *yaml.Node, path string) {
 			a.input = p.template(with, at, join(path, "with"))
 		}
 		if v := lookup(n, "version"); v != nil {
-			a.version = p.number(v, join(path, "version"), 1<<31-1)
+			a.version = p.number(v, join(path, "version"), job.HighestVersion)
 		}
 		u.do = a
 	default:

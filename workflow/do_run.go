@@ -37,7 +37,7 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) action {
 		a.input = p.template(with, place{step: s, each: s.loop != nil}, join(path, "with"))
 	}
 	if w := lookup(n, "version"); w != nil {
-		a.version = p.number(w, join(path, "version"), 1<<31-1)
+		a.version = p.number(w, join(path, "version"), job.HighestVersion)
 	}
 	if w := lookup(n, "wait"); w != nil {
 		a.detached = !p.yes(w, join(path, "wait"))

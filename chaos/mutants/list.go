@@ -129,7 +129,7 @@ var mutants = []mutant{
 	{
 		name: "list", missing: "what a heartbeat does not name is missing, whatever the agent had seen",
 		pkg: "./scheduler", test: "TestNumber",
-		edits: []edit{{"scheduler/lease.go", `return att.number != 0 && att.number <= seen && seen <= t.number`, `return seen <= t.number`}},
+		edits: []edit{{"scheduler/lease.go", `return att.number != 0 && att.number <= seen`, `return true`}},
 	},
 	{
 		name: "confirm", missing: "a heartbeat is answered without the word of a majority",
@@ -207,11 +207,11 @@ var mutants = []mutant{
 		},
 	},
 	{
-		name: "stale-definition", missing: "a cached workflow definition survives a restore",
-		pkg: "./server/simulation", test: "TestSimulation",
+		name: "stale-definition", missing: "a cached workflow definition survives the deletion of its workflow",
+		pkg: "./runs", test: "TestDefinitionIsNotStaleAfterRecreate",
 		edits: []edit{
 			// Pruning would evict most stale entries before they are used.
-			{"runs/definitions.go", "return w == nil || key.version > w.Version", "return w != nil && key.version < 0"},
+			{"runs/definitions.go", "return w == nil || !w.HasVersion(key.version)", "return w != nil && key.version < 0"},
 			// The entry is valid as long as the workflow has not been deleted and created again.
 			{"runs/definitions.go", "	named bool\n", "	named bool\n	since job.ID\n"},
 			{"runs/definitions.go", `asksID.Match(row.Source),`, `asksID.Match(row.Source), d.since(name),`},

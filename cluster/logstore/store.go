@@ -285,7 +285,12 @@ func (s *Store) takeWipe(high uint64) bool {
 	return wipe
 }
 
+// deletePrefix deletes the entries from low to high. Raft passes zero for low if the log is empty,
+// and high can be in the trillions after a restore.
 func (s *Store) deletePrefix(low, high uint64) error {
+	if low == 0 {
+		return nil
+	}
 	for low <= high {
 		end := min(low+deleteChunk-1, high)
 		stop := s.guard("cutting the log")

@@ -150,6 +150,9 @@ func (m *Machine) LastTime() job.Time {
 	return m.State.Time
 }
 
+// LastID implements cluster.Machine.
+func (*Machine) LastID() job.ID { return 0 }
+
 // ClusterID implements cluster.Machine.
 func (m *Machine) ClusterID() string {
 	m.Mu.Lock()

@@ -232,6 +232,9 @@ func (m *Machine) LastTime() job.Time {
 	return m.state.Time
 }
 
+// LastID implements cluster.Machine.
+func (*Machine) LastID() job.ID { return 0 }
+
 // ClusterID implements cluster.Machine.
 func (m *Machine) ClusterID() string {
 	m.mu.Lock()

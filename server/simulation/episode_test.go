@@ -80,7 +80,7 @@ type idKind struct{ namespace, kind string }
 
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
 	e := &episode{t: t, dir: dir, agents: map[string]*worker{}, checkedRuns: map[job.ID]bool{}, ids: map[idKind][]job.ID{}}
-	e.log = &recordedLog{dir: dir, fail: e.failf, rand: rand.New(rand.NewPCG(seed, 1))}
+	e.log = &recordedLog{dir: dir, fail: e.failf, revisions: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
 		e.groupBytes = 8 << 10 // so small that most groups are spilled to the database
 	}

@@ -92,6 +92,9 @@ type recordedLog struct {
 	rand        *rand.Rand
 	index, term uint64
 	records     []*record
+	// lastID is the highest ID, and revisions the highest revision of each job, in any history.
+	lastID    job.ID
+	revisions map[job.ID]uint64
 }
 
 // commitLatency is the virtual time that committing an entry takes. Proposals that arrive in the
@@ -109,17 +112,48 @@ func (l *recordedLog) commit(m cluster.Machine, data []byte) (results []command.
 		l.fail("apply entry %d on the leader: %v", r.Index, err)
 		return nil, err
 	}
+	l.checkCounters(m.(*fsm.Machine), r.Index)
 	if *traceOutput {
 		fmt.Printf("    entry %d: %s\n", r.Index, describe(r))
 	}
 	return slices.Clone(r.results), nil
 }
 
+// checkCounters checks that the entry at index has not reused a job's ID or revision, not even one
+// from a history that a restore discarded.
+func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
+	events, err := m.Subscribe(job.EventID{Index: index - 1, N: math.MaxUint32}).Poll(context.Background())
+	if err != nil {
+		l.fail("read the events of entry %d: %v", index, err)
+	}
+	seen := map[job.ID]uint64{}
+	for _, e := range events {
+		if e.Type == job.JobSubmitted && e.Job <= l.lastID {
+			l.fail("entry %d issues ID %d after %d", index, e.Job, l.lastID)
+		}
+		if e.Row != nil {
+			seen[e.Job] = max(seen[e.Job], e.Row.Rev)
+		}
+	}
+	for id, rev := range seen {
+		// An event need not change the row, so it may show the revision from the backup.
+		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.Trail, index) && rev < l.revisions[id] {
+			l.fail("entry %d gives job %d revision %d after %d", index, id, rev, l.revisions[id])
+		}
+		l.revisions[id] = max(l.revisions[id], rev)
+	}
+	l.lastID = max(l.lastID, m.LastID())
+}
+
 // restore installs a backup, and records the snapshot that the leader would send to its followers.
 func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info fsm.BackupInfo) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.index = max(l.index, info.Index) + 1
+	base, err := fsm.NextBase(max(l.index, info.Index, uint64(max(info.LastID, m.LastID()))), time.Now())
+	if err != nil {
+		return err
+	}
+	l.index = base
 	if _, err := m.Install(ctx, path, fsm.Marker{Index: l.index, Term: l.term}); err != nil {
 		return err
 	}

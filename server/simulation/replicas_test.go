@@ -180,15 +180,19 @@ func (r *replica) hash(index uint64) []byte {
 func (r *replica) differences() string {
 	reference := newReplica(r.t, "reference", fsm.Config{}, r.log)
 	defer reference.close()
-	var lastID job.ID
+	var ids []job.ID
 	for _, rec := range r.log[:r.next+1] {
-		for _, result := range reference.apply(rec).results {
-			lastID = max(lastID, result.Job, result.Run)
+		before := reference.m.LastID()
+		reference.apply(rec)
+		for id := before + 1; rec.Snapshot == "" && id <= reference.m.LastID(); id++ { // a restore skips IDs
+			ids = append(ids, id)
 		}
 	}
-	lastID += 1000 // results do not report the IDs that ticks and transitions allocate
 	var b []byte
-	for id := job.ID(1); id <= lastID && len(b) < 4000; id++ {
+	for _, id := range ids {
+		if len(b) >= 4000 {
+			break
+		}
 		if got, want := r.row(id), reference.row(id); !bytes.Equal(got, want) {
 			same := 0
 			for same < min(len(got), len(want)) && got[same] == want[same] {

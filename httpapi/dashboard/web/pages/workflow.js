@@ -101,6 +101,9 @@ function Shown({ workflow: w, version, query }) {
  */
 function Versions({ name, version, newest, source }) {
   const list = useResource(path`/v1/workflows/${name}/versions`, { watch: ["workflow:" + name] });
+  // Version numbers skip ahead after a restore, so the first one need not be 1. The list holds the newest 100.
+  const listed = list.data?.versions ?? [];
+  const first = version === 1 || (listed.length < 100 && listed.at(-1)?.version === version);
   return html`<div class="beside picks">
     <${Card} title="Versions">
       <${Loaded} of=${list}>
@@ -121,8 +124,8 @@ function Versions({ name, version, newest, source }) {
           </ul>`}
       </>
     </>
-    <${Card} title=${version > 1 ? `From version ${version - 1} to ${version}` : "Version 1"}>
-      ${version > 1 ? html`<${Diff} name=${name} version=${version} />` : html`<${Editor} value=${source} />`}
+    <${Card} title=${first ? `Version ${version}` : `Changes in version ${version}`}>
+      ${!first ? html`<${Diff} name=${name} version=${version} />` : html`<${Editor} value=${source} />`}
     </>
   </div>`;
 }

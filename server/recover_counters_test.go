@@ -1,0 +1,131 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestCountersSurviveDisasters loses history in every supported way while one agent keeps running.
+// Each time, the cluster must issue higher numbers than ever before and reject the earlier ones.
+func TestCountersSurviveDisasters(t *testing.T) {
+	testenv.RequireLong(t, "dispatch waits for a lease after each disaster")
+	t.Parallel()
+	ctx, f := t.Context(), newTestCluster(t)
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	nodes := f.bootstrap(3)
+	lagging, node := nodes[0], nodes[1]
+	held, err := lagging.client.Submit(ctx, client.Submission{Type: "hold", Payload: heldJob{File: filepath.Join(t.TempDir(), "never")}})
+	must(held, err)
+	definition := func(name string) []byte { return fmt.Appendf(nil, "{workflow: w, steps: [{job: %s}]}", name) }
+	must(lagging.client.PutWorkflow(ctx, "w", definition("first"), client.Condition{}))
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	must(lagging.client.Backup(ctx, backup, nil))
+	lagging.stop()
+	startChild(t, "agent", httpEnv+"="+node.http, idEnv+"=survivor")
+
+	get := func(path, lastEventID string) string {
+		t.Helper()
+		r, err := http.NewRequestWithContext(bounded(t), http.MethodGet, "http://"+node.http+path, nil)
+		must(r, err)
+		if lastEventID != "" {
+			r.Header.Set("Last-Event-ID", lastEventID)
+		}
+		if strings.Contains(path, "/logs") {
+			r.Header.Set("Accept", "text/event-stream")
+		}
+		resp, err := http.DefaultClient.Do(r)
+		must(resp, err)
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		must(body, err)
+		return string(body)
+	}
+	logs := fmt.Sprintf("/v1/jobs/%d/logs?follow=false", held.ID)
+
+	var last struct {
+		id       job.ID
+		fence    job.Fence
+		rev      uint64
+		version  int
+		position string
+	}
+	check := func(stage string) {
+		t.Helper()
+		c := node.client
+		var running *job.Job
+		var position string
+		f.eventually(stage+": the agent runs the job", func() (bool, string) {
+			_, rest, _ := strings.Cut(get(logs, ""), "id: ")
+			position, _, _ = strings.Cut(rest, "\n")
+			running, err = c.Get(ctx, held.ID)
+			return err == nil && position != "", fmt.Sprint(running, err)
+		})
+		j, err := c.Submit(ctx, client.Submission{Type: "nobody"})
+		must(j, err)
+		w, err := c.PutWorkflow(ctx, "w", definition(stage), client.Condition{})
+		must(w, err)
+		if j.ID <= last.id || running.Fence <= last.fence || running.Rev <= last.rev || w.Version <= last.version || j.ID >= 1<<48 {
+			t.Errorf("%s: ID %d, fence %d, revision %d and version %d follow %+v", stage, j.ID, running.Fence, running.Rev, w.Version, last)
+		}
+		if last.id != 0 {
+			if _, err := c.Get(ctx, last.id); !errors.Is(err, job.ErrJobNotFound) {
+				t.Errorf("%s: lost job %d: %v", stage, last.id, err)
+			}
+			for _, x := range []struct{ path, lastEventID, want string }{
+				{fmt.Sprintf("/v1/events?after=%d.0", last.fence), "", "restored or recovered"},
+				{fmt.Sprintf("/v1/events?after=%d", running.Fence+1e9), "", "not from this cluster"},
+				{fmt.Sprintf("/v1/jobs/%d/events", held.ID), fmt.Sprintf("%d.0", last.fence), "events_trimmed"},
+				{logs, last.position, "events_trimmed"},
+				{logs, position, "event: end"},
+				{fmt.Sprintf("/v1/workflows/w?version=%d", last.version), "", "version_not_found"},
+				{"/v1/workflows/w/diff", "", "first"},
+			} {
+				if body := get(x.path, x.lastEventID); !strings.Contains(body, x.want) {
+					t.Errorf("%s: %s after %q returns %s; want %q", stage, x.path, x.lastEventID, body, x.want)
+				}
+			}
+		}
+		must(c.StartRun(ctx, "w", nil, client.RunOptions{Version: w.Version}))
+		must(c.Backup(ctx, filepath.Join(t.TempDir(), "check.db"), nil)) // validates the rows
+		last.id, last.fence, last.rev, last.version, last.position = j.ID, running.Fence, running.Rev, w.Version, position
+	}
+	// replace starts another node at the address that the agent knows.
+	replace := func(next *testNode, env ...string) {
+		t.Helper()
+		node.kill()
+		next.http, node = node.http, next
+		node.spawn(env...)
+		mustBeReady(t, node)
+	}
+	check("original")
+
+	nodes[2].kill()
+	r, err := OpenRecovery(ctx, RecoveryConfig{Data: lagging.data})
+	must(r, err)
+	must(r.Run(ctx))
+	must(nil, r.Close())
+	replace(lagging)
+	check("recovered")
+
+	for _, stage := range []string{"new_cluster", "second_new_cluster"} {
+		replace(f.add(1)[0], expects(1))
+		must(node.client.Restore(ctx, backup, client.RestoreOptions{}))
+		check(stage)
+	}
+	must(node.client.Restore(ctx, backup, client.RestoreOptions{}))
+	check("same_cluster")
+}
