@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/internal/local"
 	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/job"
@@ -39,6 +41,8 @@ type Agent struct {
 	tokens   *tokenSource
 	// local is nil without Config.Outbox.
 	local *local.Runner
+	// claimed pins the lock file of Config.Outbox.
+	claimed folder.Pins
 	// dial and leaderless are replaced by tests.
 	dial       func(ctx context.Context, addr string) (conn, error)
 	leaderless func(ctx context.Context) bool
@@ -147,29 +151,32 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.twin.apply != nil {
 		running.Go(func() { a.runTwin(life) })
 	}
+	lost := make(chan error, 1)
 	if a.local != nil {
+		storing.Go(func() { lost <- a.watchFolder(life) })
 		storing.Go(func() { a.local.Run(life) })
 		storing.Go(func() { a.exec.runShelf(life) })
 	}
 	refused := make(chan error, 1)
 	running.Go(func() { refused <- a.stayConnected(life) })
 
-	var err error
-	restart := false
+	var err, reason error // reason is returned after a successful drain
 	select {
 	case err = <-refused:
 	case <-a.closing:
 	case <-a.leaving:
-		err, restart = a.drain(refused), a.anew
+		if err = a.drain(refused); a.anew {
+			reason = ErrRestart
+		}
+	case reason = <-lost:
+		a.log.Error("draining", "reason", reason)
+		err = a.drain(refused)
 	case <-ctx.Done():
 		a.log.Info("draining", "reason", context.Cause(ctx))
 		err = a.drain(refused)
 	}
 	a.stopAll(err == nil)
-	if err == nil && restart {
-		return ErrRestart
-	}
-	return err
+	return cmp.Or(err, reason)
 }
 
 // finishStoring waits for the goroutines that write to Config.Outbox, and then brings the stored

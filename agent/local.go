@@ -24,6 +24,7 @@ func (a *Agent) openFolder() (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.claimed.Set("lock", folder.LockPath(dir))
 	if err = a.exec.open(dir); err == nil {
 		a.local, err = local.Open(local.Config{
 			Dir: dir, Size: a.cfg.OutboxSize, Slots: a.cfg.Slots, Execute: a.executeLocal, Send: a.exec.out.send, Log: a.log,
@@ -35,6 +36,15 @@ func (a *Agent) openFolder() (io.Closer, error) {
 		return nil, err
 	}
 	return claim, nil
+}
+
+// watchFolder returns an error when the directory of Config.Outbox is no longer the one that the
+// agent has claimed, or nil when ctx is cancelled.
+func (a *Agent) watchFolder(ctx context.Context) error {
+	if err := a.claimed.Watch(ctx); err != nil {
+		return fmt.Errorf("agent: the outbox can no longer keep results and local schedules: %w; put the directory back if it still exists, and start the agent again", err)
+	}
+	return nil
 }
 
 // toLocal passes a message on to the local schedules, if the agent has a folder for them.

@@ -31,7 +31,7 @@ type fault struct {
 
 // catalogue are all faults.
 func catalogue() []fault {
-	return slices.Concat(processFaults(), networkFaults(), diskFaults(), agentFaults(), leaseFaults(), clusterFaults(), stopFaults(), logFaults())
+	return slices.Concat(processFaults(), networkFaults(), diskFaults(), agentFaults(), leaseFaults(), clusterFaults(), stopFaults(), logFaults(), descriptorFaults())
 }
 
 // length returns how long a fault lasts at least.

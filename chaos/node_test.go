@@ -28,6 +28,7 @@ type node struct {
 	forAgents           string   // like viaHTTP, as agents see it
 	space               *os.File // its network namespace, nil for none
 	clock               string   // file with what the proposer's clock is ahead
+	openFiles           int      // limit on open files of the next process; zero inherits it
 	generation          int      // of its data folder: grows when it is replaced
 
 	mu   sync.Mutex
@@ -75,6 +76,9 @@ func (c *cluster) start(n *node) error {
 		if !c.calm {
 			argv = append(argv, "--snapshot-threshold", "32768") // tiny: logs are cut all the time
 		}
+	}
+	if n.openFiles > 0 {
+		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFiles)}, argv...)
 	}
 	p, err := spawnWith(true, n.space, n.name, n.log, []string{"ORRERY_CHAOS_CLOCK=" + n.clock}, argv...)
 	if err != nil {

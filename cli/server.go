@@ -105,7 +105,7 @@ func serverFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", 500*time.Millisecond, "how long a follower hears nothing from the leader before it asks for an election")
 	flags.Var(sizeFlag{&cfg.Memory, memory.Least}, "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")
 	flags.Var(sizeFlag{&cfg.DiskReserve, 8 << 20}, "disk-reserve", "disk space reserved for work already accepted, a `size` such as 2GB; new work is rejected when less than this plus the size of the database is available (default: a quarter of the disk, at most 512MiB)")
-	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "how many connections of clients and agents may be open (default: what a sixteenth of --memory holds, 256 to 65536)")
+	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections, lowered to fit the limit on open files (default: what a sixteenth of --memory holds, 256 to 65536)")
 	flags.IntVar(&cfg.MetricNames, "metric-names", 100, "how many queues, and how many types of jobs, have series of their own in /metrics; the others are summed as _other, and 0 sums all")
 	flags.Var(sizeFlag{&cfg.SnapshotThreshold, leastSnapshotThreshold}, "snapshot-threshold", "`size` of the log at which it is cut (default 64MiB)")
 	flags.Var(offFlag{&cfg.BackupEvery, time.Minute}, "backup-every", "time between two backups into the data folder, or off (default 1d)")

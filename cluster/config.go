@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/job"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -77,6 +78,9 @@ type Config struct {
 	// should exit: such a node still answers heartbeats, so no other takes over. Nil
 	// does nothing.
 	OnHang func(error)
+	// Pins receives the files of the log. It is checked after every write to the log, and an error
+	// stops the node before the write is acknowledged. It may be nil.
+	Pins *folder.Pins
 
 	// Transport connects the nodes. Nil means that this node is alone, and forms a
 	// cluster of itself when its folder is empty.

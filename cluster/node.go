@@ -68,6 +68,7 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.Pins.Set("log", logstore.Paths(cfg.Dir)...)
 	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaders: newLeadership()}
 	n.metrics = newMetrics(n, cfg.Registerer)
 	part := shared{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
@@ -122,7 +123,7 @@ func (n *Node) logConfig(file logstore.Backend) logstore.Config {
 		file = n.cfg.logFile(file)
 	}
 	return logstore.Config{
-		Backend: file, WriteTimeout: n.cfg.WriteTimeout, WriteSeconds: n.metrics.write,
+		Backend: file, Pins: n.cfg.Pins, WriteTimeout: n.cfg.WriteTimeout, WriteSeconds: n.metrics.write,
 		Applied:   func() uint64 { i, _ := n.cfg.Machine.Applied(); return i },
 		Trimmable: func() uint64 { return n.snaps.Trimmable() },
 		Marker:    func() uint64 { return n.snaps.Marker() },

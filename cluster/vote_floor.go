@@ -93,7 +93,8 @@ func (n *Node) startAgain(err error) error {
 // next start will.
 func (n *Node) damaged() bool {
 	others, err := n.others()
-	if err != nil || len(others) == 0 || n.guard == nil {
+	// Reads of a file that was swapped under the node are no evidence of damage.
+	if err != nil || len(others) == 0 || n.guard == nil || n.cfg.Pins.Check() != nil {
 		return false
 	}
 	return n.store.SetUint64(logstore.KeyDiscard, 1) == nil

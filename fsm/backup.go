@@ -67,11 +67,40 @@ const backupRoom = 32 << 20
 // of which Config.OnDamage is told. A file of that name is replaced once the backup is
 // whole; after an error nothing is left behind. Apply goes on meanwhile. madeAt and
 // version are kept in it.
-func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, version string) (info BackupInfo, err error) {
-	start := time.Now()
+func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, version string) (BackupInfo, error) {
 	if err := m.checkRoom(path); err != nil {
-		return info, err
+		return BackupInfo{}, err
 	}
+	return m.writeBackup(ctx, path, madeAt, version, func(part string) error {
+		_, err := m.CopyTo(ctx, part)
+		return err
+	})
+}
+
+// Rescue is like Backup, but reads through the writer's open connection, so it works after the
+// database files have been deleted. It blocks flushes. Call it after Run and before Close.
+func (m *Machine) Rescue(ctx context.Context, path string, madeAt time.Time, version string) error {
+	_, err := m.writeBackup(ctx, path, madeAt, version, func(part string) error {
+		m.flushMu.Lock()
+		defer m.flushMu.Unlock()
+		if err := m.flushLocked(flushReason{whole: true}); err != nil {
+			return err
+		}
+		var size int64
+		if err := m.store.conn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
+			return err
+		}
+		if err := CheckRoom(part, size, 0); err != nil {
+			return err
+		}
+		return m.store.conn.Raw(func(raw any) error { return backup(ctx, raw, part) })
+	})
+	return err
+}
+
+// writeBackup turns the copy of the database that copyTo writes into a verified backup at path.
+func (m *Machine) writeBackup(ctx context.Context, path string, madeAt time.Time, version string, copyTo func(string) error) (info BackupInfo, err error) {
+	start := time.Now()
 	part := path + ".part"
 	defer func() {
 		if err != nil {
@@ -79,7 +108,7 @@ func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, ver
 			_ = os.Remove(part + "-journal")
 		}
 	}()
-	if _, err := m.CopyTo(ctx, part); err != nil {
+	if err := copyTo(part); err != nil {
 		return info, err
 	}
 	if err := makeBackup(ctx, part, madeAt, version); err != nil {
@@ -228,10 +257,13 @@ func errNewerBackup(version int) error {
 		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, NewestSchema)
 }
 
-// damagedBackup is the error for a file in which err was met.
+// damagedBackup explains an error from reading a backup. A file that cannot be opened is not damaged.
 func damagedBackup(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if cannotOpen(err) {
+		return job.Errorf(job.Unavailable, "backup_unreadable", "the file cannot be opened (%v); check its permissions and the limit on open files, and try again", err)
 	}
 	return job.Errorf(job.Invalid, "backup_damaged", "the file is damaged (%v); give another backup", err)
 }

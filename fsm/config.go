@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	// OnDamage is told when a read meets a row that is damaged, each time; the reader
 	// gets the error. It must not wait or ask the machine. Nil does nothing.
 	OnDamage func(error)
+	// Pins receives the files of the database that is in use. It may be nil.
+	Pins *folder.Pins
 	// DiskReserve returns the disk reserve in bytes; see RoomFor. Nil means none.
 	DiskReserve func() int64
 

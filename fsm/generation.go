@@ -160,3 +160,12 @@ func syncPath(path string) error {
 	}
 	return errors.Join(f.Sync(), f.Close())
 }
+
+// pinFiles adds the files of the generation in use to Config.Pins.
+func (m *Machine) pinFiles() {
+	db := m.dir.path()
+	m.cfg.Pins.Set("database", db, db+"-wal", db+"-shm", filepath.Join(m.dir.folder, currentFile))
+}
+
+// unpinFiles must be called before the generation in use changes.
+func (m *Machine) unpinFiles() { m.cfg.Pins.Set("database") }

@@ -116,6 +116,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		m.store.close()
 		return nil, err
 	}
+	m.pinFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
 	m.log.InfoContext(ctx, "database opened", obs.Path(m.store.path), obs.Index(m.applied.Load()), obs.Took(time.Since(start)))
 	return m, nil

@@ -118,12 +118,14 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 	m.hashes.stop()
 	m.gate.Lock()
 	defer m.gate.Unlock()
+	m.unpinFiles()
 	m.store.close()
 	if quarantined, err = m.restart(ctx); err != nil {
 		err = fmt.Errorf("begin with an empty database: %w", err)
 		m.fail(err)
 		return "", err
 	}
+	m.pinFiles()
 	m.advanced.broadcast()
 	m.log.InfoContext(ctx, "database quarantined, an empty one begun", obs.Path(quarantined))
 	return quarantined, nil

@@ -192,6 +192,8 @@ func (m *Machine) Install(ctx context.Context, path string, at Marker) (Marker, 
 // caller has exclusive use of the machine. What was there is deleted last: an error
 // before leaves it in use, and a crash leaves one of the two to the next start.
 func (m *Machine) replace(ctx context.Context, next generations) error {
+	m.unpinFiles()
+	defer m.pinFiles()
 	old, before := m.dir, m.store
 	m.dir = next
 	if err := m.open(ctx); err != nil {

@@ -168,6 +168,15 @@ func probe(path string) error {
 	return f.Close()
 }
 
+// cannotOpen reports whether err is a failure to open a file, which says nothing about its contents.
+func cannotOpen(err error) bool {
+	if e, ok := errors.AsType[*sqlite.Error](err); ok {
+		return e.Code()&0xff == sqlite3.SQLITE_CANTOPEN
+	}
+	e, ok := errors.AsType[*fs.PathError](err)
+	return ok && e.Op == "open"
+}
+
 func pathReason(err error) string {
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		return pe.Err.Error()
@@ -338,7 +347,7 @@ func explain(path string, err error) error {
 		return errDamaged(path, text)
 	case sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM, sqlite3.SQLITE_READONLY:
 		return job.Errorf(job.Unavailable, "database_unreadable",
-			"the database %s cannot be opened for writing (%s); make the data folder readable and writable for the user that runs this node", path, text)
+			"the database %s cannot be opened for writing (%s); check the limit on open files, and make the data folder readable and writable for the user that runs this node", path, text)
 	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
 		return job.Errorf(job.Unavailable, "database_locked",
 			"the database %s is in use by another program; stop that one first", path)

@@ -14,9 +14,27 @@ const anonymousBodyTimeout = 10 * time.Second
 var errAnonymousBudget = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second, or send a token")
 
+var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit").
+	WithHint("retry in a second, or use another node; --max-connections and the node's limit on open files set the limit")
+
+// serveOverLimit serves an authenticated request for whose connection there is no slot. It answers
+// health checks and metrics, rejects everything else, and closes the connection.
+func (a *API) serveOverLimit(w *response, r *http.Request) {
+	w.Header().Set("Connection", "close")
+	switch r.URL.Path {
+	case "/healthz", "/readyz", "/metrics":
+		a.serveAnonymous(w, r, a.mux)
+	default:
+		connlimit.CountRejection(r)
+		a.serveAnonymous(w, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			a.refuse(w, r, errTooManyConnections)
+		}))
+	}
+}
+
 // serveAnonymous serves a request without valid credentials, within the budget that all such
 // requests share and with deadlines in both directions.
-func (a *API) serveAnonymous(w *response, r *http.Request) {
+func (a *API) serveAnonymous(w *response, r *http.Request, handler http.Handler) {
 	share, ok := connlimit.Begin(r)
 	defer share.End()
 	w.anonymous = share
@@ -36,7 +54,7 @@ func (a *API) serveAnonymous(w *response, r *http.Request) {
 		a.refuse(w, r, errAnonymousBudget)
 		return
 	}
-	a.mux.ServeHTTP(w, r)
+	handler.ServeHTTP(w, r)
 	if r.ProtoMajor > 1 {
 		// The client can stall the response with flow control. Keep the request charged until then.
 		_ = rc.Flush()

@@ -264,10 +264,13 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	}()
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if !a.guard.authenticated(r) {
-		a.serveAnonymous(w, r)
+		a.serveAnonymous(w, r, a.mux)
 		return
 	}
-	connlimit.Authenticated(r)
+	if !connlimit.Authenticated(r) {
+		a.serveOverLimit(w, r)
+		return
+	}
 	if r.ProtoMajor > 1 {
 		a.serveMultiplexed(w, r)
 		return

@@ -68,8 +68,9 @@ type Config struct {
 	// Memory is how many bytes of memory the node may have. Near them it refuses new
 	// jobs. Zero means the limit of the control group, or three quarters of the machine's.
 	Memory int64
-	// MaxConnections is how many connections of clients and agents may be open; zero means
-	// what a sixteenth of Memory holds, 256 to 65,536.
+	// MaxConnections is the maximum number of authenticated connections of clients and agents.
+	// Zero means what a sixteenth of Memory holds, 256 to 65,536. Either value is lowered to fit
+	// the limit on open files.
 	MaxConnections int
 	// MetricNames is how many queues, and types of jobs, the metrics name; see
 	// scheduler.Config.

@@ -1,10 +1,6 @@
 package server
 
 import (
-	"crypto/tls"
-	"errors"
-	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"time"
@@ -17,35 +13,9 @@ import (
 // connectionRoom is what a connection that does nothing needs, in bytes.
 const connectionRoom = 32 << 10
 
-// Limits on connections that are being rejected with a 503 response.
-const (
-	// maxRejecting is the number of concurrent rejections. Further connections wait in the
-	// kernel's accept queue.
-	maxRejecting = 64
-	// rejectTimeout is how long a rejection waits for the request, and for each MiB of its body.
-	rejectTimeout = time.Second
-	// maxRejectedMiB is how much of a rejected request is read and discarded.
-	maxRejectedMiB = 16
-)
-
-// refusedBody is what a connection too many is told.
-const refusedBody = `{"type":"urn:orrery:problem:too_many_connections","title":"Service Unavailable","status":503,"detail":"this node has as many connections as it takes","code":"too_many_connections","hint":"try again in a second, or use another node; --max-connections is how many it takes"}` + "\n"
-
 // limitConnections applies the limits on all connections, including those of agents, and on
-// unauthenticated traffic. secure is used to send rejections; nil means plain HTTP.
-func limitConnections(inner net.Listener, cfg connlimit.Config, secure *tls.Config, r prometheus.Registerer) *connlimit.Listener {
-	rejecting := make(chan struct{}, maxRejecting)
-	cfg.Reject = func(conn net.Conn) {
-		// Wait for a slot. After a bare reset, a client cannot tell whether its request ran.
-		rejecting <- struct{}{}
-		go func() {
-			defer func() { <-rejecting }()
-			if secure != nil {
-				conn = tls.Server(conn, secure)
-			}
-			refuseConnection(conn)
-		}()
-	}
+// unauthenticated traffic.
+func limitConnections(inner net.Listener, cfg connlimit.Config, r prometheus.Registerer) *connlimit.Listener {
 	l := connlimit.NewListener(inner, cfg)
 	r.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -77,29 +47,4 @@ func newHTTPServer(handler http.Handler) *http.Server {
 	}
 	connlimit.Configure(srv)
 	return srv
-}
-
-// refuseConnection responds with 503 and closes conn. It reads the request first and discards the
-// body afterwards, because closing a socket with unread input resets it and loses the response.
-func refuseConnection(conn net.Conn) {
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(rejectTimeout))
-	_, _ = conn.Read(make([]byte, 4096))
-	_, err := fmt.Fprintf(conn, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s",
-		len(refusedBody), refusedBody)
-	if err == nil {
-		err = closeWrite(conn)
-	}
-	for i := 0; err == nil && i < maxRejectedMiB; i++ {
-		_ = conn.SetDeadline(time.Now().Add(rejectTimeout))
-		_, err = io.CopyN(io.Discard, conn, mib)
-	}
-}
-
-// closeWrite says to the other side that nothing more is written.
-func closeWrite(conn net.Conn) error {
-	if c, ok := conn.(interface{ CloseWrite() error }); ok {
-		return c.CloseWrite()
-	}
-	return errors.ErrUnsupported
 }

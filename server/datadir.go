@@ -40,9 +40,14 @@ type identity struct {
 type dataDir struct {
 	path string
 	lock *os.File
+	// created is set if the directory had no node before.
+	created bool
+	// pins holds every file that a restart needs.
+	pins folder.Pins
 
-	mu sync.Mutex // setCluster and setPeers
-	id identity   // Node never changes
+	mu      sync.Mutex // setCluster and setPeers
+	unsaved bool       // the last save failed
+	id      identity   // Node never changes
 }
 
 // openDataDir creates the folder when it is missing, locks it, and reads or makes
@@ -54,6 +59,9 @@ func openDataDir(path, version string) (*dataDir, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return nil, fmt.Errorf("data folder %s: %w", path, err)
+	}
+	if err := checkMounted(abs); err != nil {
+		return nil, err
 	}
 	if err := folder.MkdirAll(abs); err != nil {
 		return nil, explainPath(abs, err)
@@ -79,6 +87,8 @@ func openDataDir(path, version string) (*dataDir, error) {
 		_ = d.close()
 		return nil, err
 	}
+	d.pins.Set("lock", lock.Name())
+	d.pins.Set("identity", d.sub("node.json"))
 	// The process id only helps a person to find the holder; the lock itself is
 	// the kernel's.
 	if err := lock.Truncate(0); err == nil {
@@ -102,6 +112,7 @@ func (d *dataDir) loadIdentity(version string) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		d.id = identity{Layout: layout, Node: "n-" + strings.ToLower(rand.Text()[:10]), Version: version}
+		d.created = true
 		return d.save()
 	case err != nil:
 		return explainPath(file, err)
@@ -142,6 +153,9 @@ func (d *dataDir) setCluster(id, version string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if id == "" || d.id.Cluster == id {
+		if d.unsaved {
+			return d.save()
+		}
 		return nil
 	}
 	if d.id.Cluster != "" {
@@ -177,14 +191,20 @@ func (d *dataDir) peers() []string {
 	return slices.Clone(d.id.Peers)
 }
 
-// save writes node.json so that a crash leaves the old file or the new one.
+// save replaces node.json atomically. If it fails, the next call of setCluster retries.
 func (d *dataDir) save() error {
 	b, err := json.MarshalIndent(d.id, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode node.json: %w", err)
 	}
 	file := filepath.Join(d.path, "node.json")
-	if err := folder.Write(file, append(b, '\n')); err != nil {
+	if err := d.pins.Check(); err != nil {
+		return err // the path may now belong to another node
+	}
+	d.pins.Set("identity")
+	err = folder.Write(file, append(b, '\n'))
+	d.pins.Set("identity", file)
+	if d.unsaved = err != nil; err != nil {
 		return explainPath(file, err)
 	}
 	return nil

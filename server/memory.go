@@ -128,8 +128,8 @@ func connectionsFor(b *memory.Budget) int {
 func anonymousConnections(b *memory.Budget) int { return share(b, 32, 8, 64) / connlimit.ConnBytes }
 
 // connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
-func connectionLimits(b *memory.Budget, maxConns int) connlimit.Config {
-	return connlimit.Config{MaxConns: maxConns, MaxAnonymous: anonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
+func connectionLimits(b *memory.Budget, sockets socketLimits) connlimit.Config {
+	return connlimit.Config{MaxConns: sockets.clients, Spare: sockets.spare, MaxAnonymous: anonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
 }
 
 // linkMemory bounds what nodes say to each other.

@@ -56,7 +56,7 @@ func (s *Server) joinNetwork() (err error) {
 		Cluster:       s.clusterID,
 		Ring:          n.ring,
 		OnMismatch:    s.onMismatch,
-		MaxHandshakes: anonymousConnections(s.budget),
+		MaxHandshakes: s.sockets.handshakes,
 		Log:           cfg.Log,
 		Registerer:    s.metrics,
 	}); err != nil {

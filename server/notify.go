@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"time"
 
@@ -26,23 +27,18 @@ func notifier(allow []string, limit int) (func(ctx context.Context, n *workflow.
 	if err != nil {
 		return nil, err
 	}
-	client := &http.Client{
-		Transport: &http.Transport{DialContext: dialer.DialContext, ForceAttemptHTTP2: true, MaxIdleConns: 20, MaxResponseHeaderBytes: maxNotifyHeaders},
-		// What is sent may be secret: it goes where the definition says, and nowhere else.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
 	slots := make(chan struct{}, limit)
 	return func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError) {
 		if !acquireSlot(ctx, slots, n.Timeout.Duration()) {
 			return nil, &job.RunError{
 				Kind:    "memory_full",
-				Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory", limit),
+				Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory and the limit on open files", limit),
 			}
 		}
 		defer func() { <-slots }()
 		ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
 		defer cancel()
-		answer, err := notify(ctx, client, n)
+		answer, err := notify(ctx, notifyClient(ctx, dialer.DialContext), n)
 		if err == nil {
 			return answer, nil
 		}
@@ -52,6 +48,26 @@ func notifier(allow []string, limit int) (func(ctx context.Context, n *workflow.
 		}
 		return nil, &job.RunError{Kind: kind, Message: err.Error()}
 	}, nil
+}
+
+// notifyClient returns a client for one request, whose sockets are closed when ctx ends. A shared
+// transport would keep dials, TLS handshakes and HTTP/2 connections open after their requests, so
+// the limit on requests would not limit file descriptors.
+func notifyClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{
+			DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
+				conn, err := dial(ctx, network, addr)
+				if err == nil {
+					context.AfterFunc(ctx, func() { _ = conn.Close() })
+				}
+				return conn, err
+			},
+			DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxNotifyHeaders,
+		},
+		// The request may contain secrets, so it goes only to the URL in the definition.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 }
 
 // acquireSlot reports whether it could send to the semaphore slots within timeout.

@@ -1,11 +1,16 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/workflow"
@@ -77,5 +82,34 @@ func TestNotifyLimitsRequestsInFlight(t *testing.T) {
 		if failed := <-results; failed != nil {
 			t.Errorf("request with a long timeout: %+v", failed)
 		}
+	}
+}
+
+func TestNotifyClosesAStalledHandshake(t *testing.T) {
+	t.Parallel()
+	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	send, err := notifier([]string{l.Addr().String()}, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go send(ctx, &workflow.Notify{URL: "https://" + l.Addr().String(), Method: "POST", Timeout: job.Minute})
+	conn, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(patience))
+	if _, err := conn.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	cancel()
+	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the connection outlived its request")
 	}
 }

@@ -78,7 +78,9 @@ func (s *Server) keepPeers(ctx context.Context) error {
 			warned = true
 			s.log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; if this node loses its data while they are unreachable, it starts a second cluster")
 		}
-		if err := s.rememberPeers(nodes); err != nil {
+		if err := s.rememberPeers(nodes); outOfDescriptors(err) {
+			s.log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))
+		} else if err != nil {
 			return err
 		}
 		s.net.gossip.Update()

@@ -46,6 +46,9 @@ const (
 	memoryEnv = "ORRERY_TEST_MEMORY"
 	// noReserveEnv disables the disk reserve, so that a test can fill the disk completely.
 	noReserveEnv = "ORRERY_TEST_NO_RESERVE"
+	// openFilesEnv is the node's limit on open files, and maxConnectionsEnv is Config.MaxConnections.
+	openFilesEnv      = "ORRERY_TEST_OPEN_FILES"
+	maxConnectionsEnv = "ORRERY_TEST_MAX_CONNECTIONS"
 	// levelEnv is from where on the node logs; warnings when it is not set.
 	levelEnv = "ORRERY_TEST_LEVEL"
 )
@@ -96,6 +99,12 @@ func childNode(ctx context.Context) error {
 		// No test is about it, so the process ends with it.
 		OnRepair: func(what string) { panic("the leader had counted wrong: " + what) },
 		Log:      slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})),
+	}
+	cfg.MaxConnections, _ = strconv.Atoi(os.Getenv(maxConnectionsEnv))
+	if n, err := strconv.ParseUint(os.Getenv(openFilesEnv), 10, 64); err == nil {
+		if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: n, Max: n}); err != nil {
+			return err
+		}
 	}
 	if os.Getenv(noReserveEnv) != "" {
 		cfg.DiskReserve = -1

@@ -76,6 +76,7 @@ func (s *Server) Run(ctx context.Context) error {
 		parts[len(parts)-1].soon = true
 	}
 	begin("disk", s.disk.Run)
+	begin("data directory", s.data.pins.Watch)
 	if s.net != nil {
 		s.net.run(begin, s.log)
 	}
@@ -97,6 +98,9 @@ func (s *Server) Run(ctx context.Context) error {
 	<-ctx.Done()
 	cause := context.Cause(ctx)
 	err := s.stop(context.WithoutCancel(ctx), parts)
+	if lost := s.data.pins.Check(); lost != nil {
+		return s.explainLostFiles(context.WithoutCancel(ctx), lost)
+	}
 	if errors.Is(cause, context.Canceled) && err == nil {
 		return nil
 	}

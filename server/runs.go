@@ -18,7 +18,7 @@ import (
 // runs makes the service that has runs of workflows go on. What it asks of agents goes the way of those
 // who use the API, which is made later.
 func (s *Server) runs() (*runs.Service, error) {
-	send, err := notifier(s.cfg.NotifyAllow, notifyRequests(s.budget))
+	send, err := notifier(s.cfg.NotifyAllow, s.sockets.notify)
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}

@@ -142,13 +142,3 @@ func (c *certificate) config() *tls.Config {
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.pair.Load(), nil },
 	}
 }
-
-// overHTTP1 is config for who knows HTTP/1.1 only; nil without a certificate.
-func (c *certificate) overHTTP1() *tls.Config {
-	if c == nil {
-		return nil
-	}
-	cfg := c.config()
-	cfg.NextProtos = []string{"http/1.1"}
-	return cfg
-}

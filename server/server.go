@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/leader"
 	"github.com/orrery-io/orrery/runs"
@@ -54,6 +55,7 @@ type Server struct {
 	url         string // of the API, as others reach it
 	budget      *memory.Budget
 	disk        *disk.Budget
+	sockets     socketLimits
 	metrics     *prometheus.Registry
 	draining    atomic.Bool
 	leaving     atomic.Bool // set when shutdown starts
@@ -80,7 +82,7 @@ func New(cfg Config) (_ *Server, err error) {
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openMachine, s.openNode, s.openAgents, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.limitSockets, s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openMachine, s.openNode, s.openAgents, s.openBackups} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}
@@ -108,14 +110,15 @@ func (s *Server) openHTTP(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	s.cfg.MaxConnections = cmp.Or(s.cfg.MaxConnections, connectionsFor(s.budget))
-	s.listener = limitConnections(s.listener, connectionLimits(s.budget, s.cfg.MaxConnections), s.certs.overHTTP1(), s.metrics)
+	s.listener = limitConnections(s.listener, connectionLimits(s.budget, s.sockets), s.metrics)
 	return nil
 }
 
 // openData locks the data directory.
-func (s *Server) openData(context.Context) (err error) {
-	s.data, err = openDataDir(s.cfg.Data, s.cfg.Version)
+func (s *Server) openData(ctx context.Context) (err error) {
+	if s.data, err = openDataDir(s.cfg.Data, s.cfg.Version); err == nil && s.data.created {
+		s.log.InfoContext(ctx, "the data directory is empty, so this is a new node; if it should have data, stop the node and check that its volume is mounted", obs.Path(s.data.path))
+	}
 	return err
 }
 
@@ -124,7 +127,7 @@ func (s *Server) openMachine(ctx context.Context) (err error) {
 	// What the heap has in use includes the headroom of the collector; this does not.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	conf := fsmMemory(s.budget, fsm.Config{Dir: s.data.sub("db"), OnDamage: s.damaged, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
+	conf := fsmMemory(s.budget, fsm.Config{Dir: s.data.sub("db"), Pins: &s.data.pins, OnDamage: s.damaged, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
 	conf.DirtyBytes = int(s.fitReserve(int64(conf.DirtyBytes)))
 	if s.machine, err = cluster.OpenMachine(ctx, conf, s.data.sub("raft"), s.data.id.Node, s.alone()); err != nil {
 		return err
@@ -185,6 +188,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		Version:           s.cfg.Version,
 		Prepare:           prepare,
 		Lead:              s.lead,
+		Pins:              &s.data.pins,
 		OnHang:            s.cfg.OnHang,
 		Member:            s.data.cluster() != "",
 		HeartbeatTimeout:  s.cfg.ElectionTimeout,
@@ -214,7 +218,7 @@ func (s *Server) openAgents(context.Context) error {
 		ToLeader:  s.relay.ToLeader,
 		Congested: s.congested,
 		// Others than agents must get in, too.
-		MaxSessions: min(20_000, s.cfg.MaxConnections/4*3),
+		MaxSessions: min(20_000, s.sockets.clients/4*3),
 		Nodes:       s.urls,
 		Log:         s.log,
 		Registerer:  s.metrics,

@@ -51,6 +51,11 @@ func Open(dir string) (Backend, error) {
 	return log, nil
 }
 
+// Paths returns the files of the log in dir.
+func Paths(dir string) []string {
+	return []string{filepath.Join(dir, File), filepath.Join(dir, journalFiles[0]), filepath.Join(dir, journalFiles[1])}
+}
+
 // FileBytes is the size of the log's file in dir; zero when there is none.
 func FileBytes(dir string) int64 {
 	info, err := os.Stat(filepath.Join(dir, File))

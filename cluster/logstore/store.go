@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -31,6 +32,8 @@ type Backend interface {
 type Config struct {
 	// Backend holds the log. Required.
 	Backend Backend
+	// Pins is checked after each write of entries, a term or a vote. It may be nil.
+	Pins *folder.Pins
 	// WriteTimeout is how long a write may take.
 	WriteTimeout time.Duration
 	// Trimmable is the highest index that may be deleted because it is in the database,
@@ -169,6 +172,9 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	began := time.Now()
 	stop := s.guard("writing the log")
 	err := s.bolt.StoreLogs(logs)
+	if err == nil {
+		err = s.cfg.Pins.Check()
+	}
 	stop()
 	if err != nil {
 		return s.broken("write the log", err)
@@ -357,6 +363,9 @@ func (s *Store) writeStable(write func() error) error {
 	began := time.Now()
 	stop := s.guard("writing the vote")
 	err := write()
+	if err == nil {
+		err = s.cfg.Pins.Check()
+	}
 	stop()
 	if err != nil {
 		return s.broken("write the vote", err)

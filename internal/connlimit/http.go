@@ -60,6 +60,7 @@ func stateChanged(nc net.Conn, state http.ConnState) {
 	streams := state == http.StateActive && secure != nil && secure.ConnectionState().NegotiatedProtocol == "h2"
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
+	c.engaged.Store(state == http.StateActive || state == http.StateIdle && !c.servingHTTP1)
 	switch {
 	case streams && !c.streamsCharged:
 		c.chargeBuffers(streamsCharge)
@@ -80,15 +81,20 @@ func stateChanged(nc net.Conn, state http.ConnState) {
 }
 
 // Authenticated reports that r has valid credentials, which exempts its connection from the
-// budget and from eviction. It does nothing if r did not arrive through a Listener.
-func Authenticated(r *http.Request) {
+// budget and from eviction. It returns false if Config.MaxConns connections are already
+// authenticated; the handler must then treat r as unauthenticated and close the connection.
+// It returns true if r did not arrive through a Listener.
+func Authenticated(r *http.Request) bool {
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	if c == nil || c.authenticated.Load() {
-		return
+		return true
 	}
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if _, anonymous := l.anonymous[c]; anonymous && l.stats.Open-len(l.anonymous) >= l.cfg.MaxConns {
+		return false
+	}
 	c.authenticated.Store(true)
 	c.releaseBuffers()
 	c.setSocketCharge(0)
@@ -96,6 +102,16 @@ func Authenticated(r *http.Request) {
 	delete(l.anonymous, c)
 	l.lastAuthenticated = time.Now()
 	l.wake()
+	return true
+}
+
+// CountRejection adds the connection of r to Stats.Rejected.
+func CountRejection(r *http.Request) {
+	if c, _ := r.Context().Value(connKey{}).(*conn); c != nil {
+		c.listener.mu.Lock()
+		defer c.listener.mu.Unlock()
+		c.listener.stats.Rejected++
+	}
 }
 
 // Request is an unauthenticated request's share of the budget. It belongs to the handler's goroutine.

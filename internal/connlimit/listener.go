@@ -33,18 +33,18 @@ const (
 	maxInputCharge = 2 << 20
 )
 
-// Config holds the limits of a Listener. All limits must be positive.
+// Config holds the limits of a Listener. All limits except Spare must be positive.
 type Config struct {
-	// MaxConns is the maximum number of open connections, including hijacked ones.
+	// MaxConns is the maximum number of authenticated connections, including hijacked ones.
 	MaxConns int
+	// Spare is how many connections may be open beyond MaxConns. They cannot authenticate, so a
+	// full server can still answer health checks and explain its rejections.
+	Spare int
 	// MaxAnonymous is the maximum number of connections that have not authenticated.
 	MaxAnonymous int
 	// MaxBytes is the memory budget for unauthenticated input, requests and socket buffers. An
 	// HTTP/2 server needs at least 8 MiB.
 	MaxBytes int64
-	// Reject receives a new connection when MaxConns authenticated connections are open. It must
-	// close the connection, and Accept waits until it returns. If it is nil, the connection is closed.
-	Reject func(net.Conn)
 }
 
 // Stats is a snapshot of a Listener's usage.
@@ -73,9 +73,6 @@ type Listener struct {
 
 // NewListener wraps inner.
 func NewListener(inner net.Listener, cfg Config) *Listener {
-	if cfg.Reject == nil {
-		cfg.Reject = func(c net.Conn) { _ = c.Close() }
-	}
 	return &Listener{Listener: inner, cfg: cfg, anonymous: map[*conn]struct{}{}}
 }
 
@@ -98,7 +95,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if c := l.admit(inner); c != nil {
 			return c, nil
 		}
-		l.cfg.Reject(inner)
+		_ = inner.Close()
 	}
 }
 
@@ -106,7 +103,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 func (l *Listener) admit(inner net.Conn) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.stats.Open >= l.cfg.MaxConns || len(l.anonymous) >= l.cfg.MaxAnonymous {
+	for l.stats.Open >= l.cfg.MaxConns+l.cfg.Spare || len(l.anonymous) >= l.cfg.MaxAnonymous {
 		victim := l.victim(func(*conn) int64 { return 1 })
 		if victim == nil {
 			l.stats.Rejected++
@@ -206,12 +203,13 @@ type conn struct {
 	net.Conn
 	listener *Listener
 	source   netip.Addr
-	accepted time.Time
 
 	authenticated atomic.Bool  // changed only under listener.mu
+	engaged       atomic.Bool  // the server has started a handshake or a request, and is not idle
 	writers       atomic.Int32 // calls of Write in progress while anonymous
 
 	// The remaining fields are guarded by listener.mu.
+	accepted       time.Time // the start of the grace period
 	closed         bool
 	input          int64     // bytes read since the connection was last idle
 	servingHTTP1   bool      // an HTTP/1 request is in progress, and its handler accounts for the input
@@ -230,6 +228,9 @@ func inputCharge(input int64) int64 { return min(inputFactor*max(input-freeInput
 
 // Read implements net.Conn. Input of an anonymous connection is returned only once it fits the budget.
 func (c *conn) Read(b []byte) (int, error) {
+	if !c.authenticated.Load() && !c.engaged.Load() {
+		c.chargeQueueTime()
+	}
 	n, err := c.Conn.Read(b)
 	if n == 0 || c.authenticated.Load() {
 		return n, err
@@ -245,6 +246,22 @@ func (c *conn) Read(b []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	return n, err
+}
+
+// chargeQueueTime is called when the server is waiting for the client. If the client has sent
+// nothing since before it was accepted, its grace period starts at its last input. Otherwise an
+// accept queue full of idle clients would delay a health check by one grace period after another.
+func (c *conn) chargeQueueTime() {
+	silent := silentFor(c.Conn)
+	if silent == 0 {
+		return
+	}
+	c.listener.mu.Lock()
+	defer c.listener.mu.Unlock()
+	if since := time.Now().Add(-silent); since.Before(c.accepted) {
+		c.accepted = since
+		c.listener.wake()
+	}
 }
 
 // chargeBuffers waits until n more bytes fit the budget, or c is authenticated or closed. A
@@ -278,6 +295,7 @@ func (c *conn) releaseBuffers() {
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
 	if !c.authenticated.Load() {
+		c.engaged.Store(true)
 		c.writers.Add(1)
 		defer c.writers.Add(-1)
 	}

@@ -2,6 +2,7 @@ package connlimit
 
 import (
 	"net"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -32,4 +33,17 @@ func socketMemory(c net.Conn) (receive, send int64) {
 			uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0) //nolint:gosec // x/sys has no wrapper for SO_MEMINFO
 	})
 	return int64(info[unix.SK_MEMINFO_RMEM_ALLOC]), int64(info[unix.SK_MEMINFO_WMEM_QUEUED])
+}
+
+// silentFor returns how long ago c last received data or was established, or zero if it has unread input.
+func silentFor(c net.Conn) (age time.Duration) {
+	control(c, func(fd uintptr) {
+		if unread, err := unix.IoctlGetInt(int(fd), unix.SIOCINQ); err != nil || unread > 0 {
+			return
+		}
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			age = time.Duration(info.Last_data_recv) * time.Millisecond
+		}
+	})
+	return age
 }

@@ -118,3 +118,30 @@ func TestEvictionFreesTheSendBuffer(t *testing.T) {
 		t.Errorf("got %v, want a reset", err)
 	}
 }
+
+func TestIdleTimeInTheAcceptQueueUsesUpTheGracePeriod(t *testing.T) {
+	t.Parallel()
+	l := listenTCP(t, 64<<20)
+	client, err := new(net.Dialer).DialContext(t.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	io.WriteString(client, "G")
+	time.Sleep(minGrace + 50*time.Millisecond)
+	start := time.Now()
+	accepted, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer accepted.Close()
+	c := accepted.(*conn)
+	if _, err := c.Read(make([]byte, 1)); err != nil || c.accepted.Before(start) {
+		t.Fatalf("a client that was waiting for the server lost its grace period: %v", err)
+	}
+	c.SetReadDeadline(start)
+	c.Read(make([]byte, 1))
+	if !c.accepted.Before(start.Add(-minGrace)) {
+		t.Error("a stalled client kept its grace period")
+	}
+}

@@ -2,10 +2,15 @@
 
 package connlimit
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // Socket buffers are limited and measured only on Linux.
 
 func limitUnsent(net.Conn, int) bool { return false }
 
 func socketMemory(net.Conn) (receive, send int64) { return 0, 0 }
+
+func silentFor(net.Conn) time.Duration { return 0 }

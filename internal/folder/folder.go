@@ -18,7 +18,7 @@ func Claim(dir, owner string) (io.Closer, error) {
 	if err := MkdirAll(dir); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(LockPath(dir), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -30,6 +30,9 @@ func Claim(dir, owner string) (io.Closer, error) {
 	}
 	return f, nil
 }
+
+// LockPath returns the file that Claim locks.
+func LockPath(dir string) string { return filepath.Join(dir, "lock") }
 
 func checkOwner(dir, owner string) error {
 	name := filepath.Join(dir, "owner")

@@ -1,0 +1,116 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// fewOpenFiles is the limit on open files during the fault exhaust-descriptors.
+const fewOpenFiles = 512
+
+func descriptorFaults() []fault {
+	return []fault{{name: "exhaust-descriptors", hold: time.Second, nodes: 3, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+		if err := e.floodConnections(ctx, r); err != nil {
+			return err
+		}
+		return e.failOpens(ctx, e.nodes[r.IntN(len(e.nodes))], hold)
+	}}}
+}
+
+// floodConnections restarts the nodes with a low limit on open files, and opens more idle
+// connections than that to both ports of all nodes but one. That follower must be able to rejoin,
+// and every node must answer health checks.
+func (e *env) floodConnections(ctx context.Context, r *rand.Rand) error {
+	for _, n := range e.nodes {
+		e.kill(n)
+		n.openFiles = fewOpenFiles
+		err := e.start(n)
+		n.openFiles = 0
+		if err == nil {
+			err = e.cluster.ready(ctx, n, 30*time.Second)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	follower, err := e.follower(ctx, r)
+	if err != nil {
+		return err
+	}
+	e.say("  flooding all nodes but %s", follower.name)
+	e.kill(follower)
+	const request = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + token + "\r\n\r\n"
+	flood, release := context.WithCancel(ctx)
+	defer release()
+	var dials sync.WaitGroup
+	var failed atomic.Pointer[error]
+	for _, n := range e.nodes {
+		for i := 0; n != follower && i < fewOpenFiles; i++ {
+			for _, to := range []struct{ addr, input string }{{n.http, request}, {n.http, ""}, {n.cluster, ""}} {
+				dials.Go(func() {
+					conn, err := (&net.Dialer{Timeout: 30 * time.Second}).DialContext(flood, "tcp", to.addr)
+					if err != nil {
+						failed.Store(&err)
+						return
+					}
+					context.AfterFunc(flood, func() { _ = conn.Close() })
+					_, _ = io.WriteString(conn, to.input) // the node may have closed it already
+				})
+			}
+		}
+	}
+	dials.Wait()
+	if err := failed.Load(); err != nil && !errors.Is(*err, unix.ECONNRESET) {
+		return *err
+	}
+	e.say("  restarting %s", follower.name)
+	if err := e.start(follower); err != nil {
+		return err
+	}
+	// A health checker opens a new connection for every probe.
+	prober := &cluster{clusters: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	for _, n := range e.nodes {
+		if err := prober.ready(ctx, n, 30*time.Second); err != nil && ctx.Err() == nil {
+			e.found.violated(7, "while idle clients hold every connection: %v", err)
+		}
+	}
+	return nil
+}
+
+// failOpens makes every open and accept of a node fail with EMFILE. The node may stop, but it must
+// not conclude that its data is damaged.
+func (e *env) failOpens(ctx context.Context, n *node, hold time.Duration) error {
+	before, err := os.ReadFile(n.log)
+	if err != nil {
+		return err
+	}
+	e.say("  %s has no file descriptors left", n.name)
+	n.mayEnd()
+	if err := unix.Prlimit(n.process().pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: 3}, nil); err != nil {
+		return err
+	}
+	pauseFor(ctx, hold)
+	e.kill(n)
+	if err := e.start(n); err != nil {
+		return err
+	}
+	notReady := e.cluster.ready(ctx, n, 30*time.Second)
+	after, err := os.ReadFile(n.log)
+	if err == nil && strings.Contains(string(after[len(before):]), "quarantined") {
+		e.found.violated(0, "%s quarantined its database after it ran out of file descriptors", n.name)
+	}
+	return errors.Join(notReady, err)
+}

@@ -1,0 +1,100 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+// TestNodeStopsWhenItLosesFiles also follows the advice of the error, and expects the job that was
+// acknowledged before the loss to survive.
+func TestNodeStopsWhenItLosesFiles(t *testing.T) {
+	t.Parallel()
+	replace := func(path string) error {
+		return errors.Join(os.WriteFile(path+".other", []byte("other"), 0o600), os.Rename(path+".other", path))
+	}
+	move := func(path string) error { return os.Rename(path, path+".moved") }
+	for _, c := range []struct {
+		name, path string
+		lose       func(string) error
+		idle, long bool
+	}{
+		{name: "directory deleted", lose: os.RemoveAll},
+		{name: "node.json replaced while idle", path: "node.json", lose: replace, idle: true},
+		{name: "directory moved", lose: move, long: true},
+		{name: "raft deleted", path: "raft", lose: os.RemoveAll, long: true},
+		{name: "log replaced", path: "raft/raft.db", lose: replace, long: true},
+		{name: "journal deleted", path: "raft/journal-1", lose: os.Remove, long: true},
+		{name: "database replaced", path: "db/gen-1/state.db", lose: replace, long: true},
+		{name: "WAL deleted", path: "db/gen-1/state.db-wal", lose: os.Remove, long: true},
+		{name: "CURRENT deleted", path: "db/CURRENT", lose: os.Remove, long: true},
+		{name: "LOCK deleted", path: "LOCK", lose: os.Remove, long: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if c.long {
+				testenv.RequireLong(t, "starts two processes for each file")
+			}
+			t.Parallel()
+			data, addr := dataFolder(t), freeAddr(t)
+			env := []string{dataEnv + "=" + data, httpEnv + "=" + addr}
+			node, api := startChild(t, "node", env...), newClient(t, addr)
+			before, err := api.Submit(bounded(t), client.Submission{Type: "before"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := c.lose(filepath.Join(data, c.path)); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithCancel(bounded(t))
+			defer cancel()
+			go func() { <-node.exited; cancel() }()
+			if !c.idle {
+				if _, err := api.Submit(ctx, client.Submission{Type: "after"}); err == nil {
+					t.Fatal("a job was acknowledged after the loss")
+				}
+			}
+			select {
+			case <-node.exited:
+			case <-time.After(patience):
+				t.Fatal("the node is still running")
+			}
+			backup := regexp.MustCompile("`orrery restore (.+)`").FindStringSubmatch(node.stderr.String())
+			if node.err == nil || backup == nil || !strings.Contains(node.stderr.String(), "can no longer keep its data: "+data) {
+				t.Fatalf("exit: %v\n%s", node.err, node.stderr)
+			}
+
+			if err := os.Rename(data, data+".aside"); err != nil && !errors.Is(err, syscall.ENOENT) {
+				t.Fatal(err)
+			}
+			startChild(t, "node", env...)
+			if _, err := api.Restore(bounded(t), backup[1], client.RestoreOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			if j, err := api.Get(bounded(t), before.ID); err != nil || j.Type != "before" {
+				t.Errorf("after the restore: %+v, %v", j, err)
+			}
+		})
+	}
+}
+
+func TestMissingMount(t *testing.T) {
+	t.Parallel()
+	const configured = "/dev/a / ext4\n#/dev/b /x-old ext4\n/dev/c none swap\nUUID=1 /x-data/ xfs nofail\n/dev/d /x\\040y ext4\n/dev/e /x-up ext4\n"
+	const mounted = "/dev/a / ext4\n/dev/e /x-up ext4\n"
+	for dir, want := range map[string]string{
+		"/x-data": "/x-data", "/x-data/orrery": "/x-data", "/x y/orrery": "/x y", "/x-database": "", "/x-old/orrery": "", "/x-up/orrery": "",
+	} {
+		if got := missingMount(dir, configured, mounted); got != want {
+			t.Errorf("%s: got %q, want %q", dir, got, want)
+		}
+	}
+}
