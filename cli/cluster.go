@@ -178,7 +178,7 @@ func concerns(cl *client.Cluster, members []client.Member, now time.Time) []stri
 	majority := voters/2 + 1
 	switch {
 	case cl.ClusterID == "" && cl.Refetching:
-		say("start the other nodes; when all have lost theirs, start them with empty data folders, and `orrery restore` a backup (`backups` in the data folders may hold some)")
+		say("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
 	case cl.ClusterID == "":
 		say("%s", orElse(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
 	case cl.Leader == "":

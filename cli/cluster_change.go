@@ -16,7 +16,8 @@ func newClusterRemove(a *app) *cobra.Command {
 		Use:   "remove ID",
 		Short: "Take a node out of the cluster for good",
 		Long: `Take a node out of the cluster. If it runs it stops; it can come back only as a
-new node, with an empty data folder. The others need fewer for a majority then, so
+new node: if the cluster is healthy, move its data directory aside and start it
+with --join. The others need fewer for a majority then, so
 take out a node that is gone for good before the next one fails.
 
 A beginning of the id is enough when no other has it.`,
@@ -60,11 +61,11 @@ func removeQuestion(m client.Member) string {
 	}
 	switch {
 	case m.Leader:
-		return what + " leads. It will hand that on, stop, and can come back only with an empty data folder. Go on?"
+		return what + " leads. It will hand that on, stop, and can come back only as a new node. Go on?"
 	case m.Alive:
-		return what + " lives. It will stop, and can come back only with an empty data folder. Go on?"
+		return what + " lives. It will stop, and can come back only as a new node. Go on?"
 	}
-	return what + " will be no member any more, and can come back only with an empty data folder. Go on?"
+	return what + " will be no member any more, and can come back only as a new node. Go on?"
 }
 
 func newClusterTransfer(a *app) *cobra.Command {
@@ -210,7 +211,7 @@ func verdict(v *client.Verification) error {
 		return failuref("keep the data folders as they are, check the disks, and restore an earlier backup; please report this",
 			"no node that has answered has a sound database")
 	case len(v.Faults) > 0:
-		return failuref("stop such a node, check its disk, move its db folder away and start it again: it gets a copy from the leader",
+		return failuref("if a majority of the nodes is healthy and agrees, stop such a node, check its disk, move its db directory aside and start it again: it gets a copy from the leader",
 			"the database of %s is not sound", count(len(v.Faults), "node"))
 	case !v.Equal:
 		return failuref("no majority agrees, so nothing was changed; keep all data directories, start any voters that are down, and verify again",

@@ -13,49 +13,62 @@ import (
 
 func newClusterRecover(a *app) *cobra.Command {
 	var cfg server.RecoveryConfig
-	var yes bool
+	var yes, dryRun bool
 	var logs logFlags
 	cmd := &cobra.Command{
 		Use:   "recover --data DIR",
-		Short: "Go on with one node when the majority is gone for good",
-		Long: `Make a new cluster of what one node has, when so many of the others are gone for
-good that there is no majority any more. It works on the data folder of a node that
-does not run, and asks no other.
+		Short: "Continue from one node's data after losing the majority or the log",
+		Long: `Create a new cluster from the data directory of one stopped node. Use it when a
+majority of the nodes is permanently lost, or when no node can start because its
+log is missing or damaged. It also works for a single node and for orrery dev.
 
-While the lost nodes can come back, start them instead: then nothing is lost. Here
-is lost what they had recorded and this node never got.
+If the lost nodes can come back, start them instead, and nothing is lost. Recovery
+loses the changes that this node does not have. It deletes no data: files that it
+cannot use are renamed to NAME.aside-N in the data directory.
 
-  1  Stop all nodes that are left. See to it that the lost ones never start again
-     with their old data.
-  2  Choose the one that is furthest (APPLIED in ` + "`orrery cluster status`" + `, asked of
-     each), and keep a copy of its data folder.
-  3  Run this command on its data folder, then start it as before. --join and
-     --bootstrap-expect may stay: they do nothing any more.
-  4  Start the others with empty data folders and --join.`,
-		Example: `  orrery cluster recover --data /var/lib/orrery`,
-		Args:    nothing(),
+  1  Stop all remaining nodes. Make sure that the lost ones never start again with
+     their old data.
+  2  Run this command with --dry-run on each remaining node. Choose the node with
+     the highest term, and among those the highest index. Copy its data directory.
+  3  Run this command on that node, then start it as before.
+  4  When it is ready and has your data, move the data directories of the other
+     nodes aside and start them with --join.`,
+		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
+  orrery cluster recover --data /var/lib/orrery`,
+		Args: nothing(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = logs.logger(a.err)
 			cfg.Version = version()
-			return a.recover(cmd, cfg, yes)
+			return a.recover(cmd, cfg, yes, dryRun)
 		},
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `folder` of the node")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how recent this node's data is and what may be missing")
 	_ = cmd.MarkFlagDirname("data")
 	logs.declare(cmd, "warn")
 	return cmd
 }
 
-func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes bool) (err error) {
+func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun bool) (err error) {
 	ctx := cmd.Context()
 	r, err := server.OpenRecovery(ctx, cfg)
 	if err != nil {
 		return failuref("", "%s", err)
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
+	switch {
+	case dryRun && a.json:
+		return a.document(map[string]any{
+			"node": r.Node, "cluster_id": r.Cluster, "term": r.Term, "index": r.Index, "recorded_at": r.Last,
+			"others": r.Others, "log_problem": r.LogProblem, "warnings": r.Warnings,
+		})
+	case dryRun:
+		a.printf("%s", recoveryText(r))
+		return nil
+	}
+	a.notef("%s", recoveryText(r))
 	if !yes {
-		a.notef("%s", recoveryText(r))
 		if err := a.confirm(ctx, "Go on with this node alone?"); err != nil {
 			return err
 		}
@@ -67,25 +80,43 @@ func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes bool) (
 	if a.json {
 		return a.document(map[string]any{
 			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.Former,
-			"last": done.Last, "recorded_at": done.Time, "gone": done.Gone,
+			"last": done.Last, "recorded_at": done.Time, "gone": done.Gone, "moved_aside": done.MovedAside,
 		})
 	}
 	a.printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.Last, timeText(done.Time))
-	a.printf("start it as before; start others with an empty data folder and --join\n")
+	for _, path := range done.MovedAside {
+		a.printf("moved aside: %s\n", path)
+	}
+	a.printf("start it as before\n")
+	if len(done.Gone) > 0 {
+		a.printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")
+	}
 	return nil
 }
 
-// recoveryText says what there is, and what may be lost.
+// recoveryText describes how recent the node's data is and what may be missing.
 func recoveryText(r *server.Recovery) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Node %s of cluster %s has what was recorded up to %s at least.\n", r.Node, r.Cluster, timeText(r.Last))
+	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.Term, r.Index)
+	if r.Last != 0 {
+		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", timeText(r.Last))
+	}
+	if r.LogProblem != "" {
+		fmt.Fprintf(&b, "The log will be moved aside: %s.\n", r.LogProblem)
+		fmt.Fprintf(&b, "Changes after index %d may be missing, even if they were acknowledged. A node that was stopped cleanly has written all applied changes to its database; "+
+			"after a crash, the last seconds were only in the log.\n", r.Index)
+	}
+	for _, warning := range r.Warnings {
+		b.WriteString(warning + "\n")
+	}
 	if len(r.Others) == 0 {
-		b.WriteString("It is the only member: it can be started as it is, and nothing has to be recovered.\n")
+		b.WriteString("It is the only member of its cluster.\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, "It goes on alone, in a new cluster. No members any more are %s.\n", serverNames(r.Others))
-	b.WriteString("What they have acknowledged and this node never got is lost: jobs are missing then, and some that have ended run again.\n")
-	b.WriteString("They must never start again with their old data.\n")
+	fmt.Fprintf(&b, "It continues alone in a new cluster, without %s.\n", serverNames(r.Others))
+	b.WriteString("Anything that they acknowledged and this node does not have is lost: jobs may be missing, and finished jobs may run again.\n")
+	b.WriteString("Compare the nodes with --dry-run and recover the one with the highest term, then the highest index.\n")
+	b.WriteString("The others must never start again with their old data.\n")
 	return b.String()
 }
 

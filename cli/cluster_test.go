@@ -82,7 +82,7 @@ func TestConcerns(t *testing.T) {
 			"when that many are gone for good: `orrery cluster recover --help`",
 		}},
 		{"a lost database", func(c *client.Cluster) { c.Leader, c.ClusterID, c.Refetching = "", "", true }, nil, []string{
-			"start the other nodes; when all have lost theirs, start them with empty data folders",
+			"start the other nodes; if every node has lost its database, keep the data directories",
 		}},
 		{"the leader is not reached", func(c *client.Cluster) { c.MembersError = "n1 is not reached" }, []client.Member{node("a", stale), node("b", stale), node("c", stale)}, []string{
 			"the leader could not be asked; this is what node n knows: n1 is not reached",

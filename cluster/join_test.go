@@ -281,7 +281,7 @@ func TestJoinRefused(t *testing.T) {
 		if err := w.stop("n8"); err != nil {
 			t.Fatal(err)
 		}
-		w.await("n7 is refused", func() bool { return w.lines.count("start it with an empty data folder to let it join this one") > 0 })
+		w.await("n7 is refused", func() bool { return w.lines.count("if this is the cluster that you want to keep") > 0 })
 		w.awaitVoters("n1", "n2", "n3")
 		if w.node("n7").life.dead.Err() != nil {
 			t.Error("it ended, although its cluster may come back")

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"sync/atomic"
@@ -64,6 +65,24 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	n, err := open(cfg)
+	if err == nil {
+		if n.startup.plan, err = n.startup.examine(); err != nil {
+			err = errors.Join(err, n.store.Close())
+		}
+	}
+	if unusableLog(err) {
+		return nil, fmt.Errorf("%w; %s", err, cfg.logRemedy())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+// open opens the log and builds the node without comparing the log with the database. The caller
+// has applied the defaults to cfg.
+func open(cfg Config) (*Node, error) {
 	file, err := logstore.Open(cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -104,15 +123,6 @@ func New(cfg Config) (*Node, error) {
 	} else {
 		n.guard = newGuard(n)
 		n.transport = n.guard
-	}
-	if err := n.startup.checkOwner(); err != nil {
-		return nil, errors.Join(err, n.store.Close())
-	}
-	if err := n.members.CheckRemoved(); err != nil && !cfg.recovering {
-		return nil, errors.Join(err, n.store.Close())
-	}
-	if n.startup.plan, err = n.startup.examine(); err != nil {
-		return nil, errors.Join(err, n.store.Close())
 	}
 	return n, nil
 }

@@ -5,17 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/job"
 )
 
-// Recovery says what Recover has done.
+// Recovery describes the result of Recover.
 type Recovery struct {
 	// ClusterID is the new id of the cluster, Former the one before.
 	ClusterID, Former string
@@ -25,55 +30,154 @@ type Recovery struct {
 	Time job.Time
 	// Gone are the servers that are no members any more.
 	Gone []Server
+	// MovedAside lists the new paths of the files and directories that could not be used.
+	MovedAside []string
 }
 
-// Recover makes a cluster of this node alone, with what it has, when the majority of
-// the others is gone for good. The node must not run; cfg is as for New, and its
-// Machine is open but does not run. What the others have recorded and this node never
-// got is lost, and what it got but nobody had acknowledged yet is recorded now.
-//
-// The cluster gets a new id, so that the others, should they ever come back, find
-// themselves in a foreign one. They can join with an empty folder.
-//
-// It may be interrupted anywhere, and is then called again.
-func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
+// Inspection describes the state from which Recover would continue.
+type Inspection struct {
+	// Term and Index identify the last usable entry, in the log or the database. Among the nodes of
+	// a cluster, the one with the highest term, and then the highest index, has the most recent data.
+	Term, Index uint64
+	// Others are the other members of the cluster, as far as this node knows.
+	Others []Server
+	// LogProblem is the reason why Recover would move the log aside, or "" if the log is usable.
+	LogProblem string
+	// Warnings are further reasons to prefer another node.
+	Warnings []string
+
+	replay bool // the log continues the database, up to Index
+}
+
+// ErrNothingToRecover means that a node has neither a database nor a log that can rebuild it.
+var ErrNothingToRecover = errors.New("this node has no usable database, and its log cannot rebuild one; " +
+	"recover another node of the cluster instead; if no node has an intact database, " + remedy.Restore)
+
+// Inspect reports what Recover would continue from. It takes the same configuration and changes
+// neither the database nor the entries of the log.
+func Inspect(cfg Config) (in Inspection, err error) {
 	cfg.recovering = true
-	n, err := New(cfg)
+	if cfg, err = cfg.withDefaults(); err != nil {
+		return in, err
+	}
+	in.Index, in.Term = cfg.Machine.Applied()
+	if _, conf := cfg.Machine.Configuration(); conf != nil {
+		in.setOthers(raft.DecodeConfiguration(conf).Servers, cfg.ID)
+	}
+	n, err := open(cfg)
+	if err == nil {
+		defer n.Close()
+		err = n.inspectLog(&in)
+	}
+	if unusableLog(err) {
+		in.LogProblem, err = err.Error(), nil
+	}
+	if err == nil && in.Index == 0 {
+		err = ErrNothingToRecover
+	}
+	return in, err
+}
+
+func (in *Inspection) setOthers(servers []raft.Server, self string) {
+	in.Others = nil
+	for _, s := range servers {
+		if string(s.ID) != self {
+			in.Others = append(in.Others, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		}
+	}
+}
+
+// inspectLog advances in to the last entry that can be replayed onto the database. It returns a
+// logError if a new cluster cannot append to this log.
+func (n *Node) inspectLog(in *Inspection) error {
+	st, err := n.startup.standing()
+	if err != nil {
+		return err
+	}
+	if st.discard > 0 {
+		in.Warnings = append(in.Warnings, "This node found its database damaged or different from the majority's. Run `orrery cluster verify` after the recovery.")
+	}
+	if st.floor != (logstore.Position{}) {
+		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before that, it had entry %d of term %d.", st.floor.Index, st.floor.Term))
+	}
+	p, err := n.startup.examine()
+	if err != nil {
+		return err
+	}
+	same, err := n.startup.matches(st, st.applied, st.appliedT)
+	if err != nil {
+		return err
+	}
+	if p.wipe || !same || st.last < st.applied {
+		return logErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.Dir)
+	}
+	if last := n.store.LastIntact(st.applied + 1); last > st.applied {
+		term, err := n.store.Term(last)
+		if err != nil {
+			return err
+		}
+		in.Index, in.Term, in.replay = last, term, true
+	}
+	if last := n.store.LastIntact(max(st.first, 1)); last < st.last {
+		return logErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.Dir, st.last)
+	}
+	others, err := n.others()
+	if err == nil {
+		in.setOthers(others, n.cfg.ID)
+	}
+	return err
+}
+
+// Recover turns a stopped node into a new cluster of one. It is for a cluster that has permanently
+// lost its majority, and for a node whose log is unusable. The configuration is the same as for New;
+// its Machine must be open but not running.
+//
+// Recover commits every usable entry of the log, including unacknowledged ones. Entries that this
+// node never received are lost. A log that is missing, cut, damaged or foreign is moved aside, and
+// the new cluster continues from the database.
+//
+// The cluster gets a new ID, so that former members cannot connect with their old data. Recover
+// can be repeated after an interruption.
+func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
+	in, err := Inspect(cfg)
+	if err != nil {
+		return rec, err
+	}
+	if cfg, err = cfg.withDefaults(); err != nil {
+		return rec, err
+	}
+	if in.replay {
+		if err := replay(ctx, cfg, in); err != nil {
+			return rec, err
+		}
+	}
+	rec.Former, rec.ClusterID = cfg.Machine.ClusterID(), newClusterID()
+	rec.Last, rec.Gone = in.Index, in.Others
+	if in.LogProblem != "" {
+		rec.Last, _ = cfg.Machine.Applied() // the new log must continue the database without a gap
+		// Until begin has written its entries, the node refuses to start with the new, empty log.
+		aside, err := moveLogAside(cfg.Dir)
+		if err != nil {
+			return rec, err
+		}
+		if aside != "" {
+			rec.MovedAside = append(rec.MovedAside, aside)
+		}
+		if err := cfg.fault("aside"); err != nil {
+			return rec, err
+		}
+	}
+	n, err := open(cfg)
 	if err != nil {
 		return rec, err
 	}
 	defer n.Close()
-	if n.startup.plan.refill || n.startup.plan.found {
-		return rec, fmt.Errorf("there is nothing in %s to go on with: it has no database that fits its log; use another node of the cluster, or a backup", cfg.Dir)
-	}
-	floor, err := n.store.Floor()
-	if err != nil {
-		return rec, err
-	}
-	if floor != (logstore.Position{}) {
-		return rec, fmt.Errorf("this node had lost its database, and has not got back what it had; use another node of the cluster, or a backup")
-	}
-	rec.Former, rec.ClusterID = cfg.Machine.ClusterID(), newClusterID()
-	others, err := n.others()
-	if err != nil {
-		return rec, err
-	}
-	for _, s := range others {
-		rec.Gone = append(rec.Gone, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
-	}
-	if n.startup.plan.wipe {
-		if err := n.store.DeleteAll(); err != nil {
-			return rec, err
-		}
-	}
-	if rec.Last, err = n.applyAll(ctx); err != nil {
-		return rec, err
-	}
 	rec.Time = cfg.Machine.LastTime()
 	if err := n.begin(ctx, &rec); err != nil {
 		return rec, err
 	}
-	if err := n.store.Set(logstore.KeyRemoved, nil); err != nil { // by a cluster that is no more
+	// These refer to the former cluster.
+	if err := errors.Join(n.store.Set(logstore.KeyRemoved, nil), n.store.SetUint64(logstore.KeyDiscard, 0), n.store.SetFloor(logstore.Position{})); err != nil {
 		return rec, err
 	}
 	n.log.WarnContext(ctx, "this node goes on alone; what the others had recorded after its last entry is lost",
@@ -81,15 +185,31 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 	return rec, nil
 }
 
-// applyAll applies what is in the log, committed or not, and returns its last index.
-func (n *Node) applyAll(ctx context.Context) (uint64, error) {
-	m := n.cfg.Machine
+// moveLogAside renames the log's directory. If the directory is a mount point or a symbolic link to
+// another disk, it stays in place and only the log's files are renamed.
+func moveLogAside(dir string) (string, error) {
+	if info, err := os.Lstat(dir); err == nil && info.IsDir() {
+		if aside, err := folder.MoveAside(dir); !errors.Is(err, syscall.EBUSY) {
+			return aside, err
+		}
+	}
+	return folder.MoveAside(filepath.Join(dir, logstore.File)) // logstore.Open then moves the journal
+}
+
+// replay applies the log's entries up to in.Index, committed or not. If the log is about to be
+// moved aside, it also makes them durable in the database.
+func replay(ctx context.Context, cfg Config, in Inspection) error {
+	n, err := open(cfg)
+	if err != nil {
+		return err
+	}
+	defer n.Close()
+	m := cfg.Machine
 	applied, _ := m.Applied()
-	end := n.store.End()
-	for i := applied + 1; i <= end.Index; i++ {
+	for i := applied + 1; i <= in.Index; i++ {
 		var l raft.Log
 		if err := n.store.GetLog(i, &l); err != nil {
-			return 0, fmt.Errorf("read entry %d of the log: %w", i, err)
+			return fmt.Errorf("read entry %d of the log: %w", i, err)
 		}
 		if l.Type == raft.LogConfiguration {
 			m.StoreConfiguration(l.Index, l.Data)
@@ -98,10 +218,15 @@ func (n *Node) applyAll(ctx context.Context) (uint64, error) {
 			continue
 		}
 		if _, err := m.Apply([]fsm.Entry{{Index: l.Index, Term: l.Term, Data: l.Data}}); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	return max(applied, end.Index), nil // a database from another node may be ahead of the log
+	if in.LogProblem == "" {
+		return nil
+	}
+	index, conf := m.Configuration()
+	applied, term := m.Applied()
+	return m.Mark(ctx, fsm.Marker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
 // begin starts the new cluster, with a new ID and this node as its only member, at a log index above

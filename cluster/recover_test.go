@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/job"
 )
@@ -130,6 +132,57 @@ func TestRecover(t *testing.T) {
 		}
 	})
 
+	for _, step := range []string{"", "aside", "term", "entries"} {
+		run("entries before a damaged one are kept; interrupted "+step, func(t *testing.T) {
+			c := newDBCluster(t, 3, 0, nil)
+			kept := c.record(t, 0, "1")
+			c.record(t, 0, "2")
+			c.equal(t)
+			for i := range c.nodes {
+				c.stop(t, i)
+			}
+			// Without a database, the log is the only copy of the first job.
+			dir := c.dirs[1]
+			if _, err := fsm.Quarantine(filepath.Join(dir, "db")); err != nil {
+				t.Fatal(err)
+			}
+			edit(t, filepath.Join(dir, "raft"), func(s *editedLog) {
+				var l raft.Log
+				last := s.End().Index
+				if err := errors.Join(s.file.GetLog(last, &l), s.file.DeleteRange(last, last)); err != nil {
+					t.Fatal(err)
+				}
+				l.Data = append(l.Data, 0)
+				if err := s.file.StoreLog(&l); err != nil {
+					t.Fatal(err)
+				}
+			})
+			killed := errors.New("killed")
+			_, err := recoverNode(t, dir, "n2", func(at string) error {
+				if at == step {
+					return killed
+				}
+				return nil
+			})
+			if errors.Is(err, killed) {
+				_, err = recoverNode(t, dir, "n2", nil)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if logstore.FileBytes(filepath.Join(dir, "raft.aside-1")) == 0 {
+				t.Error("the damaged log was not kept")
+			}
+			c.founders = nil
+			c.start(t, 1)
+			c.node(1).awaitLead(t)
+			if j, err := c.node(1).machine.Job(t.Context(), kept); err != nil || string(j.Payload) != "1" {
+				t.Errorf("got %+v, %v", j, err)
+			}
+			c.record(t, 1, "3")
+		})
+	}
+
 	run("a node that has less than it had is refused", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, short)
 		c.record(t, 0, "1")
@@ -141,7 +194,7 @@ func TestRecover(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if _, err := recoverNode(t, c.dirs[0], "n1", nil); err == nil || !strings.Contains(err.Error(), "use another node of the cluster, or a backup") {
+			if _, err := recoverNode(t, c.dirs[0], "n1", nil); !errors.Is(err, ErrNothingToRecover) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, 0) // begins to wait for the others

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/remedy"
 )
 
 // standing is what the log and the database of this node say about each other.
@@ -73,10 +74,45 @@ func (s *startup) standing() (st standing, err error) {
 	return st, err
 }
 
-// examine compares the log with the database. It changes nothing, and its errors are
-// sentences for whoever starts the node: what was acknowledged must be in one of the
-// two, and a node that has lost something never starts as if nothing had happened.
+// logError reports that the log is missing, incomplete or unrelated to the database. New adds the
+// advice, and Recover continues without that log.
+type logError struct{ error }
+
+func logErrorf(format string, args ...any) error { return &logError{fmt.Errorf(format, args...)} }
+
+// unusableLog reports whether err is a fault of the log's content rather than of the database or
+// the operating system.
+func unusableLog(err error) bool {
+	_, mismatch := errors.AsType[*logError](err)
+	_, damaged := errors.AsType[*logstore.DamageError](err)
+	return mismatch || damaged
+}
+
+// logRemedy returns the advice for a node whose log is unusable.
+func (c *Config) logRemedy() string {
+	applied, _ := c.Machine.Applied()
+	_, conf := c.Machine.Configuration()
+	switch {
+	case applied == 0:
+		return remedy.LostDatabase
+	case c.Transport != nil, conf != nil && len(raft.DecodeConfiguration(conf).Servers) > 1:
+		return remedy.RejoinOrRecover(c.dataDir())
+	}
+	return remedy.RecoverAlone(c.dataDir())
+}
+
+// dataDir returns the node's data directory, for messages.
+func (c *Config) dataDir() string { return filepath.Dir(c.Dir) }
+
+// examine compares the log with the database and changes nothing. Every acknowledged entry must be
+// in one of the two, so a node that has lost data never starts as if nothing had happened.
 func (s *startup) examine() (plan, error) {
+	if err := s.checkOwner(); err != nil {
+		return plan{}, err
+	}
+	if err := s.node.members.CheckRemoved(); err != nil && !s.cfg.recovering {
+		return plan{}, err
+	}
 	st, err := s.standing()
 	if err != nil {
 		return plan{}, err
@@ -99,8 +135,8 @@ func (s *startup) checkAlone() error {
 	for i, s := range others {
 		names[i] = string(s.ID)
 	}
-	return fmt.Errorf("this node belongs to a cluster with %s; start it with --cluster, or, when those are gone for good, let it go on alone with `orrery cluster recover`",
-		strings.Join(names, ", "))
+	return fmt.Errorf("this node belongs to a cluster with %s; start it with --cluster, or, if those nodes are permanently lost, run %s to continue without them",
+		strings.Join(names, ", "), remedy.RecoverCommand(s.cfg.dataDir()))
 }
 
 func (s *startup) compareAll(st standing) (plan, error) {
@@ -110,7 +146,7 @@ func (s *startup) compareAll(st standing) (plan, error) {
 	case st.marker.Index < st.known, st.last > 0 && st.first > st.applied+1 && !fromAfar, st.discard > 0:
 		return s.lostDatabase(st)
 	case st.applied < st.marker.Index:
-		return plan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.applied, st.marker.Index, s.remedy())
+		return plan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.applied, st.marker.Index, remedy.LostDatabase)
 	case st.last == 0 && st.applied == 0 && !st.marked:
 		if st.floor == (logstore.Position{}) && s.cfg.Member {
 			return plan{}, s.lostLog(st)
@@ -143,7 +179,7 @@ func (s *startup) compare(st standing, fromAfar bool) (plan, error) {
 	case fromAfar && (!same || st.last < st.applied):
 		return plan{}, nil // the marker stays where it is; entries up to applied come again and are passed over
 	case !same:
-		return plan{}, fmt.Errorf("the log in %s and the database don't belong together: entry %d was written in another term than the database remembers; %s", s.cfg.Dir, st.applied, s.remedy())
+		return plan{}, logErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.Dir, st.applied)
 	}
 	return plan{mark: st.applied > st.marker.Index}, nil
 }
@@ -158,47 +194,56 @@ func (s *startup) matches(st standing, index, term uint64) (bool, error) {
 	return t == term, err
 }
 
-// lostDatabase gets the database from the other servers of the cluster. A node that
-// has none refuses to start.
+// lostDatabase handles a database that is missing, outdated or marked as damaged. A node of a
+// cluster fetches it from the leader, and a single node refuses to start.
 func (s *startup) lostDatabase(st standing) (plan, error) {
+	replayable := st.last > 0 && st.first <= st.applied+1 && st.last >= st.applied
+	switch {
+	case s.cfg.recovering && replayable:
+		return s.compare(st, false)
+	case s.cfg.recovering:
+		return plan{}, logErrorf("the log in %s does not continue from entry %d, where the database ends; this node once had entry %d",
+			s.cfg.Dir, st.applied, max(st.known, st.last, st.applied))
+	}
 	others, err := s.node.others()
 	switch {
 	case err != nil:
 		return plan{}, err
-	case len(others) > 0 && s.cfg.Transport != nil, s.cfg.recovering:
+	case len(others) > 0 && s.cfg.Transport != nil:
 		return plan{refill: true, from: st}, nil
-	case st.applied == 0:
-		return plan{}, fmt.Errorf("the database that belongs to the log in %s is missing; %s", s.cfg.Dir, s.remedy())
+	case len(others) > 0:
+		return plan{}, s.checkAlone()
 	}
-	return plan{}, fmt.Errorf("the database is older than the log in %s remembers: it ends at entry %d, but it had %d; %s",
-		s.cfg.Dir, st.applied, max(st.known, st.first-1), s.remedy())
+	problem := fmt.Sprintf("the database is older than the log in %s: it ends at entry %d, but it once had entry %d", s.cfg.Dir, st.applied, max(st.known+1, st.first)-1)
+	if st.applied == 0 {
+		problem = fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.Dir)
+	}
+	command := remedy.RecoverCommand(s.cfg.dataDir())
+	switch {
+	case replayable:
+		return plan{}, fmt.Errorf("%s; the log still has the missing entries: run %s to replay them", problem, command)
+	case st.applied == 0:
+		return plan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.Restore)
+	}
+	return plan{}, fmt.Errorf("%s; if you have neither the current db directory nor a newer backup, run %s to continue without the later entries", problem, command)
 }
 
 func (s *startup) lostLog(st standing) error {
 	if st.last == 0 {
-		return fmt.Errorf("the log of this node is missing from %s; %s", s.cfg.Dir, s.remedy())
+		return logErrorf("the log of this node is missing from %s", s.cfg.Dir)
 	}
-	return fmt.Errorf("the log %s was cut: it ends at entry %d, but the database has applied %d; %s",
-		filepath.Join(s.cfg.Dir, logstore.File), st.last, st.applied, s.remedy())
+	return logErrorf("the log %s was cut: it ends at entry %d, but the database has applied %d",
+		filepath.Join(s.cfg.Dir, logstore.File), st.last, st.applied)
 }
 
-func (s *startup) remedy() string {
-	others, err := s.node.others()
-	if err == nil && len(others) > 0 || s.cfg.Member && s.cfg.Transport != nil {
-		return "remove this node's data folder and let it join the cluster again under a new id"
-	}
-	return "put the whole data folder back from a backup, or remove it to start empty"
-}
-
-// checkOwner refuses the log of another node.
+// checkOwner rejects the log of another node.
 func (s *startup) checkOwner() error {
 	owner, err := s.node.store.Text(logstore.KeyNode)
 	if err != nil {
 		return err
 	}
 	if owner != "" && owner != s.cfg.ID {
-		return fmt.Errorf("the log in %s belongs to node %s, but the rest of the data folder to node %s; parts of two data folders were mixed: put the right raft folder back, or start with an empty data folder",
-			s.cfg.Dir, owner, s.cfg.ID)
+		return logErrorf("the log in %s belongs to node %s, but the rest of the data directory belongs to node %s", s.cfg.Dir, owner, s.cfg.ID)
 	}
 	return nil
 }

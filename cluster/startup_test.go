@@ -80,7 +80,7 @@ func TestStart(t *testing.T) {
 					t.Fatal(err)
 				}
 			},
-			want: []string{"is missing from", "put the whole data folder back from a backup"},
+			want: []string{"is missing from", "orrery cluster recover"},
 		},
 		{
 			name: "log cut at the end",
@@ -92,7 +92,7 @@ func TestStart(t *testing.T) {
 					}
 				})
 			},
-			want: []string{"was cut", "backup"},
+			want: []string{"was cut", "orrery cluster recover"},
 		},
 		{
 			name: "all entries lost",
@@ -103,12 +103,12 @@ func TestStart(t *testing.T) {
 					}
 				})
 			},
-			want: []string{"is missing from", "backup"},
+			want: []string{"is missing from", "orrery cluster recover"},
 		},
 		{
 			name:   "database lost",
 			change: func(_ *testing.T, _ string, disk *machinetest.Disk) { disk.State = machinetest.State{} },
-			want:   []string{"the database that belongs to the log", "is missing", "backup"},
+			want:   []string{"the database that belongs to the log", "is missing", "orrery cluster recover"},
 		},
 		{
 			name: "database lost and log cut at the start",
@@ -131,12 +131,12 @@ func TestStart(t *testing.T) {
 				disk.State.Applied = 5
 				disk.State.Marker = &fsm.Marker{Index: 5, Term: 2}
 			},
-			want: []string{"the database is older than the log", "ends at entry 5", "backup"},
+			want: []string{"the database is older than the log", "ends at entry 5", "orrery cluster recover"},
 		},
 		{
 			name:   "database of another history",
 			change: func(_ *testing.T, _ string, disk *machinetest.Disk) { disk.State.Term++ },
-			want:   []string{"don't belong together", "backup"},
+			want:   []string{"don't belong together", "orrery cluster recover"},
 		},
 		{
 			name:   "marker beyond what is applied",
@@ -152,7 +152,7 @@ func TestStart(t *testing.T) {
 					}
 				})
 			},
-			want: []string{"belongs to node n2", "to node n1", "put the right raft folder back"},
+			want: []string{"belongs to node n2", "to node n1", "orrery cluster recover"},
 		},
 		{
 			name: "one of several nodes has lost its log",
@@ -162,7 +162,7 @@ func TestStart(t *testing.T) {
 					t.Fatal(err)
 				}
 			},
-			want: []string{"let it join the cluster again under a new id"},
+			want: []string{"if the other nodes are healthy", "may be the last copy"},
 		},
 		{
 			name: "killed between a new database and the wipe of the old log",
@@ -274,7 +274,7 @@ func TestStart(t *testing.T) {
 				n.Close()
 				t.Fatal("it started")
 			}
-			for _, want := range []string{"damaged", logstore.File, "backup"} {
+			for _, want := range []string{"damaged", logstore.File, "orrery cluster recover"} {
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("error %q doesn't say %q", err, want)
 				}
@@ -305,7 +305,7 @@ func TestStart(t *testing.T) {
 					continue
 				}
 				refused++
-				if !strings.Contains(err.Error(), "backup") {
+				if !strings.Contains(err.Error(), "orrery cluster recover") {
 					t.Errorf("page %d: error %q doesn't say what to do", at/os.Getpagesize(), err)
 				}
 			}

@@ -23,8 +23,9 @@ import (
 // order, and whoever has an entry of the floor's term at or behind the floor's index,
 // or one of a later term, has everything before.
 
-// refill makes this node empty under a vote floor. It may be interrupted anywhere,
-// and is then begun again: what makes examine ask for it goes last.
+// refill quarantines the database and the log and continues with empty ones under a vote floor.
+// Both are kept because every other node may have the same damage. It can be repeated after an
+// interruption: the keys that make examine request it are cleared last.
 func (s *startup) refill(ctx context.Context, st standing) error {
 	floor := logstore.Later(s.node.store.End(), logstore.Position{Term: st.knownTerm, Index: st.known})
 	if st.marked {
@@ -43,6 +44,9 @@ func (s *startup) refill(ctx context.Context, st standing) error {
 	}
 	s.node.snaps.Forget()
 	if err := s.cfg.fault("quarantine"); err != nil {
+		return err
+	}
+	if err := s.node.store.Quarantine(s.cfg.Dir); err != nil {
 		return err
 	}
 	if err := s.node.store.DeleteAll(); err != nil {
@@ -154,8 +158,11 @@ func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone 
 	if failed != nil {
 		return nil, errors.Join(err, failed)
 	}
-	servers := raft.DecodeConfiguration(conf).Servers
-	if conf == nil || len(servers) == 0 || len(servers) == 1 && servers[0].ID == raft.ServerID(id) {
+	var servers []raft.Server
+	if conf != nil {
+		servers = raft.DecodeConfiguration(conf).Servers
+	}
+	if len(servers) == 0 || len(servers) == 1 && servers[0].ID == raft.ServerID(id) {
 		return nil, err // nobody else has it
 	}
 	quarantined, failed := fsm.Quarantine(cfg.Dir)

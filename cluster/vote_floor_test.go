@@ -218,7 +218,7 @@ func TestVoteFloor(t *testing.T) {
 				n.Close()
 				t.Fatal("it started")
 			}
-			if !strings.Contains(err.Error(), "log") || !strings.Contains(err.Error(), "new id") {
+			if !strings.Contains(err.Error(), "log") || !strings.Contains(err.Error(), "if the other nodes are healthy") {
 				t.Errorf("it says %q", err)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	durable "github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -50,7 +51,7 @@ func openGenerations(folder string) (generations, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		if len(found) > 1 || len(found) == 1 && found[0] != 1 {
 			return g, job.Errorf(job.Unavailable, "current_missing",
-				"the file %s is missing; restore the data folder from a backup, or write the name of the newest gen- folder into it", filepath.Join(folder, currentFile))
+				"the file %s is missing; %s", filepath.Join(folder, currentFile), g.currentRemedy(found))
 		}
 		g.number, g.fresh = 1, true
 		return g, durable.MkdirAll(filepath.Join(folder, g.name()))
@@ -60,13 +61,24 @@ func openGenerations(folder string) (generations, error) {
 	}
 	if g.number = genNumber(strings.TrimSpace(string(current))); g.number == 0 {
 		return g, job.Errorf(job.Unavailable, "current_damaged",
-			"the file %s holds %.40q instead of the name of a gen- folder; restore the data folder from a backup", filepath.Join(folder, currentFile), current)
+			"the file %s holds %.40q instead of the name of a gen- directory; %s", filepath.Join(folder, currentFile), current, g.currentRemedy(found))
 	}
 	if _, err := os.Stat(g.path()); errors.Is(err, fs.ErrNotExist) {
 		return g, job.Errorf(job.Unavailable, "database_missing",
-			"the database %s is missing; restore the data folder from a backup, or remove this node and let it join again with an empty one", g.path())
+			"the database %s is missing; %s", g.path(), g.currentRemedy(found))
 	}
 	return g, nil
+}
+
+// currentRemedy returns the advice for a CURRENT file that names no database: point it to the
+// newest generation that has one.
+func (g generations) currentRemedy(found []int) string {
+	for _, g.number = range slices.Backward(found) {
+		if _, err := os.Stat(g.path()); err == nil {
+			return fmt.Sprintf("write %s into %s and try again", g.name(), filepath.Join(g.folder, currentFile))
+		}
+	}
+	return remedy.LostDatabase
 }
 
 // list returns the numbers of the gen- folders.

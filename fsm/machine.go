@@ -126,7 +126,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 func (m *Machine) begin() error {
 	if m.applied.Load() > 0 {
 		return job.Errorf(job.Unavailable, "current_missing",
-			"the file %s/%s is missing, but there is a database; restore the data folder from a backup, or write gen-1 into that file", m.cfg.Dir, currentFile)
+			"the file %s/%s is missing, but there is a database; %s", m.cfg.Dir, currentFile, m.dir.currentRemedy([]int{m.dir.number}))
 	}
 	if err := m.dir.commit(); err != nil {
 		return fmt.Errorf("write %s: %w", currentFile, err)

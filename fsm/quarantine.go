@@ -86,6 +86,20 @@ func quarantineNumber(name string) int {
 	return 0
 }
 
+// LatestQuarantine returns the directory of the database in dir that was quarantined last, or "" if
+// there is none. Open accepts it as Config.Dir.
+func LatestQuarantine(dir string) string {
+	entries, _ := os.ReadDir(dir)
+	last := 0
+	for _, e := range entries {
+		last = max(last, quarantineNumber(e.Name()))
+	}
+	if last == 0 {
+		return ""
+	}
+	return filepath.Join(dir, quarantinePrefix+strconv.Itoa(last))
+}
+
 // PruneQuarantine deletes the quarantined databases in dir except the first and the latest, so that
 // repeated failures cannot fill the disk. It logs each deletion and each error.
 func PruneQuarantine(ctx context.Context, dir string, log *slog.Logger) {

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -69,7 +70,7 @@ func (s *store) readStamp(ctx context.Context) error {
 // errInPlace is for a backup that lies where the database of a node should.
 func errInPlace(path string) error {
 	return job.Errorf(job.Unavailable, "database_damaged",
-		"%s is a backup, not the database of a node; put back the file that was there, start this node, and give the backup to `orrery restore`", path)
+		"%s is a backup, not the database of a node; move it out of the data directory, then put the original file back if you have it; otherwise, %s", path, remedy.LostDatabase)
 }
 
 // restamp makes a file that nobody has open one of its own.
@@ -94,7 +95,7 @@ func checkLog(path string) error {
 	}
 	if first == (stamp{}) || !have.sameFile(first) || !have.sameFile(last) || have.count()+1 < first.count() || have.count() > last.count() {
 		return job.Errorf(job.Unavailable, "database_damaged",
-			"the write-ahead log %s-wal belongs to another database than %s; one of the two was replaced: put back the one that was there, or restore the data folder from a backup, or remove this node and let it join again with an empty one", path, path)
+			"the write-ahead log %s-wal belongs to another database than %s; one of the two was replaced: put the original back if you have it; otherwise, %s", path, path, remedy.LostDatabase)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/job"
 
 	"modernc.org/sqlite"
@@ -315,7 +316,7 @@ func (s *store) close() {
 
 func errDamaged(path, detail string) error {
 	return job.Errorf(job.Unavailable, "database_damaged",
-		"the database %s is damaged (%s); restore the data folder from a backup, or remove this node and let it join again with an empty one", path, strings.Join(strings.Fields(detail), " "))
+		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabase)
 }
 
 // explain turns what SQLite says into a sentence with a remedy. Other errors stay
@@ -342,7 +343,7 @@ func explain(path string, err error) error {
 			"the disk that holds %s reports an error; check the disk and start this node again", path), text)
 	case sqlite3.SQLITE_NOTADB:
 		return job.Errorf(job.Unavailable, "database_damaged",
-			"%s is not a SQLite database; restore the data folder from a backup, or point it elsewhere", path)
+			"%s is not a SQLite database; %s", path, remedy.LostDatabase)
 	case sqlite3.SQLITE_CORRUPT:
 		return errDamaged(path, text)
 	case sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM, sqlite3.SQLITE_READONLY:

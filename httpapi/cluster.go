@@ -211,7 +211,7 @@ func (a *API) clusterRoutes() []route {
 		{
 			method: http.MethodPost, path: "/v1/cluster/remove", id: "removeMember", tag: "cluster", permission: access.Admin,
 			summary: "Take a server out of the cluster",
-			doc:     "It stops for good, and can come back only with an empty data folder. Jobs that its agents run go on elsewhere.",
+			doc:     "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
 			body:    typeOf[RemoveRequest](),
 			answers: info("The server is no member any more."), refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			curl:   `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,

@@ -179,7 +179,7 @@ func (a *API) nothingYet(st *cluster.Status) error {
 			WithHint("use another node meanwhile")
 	case st.Refetching:
 		return job.Errorf(job.Unavailable, "database_lost", "this node has lost its database, and waits for the leader to send it a copy").
-			WithHint("start the other nodes; when all have lost theirs, start them with empty data folders, and restore a backup")
+			WithHint("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
 	}
 	return job.Errorf(job.Unavailable, "no_cluster", "this node belongs to no cluster yet: %s", cmp.Or(a.waitsFor(), "it waits for the other nodes")).
 		WithHint("start the other nodes; its log says more")

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"golang.org/x/sys/unix"
 )
 
@@ -50,9 +51,29 @@ type dataDir struct {
 	id      identity   // Node never changes
 }
 
-// openDataDir creates the folder when it is missing, locks it, and reads or makes
-// the node's identity. Its errors are sentences for the person who started it.
+// identityError reports that a data directory has a damaged node.json, or data without a node.json.
+type identityError struct{ problem, dir string }
+
+func (e *identityError) Error() string { return e.problem + "; " + remedy.RejoinOrRecover(e.dir) }
+
+// openDataDir creates the directory if it is missing, locks it, and reads or creates the node's
+// identity. Its errors are written for the operator.
 func openDataDir(path, version string) (*dataDir, error) {
+	d, err := lockDataDir(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.loadIdentity(version); err != nil {
+		_ = d.close()
+		return nil, err
+	}
+	d.pins.Set("lock", d.lock.Name())
+	d.pins.Set("identity", d.sub("node.json"))
+	return d, nil
+}
+
+// lockDataDir is openDataDir without reading the identity.
+func lockDataDir(path string) (*dataDir, error) {
 	if path == "" {
 		return nil, configErrorf("no data folder was given; name one with --data DIR")
 	}
@@ -83,12 +104,6 @@ func openDataDir(path, version string) (*dataDir, error) {
 		}
 		return nil, explainPath(abs, err)
 	}
-	if err := d.loadIdentity(version); err != nil {
-		_ = d.close()
-		return nil, err
-	}
-	d.pins.Set("lock", lock.Name())
-	d.pins.Set("identity", d.sub("node.json"))
 	// The process id only helps a person to find the holder; the lock itself is
 	// the kernel's.
 	if err := lock.Truncate(0); err == nil {
@@ -110,15 +125,17 @@ func (d *dataDir) loadIdentity(version string) error {
 	file := filepath.Join(d.path, "node.json")
 	b, err := os.ReadFile(file)
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && hasData(d.path):
+		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
 	case errors.Is(err, fs.ErrNotExist):
-		d.id = identity{Layout: layout, Node: "n-" + strings.ToLower(rand.Text()[:10]), Version: version}
+		d.id = identity{Layout: layout, Node: newNodeID(), Version: version}
 		d.created = true
 		return d.save()
 	case err != nil:
 		return explainPath(file, err)
 	}
 	if err := json.Unmarshal(b, &d.id); err != nil || d.id.Node == "" || d.id.Layout == 0 {
-		return fmt.Errorf("%s is damaged; put it back from a backup, or move the folder away to start anew", file)
+		return &identityError{file + " is damaged", d.path}
 	}
 	if d.id.Layout > layout {
 		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.id.Version, d.id.Layout, version, layout)
@@ -126,21 +143,28 @@ func (d *dataDir) loadIdentity(version string) error {
 	return nil
 }
 
-// checkOurs refuses to make a node out of a folder that has parts of one, or that
-// is full of something else.
+func newNodeID() string { return "n-" + strings.ToLower(rand.Text()[:10]) }
+
+// hasData reports whether a directory contains a node's database or log.
+func hasData(path string) bool {
+	return slices.ContainsFunc([]string{"db/CURRENT", "raft"}, func(name string) bool {
+		_, err := os.Stat(filepath.Join(path, name))
+		return err == nil
+	})
+}
+
+// checkOurs rejects a directory that is neither empty nor a node's data directory.
 func checkOurs(path string) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return explainPath(path, err)
 	}
-	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "node.json" }) {
+	if hasData(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "node.json" }) {
 		return nil
 	}
 	for _, e := range entries {
 		switch e.Name() {
 		case "LOCK", "node.json.new", "lost+found":
-		case "db", "raft":
-			return fmt.Errorf("the data folder %s has a %s folder but no node.json, so it is not known whose it is; put node.json back from a backup, or name an empty folder with --data DIR", path, e.Name())
 		default:
 			return fmt.Errorf("the folder %s is no data folder and not empty (it has %s); name an empty one with --data DIR", path, e.Name())
 		}
@@ -159,10 +183,15 @@ func (d *dataDir) setCluster(id, version string) error {
 		return nil
 	}
 	if d.id.Cluster != "" {
-		return fmt.Errorf("the data folder %s belongs to cluster %s, but its database to cluster %s; parts of two clusters were mixed: put the right db and raft folders back, or name an empty folder with --data DIR", d.path, d.id.Cluster, id)
+		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.mixedClusters(id), remedy.RejoinOrRecover(d.path))
 	}
 	d.id.Cluster, d.id.Version = id, version
 	return d.save()
+}
+
+// mixedClusters describes a database that belongs to another cluster than the data directory.
+func (d *dataDir) mixedClusters(database string) string {
+	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.id.Cluster, database)
 }
 
 // setPeers remembers the addresses of the other servers.

@@ -86,7 +86,7 @@ func TestDataDir(t *testing.T) {
 		t.Parallel()
 		path := t.TempDir()
 		write(t, filepath.Join(path, "node.json"), "{")
-		refused(t, path, "damaged", "backup")
+		refused(t, path, "damaged", "orrery cluster recover")
 	})
 	t.Run("a folder with something else in it is refused", func(t *testing.T) {
 		t.Parallel()

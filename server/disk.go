@@ -13,7 +13,7 @@ func (s *Server) openDisk(context.Context) (err error) {
 	reclaim := func(ctx context.Context, target int64) {
 		// After a timeout, the next check finds the space that was freed in the meantime.
 		_, _ = blocking.Call(ctx, pruning, func() (struct{}, error) {
-			s.backups.Prune(ctx, target)
+			s.pruneBackups(ctx, target)
 			return struct{}{}, nil
 		})
 	}
@@ -28,6 +28,14 @@ func (s *Server) openDisk(context.Context) (err error) {
 		Registerer: s.metrics,
 	})
 	return err
+}
+
+// pruneBackups deletes automatic backups until target bytes are free. A node without a database
+// keeps them, because they may be the last copy.
+func (s *Server) pruneBackups(ctx context.Context, target int64) {
+	if s.machine.ClusterID() != "" {
+		s.backups.Prune(ctx, target)
+	}
 }
 
 // diskLow reports whether the cluster is low on disk space.

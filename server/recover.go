@@ -10,40 +10,43 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/orrery-io/orrery/job"
 )
 
-// RecoveryConfig names the node that shall go on alone.
+// RecoveryConfig selects the node to recover.
 type RecoveryConfig struct {
-	// Data is its data folder. No node may run on it.
+	// Data is the node's data directory. The node must be stopped.
 	Data string
-	// Version is that of the program.
+	// Version is the program's version.
 	Version string
-	// Log gets what is done; nil means nowhere.
+	// Log receives progress messages. Nil discards them.
 	Log *slog.Logger
 }
 
-// Recovery makes a cluster of one node's data, when the majority of the others is gone
-// for good. It is opened first, to be able to say what is there; Run does it.
+// Recovery turns one node's data into a new cluster. It is for a cluster that has permanently lost
+// its majority, and for a node that cannot start although its database is intact. Its fields
+// describe the state from which Run would continue.
 type Recovery struct {
-	cfg     RecoveryConfig
-	data    *dataDir
-	machine *fsm.Machine
-
-	// Node and Cluster are the ids in the folder.
+	cluster.Inspection
+	// Node and Cluster are the IDs in the data directory.
 	Node, Cluster string
-	// Others are the other servers of the cluster, as far as this node knows.
-	Others []cluster.Server
-	// Last is when the newest command that this node has applied was recorded; there
-	// may be newer ones in its log.
+	// Last is the time of the newest command in the database. The log may have newer ones.
 	Last job.Time
+
+	cfg           RecoveryConfig
+	data          *dataDir
+	machine       *fsm.Machine
+	dbDir, logDir string // the live directories, or quarantined ones
+	lostIdentity  bool   // node.json is missing or damaged
+	foreignLog    bool   // the database comes from another cluster than the log
 }
 
-// OpenRecovery locks and reads the data folder, and changes nothing. The caller closes
-// it. Its errors are sentences.
+// OpenRecovery locks and inspects the data directory without changing its data. The caller must
+// close the result. Its errors are written for the operator.
 func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err error) {
 	cfg.Version = cmp.Or(cfg.Version, "devel")
 	if cfg.Log == nil {
@@ -58,51 +61,154 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 	if err := isNode(cfg.Data); err != nil {
 		return nil, err
 	}
-	if r.data, err = openDataDir(cfg.Data, cfg.Version); err != nil {
+	if r.data, err = lockDataDir(cfg.Data); err != nil {
 		return nil, err
 	}
-	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: r.data.sub("db"), Log: cfg.Log}); err != nil {
+	err = r.data.loadIdentity(cfg.Version)
+	if _, r.lostIdentity = errors.AsType[*identityError](err); r.lostIdentity {
+		r.data.id = identity{Layout: layout, Node: cmp.Or(logstore.Owner(r.data.sub("raft")), newNodeID()), Version: cfg.Version}
+	} else if err != nil {
 		return nil, err
 	}
-	r.Node, r.Cluster, r.Last = r.data.id.Node, cmp.Or(r.machine.ClusterID(), r.data.id.Cluster), r.machine.LastTime()
-	if _, conf := r.machine.Configuration(); conf != nil {
-		for _, s := range raft.DecodeConfiguration(conf).Servers {
-			if string(s.ID) != r.Node {
-				r.Others = append(r.Others, cluster.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
-			}
-		}
+	r.Node = r.data.id.Node
+	if err := r.chooseDatabase(ctx); err != nil {
+		return nil, err
+	}
+	r.Cluster, r.Last = cmp.Or(r.machine.ClusterID(), r.data.id.Cluster), r.machine.LastTime()
+	if r.foreignLog = r.data.id.Cluster != "" && r.data.id.Cluster != r.Cluster; r.foreignLog {
+		// The terms and indexes of two clusters can match by chance, so the log is never replayed.
+		r.Inspection = cluster.Inspection{LogProblem: r.data.mixedClusters(r.Cluster), Others: r.Others}
+		r.Index, r.Term = r.machine.Applied()
+	}
+	if r.lostIdentity {
+		r.Warnings = append(r.Warnings, "node.json is missing or damaged and will be written again.")
+	}
+	if r.dbDir != r.data.sub("db") {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("The recovery uses %s, which this node quarantined because it was damaged, outdated or different from the majority's. "+
+			"Run `orrery cluster verify` after the recovery.", r.dbDir))
 	}
 	return r, nil
 }
 
-// Run makes the node the only one of a new cluster that holds what this node has. When
-// it was interrupted it can be done again.
+// chooseDatabase opens and inspects the live database. If that is empty because the node was waiting
+// for a copy from the leader, it uses the quarantined database, unless the log alone reaches further.
+func (r *Recovery) chooseDatabase(ctx context.Context) error {
+	live := r.data.sub("db")
+	err := r.inspect(ctx, live)
+	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) {
+		return err
+	}
+	quarantined := fsm.LatestQuarantine(live)
+	if applied, _ := r.machine.Applied(); applied > 0 || quarantined == "" {
+		return err
+	}
+	if err != nil {
+		return r.inspect(ctx, quarantined)
+	}
+	if fromLog := position(r.Inspection); r.inspect(ctx, quarantined) == nil && fromLog.Before(position(r.Inspection)) {
+		return nil
+	}
+	return r.inspect(ctx, live)
+}
+
+// inspect opens the database in dbDir and selects the log that continues it furthest: the live log
+// or the quarantined one.
+func (r *Recovery) inspect(ctx context.Context, dbDir string) (err error) {
+	if err := r.closeMachine(); err != nil {
+		return err
+	}
+	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, Log: r.cfg.Log}); err != nil {
+		return err
+	}
+	r.dbDir, r.logDir = dbDir, r.data.sub("raft")
+	r.Inspection, err = cluster.Inspect(r.clusterConfig(r.logDir))
+	quarantined := filepath.Join(r.logDir, logstore.QuarantineDir)
+	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileBytes(quarantined) == 0 {
+		return err
+	}
+	if in, failed := cluster.Inspect(r.clusterConfig(quarantined)); failed == nil && position(r.Inspection).Before(position(in)) {
+		r.Inspection, r.logDir, err = in, quarantined, nil
+	}
+	return err
+}
+
+func position(in cluster.Inspection) logstore.Position {
+	return logstore.Position{Term: in.Term, Index: in.Index}
+}
+
+func (r *Recovery) clusterConfig(logDir string) cluster.Config {
+	return cluster.Config{ID: r.Node, Dir: logDir, Machine: r.machine, Version: r.cfg.Version, Log: r.cfg.Log}
+}
+
+// Run makes the node the only member of a new cluster. Files that it cannot use are moved aside,
+// not deleted. After an interruption, open the recovery and run it again.
 func (r *Recovery) Run(ctx context.Context) (cluster.Recovery, error) {
-	// Without an id the folder takes that of its database at the next start, so it
-	// fits whatever comes of this.
+	moved, err := r.arrange(ctx)
+	if err != nil {
+		return cluster.Recovery{}, err
+	}
+	// Without a cluster ID, the directory adopts that of its database at the next start, so it stays
+	// consistent wherever the recovery is interrupted.
 	if err := r.data.leaveCluster(); err != nil {
 		return cluster.Recovery{}, err
 	}
-	done, err := cluster.Recover(ctx, cluster.Config{
-		ID: r.Node, Dir: r.data.sub("raft"), Machine: r.machine, Version: r.cfg.Version, Log: r.cfg.Log,
-	})
+	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.sub("raft")))
+	done.MovedAside = append(moved, done.MovedAside...)
 	if err != nil {
 		return done, err
 	}
-	// What the founders of the former cluster promised each other counts no more.
+	// The bootstrap record refers to the former cluster and holds no user data.
 	if err := os.Remove(r.data.sub(foundingName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return done, explainPath(r.data.sub(foundingName), err)
 	}
 	return done, r.data.setCluster(done.ClusterID, r.cfg.Version)
 }
 
+// arrange puts the selected database and log in place, and returns the paths that it moved aside.
+func (r *Recovery) arrange(ctx context.Context) (moved []string, err error) {
+	// replace moves name aside. If from is one of its subdirectories, that takes its place.
+	replace := func(name, from string) {
+		if err != nil {
+			return
+		}
+		var aside string
+		if aside, err = folder.MoveAside(r.data.sub(name)); err != nil || aside == "" {
+			return
+		}
+		moved = append(moved, aside)
+		if from != "" {
+			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.sub(name)), folder.Sync(r.data.path))
+		}
+	}
+	if live := r.data.sub("db"); r.dbDir != live {
+		err = r.closeMachine()
+		if replace("db", r.dbDir); err == nil {
+			r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
+		}
+	}
+	switch {
+	case r.foreignLog:
+		replace("raft", "")
+	case r.logDir != r.data.sub("raft"):
+		replace("raft", r.logDir)
+	}
+	if r.lostIdentity {
+		replace("node.json", "")
+	}
+	return moved, err
+}
+
+func (r *Recovery) closeMachine() error {
+	if r.machine == nil {
+		return nil
+	}
+	defer func() { r.machine = nil }()
+	return r.machine.Close()
+}
+
 // Close releases the folder.
 func (r *Recovery) Close() error {
-	var err error
-	if r.machine != nil {
-		err = r.machine.Close()
-		r.machine = nil
-	}
+	err := r.closeMachine()
 	if r.data != nil {
 		err = errors.Join(err, r.data.close())
 		r.data = nil
@@ -118,6 +224,9 @@ func isNode(path string) error {
 	}
 	_, err := os.Stat(filepath.Join(path, "node.json"))
 	if errors.Is(err, fs.ErrNotExist) {
+		if hasData(path) {
+			return nil
+		}
 		return fmt.Errorf("%s is not the data folder of a node: it has no node.json; name the right one with --data DIR", path)
 	}
 	return err

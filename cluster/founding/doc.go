@@ -46,5 +46,5 @@
 // it has begun is already a member, and brings the others in when it comes back;
 // Found gives the same answer again if it had not written its log yet. A node whose
 // proposer never comes back waits, and says so: it can't know whether the cluster has
-// begun. Its data folder holds nothing yet and may be removed.
+// begun. If the cluster never started, its data directory may be moved aside.
 package founding

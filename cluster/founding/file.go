@@ -37,7 +37,7 @@ func (f file) load() (record, error) {
 	}
 	var r record
 	if err := json.Unmarshal(b, &r); err != nil || r.Layout < 1 {
-		return record{}, fmt.Errorf("%s is damaged; put it back from a backup, or start with an empty data folder", f.path)
+		return record{}, fmt.Errorf("%s is damaged; if this node has already joined its cluster, move the file aside and start the node again; if the cluster has never started, stop all its nodes, move their data directories aside and start them again", f.path)
 	}
 	if r.Layout > layout {
 		return record{}, fmt.Errorf("%s was written by a newer version of Orrery; start this node with that version", f.path)

@@ -345,7 +345,7 @@ func (f *Founding) followUp(ctx context.Context, p Proposal) (waiting string, er
 	waiting = "this node has promised to begin a cluster with " + p.String() + ", and waits for " + p.Proposer + " to begin it"
 	if silent := time.Since(f.answered); silent > silentAfter {
 		waiting += ", which has not answered for " + silent.Truncate(10*time.Second).String() +
-			": start it again; if it is gone for good, stop this node, remove its data folder, which holds nothing yet, and start it again"
+			": start it again; if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again"
 	}
 	return waiting, nil
 }

@@ -244,7 +244,7 @@ func TestTheProposerDies(t *testing.T) {
 				}
 				bound := w.nodes["n-b"].disk.rec.Promised != nil || w.nodes["n-c"].disk.rec.Promised != nil
 				w.mu.Unlock()
-				if text := w.said("n-b") + w.said("n-c"); bound && !(strings.Contains(text, "waits for n-a to begin it, which has not answered for 9m") && strings.Contains(text, "start it again; if it is gone for good, stop this node, remove its data folder")) {
+				if text := w.said("n-b") + w.said("n-c"); bound && !(strings.Contains(text, "waits for n-a to begin it, which has not answered for 9m") && strings.Contains(text, "start it again; if it is gone for good and the cluster has never started, stop this node, move its data directory aside")) {
 					t.Errorf("who waits for the dead says:\n%s", text)
 				}
 				w.start("n-a", 3)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -20,7 +21,15 @@ const (
 	openTimeout = time.Second
 )
 
-// Open opens the log in dir, and creates it when it is missing.
+// DamageError reports that the content of a log cannot be read. It gives no advice, because the
+// right advice depends on the database and the cluster.
+type DamageError struct{ error }
+
+// Unwrap returns the cause.
+func (e *DamageError) Unwrap() error { return e.error }
+
+// Open opens the log in dir, and creates it if it is missing. It returns a *DamageError if the
+// files are corrupt.
 func Open(dir string) (Backend, error) {
 	if err := folder.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
@@ -28,7 +37,7 @@ func Open(dir string) (Backend, error) {
 	path := filepath.Join(dir, File)
 	if FileBytes(dir) == 0 {
 		// A journal only makes sense together with the log that it continues.
-		if err := removeJournal(dir); err != nil {
+		if err := moveJournalAside(dir); err != nil {
 			return nil, fmt.Errorf("open the log %s: %w", path, err)
 		}
 	}
@@ -39,12 +48,12 @@ func Open(dir string) (Backend, error) {
 			err = errors.Join(err, db.Close())
 		}
 	}
+	_, fromSystem := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return nil, fmt.Errorf("another process uses the log %s; stop it first, or choose another data folder", path)
-	case errors.Is(err, errDamaged), errors.Is(err, bbolterrors.ErrInvalid), errors.Is(err, bbolterrors.ErrChecksum),
-		errors.Is(err, bbolterrors.ErrVersionMismatch):
-		return nil, fmt.Errorf("the log %s is damaged; a node of a cluster joins again with an empty data folder (take its former id out with `orrery cluster remove`), a node alone needs its data folder back from a backup (%w)", path, err)
+	case err != nil && !fromSystem && !errors.Is(err, errLegacyJournal):
+		return nil, &DamageError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	case err != nil:
 		return nil, withRemedy(fmt.Errorf("open the log %s: %w", path, err))
 	}

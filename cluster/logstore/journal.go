@@ -103,14 +103,11 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	return j, nil
 }
 
-// removeJournal deletes the journal files in dir, if there are any.
-func removeJournal(dir string) error {
+// moveJournalAside renames the journal files in dir, if there are any. They may hold the only copy
+// of the last acknowledged entries.
+func moveJournalAside(dir string) error {
 	for _, name := range journalFiles {
-		err := os.Remove(filepath.Join(dir, name))
-		if err == nil {
-			err = folder.Sync(dir)
-		}
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
+		if _, err := folder.MoveAside(filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}

@@ -106,7 +106,7 @@ func (s *Store) Configuration() ([]byte, error) {
 	for i := last; i >= first && i > 0; i-- {
 		var l raft.Log
 		if err := s.bolt.GetLog(i, &l); err != nil {
-			return nil, fmt.Errorf("read entry %d of the log: %w", i, err)
+			return nil, &DamageError{fmt.Errorf("read entry %d of the log: %w", i, err)}
 		}
 		if l.Type == raft.LogConfiguration {
 			return l.Data, nil

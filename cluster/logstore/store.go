@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/internal/folder"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/remedy"
 )
 
 // deleteChunk is how many entries one transaction deletes, so that new entries don't wait
@@ -127,7 +129,7 @@ func (s *Store) load() error {
 func (s *Store) Term(index uint64) (uint64, error) {
 	var l raft.Log
 	if err := s.bolt.GetLog(index, &l); err != nil {
-		return 0, fmt.Errorf("read entry %d of the log: %w", index, err)
+		return 0, &DamageError{fmt.Errorf("read entry %d of the log: %w", index, err)}
 	}
 	return l.Term, nil
 }
@@ -227,7 +229,7 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 		}
 	}
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-		return s.broken(fmt.Sprintf("read entry %d of the log", index), err)
+		return s.broken(fmt.Sprintf("read entry %d of the log", index), fmt.Errorf("%w: %w", err, errEntryDamaged))
 	}
 	if err == nil && !intact(l) {
 		return s.broken(fmt.Sprintf("read entry %d of the log", index), errEntryDamaged)
@@ -235,7 +237,18 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	return err
 }
 
-var errEntryDamaged = errors.New("it is not what was written: the disk has changed it; check the disk, and let the node join its cluster again with an empty data folder, or, if it is alone, put its data folder back from a backup")
+var errEntryDamaged = errors.New("it is not what was written: the disk has changed it; check the disk; " + remedy.RejoinOrRecover("DIR"))
+
+// LastIntact returns the index up to which the entries from index from on are present and intact.
+// It returns from-1 if the first one is not.
+func (s *Store) LastIntact(from uint64) uint64 {
+	for i := from; ; i++ {
+		var l raft.Log
+		if s.bolt.GetLog(i, &l) != nil || l.Index != i || !intact(&l) {
+			return i - 1
+		}
+	}
+}
 
 // Checksum is what the leader puts into Extensions of a command, because the log has no
 // checksums of its own: it stays with the entry on every node.

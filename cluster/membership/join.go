@@ -157,7 +157,7 @@ func (m *Members) admissible(j JoinRequest) error {
 		return job.Errorf(job.Invalid, "bad_request", "a node that joins must name its id and its address")
 	case j.Cluster != "" && j.Cluster != mine:
 		return job.Errorf(job.Conflict, codeForeign, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.Cluster, mine).
-			WithHint("start it with an empty data folder to let it join this one")
+			WithHint("check --join; if this is the cluster that you want to keep, move that node's data directory aside and start it again")
 	case j.Schema < schema:
 		return job.Errorf(job.Conflict, codeSchema, "the database of this cluster has schema version %d, and node %s (version %s) knows only up to %d", schema, j.ID, j.Version, j.Schema).
 			WithHint("start it with the version of Orrery that the cluster runs: %s", m.cfg.Version)
@@ -186,7 +186,7 @@ func (m *Members) refuseStranger(ctx context.Context, r *raft.Raft, id string) e
 		return job.ErrNotLeader
 	}
 	return job.Errorf(job.Conflict, codeRemoved, "node %s is no member of this cluster any more: it was removed, or its data folder is from before", id).
-		WithHint("start it with an empty data folder; it joins as a new node then")
+		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")
 }
 
 // place adds a server, or gives it another address. Where another server was at that

@@ -22,8 +22,7 @@ const (
 )
 
 // ErrRemoved is what Run and New return on a node that was removed from its cluster.
-// Its data folder is of no use any more.
-var ErrRemoved = errors.New("this node was removed from its cluster; start it with an empty data folder to let it join again as a new node")
+var ErrRemoved = errors.New("this node was removed from its cluster; if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join")
 
 // ErrDuplicate is returned by a node that was started while another process was running with its ID.
 var ErrDuplicate = errors.New("this data directory is a copy: another process was running with the same node ID; " +

@@ -168,7 +168,7 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 	case incompatibility(mine, h) != "":
 		return nil, dialError(addr, ErrIncompatible, nil, "incompatible version at %s: %s", addr, incompatibility(mine, h))
 	case h.Refused == refusedForeign, foreign(mine.Cluster, h.Cluster):
-		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); a node changes over only with an empty data folder",
+		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); check --join; if the cluster that you want to keep is healthy, move the data directory of the node that should join it aside",
 			who.Node, addr, h.Cluster, mine.Cluster)
 	case h.Refused == refusedStopping:
 		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping", who.Node, addr)

@@ -100,3 +100,24 @@ func MkdirAll(dir string) error {
 	}
 	return nil
 }
+
+// MoveAside renames a file or directory to the first unused name of the form PATH.aside-N and
+// returns that name. It returns "" if path does not exist.
+func MoveAside(path string) (string, error) {
+	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	for n := 1; ; n++ {
+		aside := fmt.Sprintf("%s.aside-%d", path, n)
+		switch _, err := os.Lstat(aside); {
+		case err == nil:
+			continue
+		case !errors.Is(err, os.ErrNotExist):
+			return "", err
+		}
+		if err := os.Rename(path, aside); err != nil {
+			return "", err
+		}
+		return aside, Sync(filepath.Dir(path))
+	}
+}

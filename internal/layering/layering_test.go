@@ -53,7 +53,7 @@ var layers = [][]string{
 	{"command", "workflow", "selector"},
 	{"internal/local"},
 	{"internal/due", "internal/jsonscan"},
-	{"access", "job", "wire", "cron", "internal/folder", "internal/cork", "internal/jsonobject", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue"},
+	{"access", "job", "wire", "cron", "internal/folder", "internal/cork", "internal/jsonobject", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue", "internal/remedy"},
 }
 
 // exceptions are arrows between neighbours that are meant.
@@ -67,7 +67,7 @@ var exceptions = map[string][]string{
 // Users compile them into their own programs, so they stay small.
 var sdks = map[string][]string{
 	"client":          {"job", "internal/jsonobject", "internal/token", "internal/trust"},
-	"agent":           {"job", "wire", "internal/jsonscan", "internal/folder", "internal/local", "internal/cork", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue"},
+	"agent":           {"job", "wire", "internal/jsonscan", "internal/folder", "internal/local", "internal/cork", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue", "internal/remedy"},
 	"agent/builtin":   {"agent", "job", "internal/jsonscan"},
 	"agent/agenttest": {"agent", "job", "wire"},
 }

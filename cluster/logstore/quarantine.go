@@ -1,0 +1,99 @@
+package logstore
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/internal/folder"
+)
+
+// QuarantineDir is the subdirectory of a log's directory that Quarantine writes to.
+const QuarantineDir = "quarantine"
+
+// Quarantine copies the entries to a separate log in dir/QuarantineDir, where dir is this log's
+// directory. A node calls it before it drops its log to fetch the state from the leader, because
+// there may turn out to be no leader with that state.
+//
+// It replaces an earlier copy only if the log has since received other entries from a leader. A
+// repeated call after an interrupted DeleteAll therefore keeps the complete copy.
+func (s *Store) Quarantine(dir string) error {
+	end, target := s.End(), filepath.Join(dir, QuarantineDir)
+	if end.Index == 0 || FileBytes(target) > 0 && endOf(target) == end {
+		return nil
+	}
+	if err := folder.MkdirAll(target); err != nil {
+		return err
+	}
+	partial := filepath.Join(target, File+".new")
+	if err := os.RemoveAll(partial); err != nil {
+		return err
+	}
+	if err := s.copyEntries(partial, end.Index); err != nil {
+		return withRemedy(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
+	}
+	if err := os.Rename(partial, filepath.Join(target, File)); err != nil {
+		return err
+	}
+	return folder.Sync(target)
+}
+
+// copyEntries writes the entries up to last to a new log file.
+func (s *Store) copyEntries(path string, last uint64) (err error) {
+	const batchBytes, entryOverhead = 4 << 20, 100
+	first, err := s.bolt.FirstIndex()
+	if err != nil {
+		return err
+	}
+	to, err := openBolt(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, to.Close()) }()
+	var batch []*raft.Log
+	size := 0
+	for i := first; i <= last; i++ {
+		l := new(raft.Log)
+		if s.bolt.GetLog(i, l) != nil {
+			continue // an unreadable entry must not keep the node from repairing itself
+		}
+		batch, size = append(batch, l), size+len(l.Data)+entryOverhead
+		if size >= batchBytes {
+			if err := to.StoreLogs(batch); err != nil {
+				return err
+			}
+			batch, size = nil, 0
+		}
+	}
+	return to.StoreLogs(batch)
+}
+
+// endOf returns the last position of the closed log in dir, or zero if it cannot be read.
+func endOf(dir string) Position {
+	db, err := openBolt(filepath.Join(dir, File))
+	if err != nil {
+		return Position{}
+	}
+	defer db.Close()
+	s, err := New(Config{Backend: db})
+	if err != nil {
+		return Position{}
+	}
+	return s.End()
+}
+
+// Owner returns the ID of the node that wrote the closed log in dir, or "" if it cannot be read.
+func Owner(dir string) string {
+	if FileBytes(dir) == 0 {
+		return ""
+	}
+	db, err := openBolt(filepath.Join(dir, File))
+	if err != nil {
+		return ""
+	}
+	defer db.Close()
+	id, _ := db.Get(KeyNode)
+	return string(id)
+}

@@ -1,0 +1,41 @@
+// Package remedy holds the advice that startup and storage errors give to operators.
+//
+// A failing node cannot know whether it holds the last copy of the data. Advice therefore never
+// says to delete anything: it says to move data aside, and it names the precondition.
+// TestSuggestions in package server follows each piece of advice.
+package remedy
+
+import (
+	"strconv"
+	"strings"
+)
+
+// Rejoin replaces a node's data with a copy from its cluster.
+const Rejoin = "if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join"
+
+// Restore is the last resort when no node has a usable database.
+const Restore = "move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
+	"(automatic backups are in backups/ in the old directories)"
+
+// LostDatabase is the advice for a node whose database is unusable.
+const LostDatabase = Rejoin + "; if no node has an intact database, " + Restore
+
+// RecoverCommand returns the recovery command for a data directory, in backquotes.
+func RecoverCommand(dataDir string) string {
+	if strings.ContainsAny(dataDir, " \t'\"&;()") {
+		dataDir = strconv.Quote(dataDir)
+	}
+	return "`orrery cluster recover --data " + dataDir + "`"
+}
+
+// RecoverAlone is the advice for a single node that cannot start although its database is intact.
+func RecoverAlone(dataDir string) string {
+	return "run " + RecoverCommand(dataDir) + " to continue from the database; it reports what may be missing and deletes nothing"
+}
+
+// RejoinOrRecover is the advice for a node that cannot start although its database is intact, and
+// that may belong to a cluster.
+func RejoinOrRecover(dataDir string) string {
+	return Rejoin + "; otherwise keep the directory, which may be the last copy: stop all nodes and run " + RecoverCommand(dataDir) +
+		" on the one with the most recent data (compare them with --dry-run)"
+}

@@ -1,0 +1,508 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// suggestion is the expected text of a piece of advice, with a function that does what it says.
+// The function receives the submatches of the pattern.
+type suggestion struct {
+	pattern string
+	follow  func(in *incident, match []string)
+}
+
+var (
+	recoverAlone = suggestion{"run `orrery cluster recover --data (\\S+)` to (?:continue from the database|replay them)", (*incident).recoverNamed}
+	recoverAny   = suggestion{"otherwise keep the directory, which may be the last copy: stop all nodes and run `orrery cluster recover --data \\S+` " +
+		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
+	recoverQuarantined = suggestion{"if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` " +
+		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
+	rejoinCluster = suggestion{`if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join`,
+		func(in *incident, _ []string) { in.rejoin(in.nodes[0], in.nodes[1]) }}
+	restoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
+		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restore}
+	writeCurrent = suggestion{`write (gen-\d+) into (\S+) and try again`, func(in *incident, m []string) {
+		write(in.t, m[2], m[1])
+		in.start(in.nodes...)
+	}}
+)
+
+// TestSuggestions provokes each startup or recovery error that suggests a fix, follows the
+// suggestion, and checks that the cluster works and still has its jobs.
+func TestSuggestions(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		name  string
+		nodes int  // 1 is a node without --cluster
+		long  bool // only with the long tests
+		// provoke damages the running cluster and returns the message that the operator sees.
+		provoke func(in *incident) string
+		problem string
+		fix     suggestion
+	}{
+		{"single node, log missing", 1, false, onAll(remove("raft")), "log of this node is missing", recoverAlone},
+		{"single node, log damaged", 1, false, onAll(truncate("raft/raft.db")), "raft.db is damaged", recoverAlone},
+		{"single node, log cut", 1, false, onAll(cutLog), "was cut", recoverAlone},
+		{"single node, log of another node", 1, false, onAll(changeLogOwner), "belongs to node n-other", recoverAlone},
+		{"single node, log file missing beside its journal", 1, true, onAll(remove("raft/raft.db")), "log of this node is missing", recoverAlone},
+		{"single node, database missing", 1, false, onAll(remove("db")), "the log still has the missing entries", recoverAlone},
+		{"single node, database missing and log compacted", 1, true, compacted(onAll(remove("db"))), "is missing", restoreBackup},
+		{"single node, database outdated", 1, true, outdatedDatabase(false), "older than the log", recoverAlone},
+		{"single node, database outdated and log compacted", 1, true, outdatedDatabase(true), "older than the log",
+			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverNamed}},
+		{"single node, database damaged", 1, false, onAll(truncate("db/gen-1/state.db")), "is damaged", restoreBackup},
+		{"single node, database file missing", 1, true, onAll(remove("db/gen-1")), "state.db is missing", restoreBackup},
+		{"single node, database overwritten", 1, true, onAll(overwrite("db/gen-1/state.db")), "not a SQLite database", restoreBackup},
+		{"single node, backup copied over the database", 1, true, onAll(backupInPlace), "is a backup", restoreBackup},
+		{"single node, log and database missing", 1, true, onAll(remove("raft", "db")), "log of this node is missing", restoreBackup},
+		{"single node, CURRENT missing", 1, false, onAll(remove("db/CURRENT")), "CURRENT is missing", writeCurrent},
+		{"single node, CURRENT damaged", 1, true, compacted(onAll(overwrite("db/CURRENT"))), "instead of the name", writeCurrent},
+		{"single node, node.json missing", 1, false, onAll(remove("node.json")), "no node.json", recoverAny},
+		{"single node, node.json damaged", 1, true, onAll(overwrite("node.json")), "node.json is damaged", recoverAny},
+		{"single node, database of another cluster", 1, true, onAll(changeCluster), "two clusters were mixed", recoverAny},
+		{"single node, nothing to recover", 1, true, func(in *incident) string {
+			onAll(remove("raft", "db"))(in)
+			return in.recoveryError(in.nodes[0])
+		}, "no usable database", restoreBackup},
+		{"single node, data directory in use", 1, true, func(in *incident) string {
+			return refusal(bounded(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"=127.0.0.1:0")
+		}, "in use by another node", suggestion{`\(process (\d+)\); stop that one`, func(in *incident, m []string) {
+			if pid := strconv.Itoa(in.nodes[0].cmd.Process.Pid); m[1] != pid {
+				in.t.Fatalf("the error names process %s, want %s", m[1], pid)
+			}
+			in.stop(in.nodes...)
+			in.start(in.nodes...)
+		}}},
+
+		{"every log missing", 3, false, onAll(remove("raft")), "log of this node is missing", recoverAny},
+		{"every log damaged", 3, true, onAll(truncate("raft/raft.db")), "raft.db is damaged", recoverAny},
+		{"every log missing, and the first node lags", 3, true, func(in *incident) string {
+			in.stop(in.nodes[0])
+			in.submit(in.nodes[1])
+			return onAll(remove("raft"))(in)
+		}, "log of this node is missing", recoverAny},
+		{"every database missing", 3, true, allWaiting(remove("db")), "database_lost", recoverQuarantined},
+		{"every database damaged", 3, true, allWaiting(truncate("db/gen-1/state.db")), "database_lost", recoverQuarantined},
+		{"every database quarantined and the logs compacted", 3, true, compacted(allWaiting(markDiscarded)), "database_lost", recoverQuarantined},
+		{"every CURRENT missing and the logs compacted", 3, true, func(in *incident) string {
+			compacted(allWaiting(remove("db/CURRENT")))(in)
+			in.stop(in.nodes...)
+			return in.recoveryError(in.nodes[0])
+		}, "CURRENT is missing", suggestion{writeCurrent.pattern, func(in *incident, m []string) {
+			write(in.t, m[2], m[1])
+			in.recoverNode(in.nodes[0])
+		}}},
+		{"one log missing", 3, true, onFirst(remove("raft")), "log of this node is missing", rejoinCluster},
+		{"one log damaged", 3, true, onFirst(truncate("raft/raft.db")), "raft.db is damaged", rejoinCluster},
+		{"one log cut", 3, true, onFirst(cutLog), "was cut", rejoinCluster},
+		{"one log of another node", 3, true, onFirst(changeLogOwner), "belongs to node n-other", rejoinCluster},
+		{"one node without log and database file", 3, true, onFirst(remove("raft", "db/gen-1")), "state.db is missing", rejoinCluster},
+		{"one node.json damaged", 3, true, onFirst(overwrite("node.json")), "node.json is damaged", rejoinCluster},
+		{"one database of another cluster", 3, true, onFirst(changeCluster), "two clusters were mixed", rejoinCluster},
+		{"one founding.json damaged", 3, true, onFirst(overwrite(foundingName)), "founding.json is damaged",
+			suggestion{`(\S+) is damaged; if this node has already joined its cluster, move the file aside and start the node again`, func(in *incident, m []string) {
+				in.moveAside(m[1])
+				in.start(in.nodes[0])
+			}}},
+		{"node removed", 3, true, func(in *incident) string {
+			v := in.nodes[0]
+			_, err := in.nodes[1].client.RemoveMember(bounded(in.t), v.id(), false)
+			in.must(err)
+			<-v.exited
+			return in.refusal(v)
+		}, "removed from its cluster", rejoinCluster},
+		{"member started without --cluster", 3, true, withoutCluster, "belongs to a cluster with",
+			suggestion{`start it with --cluster`, func(in *incident, _ []string) { in.start(in.nodes...) }}},
+		{"member started without --cluster, the others lost", 3, true, withoutCluster, "belongs to a cluster with",
+			suggestion{"if those nodes are permanently lost, run `orrery cluster recover --data (\\S+)`", func(in *incident, m []string) {
+				in.nodes = in.nodes[:1]
+				in.recoverNamed(m)
+			}}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			if tt.long {
+				testenv.RequireLong(t, "starts many processes")
+			}
+			t.Parallel()
+			in := newIncident(t, tt.nodes)
+			message := tt.provoke(in)
+			match := regexp.MustCompile(tt.fix.pattern).FindStringSubmatch(message)
+			if match == nil || !strings.Contains(message, tt.problem) {
+				t.Fatalf("want the problem %q and the suggestion %q, got:\n%s", tt.problem, tt.fix.pattern, message)
+			}
+			tt.fix.follow(in, match)
+			in.check()
+		})
+	}
+}
+
+// incident is a cluster of processes with acknowledged jobs and a backup of them.
+type incident struct {
+	t     *testing.T
+	nodes []*testNode
+	jobs  map[job.ID]string // the type of each acknowledged job
+}
+
+const incidentBackup = "backups/orrery-20200101T000000Z.db"
+
+func newIncident(t *testing.T, nodes int) *incident {
+	t.Helper()
+	in := &incident{t: t, nodes: newTestCluster(t).add(nodes), jobs: map[job.ID]string{}}
+	in.start(in.nodes...)
+	first := in.nodes[0]
+	in.submit(first)
+	in.snapshot()
+	in.submit(first)
+	in.must(os.MkdirAll(filepath.Join(first.data, "backups"), 0o700))
+	_, err := first.client.Backup(bounded(t), filepath.Join(first.data, incidentBackup), nil)
+	in.must(err)
+	return in
+}
+
+func (in *incident) must(err error) {
+	in.t.Helper()
+	if err != nil {
+		in.t.Fatal(err)
+	}
+}
+
+func (in *incident) submit(v *testNode) {
+	in.t.Helper()
+	kind := "job" + strconv.Itoa(len(in.jobs))
+	j, err := v.client.Submit(bounded(in.t), client.Submission{Type: kind})
+	in.must(err)
+	in.jobs[j.ID] = kind
+}
+
+// snapshot makes every node record in its log that it has a database.
+func (in *incident) snapshot() {
+	in.t.Helper()
+	in.checkJobs()
+	for _, v := range in.nodes {
+		_, err := v.client.Snapshot(bounded(in.t))
+		in.must(err)
+	}
+}
+
+// check verifies that every node has every job and accepts a new one, also after a restart.
+func (in *incident) check() {
+	in.t.Helper()
+	in.checkJobs()
+	for _, v := range in.nodes {
+		in.submit(v)
+	}
+	if testenv.Long() {
+		in.stop(in.nodes...)
+		in.start(in.nodes...)
+	}
+	in.checkJobs()
+}
+
+func (in *incident) checkJobs() {
+	in.t.Helper()
+	for _, v := range in.nodes {
+		for id, kind := range in.jobs {
+			if j, err := v.client.Get(bounded(in.t), id); err != nil || j.Type != kind {
+				in.t.Fatalf("job %d on %s: got %+v, %v; want type %s", id, v.http, j, err, kind)
+			}
+		}
+	}
+}
+
+// flags returns the configuration with which a node was first started.
+func (in *incident) flags(v *testNode) []string {
+	env := []string{dataEnv + "=" + v.data, httpEnv + "=" + v.http}
+	if len(in.nodes) > 1 {
+		env = append(env, clusterEnv+"="+v.cluster, keyEnv+"="+v.f.key, joins(in.nodes...), expects(len(in.nodes)))
+	}
+	return env
+}
+
+func (in *incident) spawn(nodes ...*testNode) {
+	for _, v := range nodes {
+		v.client, v.child = newClient(in.t, "http://"+v.http), spawn(in.t, "node", in.flags(v)...)
+	}
+}
+
+func (in *incident) start(nodes ...*testNode) {
+	in.t.Helper()
+	in.spawn(nodes...)
+	mustBeReady(in.t, nodes...)
+	if len(nodes) > 1 {
+		in.awaitVoters(nodes...)
+	}
+}
+
+// awaitVoters waits until each of the nodes sees itself as a voter.
+func (in *incident) awaitVoters(nodes ...*testNode) {
+	in.t.Helper()
+	for _, v := range nodes {
+		v.f.eventually("a voter", func() (bool, string) {
+			c, err := v.status()
+			return err == nil && slices.ContainsFunc(c.Servers, func(m client.Server) bool { return m.ID == c.Node && m.Voter }), v.http
+		})
+	}
+}
+
+// stop stops those of the nodes that are running.
+func (in *incident) stop(nodes ...*testNode) {
+	in.t.Helper()
+	for _, v := range nodes {
+		select {
+		case <-v.exited:
+		default:
+			v.stop()
+		}
+	}
+}
+
+func (in *incident) refusal(v *testNode) string {
+	in.t.Helper()
+	return refusal(bounded(in.t), in.t, in.flags(v)...)
+}
+
+func (in *incident) recoveryError(v *testNode) string {
+	in.t.Helper()
+	r, err := OpenRecovery(in.t.Context(), RecoveryConfig{Data: v.data})
+	if err == nil {
+		in.t.Fatalf("the recovery was accepted: %+v (%v)", r, r.Close())
+	}
+	return err.Error()
+}
+
+func (in *incident) moveAside(path string) {
+	in.t.Helper()
+	in.must(os.Rename(path, path+".old"))
+}
+
+func (in *incident) rejoin(v, healthy *testNode) {
+	in.t.Helper()
+	in.moveAside(v.data)
+	v.spawn(joins(healthy))
+	mustBeReady(in.t, v)
+	in.awaitVoters(v)
+}
+
+func (in *incident) restore([]string) {
+	in.t.Helper()
+	for _, v := range in.nodes {
+		in.moveAside(v.data)
+	}
+	in.start(in.nodes...)
+	_, err := in.nodes[0].client.Restore(bounded(in.t), filepath.Join(in.nodes[0].data+".old", incidentBackup), client.RestoreOptions{})
+	in.must(err)
+}
+
+// recoverNamed recovers the data directory that the suggestion names.
+func (in *incident) recoverNamed(match []string) {
+	in.t.Helper()
+	if match[1] != in.nodes[0].data {
+		in.t.Fatalf("the suggestion names %s, want %s", match[1], in.nodes[0].data)
+	}
+	in.recoverNode(in.nodes[0])
+}
+
+// recoverMostRecent compares the nodes as --dry-run does and recovers the first of the most recent.
+func (in *incident) recoverMostRecent([]string) {
+	in.t.Helper()
+	in.stop(in.nodes...)
+	var best *testNode
+	var latest logstore.Position
+	for _, v := range in.nodes {
+		r, err := OpenRecovery(in.t.Context(), RecoveryConfig{Data: v.data})
+		in.must(err)
+		if latest.Before(position(r.Inspection)) {
+			best, latest = v, position(r.Inspection)
+		}
+		in.must(r.Close())
+	}
+	in.recoverNode(best)
+}
+
+// recoverNode runs the recovery and then the steps that `orrery cluster recover` prints.
+func (in *incident) recoverNode(v *testNode) {
+	in.t.Helper()
+	r, err := OpenRecovery(in.t.Context(), RecoveryConfig{Data: v.data})
+	in.must(err)
+	done, err := r.Run(in.t.Context())
+	in.must(errors.Join(err, r.Close()))
+	if r.LogProblem != "" && len(done.MovedAside) == 0 {
+		in.t.Errorf("the log was unusable (%s), but nothing was moved aside", r.LogProblem)
+	}
+	for _, path := range done.MovedAside {
+		_, err := os.Stat(path)
+		in.must(err)
+	}
+	in.start(v)
+	for _, other := range in.nodes {
+		if other != v {
+			in.rejoin(other, v)
+		}
+	}
+}
+
+// damage changes the data directory of a stopped node.
+type damage func(in *incident, dir string)
+
+// onAll stops and damages every node, and returns the first node's startup error.
+func onAll(d damage) func(*incident) string {
+	return func(in *incident) string {
+		in.stop(in.nodes...)
+		for _, v := range in.nodes {
+			d(in, v.data)
+		}
+		return in.refusal(in.nodes[0])
+	}
+}
+
+// onFirst stops and damages the first node, and returns its startup error.
+func onFirst(d damage) func(*incident) string {
+	return func(in *incident) string {
+		in.stop(in.nodes[0])
+		d(in, in.nodes[0].data)
+		return in.refusal(in.nodes[0])
+	}
+}
+
+// allWaiting damages every database so that each node drops its state and waits for a leader. It
+// returns the response of /readyz.
+func allWaiting(d damage) func(*incident) string {
+	return func(in *incident) (body string) {
+		// These jobs are in the logs but probably not yet in the databases.
+		in.submit(in.nodes[0])
+		in.checkJobs()
+		for _, v := range in.nodes {
+			v.kill()
+		}
+		for _, v := range in.nodes {
+			d(in, v.data)
+		}
+		in.spawn(in.nodes...)
+		for _, v := range in.nodes {
+			v.f.eventually("waiting for a database", func() (bool, string) {
+				req, err := http.NewRequestWithContext(bounded(in.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
+				in.must(err)
+				resp, err := http.DefaultClient.Do(req)
+				if err != nil {
+					return false, err.Error()
+				}
+				defer resp.Body.Close()
+				b, err := io.ReadAll(resp.Body)
+				body = string(b)
+				return err == nil && strings.Contains(body, "database_lost"), body
+			})
+		}
+		return body
+	}
+}
+
+// compacted first restores the backup, after which the logs no longer start at the first entry.
+func compacted(provoke func(*incident) string) func(*incident) string {
+	return func(in *incident) string {
+		in.compact()
+		return provoke(in)
+	}
+}
+
+func (in *incident) compact() {
+	in.t.Helper()
+	first := in.nodes[0]
+	_, err := first.client.Restore(bounded(in.t), filepath.Join(first.data, incidentBackup), client.RestoreOptions{})
+	in.must(err)
+	for _, v := range in.nodes {
+		v.f.eventually("the restored database", func() (bool, string) {
+			current, err := os.ReadFile(filepath.Join(v.data, "db/CURRENT"))
+			return err == nil && !bytes.HasPrefix(current, []byte("gen-1\n")), string(current)
+		})
+		_, err := v.client.Backup(bounded(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // waits until the node has caught up
+		in.must(err)
+	}
+}
+
+// outdatedDatabase puts an earlier copy of the database back.
+func outdatedDatabase(compact bool) func(*incident) string {
+	return func(in *incident) string {
+		v, old := in.nodes[0], in.t.TempDir()
+		in.stop(v)
+		in.must(os.CopyFS(old, os.DirFS(filepath.Join(v.data, "db"))))
+		in.start(v)
+		if compact {
+			in.compact()
+		} else {
+			in.submit(v)
+			in.snapshot()
+		}
+		return onAll(func(in *incident, dir string) {
+			remove("db")(in, dir)
+			in.must(os.CopyFS(filepath.Join(dir, "db"), os.DirFS(old)))
+		})(in)
+	}
+}
+
+func withoutCluster(in *incident) string {
+	in.stop(in.nodes...)
+	return refusal(bounded(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"="+in.nodes[0].http)
+}
+
+func remove(names ...string) damage {
+	return func(in *incident, dir string) {
+		for _, name := range names {
+			in.must(os.RemoveAll(filepath.Join(dir, name)))
+		}
+	}
+}
+
+func truncate(name string) damage {
+	return func(in *incident, dir string) { in.must(os.Truncate(filepath.Join(dir, name), 8192)) }
+}
+
+func overwrite(name string) damage {
+	return func(in *incident, dir string) {
+		write(in.t, filepath.Join(dir, name), strings.Repeat("garbage ", 1024))
+	}
+}
+
+func backupInPlace(in *incident, dir string) {
+	b, err := os.ReadFile(filepath.Join(dir, incidentBackup))
+	in.must(err)
+	write(in.t, filepath.Join(dir, "db/gen-1/state.db"), string(b))
+}
+
+// changeCluster makes node.json name another cluster than the database does.
+func changeCluster(in *incident, dir string) {
+	d, err := openDataDir(dir, "test")
+	in.must(err)
+	d.id.Cluster = "ANOTHER"
+	in.must(errors.Join(d.save(), d.close()))
+}
+
+func editLog(edit func(logstore.Backend) error) damage {
+	return func(in *incident, dir string) {
+		log, err := logstore.Open(filepath.Join(dir, "raft"))
+		in.must(err)
+		in.must(errors.Join(edit(log), log.Close()))
+	}
+}
+
+var (
+	cutLog         = editLog(func(log logstore.Backend) error { return log.DeleteRange(3, 1<<40) })
+	changeLogOwner = editLog(func(log logstore.Backend) error { return log.Set(logstore.KeyNode, []byte("n-other")) })
+	// markDiscarded has the effect of reading a damaged row.
+	markDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscard, 1) })
+)
