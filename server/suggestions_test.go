@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -69,6 +70,15 @@ func TestSuggestions(t *testing.T) {
 		{"single node, database file missing", 1, true, onAll(remove("db/gen-1")), "state.db is missing", restoreBackup},
 		{"single node, database overwritten", 1, true, onAll(overwrite("db/gen-1/state.db")), "not a SQLite database", restoreBackup},
 		{"single node, backup copied over the database", 1, true, onAll(backupInPlace), "is a backup", restoreBackup},
+		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
+			in.snapshot()
+			in.nodes[0].kill()
+			return onAll(backupInPlace)(in)
+		}, "belongs to another database", restoreBackup},
+		{"single node, entry damaged", 1, true, func(in *incident) string {
+			in.snapshot()
+			return onAll(appendDamagedEntry)(in)
+		}, "the disk has changed it", recoverAny},
 		{"single node, log and database missing", 1, true, onAll(remove("raft", "db")), "log of this node is missing", restoreBackup},
 		{"single node, CURRENT missing", 1, false, onAll(remove("db/CURRENT")), "CURRENT is missing", writeCurrent},
 		{"single node, CURRENT damaged", 1, true, compacted(onAll(overwrite("db/CURRENT"))), "instead of the name", writeCurrent},
@@ -97,7 +107,7 @@ func TestSuggestions(t *testing.T) {
 			return onAll(remove("raft"))(in)
 		}, "log of this node is missing", recoverAny},
 		{"every database missing", 3, true, allWaiting(remove("db")), "database_lost", recoverQuarantined},
-		{"every database damaged", 3, true, allWaiting(truncate("db/gen-1/state.db")), "database_lost", recoverQuarantined},
+		{"every database damaged", 3, true, allWaiting(overwrite("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", recoverQuarantined},
 		{"every database quarantined and the logs compacted", 3, true, compacted(allWaiting(markDiscarded)), "database_lost", recoverQuarantined},
 		{"every CURRENT missing and the logs compacted", 3, true, func(in *incident) string {
 			compacted(allWaiting(remove("db/CURRENT")))(in)
@@ -126,6 +136,19 @@ func TestSuggestions(t *testing.T) {
 			<-v.exited
 			return in.refusal(v)
 		}, "removed from its cluster", rejoinCluster},
+		{"member started without the key", 3, true, func(in *incident) string {
+			in.stop(in.nodes[0])
+			return refusal(bounded(in.t), in.t, append(in.flags(in.nodes[0]), keyEnv+"=")...)
+		}, "needs the cluster key", suggestion{`give the same file to every node, and name it with --cluster-key-file`,
+			func(in *incident, _ []string) { in.start(in.nodes[0]) }}},
+		{"new disk without --join", 3, true, func(in *incident) string {
+			in.stop(in.nodes[0])
+			in.moveAside(in.nodes[0].data)
+			return refusal(bounded(in.t), in.t, append(in.flags(in.nodes[0]), joinEnv+"=", expectEnv+"=")...)
+		}, "knows no other", suggestion{`name one with --join HOST:PORT`, func(in *incident, _ []string) {
+			in.nodes[0].spawn(joins(in.nodes[1]))
+			mustBeReady(in.t, in.nodes[0])
+		}}},
 		{"member started without --cluster", 3, true, withoutCluster, "belongs to a cluster with",
 			suggestion{`start it with --cluster`, func(in *incident, _ []string) { in.start(in.nodes...) }}},
 		{"member started without --cluster, the others lost", 3, true, withoutCluster, "belongs to a cluster with",
@@ -472,9 +495,11 @@ func truncate(name string) damage {
 	return func(in *incident, dir string) { in.must(os.Truncate(filepath.Join(dir, name), 8192)) }
 }
 
-func overwrite(name string) damage {
+func overwrite(names ...string) damage {
 	return func(in *incident, dir string) {
-		write(in.t, filepath.Join(dir, name), strings.Repeat("garbage ", 1024))
+		for _, name := range names {
+			write(in.t, filepath.Join(dir, name), strings.Repeat("garbage ", 1024))
+		}
 	}
 }
 
@@ -503,6 +528,15 @@ func editLog(edit func(logstore.Backend) error) damage {
 var (
 	cutLog         = editLog(func(log logstore.Backend) error { return log.DeleteRange(3, 1<<40) })
 	changeLogOwner = editLog(func(log logstore.Backend) error { return log.Set(logstore.KeyNode, []byte("n-other")) })
+	// appendDamagedEntry adds an entry that does not match its checksum.
+	appendDamagedEntry = editLog(func(log logstore.Backend) error {
+		var l raft.Log
+		last, err := log.LastIndex()
+		if err := errors.Join(err, log.GetLog(last, &l)); err != nil {
+			return err
+		}
+		return log.StoreLog(&raft.Log{Index: last + 1, Term: l.Term, Type: raft.LogCommand, Data: []byte("damaged"), Extensions: logstore.Checksum(nil)})
+	})
 	// markDiscarded has the effect of reading a damaged row.
 	markDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscard, 1) })
 )
