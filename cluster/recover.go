@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,12 +147,13 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 	if cfg, err = cfg.withDefaults(); err != nil {
 		return rec, err
 	}
+	former := cfg.Machine.ClusterID() // the log may hold the entries of an interrupted recovery
 	if in.replay {
 		if err := replay(ctx, cfg, in); err != nil {
 			return rec, err
 		}
 	}
-	rec.Former, rec.ClusterID = cfg.Machine.ClusterID(), newClusterID()
+	rec.Former, rec.ClusterID = cmp.Or(former, cfg.Machine.ClusterID()), newClusterID()
 	rec.Last, rec.Gone = in.Index, in.Others
 	if in.LogProblem != "" {
 		rec.Last, _ = cfg.Machine.Applied() // the new log must continue the database without a gap

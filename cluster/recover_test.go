@@ -148,9 +148,10 @@ func TestRecover(t *testing.T) {
 			}
 			edit(t, filepath.Join(dir, "raft"), func(s *editedLog) {
 				var l raft.Log
-				last := s.End().Index
-				if err := errors.Join(s.file.GetLog(last, &l), s.file.DeleteRange(last, last)); err != nil {
-					t.Fatal(err)
+				for i := s.End().Index; i == s.End().Index || l.Type != raft.LogCommand; i-- {
+					if err := errors.Join(s.file.GetLog(i, &l), s.file.DeleteRange(i, i)); err != nil {
+						t.Fatal(err)
+					}
 				}
 				l.Data = append(l.Data, 0)
 				if err := s.file.StoreLog(&l); err != nil {

@@ -71,6 +71,9 @@ func TestSuggestions(t *testing.T) {
 		{"single node, database overwritten", 1, true, onAll(overwrite("db/gen-1/state.db")), "not a SQLite database", restoreBackup},
 		{"single node, backup copied over the database", 1, true, onAll(backupInPlace), "is a backup", restoreBackup},
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
+			in.stop(in.nodes...) // the first write-ahead log holds the whole database
+			in.start(in.nodes...)
+			in.submit(in.nodes[0])
 			in.snapshot()
 			in.nodes[0].kill()
 			return onAll(backupInPlace)(in)
