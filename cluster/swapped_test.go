@@ -85,7 +85,7 @@ func testSwapped(t *testing.T, nodes int, swap string, log bool) {
 		check(t, os.Remove(file(dir)+"-wal"))
 	}
 	if nodes == 1 {
-		if err := refusal(t, dir); err == nil || !strings.Contains(err.Error(), "put ") {
+		if err := refusal(t, dir); err == nil || !strings.Contains(err.Error(), "`orrery ") {
 			t.Errorf("it says %v", err)
 		}
 		return
