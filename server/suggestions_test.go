@@ -73,7 +73,6 @@ func TestSuggestions(t *testing.T) {
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
 			in.stop(in.nodes...) // the first write-ahead log holds the whole database
 			in.start(in.nodes...)
-			in.submit(in.nodes[0])
 			in.snapshot()
 			in.nodes[0].kill()
 			return onAll(backupInPlace)(in)
