@@ -67,7 +67,7 @@ var exceptions = map[string][]string{
 // Users compile them into their own programs, so they stay small.
 var sdks = map[string][]string{
 	"client":          {"job", "internal/jsonobject", "internal/token", "internal/trust"},
-	"agent":           {"job", "wire", "internal/jsonscan", "internal/folder", "internal/local", "internal/cork", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue", "internal/remedy"},
+	"agent":           {"job", "wire", "internal/jsonscan", "internal/folder", "internal/local", "internal/cork", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue"},
 	"agent/builtin":   {"agent", "job", "internal/jsonscan"},
 	"agent/agenttest": {"agent", "job", "wire"},
 }
