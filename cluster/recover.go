@@ -109,7 +109,7 @@ func (n *Node) inspectLog(in *Inspection) error {
 	if err != nil {
 		return err
 	}
-	if p.wipe || !same || st.last < st.applied {
+	if st.last > 0 && (p.wipe || !same || st.last < st.applied) {
 		return logErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.Dir)
 	}
 	if last := n.store.LastIntact(st.applied + 1); last > st.applied {
@@ -157,7 +157,7 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 	rec.Last, rec.Gone = in.Index, in.Others
 	if in.LogProblem != "" {
 		rec.Last, _ = cfg.Machine.Applied() // the new log must continue the database without a gap
-		// Until begin has written its entries, the node refuses to start with the new, empty log.
+		// Until begin has finished, the node refuses to start with the new, empty log.
 		aside, err := moveLogAside(cfg.Dir)
 		if err != nil {
 			return rec, err

@@ -132,7 +132,7 @@ func TestRecover(t *testing.T) {
 		}
 	})
 
-	for _, step := range []string{"", "aside", "term", "entries"} {
+	for _, step := range []string{"", "aside", "announced", "marked"} {
 		run("entries before a damaged one are kept; interrupted "+step, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			kept := c.record(t, 0, "1")
@@ -142,7 +142,7 @@ func TestRecover(t *testing.T) {
 				c.stop(t, i)
 			}
 			// Without a database, the log is the only copy of the first job.
-			dir := c.dirs[1]
+			dir := c.dirs[0]
 			if _, err := fsm.Quarantine(filepath.Join(dir, "db")); err != nil {
 				t.Fatal(err)
 			}
@@ -159,14 +159,19 @@ func TestRecover(t *testing.T) {
 				}
 			})
 			killed := errors.New("killed")
-			_, err := recoverNode(t, dir, "n2", func(at string) error {
+			_, err := recoverNode(t, dir, "n1", func(at string) error {
 				if at == step {
 					return killed
 				}
 				return nil
 			})
+			if step == "aside" || step == "announced" {
+				if err := refusal(t, dir); err == nil || !strings.Contains(err.Error(), "log of this node is missing") {
+					t.Errorf("start after the interruption: %v", err)
+				}
+			}
 			if errors.Is(err, killed) {
-				_, err = recoverNode(t, dir, "n2", nil)
+				_, err = recoverNode(t, dir, "n1", nil)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -175,12 +180,12 @@ func TestRecover(t *testing.T) {
 				t.Error("the damaged log was not kept")
 			}
 			c.founders = nil
-			c.start(t, 1)
-			c.node(1).awaitLead(t)
-			if j, err := c.node(1).machine.Job(t.Context(), kept); err != nil || string(j.Payload) != "1" {
+			c.start(t, 0)
+			c.node(0).awaitLead(t)
+			if j, err := c.node(0).machine.Job(t.Context(), kept); err != nil || string(j.Payload) != "1" {
 				t.Errorf("got %+v, %v", j, err)
 			}
-			c.record(t, 1, "3")
+			c.record(t, 0, "3")
 		})
 	}
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"strings"
 
@@ -155,6 +156,8 @@ func (s *startup) compareAll(st standing) (plan, error) {
 		return plan{found: st.term <= 1 && st.voted == 0 && st.floor == logstore.Position{}}, nil
 	case st.last == 0 && fromAfar && st.known > 0:
 		return plan{}, nil // an install emptied the log
+	case st.last == 0 && st.known == 0 && st.applied < st.installed && st.installed != math.MaxUint64:
+		return plan{}, s.lostLog(st) // a recovery moved the log aside and was interrupted
 	case st.last < st.applied && !fromAfar:
 		return plan{}, s.lostLog(st)
 	}
