@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +27,10 @@ func (n *Node) Backup(ctx context.Context, path string) (fsm.BackupInfo, error) 
 		return fsm.BackupInfo{}, err
 	}
 	info, err := n.cfg.Machine.Backup(ctx, path, time.Now(), n.cfg.Version)
+	if errors.Is(err, syscall.ENOSPC) {
+		return fsm.BackupInfo{}, job.Errorf(job.Unavailable, "disk_full", "node %s has no space or no free inodes for a backup", n.cfg.ID).
+			WithHint("check `df` and `df -i` for its data directory, or take the backup from another node")
+	}
 	if err != nil {
 		return fsm.BackupInfo{}, fmt.Errorf("back up: %w", err)
 	}

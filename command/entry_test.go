@@ -71,7 +71,7 @@ func samples() []Command {
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, Reset: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
 		&OrderAgents{IDs: []string{"a"}, To: job.ToRestart, Now: true, Until: 2, Reason: "r", Done: 1},
-		&Init{ClusterID: "c", Replaces: "before"},
+		&Init{ClusterID: "c", Replaces: "before", Recovered: true},
 		&Migrate{To: 2},
 		&TrimFeed{Through: 1 << 40},
 		&Verify{},

@@ -348,7 +348,7 @@ func explain(path string, err error) error {
 		return errDamaged(path, text)
 	case sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM, sqlite3.SQLITE_READONLY:
 		return job.Errorf(job.Unavailable, "database_unreadable",
-			"the database %s cannot be opened for writing (%s); check the limit on open files, and make the data folder readable and writable for the user that runs this node", path, text)
+			"the database %s cannot be opened for writing (%s); check the limit on open files and the free inodes (`df -i`), and make the data folder readable and writable for the user that runs this node", path, text)
 	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
 		return job.Errorf(job.Unavailable, "database_locked",
 			"the database %s is in use by another program; stop that one first", path)

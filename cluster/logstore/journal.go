@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"github.com/orrery-io/orrery/internal/folder"
 )
 
@@ -72,6 +74,9 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 			err = errors.Join(err, j.closeFiles())
 		}
 	}()
+	if err := checkJournalExists(dir, log); err != nil {
+		return nil, err
+	}
 	var contents [2][]byte
 	for i, name := range journalFiles {
 		if j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
@@ -93,14 +98,42 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	if err == nil && len(missing) > 0 {
 		err = log.StoreLogs(missing)
 	}
-	if err == nil && len(contents[0])+len(contents[1]) > 0 {
+	if err == nil {
 		err = j.reset()
+	}
+	if err == nil {
+		err = log.SetUint64(keyJournalInUse, 1)
 	}
 	if err != nil {
 		return nil, err
 	}
 	go j.run()
 	return j, nil
+}
+
+// keyJournalInUse is 1 from when the journal is opened until all its entries are in the log at Close.
+var keyJournalInUse = []byte("OrreryJournalInUse")
+
+// checkJournalExists returns an error if a journal file was deleted or emptied after a crash, when it
+// may have held the only copy of acknowledged entries.
+func checkJournalExists(dir string, log Backend) error {
+	inUse, err := log.GetUint64(keyJournalInUse)
+	if errors.Is(err, raftboltdb.ErrKeyNotFound) || err == nil && inUse == 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range journalFiles {
+		info, err := os.Stat(filepath.Join(dir, name))
+		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPage { // see reset
+			return fmt.Errorf("%s is missing or truncated, and the node was not shut down cleanly", name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // moveJournalAside renames the journal files in dir, if there are any. They may hold the only copy
@@ -320,7 +353,11 @@ func (j *journal) reset() error {
 func (j *journal) Close() error {
 	close(j.stop)
 	<-j.done
-	return errors.Join(j.move(), j.closeFiles(), j.Backend.Close())
+	err := j.move()
+	if err == nil {
+		_ = j.SetUint64(keyJournalInUse, 0) // if this fails, the next start only checks more
+	}
+	return errors.Join(err, j.closeFiles(), j.Backend.Close())
 }
 
 func (j *journal) closeFiles() (err error) {

@@ -253,3 +253,31 @@ func TestLegacyJournal(t *testing.T) {
 		})
 	}
 }
+
+func TestLostJournalIsDetectedAfterCrash(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(string) error{
+		"deleted": os.Remove,
+		"emptied": func(path string) error { return os.Truncate(path, 0) },
+	} {
+		for _, file := range journalFiles {
+			dir := t.TempDir()
+			j := openLog(t, dir)
+			store(t, j, entries(1, 1, 3, 10))
+			if err := errors.Join(j.Close(), lose(filepath.Join(dir, file))); err != nil {
+				t.Fatal(err)
+			}
+			j = openLog(t, dir) // after a clean shutdown, the journal holds nothing of its own
+			j.has(t, entries(1, 1, 3, 10))
+			j.crash(t)
+			if err := lose(filepath.Join(dir, file)); err != nil {
+				t.Fatal(err)
+			}
+			for range 2 { // a failed start must not hide the loss from the next one
+				if _, err := Open(dir); !errors.As(err, new(*DamageError)) {
+					t.Fatalf("%s %s: got %v, want a DamageError", file, name, err)
+				}
+			}
+		}
+	}
+}

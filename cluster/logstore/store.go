@@ -160,6 +160,9 @@ func withRemedy(err error) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("the disk is full; free some space and start the node again (%w)", err)
 	}
+	if errors.Is(err, syscall.EACCES) {
+		return fmt.Errorf("%w; let the user that runs Orrery own the data directory and all its files", err)
+	}
 	return err
 }
 
