@@ -171,7 +171,6 @@ func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone 
 	}
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Err(err), obs.Path(quarantined))
-	fsm.PruneQuarantine(ctx, cfg.Dir, log)
 	return fsm.Open(ctx, cfg)
 }
 

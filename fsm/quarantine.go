@@ -102,6 +102,9 @@ func LatestQuarantine(dir string) string {
 
 // PruneQuarantine deletes the quarantined databases in dir except the first and the latest, so that
 // repeated failures cannot fill the disk. It logs each deletion and each error.
+//
+// Call it only when the node has caught up with a leader. Until then, any of the quarantined
+// databases may be the last good copy.
 func PruneQuarantine(ctx context.Context, dir string, log *slog.Logger) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -158,7 +161,6 @@ func (m *Machine) restart(ctx context.Context) (quarantined string, err error) {
 		}
 		quarantined = ""
 	}
-	PruneQuarantine(ctx, m.cfg.Dir, m.log)
 	if m.dir, err = openGenerations(m.cfg.Dir); err != nil {
 		return "", err
 	}

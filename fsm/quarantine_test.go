@@ -123,7 +123,7 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	}
 }
 
-func TestOnlyFirstAndLatestQuarantineAreKept(t *testing.T) {
+func TestResetKeepsEveryQuarantine(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	b := setup(t, Config{Dir: dir})
@@ -138,7 +138,7 @@ func TestOnlyFirstAndLatestQuarantineAreKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, _ := filepath.Glob(filepath.Join(dir, "quarantine-*"))
-		if want := []string{filepath.Join(dir, "quarantine-10"), filepath.Join(dir, "quarantine-2")}; !slices.Equal(got, want) {
+		if want := []string{filepath.Join(dir, "quarantine-10"), filepath.Join(dir, "quarantine-2"), filepath.Join(dir, "quarantine-9")}; !slices.Equal(got, want) {
 			t.Errorf("kept %v, want %v", got, want)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/job"
 )
@@ -109,7 +110,9 @@ func (s *Server) rememberPeers(nodes []string) error {
 	return s.data.setCluster(s.machine.ClusterID(), s.cfg.Version)
 }
 
-// awaitReady closes ready once this node has a leader and has caught up with it.
+// awaitReady closes ready once this node has a leader and has caught up with it. It then prunes
+// the quarantined databases, unless the node is the only member: after a recovery, the operator may
+// still need an earlier copy.
 func (s *Server) awaitReady(ctx context.Context) error {
 	const pause = 100 * time.Millisecond
 	for {
@@ -117,6 +120,9 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		switch {
 		case err == nil:
 			s.onReady.Do(func() { close(s.ready) })
+			if len(s.otherNodes()) > 0 {
+				fsm.PruneQuarantine(ctx, s.data.sub("db"), s.log)
+			}
 			<-ctx.Done()
 			return nil
 		case ctx.Err() != nil:
