@@ -205,7 +205,7 @@ func (s *store) checkSchema(ctx context.Context, list []migration) (int, error) 
 	}
 	if app != applicationID {
 		return 0, job.Errorf(job.Unavailable, "database_foreign",
-			"%s is a SQLite database of another program; point the data folder elsewhere", s.path)
+			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", s.path, remedy.LostDatabase)
 	}
 	if version > newest(list) {
 		return 0, errNewerSchema(version, newest(list))

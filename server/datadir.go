@@ -166,7 +166,7 @@ func checkOurs(path string) error {
 		switch e.Name() {
 		case "LOCK", "node.json.new", "lost+found":
 		default:
-			return fmt.Errorf("the folder %s is no data folder and not empty (it has %s); name an empty one with --data DIR", path, e.Name())
+			return fmt.Errorf("the folder %s is no data folder and not empty (it has %s); name the node's data directory with --data DIR, or an empty directory for a new node", path, e.Name())
 		}
 	}
 	return nil
@@ -259,16 +259,16 @@ func (d *dataDir) sub(name string) string { return filepath.Join(d.path, name) }
 // close releases the lock.
 func (d *dataDir) close() error { return d.lock.Close() }
 
-// explainPath turns an error of the file system into a sentence that says what to
-// do.
+// explainPath adds advice to a file system error. The directory may hold data, so the advice must
+// not lead an existing node to start with an empty one.
 func explainPath(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("the data folder cannot be used: no permission for %s; let the user that runs Orrery own it, or name another with --data DIR", path)
+		return fmt.Errorf("the data directory cannot be used: no permission for %s; make the user that runs Orrery the owner of the directory and its contents, or, for a new node, choose another directory with --data DIR", path)
 	case errors.Is(err, syscall.ENOSPC):
 		return fmt.Errorf("the disk that holds %s is full; free some space and start again, nothing was damaged", path)
 	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("the file system of %s is read-only; name a writable folder with --data DIR", path)
+		return fmt.Errorf("the file system of %s is read-only; remount it read-write, or copy the data directory to a writable file system and name the copy with --data DIR", path)
 	case errors.Is(err, syscall.ENOTDIR):
 		return fmt.Errorf("%s is not a folder; name one with --data DIR", path)
 	default:

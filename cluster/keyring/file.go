@@ -54,7 +54,7 @@ func readFile(path string) ([]*key, error) {
 	f, err := os.Open(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("the cluster key file %s does not exist; make one with `orrery cluster key > %s` on one node, and copy it to the others", path, path)
+		return nil, fmt.Errorf("the cluster key file %s does not exist; copy it from another node; if no node has one, create it with `orrery cluster key --out %s` and copy it to every node", path, path)
 	case err != nil:
 		return nil, fmt.Errorf("the cluster key file can't be read: %w", err)
 	}
@@ -85,7 +85,7 @@ func parseFile(path string, data []byte) ([]*key, error) {
 		keys = append(keys, k)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("there is no key in the cluster key file %s; `orrery cluster key` makes one", path)
+		return nil, fmt.Errorf("there is no key in the cluster key file %s; copy the file from another node; if no node has a key, create one with `orrery cluster key` and copy it to every node", path)
 	}
 	return keys, nil
 }

@@ -51,7 +51,7 @@ func Open(dir string) (Backend, error) {
 	_, fromSystem := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
-		return nil, fmt.Errorf("another process uses the log %s; stop it first, or choose another data folder", path)
+		return nil, fmt.Errorf("another process uses the log %s; stop that process first", path)
 	case err != nil && !fromSystem && !errors.Is(err, errLegacyJournal):
 		return nil, &DamageError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	case err != nil:
