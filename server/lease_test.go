@@ -54,7 +54,7 @@ func TestAShorterLeaseAndARestart(t *testing.T) {
 	}
 	f.eventually("the program runs", begun(1))
 	first.signal(sigstop)
-	if err := setLease(ctx, "http://"+list[1].http, testLease); err != nil {
+	if err := setLease(ctx, client.Config{Addr: "http://" + list[1].http}, testLease); err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range list {

@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -49,6 +50,10 @@ const (
 	// openFilesEnv is the node's limit on open files, and maxConnectionsEnv is Config.MaxConnections.
 	openFilesEnv      = "ORRERY_TEST_OPEN_FILES"
 	maxConnectionsEnv = "ORRERY_TEST_MAX_CONNECTIONS"
+	// configEnv is a JSON object with further fields of Config.
+	configEnv = "ORRERY_TEST_CONFIG"
+	// userEnv is the ID of the user that the node runs as. Only root can set it.
+	userEnv = "ORRERY_TEST_USER"
 	// levelEnv is from where on the node logs; warnings when it is not set.
 	levelEnv = "ORRERY_TEST_LEVEL"
 )
@@ -125,13 +130,23 @@ func childNode(ctx context.Context) error {
 			return err
 		}
 	}
+	if text := os.Getenv(configEnv); text != "" {
+		if err := json.Unmarshal([]byte(text), &cfg); err != nil {
+			return err
+		}
+	}
+	if uid, err := strconv.Atoi(os.Getenv(userEnv)); err == nil {
+		if err := syscall.Setuid(uid); err != nil {
+			return err
+		}
+	}
 	s, err := New(cfg)
 	if err != nil {
 		return err
 	}
 	go func() {
 		<-s.Ready()
-		if err := setLease(ctx, s.URL(), lease); err != nil {
+		if err := setLease(ctx, client.Config{Addr: s.URL(), CAFile: cfg.TLSCert}, lease); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 		}
 		fmt.Println("ready")
@@ -140,8 +155,8 @@ func childNode(ctx context.Context) error {
 }
 
 // setLease gives the cluster a lease, which it may have already.
-func setLease(ctx context.Context, url string, lease time.Duration) error {
-	c, err := client.New(client.Config{Addr: url})
+func setLease(ctx context.Context, cfg client.Config, lease time.Duration) error {
+	c, err := client.New(cfg)
 	if err == nil {
 		_, err = c.ChangeSettings(ctx, client.SettingsChange{Values: map[string]string{"lease": lease.String()}})
 	}

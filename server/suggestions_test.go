@@ -43,19 +43,21 @@ var (
 	}}
 )
 
+type suggestionCase struct {
+	name  string
+	nodes int  // 1 is a node without --cluster
+	long  bool // only with the long tests
+	// provoke damages the running cluster and returns the message that the operator sees.
+	provoke func(in *incident) string
+	problem string
+	fix     suggestion
+}
+
 // TestSuggestions provokes each startup or recovery error that suggests a fix, follows the
 // suggestion, and checks that the cluster works and still has its jobs.
 func TestSuggestions(t *testing.T) {
 	t.Parallel()
-	tests := []struct {
-		name  string
-		nodes int  // 1 is a node without --cluster
-		long  bool // only with the long tests
-		// provoke damages the running cluster and returns the message that the operator sees.
-		provoke func(in *incident) string
-		problem string
-		fix     suggestion
-	}{
+	followSuggestions(t, []suggestionCase{
 		{"single node, log missing", 1, false, onAll(remove("raft")), "log of this node is missing", recoverAlone},
 		{"single node, log damaged", 1, false, onAll(truncate("raft/raft.db")), "raft.db is damaged", recoverAlone},
 		{"single node, log cut", 1, false, onAll(cutLog), "was cut", recoverAlone},
@@ -140,13 +142,13 @@ func TestSuggestions(t *testing.T) {
 		}, "removed from its cluster", rejoinCluster},
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
-			return refusal(bounded(in.t), in.t, append(in.flags(in.nodes[0]), keyEnv+"=")...)
+			return in.refusal(in.nodes[0], keyEnv+"=")
 		}, "needs the cluster key", suggestion{`give the same file to every node, and name it with --cluster-key-file`,
 			func(in *incident, _ []string) { in.start(in.nodes[0]) }}},
 		{"new disk without --join", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			in.moveAside(in.nodes[0].data)
-			return refusal(bounded(in.t), in.t, append(in.flags(in.nodes[0]), joinEnv+"=", expectEnv+"=")...)
+			return in.refusal(in.nodes[0], joinEnv+"=", expectEnv+"=")
 		}, "knows no other", suggestion{`name one with --join HOST:PORT`, func(in *incident, _ []string) {
 			in.nodes[0].spawn(joins(in.nodes[1]))
 			mustBeReady(in.t, in.nodes[0])
@@ -158,7 +160,11 @@ func TestSuggestions(t *testing.T) {
 				in.nodes = in.nodes[:1]
 				in.recoverNamed(m)
 			}}},
-	}
+	})
+}
+
+func followSuggestions(t *testing.T, tests []suggestionCase) {
+	t.Helper()
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			if tt.long {
@@ -182,6 +188,9 @@ type incident struct {
 	t     *testing.T
 	nodes []*testNode
 	jobs  map[job.ID]string // the type of each acknowledged job
+	env   []string          // overrides the flags of every node
+	ca    string            // the certificate of the nodes, if they use TLS
+	undo  func()            // removes the cause of the error, if provoke has set it
 }
 
 const incidentBackup = "backups/orrery-20200101T000000Z.db"
@@ -250,18 +259,24 @@ func (in *incident) checkJobs() {
 	}
 }
 
-// flags returns the configuration with which a node was first started.
+// flags returns the configuration with which a node is started.
 func (in *incident) flags(v *testNode) []string {
 	env := []string{dataEnv + "=" + v.data, httpEnv + "=" + v.http}
 	if len(in.nodes) > 1 {
 		env = append(env, clusterEnv+"="+v.cluster, keyEnv+"="+v.f.key, joins(in.nodes...), expects(len(in.nodes)))
 	}
-	return env
+	return append(env, in.env...)
 }
 
 func (in *incident) spawn(nodes ...*testNode) {
 	for _, v := range nodes {
-		v.client, v.child = newClient(in.t, "http://"+v.http), spawn(in.t, "node", in.flags(v)...)
+		cfg := client.Config{Addr: "http://" + v.http}
+		if in.ca != "" {
+			cfg = client.Config{Addr: "https://" + v.http, CAFile: in.ca}
+		}
+		c, err := client.New(cfg)
+		in.must(err)
+		v.client, v.child = c, spawn(in.t, "node", in.flags(v)...)
 	}
 }
 
@@ -297,9 +312,10 @@ func (in *incident) stop(nodes ...*testNode) {
 	}
 }
 
-func (in *incident) refusal(v *testNode) string {
+// refusal starts a node with env added to its flags, and returns its startup error.
+func (in *incident) refusal(v *testNode, env ...string) string {
 	in.t.Helper()
-	return refusal(bounded(in.t), in.t, in.flags(v)...)
+	return refusal(bounded(in.t), in.t, append(in.flags(v), env...)...)
 }
 
 func (in *incident) recoveryError(v *testNode) string {

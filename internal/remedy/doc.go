@@ -2,5 +2,5 @@
 //
 // A failing node cannot know whether it holds the last copy of the data. Advice therefore never
 // says to delete anything: it says to move data aside, and it names the precondition.
-// TestSuggestions in package server follows each piece of advice.
+// The TestSuggestions tests in package server follow each piece of advice.
 package remedy

@@ -1,0 +1,216 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestSuggestionsForConfiguration restarts a node that has data with a wrong flag or key.
+func TestSuggestionsForConfiguration(t *testing.T) {
+	t.Parallel()
+	otherAddress := suggestion{`choose another with --http HOST:PORT`, func(in *incident, _ []string) {
+		in.nodes[0].http = freeAddr(in.t)
+		in.start(in.nodes[0])
+	}}
+	busyAddress := func(in *incident) string {
+		in.stop(in.nodes[0])
+		l, err := (&net.ListenConfig{}).Listen(in.t.Context(), "tcp", in.nodes[0].http)
+		in.must(err)
+		in.undo = func() { _ = l.Close() }
+		in.t.Cleanup(in.undo)
+		return in.refusal(in.nodes[0])
+	}
+	followSuggestions(t, []suggestionCase{
+		{"no data directory", 1, true, withFlags(dataEnv + "="), "no data folder", restartWith(`name one with --data DIR`)},
+		{"data directory is a file", 1, true, func(in *incident) string {
+			return withFlags(dataEnv + "=" + filepath.Join(in.nodes[0].data, "node.json"))(in)
+		}, "is not a folder", restartWith(`name one with --data DIR`)},
+		{"parent of the data directory", 1, true, func(in *incident) string {
+			return withFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].data))(in)
+		}, "not empty", restartWith(`name the node's data directory with --data DIR`)},
+		{"new node in a directory that is not empty", 3, true, func(in *incident) string {
+			return withFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].data))(in)
+		}, "not empty", suggestion{`or an empty directory for a new node`, inEmptyDirectory}},
+		{"data directory of another running node", 3, true, func(in *incident) string {
+			return withFlags(dataEnv + "=" + in.nodes[1].data)(in)
+		}, "in use by another node", suggestion{`give this one another folder with --data DIR`, inEmptyDirectory}},
+		{"open file limit too low", 1, true, withFlags(openFilesEnv + "=100"), "limit on open files is 100",
+			suggestion{"needs at least (\\d+); raise it with `ulimit -n \\d+`", func(in *incident, m []string) {
+				in.env = []string{openFilesEnv + "=" + m[1]} // the hard limit may not allow the recommended value
+				in.start(in.nodes[0])
+			}}},
+
+		{"malformed HTTP address", 1, true, withFlags(httpEnv + "=7700"), "is not an address", restartWith(`give one with --http`)},
+		{"public address without a token", 1, true, withFlags(httpEnv + "=192.0.2.1:7700"), "no token is set", restartWith(`listen on 127.0.0.1 only`)},
+		{"public address without TLS", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
+			"without TLS", restartWith(`listen on 127.0.0.1 behind a proxy`)},
+		{"address of another machine", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
+			"has no address", otherAddress},
+		{"address in use, another chosen", 1, true, busyAddress, "is in use", otherAddress},
+		{"address in use, the program stopped", 1, true, busyAddress, "is in use", undoAndRestart(`stop the program that has it`)},
+		{"public profiling address", 1, true, withFlags(configEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
+			restartWith(`loopback address such as 127.0.0.1`, configEnv+`={"Profile":"127.0.0.1:0"}`)},
+		{"malformed advertised URL", 1, true, withFlags(configEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
+			restartWith(`give one with --http-advertise`, configEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`)},
+		{"certificate without its key", 1, true, withFlags(configEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
+			suggestion{`give both --tls-cert FILE and --tls-key FILE`, func(in *incident, _ []string) {
+				in.useTLS("")
+				in.start(in.nodes[0])
+			}}},
+		{"HTTP advertised with TLS", 1, true, func(in *incident) string {
+			in.useTLS("http://" + in.nodes[0].http)
+			return withFlags()(in)
+		}, "speaks https", suggestion{`advertise (https://\S+)`, func(in *incident, m []string) {
+			in.useTLS(m[1])
+			in.start(in.nodes[0])
+		}}},
+
+		{"--bootstrap-expect 1 with --join", 3, true, withFlags(expects(1)), "use only one",
+			restartWith(`--join, if the cluster already exists`, expectEnv+"=")},
+		{"negative --bootstrap-expect", 3, true, withFlags(expects(-1)), "no number of nodes", restartWith(`such as 3`, expects(3))},
+		{"--join without a port", 3, true, withFlags(joinEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
+		{"unspecified advertised address", 3, true, withFlags(configEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
+			restartWith(`need an address of this machine that they can reach`, configEnv+`={"Advertise":"127.0.0.1"}`)},
+		{"key file missing on one node", 3, true, withKeyFile(nil), "does not exist", undoAndRestart(`copy it from another node`)},
+		{"key file empty on one node", 3, true, withKeyFile([]byte("\n")), "there is no key", undoAndRestart(`copy the file from another node`)},
+		{"key file missing on every node", 3, true, func(in *incident) string {
+			in.stop(in.nodes...)
+			in.must(os.Remove(in.nodes[0].f.key))
+			return in.refusal(in.nodes[0])
+		}, "does not exist", suggestion{"if no node has one, create it with `orrery cluster key --out (\\S+)` and copy it to every node", func(in *incident, m []string) {
+			write(in.t, m[1], keyring.Generate())
+			in.start(in.nodes...)
+		}}},
+		{"wrong key", 3, true, func(in *incident) string {
+			v := in.nodes[0]
+			in.stop(v)
+			v.spawn(keyEnv+"="+newKeyFile(in.t), joins(in.nodes...))
+			v.says("another cluster key")
+			in.stop(v)
+			return v.stderr.String()
+		}, "another cluster key", restartWith(`all nodes need the same key file`)},
+		{"member of another cluster", 3, true, func(in *incident) string {
+			v := in.nodes[0].f.bootstrap(1)[0]
+			in.stop(v)
+			v.spawn(joins(in.nodes...))
+			in.nodes = append(in.nodes, v)
+			v.says("another cluster")
+			in.stop(v)
+			return v.stderr.String()
+		}, "another cluster", suggestion{`move the data directory of the node that should join it aside`, func(in *incident, _ []string) {
+			in.rejoin(in.nodes[3], in.nodes[0])
+		}}},
+	})
+}
+
+// withFlags restarts the first node with wrong flags and returns its startup error.
+func withFlags(env ...string) func(*incident) string {
+	return func(in *incident) string {
+		in.stop(in.nodes[0])
+		return in.refusal(in.nodes[0], env...)
+	}
+}
+
+// withKeyFile restarts the first node with a key file of its own, which is missing if content is nil.
+func withKeyFile(content []byte) func(*incident) string {
+	return func(in *incident) string {
+		file := filepath.Join(in.t.TempDir(), "key")
+		if content != nil {
+			write(in.t, file, string(content))
+		}
+		in.env = []string{keyEnv + "=" + file}
+		in.undo = func() { in.run("cp", in.nodes[0].f.key, file) }
+		return withFlags()(in)
+	}
+}
+
+// restartWith starts the first node with its original flags and env.
+func restartWith(pattern string, env ...string) suggestion {
+	return suggestion{pattern, func(in *incident, _ []string) {
+		in.env = append(in.env, env...)
+		in.start(in.nodes[0])
+	}}
+}
+
+// undoAndRestart removes the cause of the error and starts the first node.
+func undoAndRestart(pattern string) suggestion {
+	return suggestion{pattern, func(in *incident, _ []string) {
+		in.undo()
+		in.start(in.nodes[0])
+	}}
+}
+
+func inEmptyDirectory(in *incident, _ []string) {
+	in.nodes[0].data = dataFolder(in.t)
+	in.start(in.nodes[0])
+	in.awaitVoters(in.nodes[0])
+}
+
+func (in *incident) useTLS(advertise string) {
+	cert, key := writeCertificate(in.t, in.t.TempDir(), 1, time.Hour)
+	b, err := json.Marshal(map[string]string{"TLSCert": cert, "TLSKey": key, "HTTPAdvertise": advertise})
+	in.must(err)
+	in.ca, in.env = cert, []string{configEnv + "=" + string(b)}
+}
+
+// TestSuggestionsForBootstrap follows the advice of nodes that cannot form their first cluster.
+func TestSuggestionsForBootstrap(t *testing.T) {
+	t.Parallel()
+	testenv.RequireLong(t, "starts many processes, and waits 30 s for a lost founder")
+	withFounding := func(in *incident, content string) *testNode {
+		v := in.nodes[0]
+		d, err := openDataDir(v.data, "test")
+		in.must(err)
+		in.must(d.close())
+		write(in.t, filepath.Join(v.data, foundingName), strings.ReplaceAll(content, "SELF", d.id.Node))
+		return v
+	}
+	// Each function provokes the message and follows it until the nodes only need to be started.
+	for name, follow := range map[string]func(in *incident){
+		"no --bootstrap-expect": func(in *incident) {
+			v := in.nodes[0]
+			v.spawn(joins(in.nodes...))
+			v.unready("start every one of its nodes with --bootstrap-expect N")
+			in.stop(v)
+		},
+		"different numbers": func(in *incident) {
+			in.spawn(in.nodes[:2]...)
+			in.nodes[2].spawn(joins(in.nodes...), expects(5))
+			in.nodes[0].unready("start all of them with the same number")
+			in.stop(in.nodes...)
+		},
+		"founding.json damaged": func(in *incident) {
+			v := withFounding(in, "garbage")
+			if got := in.refusal(v); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
+				in.t.Fatalf("unexpected error: %s", got)
+			}
+			in.moveAside(v.data)
+		},
+		"founder lost": func(in *incident) {
+			v := withFounding(in, fmt.Sprintf(`{"layout":1,"promised":{"proposer":"n-lost","number":1,"cluster":"LOST","servers":[`+
+				`{"id":"n-lost","address":%q},{"id":"SELF","address":%q},{"id":"n-third","address":%q}]}}`, in.nodes[1].cluster, in.nodes[0].cluster, in.nodes[2].cluster))
+			in.spawn(v)
+			v.unready("if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again")
+			in.stop(v)
+			in.moveAside(v.data)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			in := &incident{t: t, nodes: newTestCluster(t).add(3), jobs: map[job.ID]string{}}
+			follow(in)
+			in.start(in.nodes...)
+			in.check()
+		})
+	}
+}

@@ -1,0 +1,331 @@
+package server
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+const stateFile = "db/gen-1/state.db"
+
+// TestSuggestionsForStorage covers errors from the file system, data from other programs or
+// versions, damage found at run time, and wrong arguments to recover and restore.
+func TestSuggestionsForStorage(t *testing.T) {
+	t.Parallel()
+	const owner, forUser = `make the user that runs Orrery the owner`, `readable (and writable )?for the user that runs this node`
+	goodBackup := func(pattern string) suggestion {
+		return suggestion{pattern, func(in *incident, _ []string) {
+			in.checkJobs() // the rejected restore changed nothing
+			in.must(in.restoreFile(filepath.Join(in.nodes[0].data, incidentBackup)))
+		}}
+	}
+	recoverRight := func(pattern string) suggestion {
+		return suggestion{pattern, func(in *incident, _ []string) {
+			in.stop(in.nodes...)
+			in.recoverNode(in.nodes[0])
+		}}
+	}
+	followSuggestions(t, []suggestionCase{
+		{"no permission for the directory", 1, true, ownedByRoot("."), "no permission", undoAndRestart(owner)},
+		{"no permission for node.json", 1, true, ownedByRoot("node.json"), "no permission", undoAndRestart(owner)},
+		{"no permission for db", 1, true, ownedByRoot("db"), "permission denied", undoAndRestart(forUser)},
+		{"no permission for CURRENT", 1, true, ownedByRoot("db/CURRENT"), "permission denied", undoAndRestart(forUser)},
+		{"no permission for the database", 1, true, ownedByRoot(stateFile), "permission denied", undoAndRestart(forUser)},
+		{"privileged port", 1, true, func(in *incident) string {
+			if first, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start"); string(first) != "1024\n" {
+				in.t.Skip("low ports need no privileges on this system")
+			}
+			ownedByRoot(".")(in)
+			in.undo()
+			return in.refusal(in.nodes[0], httpEnv+"=127.0.0.1:1")
+		}, "no permission to listen", restartWith(`choose another with --http`)},
+		{"read-only disk, remounted", 1, true, readOnlyDisk, "is read-only", undoAndRestart(`remount it read-write`)},
+		{"read-only disk, copied", 1, true, readOnlyDisk, "is read-only",
+			suggestion{`copy the data directory to a writable file system and name the copy with --data DIR`, func(in *incident, _ []string) {
+				in.copyData(dataFolder(in.t))
+				in.start(in.nodes[0])
+			}}},
+		{"full disk", 1, true, fullDisk, "is full", undoAndRestart(`free some space and start`)},
+		{"volume not mounted", 1, true, unmountedVolume, "is not mounted", undoAndRestart(`mount it and start the node again`)},
+		{"log in use", 1, true, onAll(func(in *incident, dir string) {
+			log, err := logstore.Open(filepath.Join(dir, "raft"))
+			in.must(err)
+			in.undo = func() { in.must(log.Close()) }
+		}), "another process uses the log", undoAndRestart(`stop that process first`)},
+
+		// There is no newer binary to start. These cases show that the refusal leaves the data usable
+		// for a version that knows the format, by putting the original version number back.
+		{"newer layout", 1, true, onAll(replaceText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", undoAndRestart(`start it with that version or a newer one`)},
+		{"newer founding.json", 3, true, onFirst(replaceText(foundingName, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
+		{"newer schema", 1, true, onAll(setPragma("user_version", "999")), "schema version 999", undoAndRestart(`with the version of Orrery that wrote it`)},
+
+		{"database of another program, original put back", 1, true, onAll(foreignDatabase), "another program", undoAndRestart(`put the original file back`)},
+		{"database of another program, original lost", 1, true, onAll(foreignDatabase), "another program", restoreBackup},
+		{"backup copied over the database, original put back", 1, true, onAll(keeping(stateFile, backupInPlace)), "is a backup", undoAndRestart(`put the original file back`)},
+		{"database missing, put back", 1, true, compacted(onAll(keeping("db", remove("db")))), "is missing", undoAndRestart(`put the db directory back`)},
+		{"log moved at run time, put back", 1, true, movedAtRunTime, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
+		{"log moved at run time on one node", 3, true, movedAtRunTime, "can no longer keep its data",
+			suggestion{`move the rest of the directory aside and let the node join again`, rejoinCluster.follow}},
+		{"row damaged at run time", 3, true, damagedRow, "database of this node is damaged", restartWith(`start it again, and it gets another from the leader`)},
+		{"single node, row damaged at run time", 1, true, damagedRow, "no other node has it", suggestion{`restore a backup`, func(in *incident, _ []string) {
+			in.must(in.restoreFile(filepath.Join(in.nodes[0].data, incidentBackup)))
+		}}},
+
+		{"recover without a directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{}) },
+			"no data folder", recoverRight(`name that of the node with --data DIR`)},
+		{"recover in the wrong directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{data: in.t.TempDir()}) },
+			"has no node.json", recoverRight(`name the right one with --data DIR`)},
+		{"recover while the node runs", 1, true, func(in *incident) string { return in.recoveryError(in.nodes[0]) },
+			"in use by another node", recoverRight(`stop that one`)},
+		{"recover a node without data", 3, true, func(in *incident) string {
+			onFirst(remove("raft", "db"))(in)
+			return in.recoveryError(in.nodes[0])
+		}, "no usable database", suggestion{`recover another node of the cluster instead`, func(in *incident, _ []string) {
+			in.stop(in.nodes...)
+			in.recoverNode(in.nodes[1])
+		}}},
+		{"restore another file", 1, true, badBackup(func(b []byte) []byte { return b[100:] }), "backup", goodBackup("give one that `orrery backup` has made")},
+		{"restore a truncated backup", 1, true, badBackup(func(b []byte) []byte { return b[:len(b)/2] }), "cut off", goodBackup("give one that `orrery backup` has made")},
+		{"restore a damaged backup", 1, true, badBackup(func(b []byte) []byte {
+			b[len(b)/2] ^= 0xff
+			return b
+		}), "damaged", goodBackup(`give another backup`)},
+	})
+}
+
+// TestQuarantinesArePrunedOnlyAfterCatchingUp damages the database of a node that cannot reach a leader.
+func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
+	t.Parallel()
+	testenv.RequireLong(t, "starts a cluster twice")
+	in := newIncident(t, 3)
+	v := in.nodes[0]
+	kept := func() []string {
+		paths, err := filepath.Glob(filepath.Join(v.data, "db/quarantine-*"))
+		in.must(err)
+		for i, path := range paths {
+			paths[i] = strings.TrimPrefix(filepath.Base(path), "quarantine-")
+		}
+		return paths
+	}
+	in.stop(in.nodes...)
+	for _, name := range []string{"db/quarantine-2", "db/quarantine-9"} {
+		in.must(os.Mkdir(filepath.Join(v.data, name), 0o700))
+	}
+	overwrite(stateFile)(in, v.data)
+	in.spawn(v)
+	v.unready("database_lost")
+	if got, want := kept(), []string{"10", "2", "9"}; !slices.Equal(got, want) {
+		t.Fatalf("without a leader, kept %v, want %v", got, want)
+	}
+	in.start(in.nodes[1:]...)
+	mustBeReady(t, v)
+	v.f.eventually("only the first and the latest are kept", func() (bool, string) {
+		got := kept()
+		return slices.Equal(got, []string{"10", "2"}), strings.Join(got, " ")
+	})
+	in.checkJobs()
+}
+
+func (in *incident) run(name string, args ...string) {
+	in.t.Helper()
+	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil { //nolint:noctx // also runs during cleanup
+		in.t.Fatalf("%s %v: %v: %s", name, args, err, out)
+	}
+}
+
+func (in *incident) requireRoot(purpose string) {
+	in.t.Helper()
+	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
+		in.t.Skip("needs root on Linux to " + purpose)
+	}
+}
+
+// ownedByRoot runs the node as a user who owns everything in the data directory except name.
+func ownedByRoot(name string) func(*incident) string {
+	return onAll(func(in *incident, dir string) {
+		in.requireRoot("run the node as another user")
+		in.env = []string{userEnv + "=65534"}
+		in.undo = func() { in.run("chown", "-R", "65534", dir) }
+		in.undo()
+		in.run("chmod", "755", filepath.Dir(dir), filepath.Dir(filepath.Dir(dir)))
+		in.run("chown", "0", filepath.Join(dir, name))
+		in.run("chmod", "go=", filepath.Join(dir, name))
+	})
+}
+
+// copyData makes the stopped first node use a copy of its data directory.
+func (in *incident) copyData(to string) {
+	in.run("cp", "-a", in.nodes[0].data, to)
+	in.nodes[0].data = to
+}
+
+// onVolume stops the first node, moves it to a file system of its own and returns the mount point.
+func (in *incident) onVolume() string {
+	in.requireRoot("mount a file system")
+	in.stop(in.nodes[0])
+	mount := in.t.TempDir()
+	if err := mountSmall(in.t.Context(), in.t, mount, "256m"); err != nil {
+		in.t.Skipf("cannot mount a file system: %v", err)
+	}
+	in.copyData(filepath.Join(mount, "data"))
+	return mount
+}
+
+func readOnlyDisk(in *incident) string {
+	mount := in.onVolume()
+	in.run("mount", "-o", "remount,ro", mount)
+	in.undo = func() { in.run("mount", "-o", "remount,rw", mount) }
+	return in.refusal(in.nodes[0])
+}
+
+func fullDisk(in *incident) string {
+	f, err := os.Create(filepath.Join(in.onVolume(), "filler"))
+	in.must(err)
+	for block := make([]byte, 1<<20); err == nil; {
+		_, err = f.Write(block)
+	}
+	in.must(f.Close())
+	if !errors.Is(err, syscall.ENOSPC) {
+		in.t.Fatal(err)
+	}
+	in.undo = func() { in.must(os.Remove(f.Name())) }
+	return in.refusal(in.nodes[0])
+}
+
+// unmountedVolume starts the node on an empty mount point, in a mount namespace with its own /etc/fstab.
+func unmountedVolume(in *incident) string {
+	volume, point, fstab := in.onVolume(), in.t.TempDir(), filepath.Join(in.t.TempDir(), "fstab")
+	write(in.t, fstab, volume+" "+point+" none bind\n")
+	const bind = `mount --bind "$0" /etc/fstab && exec "$1"`
+	if out, err := exec.CommandContext(bounded(in.t), "unshare", "-m", "sh", "-c", bind, fstab, "true").CombinedOutput(); err != nil {
+		in.t.Skipf("cannot replace /etc/fstab in a mount namespace: %v: %s", err, out)
+	}
+	in.nodes[0].data = filepath.Join(point, "data")
+	in.undo = func() {
+		in.run("mount", "--bind", volume, point)
+		in.t.Cleanup(func() { in.run("umount", point) })
+	}
+	cmd := exec.CommandContext(bounded(in.t), "unshare", "-m", "sh", "-c", bind, fstab, os.Args[0])
+	cmd.Env = slices.Concat(os.Environ(), in.flags(in.nodes[0]), []string{roleEnv + "=node"})
+	out, _ := cmd.CombinedOutput()
+	return string(out)
+}
+
+// keeping saves a copy of name before the damage, for undo to put back.
+func keeping(name string, d damage) damage {
+	return func(in *incident, dir string) {
+		path, saved := filepath.Join(dir, name), filepath.Join(in.t.TempDir(), "saved")
+		in.run("cp", "-a", path, saved)
+		in.undo = func() {
+			in.must(os.RemoveAll(path))
+			in.run("cp", "-a", saved, path)
+		}
+		d(in, dir)
+	}
+}
+
+func replaceText(name, from, to string) damage {
+	return func(in *incident, dir string) {
+		replace := func(from, to string) {
+			b, err := os.ReadFile(filepath.Join(dir, name))
+			in.must(err)
+			write(in.t, filepath.Join(dir, name), strings.Replace(string(b), from, to, 1))
+		}
+		replace(from, to)
+		in.undo = func() { replace(to, from) }
+	}
+}
+
+// query runs a statement on the database of a stopped node and returns the first value, if any.
+func (in *incident) query(dir, statement string) (value string) {
+	in.t.Helper()
+	db, err := sql.Open("sqlite", filepath.Join(dir, stateFile))
+	in.must(err)
+	if err := db.QueryRowContext(in.t.Context(), statement).Scan(&value); !errors.Is(err, sql.ErrNoRows) {
+		in.must(err)
+	}
+	in.must(db.Close())
+	return value
+}
+
+func setPragma(name, value string) damage {
+	return func(in *incident, dir string) {
+		old := in.query(dir, "PRAGMA "+name)
+		in.query(dir, "PRAGMA "+name+" = "+value)
+		in.undo = func() { in.query(dir, "PRAGMA "+name+" = "+old) }
+	}
+}
+
+func foreignDatabase(in *incident, dir string) {
+	keeping(stateFile, func(in *incident, dir string) {
+		remove(stateFile)(in, dir)
+		in.query(dir, "CREATE TABLE other (id INTEGER)")
+	})(in, dir)
+}
+
+// movedAtRunTime renames the log directory of the running first node and returns its last output.
+func movedAtRunTime(in *incident) string {
+	v := in.nodes[0]
+	path := filepath.Join(v.data, "raft")
+	in.moveAside(path)
+	in.undo = func() { in.must(os.Rename(path+".old", path)) }
+	v.says("can no longer keep its data")
+	<-v.exited
+	return v.stderr.String()
+}
+
+// damagedRow damages a finished job, which the first node does not read at startup, and then reads it.
+func damagedRow(in *incident) string {
+	v := in.nodes[0]
+	j, err := v.client.Submit(bounded(in.t), client.Submission{Type: "damaged"})
+	in.must(err)
+	_, err = v.client.Cancel(bounded(in.t), j.ID, "")
+	in.must(err)
+	in.stop(v)
+	if in.query(v.data, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
+		in.t.Fatalf("job %d is not the last row", j.ID)
+	}
+	in.start(v)
+	ctx, cancel := context.WithCancel(bounded(in.t))
+	defer cancel()
+	go func(exited <-chan struct{}) { <-exited; cancel() }(v.exited)
+	if _, err := v.client.Get(ctx, j.ID); err == nil {
+		in.t.Fatal("the damaged job was returned")
+	}
+	v.says("is damaged")
+	if len(in.nodes) > 1 {
+		<-v.exited
+	} else {
+		v.says("no other node has it")
+	}
+	return v.stderr.String()
+}
+
+func (in *incident) restoreFile(path string) error {
+	_, err := in.nodes[0].client.Restore(bounded(in.t), path, client.RestoreOptions{})
+	return err
+}
+
+// badBackup restores a changed copy of the backup and returns the error.
+func badBackup(change func([]byte) []byte) func(*incident) string {
+	return func(in *incident) string {
+		b, err := os.ReadFile(filepath.Join(in.nodes[0].data, incidentBackup))
+		in.must(err)
+		path := filepath.Join(in.t.TempDir(), "backup.db")
+		write(in.t, path, string(change(b)))
+		return fmt.Sprint(in.restoreFile(path))
+	}
+}
