@@ -89,7 +89,7 @@ func clientHint(e *client.Error) string {
 	}
 	switch e.Code {
 	case job.ErrJobNotFound.Code:
-		return "jobs are deleted some time after they ended; `orrery job ls` lists those that there are"
+		return "jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the existing ones"
 	case job.ErrAgentNotFound.Code:
 		return "`orrery agents` lists those that there are"
 	case job.ErrQueueNotFound.Code:
@@ -103,7 +103,7 @@ func clientHint(e *client.Error) string {
 	case "namespace_not_found":
 		return "`orrery namespace ls` lists those that there are, `orrery namespace create NAME` makes one"
 	case client.CodeEventsTrimmed:
-		return "--after oldest begins with what is kept"
+		return "run the command again without --after; `orrery events --after oldest` starts at the oldest stored event"
 	}
 	return e.Hint
 }

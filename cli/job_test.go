@@ -175,7 +175,7 @@ func TestJobShow(t *testing.T) {
 	if code, out, _ := b.run("job", "show", "7", "--json"); code != 0 || !json.Valid([]byte(out)) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if code, _, errs := b.run("job", "show", "9"); code != exitFailure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they ended; `orrery job ls` lists those that there are\n" {
+	if code, _, errs := b.run("job", "show", "9"); code != exitFailure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the existing ones\n" {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 }

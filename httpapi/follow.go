@@ -78,13 +78,13 @@ func (a *API) followLog(w *response, r *http.Request, format string, req logRequ
 	if s == nil {
 		return nil
 	}
-	s.idSuffix = a.baseSuffix()
+	a.endOnRestore(s)
 	s.retry()
 	f := &logFollower{api: a, to: s, id: req.id, attempt: req.attempt, after: req.after, tail: req.tail}
 	if req.only {
 		f.only = req.attempt
 	}
-	if err := f.run(ctx, s, live.C, watch.wake); err != nil && !errors.Is(err, job.ErrJobNotFound) {
+	if err := f.run(ctx, s, live.C, watch.wake); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.restored()) {
 		a.fail(ctx, s, err)
 	}
 	return nil

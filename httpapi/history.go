@@ -219,11 +219,12 @@ func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job,
 	if s == nil {
 		return nil
 	}
-	s.idSuffix = a.baseSuffix()
+	a.endOnRestore(s)
 	for {
 		for _, l := range page.Lines {
 			if err := s.line(l); err != nil {
-				return err
+				a.fail(ctx, s, err)
+				return nil
 			}
 		}
 		req.after, req.tail, req.limit = page.NextAfter, 0, req.limit-len(page.Lines)
@@ -240,7 +241,10 @@ func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job,
 			return err
 		}
 	}
-	return s.flush()
+	if err := s.flush(); err != nil {
+		a.fail(ctx, s, err)
+	}
+	return nil
 }
 
 // lineID is the id of a line in a stream: "attempt.seq".
@@ -298,7 +302,7 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 		return unknownJob(id, err)
 	}
 	if format == typeJSON {
-		return a.reply(w, http.StatusOK, &JobEvents{Events: slices.Concat([]job.Event{}, events)})
+		return a.reply(w, http.StatusOK, &JobEvents{Events: append([]job.Event{}, events...)})
 	}
 	ctx, stop, err := a.openStream(w, r, streamRoom)
 	if err != nil {
@@ -309,6 +313,7 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 	if s == nil {
 		return nil
 	}
+	a.endOnRestore(s)
 	s.retry()
 	if err := a.streamJobEvents(ctx, s, id, last, follow); err != nil {
 		a.fail(ctx, s, err)

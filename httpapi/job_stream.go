@@ -109,12 +109,12 @@ func (a *API) streamJob(w *response, r *http.Request, q *query) error {
 	if f.s = newStream(w, r, format); f.s == nil {
 		return nil
 	}
-	f.s.idSuffix = a.baseSuffix()
+	a.endOnRestore(f.s)
 	f.s.retry()
 	err = f.run(ctx)
-	if errors.Is(err, errOutputGap) {
+	if format == typeBinary && (err != nil || ctx.Err() != nil) {
 		_ = f.s.flush()
-		panic(http.ErrAbortHandler) // the client sees by this that it is not all
+		panic(http.ErrAbortHandler) // raw bytes have no other way to show that they are incomplete
 	}
 	if err != nil {
 		a.fail(ctx, f.s, err)

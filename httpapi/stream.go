@@ -38,6 +38,19 @@ type stream struct {
 	enc    *json.Encoder
 	// idSuffix ends the IDs of log lines and output: see baseSuffix.
 	idSuffix string
+	// restored reports whether the cluster was restored since the stream began. It may be nil.
+	restored func() bool
+}
+
+// errRestored ends a stream about a job, whose attempt and line numbers repeat after a restore.
+var errRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was restored while this stream was open, so what it has sent may have been rolled back").
+	WithHint("read the stream again from the start")
+
+// endOnRestore makes every write to s fail with errRestored once the cluster has been restored.
+func (a *API) endOnRestore(s *stream) {
+	s.idSuffix = a.baseSuffix()
+	base := a.machine.Settings().Base
+	s.restored = func() bool { return a.machine.Settings().Base != base }
 }
 
 // newStream begins an answer that goes on. A nil stream means that only the
@@ -151,6 +164,10 @@ func (s *stream) alive(id string) error {
 // flush writes the buffer, which the client must read within writeTime. It releases a buffer that
 // a large event has grown, because an idle stream is not charged for that.
 func (s *stream) flush() error {
+	if s.restored != nil && s.restored() {
+		s.buf.Reset()
+		return errRestored
+	}
 	if s.buf.Len() == 0 {
 		return nil
 	}
@@ -186,10 +203,17 @@ func (a *API) fail(ctx context.Context, s *stream, err error) {
 		a.log.DebugContext(ctx, "stream ended", obs.Err(err))
 		return
 	}
+	restored := s.restored != nil && s.restored()
+	if restored {
+		err, s.restored = errRestored, nil
+		s.buf.Reset()
+	}
 	p := a.problem(ctx, err)
 	if s.format == typeSSE {
 		_ = s.event("", "error", p)
 		_ = s.flush()
+	} else if restored {
+		panic(http.ErrAbortHandler) // shows the client that the response is incomplete
 	}
 }
 
