@@ -94,7 +94,7 @@ func (g *guard) refuse(rpc raft.RPC) bool {
 		}
 		if m := g.node.snaps.Position(); req.Term >= g.term() && contradicts(req, m) {
 			rpc.Respond(nil, errors.New("this node has another history"))
-			g.node.discard(m)
+			g.node.contradicted(m)
 			return true
 		}
 		if n := len(req.Entries); n > 0 {
@@ -123,12 +123,12 @@ func (g *guard) last() uint64 {
 	return max(g.node.store.End().Index, g.node.snaps.Marker())
 }
 
-// compare asks a leader that sends what lies before the marker of an earlier term, up to
-// index, what it has at the marker: a leader has everything that was agreed on before its
-// term, so when its log ends before, or has an entry of another term there, that was not.
+// compare checks a leader that sends entries up to index, below this node's marker. A leader has every
+// committed entry, so its log must reach the marker and have the same term there. This includes a leader
+// of the marker's own term: nodes that were rolled back can hold a second election for that term.
 func (g *guard) compare(leader []byte, term, index uint64) {
 	m := g.node.snaps.Position()
-	if index >= m.Index || term <= m.Term || g.node.cfg.Peers == nil || !g.asking.CompareAndSwap(false, true) {
+	if index >= m.Index || term < m.Term || g.node.cfg.Peers == nil || !g.asking.CompareAndSwap(false, true) {
 		return
 	}
 	go func() {
@@ -136,7 +136,7 @@ func (g *guard) compare(leader []byte, term, index uint64) {
 		defer cancel()
 		theirs, last, at, err := g.node.reads.askEntry(ctx, string(leader), m.Index)
 		if err == nil && theirs == term && (last < m.Index || at > 0 && at != m.Term) && g.node.snaps.Position() == m {
-			g.node.discard(m)
+			g.node.contradicted(m)
 		}
 		time.AfterFunc(questionLimit, func() { g.asking.Store(false) })
 	}()
@@ -214,6 +214,16 @@ func contradicts(req *raft.AppendEntriesRequest, m logstore.Position) bool {
 		return false
 	}
 	return req.Entries[m.Index-req.Entries[0].Index].Term != m.Term
+}
+
+// contradicted stops the node because the leader lacks its snapshot at m. That is expected if the
+// snapshot is a restore that never reached a majority. Otherwise the leader has lost committed entries.
+func (n *Node) contradicted(m logstore.Position) {
+	if installed, err := n.store.Number(logstore.KeyInstalled); err == nil && m.Index > installed {
+		n.life.fail(logstore.ErrLostCommits)
+		return
+	}
+	n.discard(m)
 }
 
 // discard has the next start drop what this node has and get the leader's, and ends

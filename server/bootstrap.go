@@ -17,6 +17,9 @@ const (
 	// soloBootstrapDelay is how long a node with --bootstrap-expect 1 listens for an existing cluster.
 	// Members reconnect at least every two seconds.
 	soloBootstrapDelay = 5 * time.Second
+	// cloneSearchLimit is how long a one-node cluster rejects writes while it checks the --join
+	// addresses for the node that it was cloned from.
+	cloneSearchLimit = 3 * time.Second
 	// claimLifetime is how long a claim counts after the last connection attempt.
 	claimLifetime = 30 * time.Second
 )
@@ -56,6 +59,10 @@ func (s *Server) onMismatch(peer port.Mismatch) {
 	s.net.conflicts.ForeignNode(peer.Node, peer.Address, peer.Cluster)
 }
 
+func (s *Server) onClone(address string, older bool) {
+	s.net.conflicts.Clone(s.net.node, s.net.port.Advertise(), address, older)
+}
+
 // bootstrapHold returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
 // time since it started looking for other nodes.
 func (s *Server) bootstrapHold(waited time.Duration) string {
@@ -71,10 +78,25 @@ func (s *Server) bootstrapHold(waited time.Duration) string {
 	return ""
 }
 
+// splitCluster returns an error while this node is a cluster of one that may duplicate another cluster.
+func (s *Server) splitCluster() error {
+	if s.net == nil {
+		return nil
+	}
+	// Check the search first: when it has finished, its result has been recorded.
+	if !s.net.gossip.Searched() && time.Since(s.net.opened) < cloneSearchLimit && len(s.otherNodes()) == 0 {
+		return job.Errorf(job.Unavailable, "joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
+	}
+	if s.net.conflicts.HasOlderClone() && len(s.otherNodes()) == 0 {
+		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
+	}
+	return s.secondCluster()
+}
+
 // secondCluster returns an error if this node has bootstrapped a cluster of its own at the address of
 // another cluster's member. That happens if the other cluster was unreachable when this node started.
 func (s *Server) secondCluster() error {
-	if s.net == nil || s.cfg.BootstrapExpect != 1 {
+	if s.cfg.BootstrapExpect != 1 {
 		return nil
 	}
 	peer, ok := s.net.claim.get()

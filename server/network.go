@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/cluster/founding"
 	"github.com/orrery-io/orrery/cluster/gossip"
@@ -32,6 +33,7 @@ type network struct {
 	founding  *founding.Founding
 	transport *transport.Transport
 	conflicts *membership.Conflicts
+	opened    time.Time
 	claim     addressClaim
 }
 
@@ -41,7 +43,7 @@ func (s *Server) joinNetwork() (err error) {
 	if err := s.checkNetwork(); err != nil {
 		return err
 	}
-	n := &network{node: s.data.id.Node, conflicts: membership.NewConflicts(cfg.Log)}
+	n := &network{node: s.data.id.Node, opened: time.Now(), conflicts: membership.NewConflicts(cfg.Log)}
 	s.net = n
 	if n.ring, err = keyring.Load(cfg.KeyFile); err != nil {
 		return err
@@ -55,6 +57,7 @@ func (s *Server) joinNetwork() (err error) {
 		Version:       cfg.Version,
 		Cluster:       s.clusterID,
 		Ring:          n.ring,
+		OnClone:       s.onClone,
 		OnMismatch:    s.onMismatch,
 		MaxHandshakes: s.sockets.handshakes,
 		Log:           cfg.Log,

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -245,4 +247,130 @@ func TestClonedDataDirectory(t *testing.T) {
 	clone.wipe()
 	clone.spawn(joins(nodes...))
 	f.agree(4, f.all...)
+}
+
+// Cloning the machine is a tempting way to grow a single node. Each clone would lead its own cluster.
+func TestCloneOfSingleNode(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t)
+	nodes := f.add(2)
+	original, clone := nodes[0], nodes[1]
+	startChild(t, "node", dataEnv+"="+original.data, httpEnv+"="+original.http).stop()
+	if err := os.CopyFS(clone.data, os.DirFS(original.data)); err != nil {
+		t.Fatal(err)
+	}
+	original.spawn(joins(nodes...))
+	f.eventually("ready", original.readyz)
+	clone.spawn(joins(nodes...))
+	clone.says("this data directory is a copy")
+	<-clone.exited
+	original.reportsConflict("duplicate node ID")
+
+	// Follow the hint.
+	clone.wipe()
+	clone.spawn(joins(nodes...))
+	f.agree(2, nodes...)
+}
+
+// A rolled-back node and a lagging one can elect a leader that lacks committed entries. The node that
+// still has them must keep them and say so.
+func TestRolledBackMajority(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t)
+	nodes := f.bootstrap(3)
+	rolledBack, lagging, intact := nodes[0], nodes[1], nodes[2]
+	rolledBack.stop()
+	old := dataFolder(t)
+	if err := os.CopyFS(old, os.DirFS(rolledBack.data)); err != nil {
+		t.Fatal(err)
+	}
+	lagging.stop()
+	rolledBack.spawn()
+	mustBeReady(t, rolledBack)
+	var last job.ID
+	for range 20 {
+		j, err := intact.client.Submit(bounded(t), client.Submission{Type: "none"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		last = j.ID
+	}
+	intact.has(last)
+	rolledBack.kill()
+	intact.stop()
+	rolledBack.data = old
+	rolledBack.spawn()
+	lagging.spawn()
+	mustBeReady(t, rolledBack, lagging)
+	for range 2 {
+		intact.spawn()
+		select {
+		case <-intact.exited:
+		case <-time.After(patience):
+		}
+		if !strings.Contains(intact.stderr.String(), "committed changes that the current leader lacks") {
+			t.Fatalf("the node with the lost entries logged:\n%s", intact.stderr)
+		}
+	}
+
+	// Follow the hint.
+	rolledBack.stop()
+	lagging.stop()
+	r, err := OpenRecovery(t.Context(), RecoveryConfig{Data: intact.data})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = r.Run(t.Context())
+	if err = errors.Join(err, r.Close()); err != nil {
+		t.Fatal(err)
+	}
+	intact.spawn()
+	intact.has(last)
+}
+
+func TestRestoreEndsOpenJobStreams(t *testing.T) {
+	t.Parallel()
+	addr := freeAddr(t)
+	startChild(t, "node", dataEnv+"="+dataFolder(t), httpEnv+"="+addr)
+	c, ctx := newClient(t, addr), bounded(t)
+	j, err := c.Submit(ctx, client.Submission{Type: "none"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	send := func(method, path, accept string, body io.Reader) *http.Response {
+		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Accept", accept)
+		req.Header.Set("Content-Type", "application/octet-stream")
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s %s: %v, %v", method, path, resp, err)
+		}
+		t.Cleanup(func() { _ = resp.Body.Close() })
+		return resp
+	}
+	backup, err := io.ReadAll(send(http.MethodPost, "/v1/cluster/backup", "*/*", nil).Body) //nolint:bodyclose // send closes it
+	if err != nil {
+		t.Fatal(err)
+	}
+	streams := map[string]io.Reader{}
+	for _, stream := range []string{
+		"logs text/event-stream", "logs?follow=true application/x-ndjson", "events text/event-stream",
+		"stream text/event-stream", "stream application/octet-stream",
+	} {
+		path, accept, _ := strings.Cut(stream, " ")
+		streams[stream] = send(http.MethodGet, fmt.Sprintf("/v1/jobs/%d/%s", j.ID, path), accept, nil).Body //nolint:bodyclose // send closes it
+	}
+	send(http.MethodPost, "/v1/cluster/restore?confirm=true", "*/*", bytes.NewReader(backup)) //nolint:bodyclose // send closes it
+	if _, err := c.Cancel(ctx, j.ID, ""); err != nil {
+		t.Fatal(err)
+	}
+	for stream, body := range streams {
+		text, err := io.ReadAll(body)
+		if !errors.Is(err, io.ErrUnexpectedEOF) && !strings.Contains(string(text), "events_trimmed") {
+			t.Errorf("%s: got %q, %v, want an error", stream, text, err)
+		}
+	}
 }

@@ -264,7 +264,7 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		Version:     s.cfg.Version,
 		Draining:    s.draining.Load,
 		Waiting:     waiting,
-		ReadOnly:    s.secondCluster,
+		ReadOnly:    s.splitCluster,
 		Expiry:      expiry,
 		Scratch:     s.data.sub(scratchName),
 		DiskReserve: s.disk.Reserve,

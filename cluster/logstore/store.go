@@ -276,20 +276,26 @@ func (s *Store) LastIndex() (uint64, error) { return s.bolt.LastIndex() }
 // as may be; raft comes back for the rest after the next snapshot.
 func (s *Store) DeleteRange(low, high uint64) error {
 	marker := s.cfg.Marker()
+	first, err := s.bolt.FirstIndex()
+	if err != nil {
+		return s.broken("cut the log", err)
+	}
 	switch {
 	case s.takeWipe(high):
 		return s.DeleteAll()
-	case high <= marker:
+	case high <= marker && low <= first:
 		return s.deletePrefix(low, min(high, s.cfg.Trimmable()))
-	case low > marker:
-		if applied := s.cfg.Applied(); low <= applied {
-			return s.broken("cut the log", fmt.Errorf("entries from %d were to be replaced, but %d is applied", low, applied))
-		}
+	case low > marker && low > s.cfg.Applied():
 		return s.deleteSuffix(low, high)
 	default:
-		return s.broken("cut the log", fmt.Errorf("entries %d to %d were to go, but the marker is at %d", low, high, marker))
+		return s.broken(fmt.Sprintf("replace entries %d to %d of the log", low, high), ErrLostCommits)
 	}
 }
+
+// ErrLostCommits means that the leader's log contradicts entries that this node knows to be committed.
+var ErrLostCommits = errors.New("this node has committed changes that the current leader lacks, probably because another node was started from an old copy of its data directory; " +
+	"keep this directory, which may be their only copy; to continue with them, take a backup of the running cluster, stop all nodes and run " + remedy.RecoverCommand("DIR") +
+	" on this node, even if another has a higher term; to give them up, move this directory aside and start the node again with --join")
 
 // Installed takes note that the machine has a newer state than the log leads to.
 // Raft drops the whole log next, unless it is empty.

@@ -65,6 +65,10 @@ func (b *announcer) look(ctx context.Context) error {
 	if err := b.remember(); err != nil {
 		return err
 	}
+	// With other members, the leader decides which process is the copy: see checkDuplicate.
+	if b.m.cfg.Conflicts.HasOlderClone() && len(Servers(b.raft)) == 1 {
+		return cmp.Or(b.m.leave(duplicateMark), ErrDuplicate)
+	}
 	why := b.unsettled()
 	if why == "" {
 		if b.last.what != "" {

@@ -1,10 +1,12 @@
 package membership
 
 import (
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/obs"
@@ -21,7 +23,8 @@ const (
 // Conflicts holds recent evidence of a misconfigured node: one that has the cluster key but belongs to
 // another cluster, or one that uses a member's ID. It is safe for concurrent use.
 type Conflicts struct {
-	log *slog.Logger
+	log        *slog.Logger
+	olderClone atomic.Bool
 
 	mu   sync.Mutex
 	seen map[string]time.Time // by description
@@ -41,9 +44,21 @@ func (c *Conflicts) ForeignNode(node, address, cluster string) {
 
 // DuplicateID records that the processes at two addresses use the same node ID.
 func (c *Conflicts) DuplicateID(node, address, other string) {
-	c.add("duplicate node ID " + node + " at " + address + " and " + other + ": one data directory is a copy of the other; " +
-		"stop the copy, move its data directory aside and start it again to add it as a new node")
+	c.add("duplicate node ID " + node + " at " + min(address, other) + " and " + max(address, other) + ": one data directory is a copy of the other; " +
+		"the process that started later exits; if both keep running, stop the copy, and check it for jobs that only it has accepted (`orrery job ls`) before you move its data directory aside")
 }
+
+// Clone records direct contact with another process that has this node's ID. older is true if that
+// process started first.
+func (c *Conflicts) Clone(node, address, other string, older bool) {
+	c.DuplicateID(node, address, other)
+	if older {
+		c.olderClone.Store(true)
+	}
+}
+
+// HasOlderClone reports whether this node has had contact with an older process that has its ID.
+func (c *Conflicts) HasOlderClone() bool { return c.olderClone.Load() }
 
 func (c *Conflicts) add(description string) {
 	c.mu.Lock()
@@ -64,7 +79,11 @@ func (c *Conflicts) List() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expire()
-	return slices.Sorted(maps.Keys(c.seen))
+	list := slices.Sorted(maps.Keys(c.seen))
+	for i, description := range list {
+		list[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.seen[description]).Round(time.Second), conflictLifetime)
+	}
+	return list
 }
 
 func (c *Conflicts) expire() {

@@ -26,7 +26,8 @@ var ErrRemoved = errors.New("this node was removed from its cluster; if the othe
 
 // ErrDuplicate is returned by a node that was started while another process was running with its ID.
 var ErrDuplicate = errors.New("this data directory is a copy: another process was running with the same node ID; " +
-	"if the cluster is healthy (`orrery cluster status`), move this directory aside and start the node again to add it as a new node")
+	"if the other process is the original and its cluster is healthy (`orrery cluster status`), move this directory aside and start the node again with --join to add it as a new node; " +
+	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
 // duplicateMark is the value of logstore.KeyRemoved for a copy. Otherwise the value is a cluster ID.
 const duplicateMark = "duplicate"

@@ -38,6 +38,9 @@ type Config struct {
 	// OnMismatch is called when a peer has the key but belongs to another cluster, or wants to reach
 	// another node. It must not block. Nil does nothing.
 	OnMismatch func(Mismatch)
+	// OnClone is called on contact with another process that has this node's ID. older is true if that
+	// process started first. It must not block. Nil does nothing.
+	OnClone func(address string, older bool)
 
 	// HandshakeTimeout is how long a connection may take until both sides have said
 	// hello, from the moment it is there; zero means 5s.
@@ -76,6 +79,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() string { return "" }
+	}
+	if cfg.OnClone == nil {
+		cfg.OnClone = func(string, bool) {}
 	}
 	if cfg.OnMismatch == nil {
 		cfg.OnMismatch = func(Mismatch) {}

@@ -155,6 +155,7 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 	}
 	// TLS 1.3: only this tells whether the other side has accepted our certificate.
 	h, err := readHello(conn)
+	p.checkClone(h)
 	if err == nil && foreign(mine.Cluster, h.Cluster) {
 		p.cfg.OnMismatch(Mismatch{Node: who.Node, Address: addr, Cluster: h.Cluster})
 	}

@@ -29,6 +29,8 @@ type hello struct {
 	Protocol int `json:"protocol,omitempty"`
 	// Address is the sender's advertised cluster address.
 	Address string `json:"address,omitempty"`
+	// Started is when the sender opened its port, in Unix nanoseconds. It distinguishes clones.
+	Started int64 `json:"started,omitempty"`
 	// Want is the node ID that the dialer expects to reach; empty means any node.
 	Want string `json:"want,omitempty"`
 	// Refused says why there will be no connection, as one of the refusals; empty

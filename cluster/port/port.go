@@ -21,6 +21,7 @@ type Port struct {
 	tcp       *net.TCPListener
 	udp       *net.UDPConn
 	advertise string
+	started   int64 // see hello.Started
 	tls       *tls.Config
 	listeners map[string]*listener
 	gate      *gate
@@ -40,7 +41,7 @@ func Listen(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Port{cfg: cfg, log: cfg.Log, gate: newGate(cfg.MaxHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*listener{}}
+	p := &Port{cfg: cfg, log: cfg.Log, started: time.Now().UnixNano(), gate: newGate(cfg.MaxHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*listener{}}
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port can't listen on %s: %w", cfg.Listen, err)
 	}

@@ -89,6 +89,7 @@ func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring
 		_ = w.Close()
 		return
 	}
+	p.checkClone(h)
 	var why error
 	peer := Mismatch{Node: h.Node, Address: h.Address, Cluster: h.Cluster}
 	if h.Want != mine.Node {
@@ -124,7 +125,14 @@ func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring
 }
 
 func (p *Port) hello() hello {
-	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise}
+	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise, Started: p.started}
+}
+
+// checkClone reports a peer that is another process with this node's ID.
+func (p *Port) checkClone(peer hello) {
+	if peer.Node == p.cfg.Node && peer.Started != p.started {
+		p.cfg.OnClone(peer.Address, peer.Started < p.started)
+	}
 }
 
 // foreign reports whether two nodes belong to two clusters. One that belongs to none
