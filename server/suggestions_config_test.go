@@ -44,29 +44,41 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		{"data directory of another running node", 3, true, func(in *incident) string {
 			return withFlags(dataEnv + "=" + in.nodes[1].data)(in)
 		}, "in use by another node", suggestion{`give this one another folder with --data DIR`, inEmptyDirectory}},
-		{"open file limit too low", 1, true, withFlags(openFilesEnv + "=100"), "limit on open files is 100",
+		{
+			"open file limit too low", 1, true, withFlags(openFilesEnv + "=100"), "limit on open files is 100",
 			suggestion{"needs at least (\\d+); raise it with `ulimit -n \\d+`", func(in *incident, m []string) {
 				in.env = []string{openFilesEnv + "=" + m[1]} // the hard limit may not allow the recommended value
 				in.start(in.nodes[0])
-			}}},
+			}},
+		},
 
 		{"malformed HTTP address", 1, true, withFlags(httpEnv + "=7700"), "is not an address", restartWith(`give one with --http`)},
 		{"public address without a token", 1, true, withFlags(httpEnv + "=192.0.2.1:7700"), "no token is set", restartWith(`listen on 127.0.0.1 only`)},
-		{"public address without TLS", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
-			"without TLS", restartWith(`listen on 127.0.0.1 behind a proxy`)},
-		{"address of another machine", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
-			"has no address", otherAddress},
+		{
+			"public address without TLS", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
+			"without TLS", restartWith(`listen on 127.0.0.1 behind a proxy`),
+		},
+		{
+			"address of another machine", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
+			"has no address", otherAddress,
+		},
 		{"address in use, another chosen", 1, true, busyAddress, "is in use", otherAddress},
 		{"address in use, the program stopped", 1, true, busyAddress, "is in use", undoAndRestart(`stop the program that has it`)},
-		{"public profiling address", 1, true, withFlags(configEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
-			restartWith(`loopback address such as 127.0.0.1`, configEnv+`={"Profile":"127.0.0.1:0"}`)},
-		{"malformed advertised URL", 1, true, withFlags(configEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
-			restartWith(`give one with --http-advertise`, configEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`)},
-		{"certificate without its key", 1, true, withFlags(configEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
+		{
+			"public profiling address", 1, true, withFlags(configEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
+			restartWith(`loopback address such as 127.0.0.1`, configEnv+`={"Profile":"127.0.0.1:0"}`),
+		},
+		{
+			"malformed advertised URL", 1, true, withFlags(configEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
+			restartWith(`give one with --http-advertise`, configEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`),
+		},
+		{
+			"certificate without its key", 1, true, withFlags(configEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
 			suggestion{`give both --tls-cert FILE and --tls-key FILE`, func(in *incident, _ []string) {
 				in.useTLS("")
 				in.start(in.nodes[0])
-			}}},
+			}},
+		},
 		{"HTTP advertised with TLS", 1, true, func(in *incident) string {
 			in.useTLS("http://" + in.nodes[0].http)
 			return withFlags()(in)
@@ -75,12 +87,16 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.start(in.nodes[0])
 		}}},
 
-		{"--bootstrap-expect 1 with --join", 3, true, withFlags(expects(1)), "use only one",
-			restartWith(`--join, if the cluster already exists`, expectEnv+"=")},
+		{
+			"--bootstrap-expect 1 with --join", 3, true, withFlags(expects(1)), "use only one",
+			restartWith(`--join, if the cluster already exists`, expectEnv+"="),
+		},
 		{"negative --bootstrap-expect", 3, true, withFlags(expects(-1)), "no number of nodes", restartWith(`such as 3`, expects(3))},
 		{"--join without a port", 3, true, withFlags(joinEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
-		{"unspecified advertised address", 3, true, withFlags(configEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
-			restartWith(`need an address of this machine that they can reach`, configEnv+`={"Advertise":"127.0.0.1"}`)},
+		{
+			"unspecified advertised address", 3, true, withFlags(configEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
+			restartWith(`need an address of this machine that they can reach`, configEnv+`={"Advertise":"127.0.0.1"}`),
+		},
 		{"key file missing on one node", 3, true, withKeyFile(nil), "does not exist", undoAndRestart(`copy it from another node`)},
 		{"key file empty on one node", 3, true, withKeyFile([]byte("\n")), "there is no key", undoAndRestart(`copy the file from another node`)},
 		{"key file missing on every node", 3, true, func(in *incident) string {

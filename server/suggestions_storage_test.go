@@ -53,11 +53,13 @@ func TestSuggestionsForStorage(t *testing.T) {
 			return in.refusal(in.nodes[0], httpEnv+"=127.0.0.1:1")
 		}, "no permission to listen", restartWith(`choose another with --http`)},
 		{"read-only disk, remounted", 1, true, readOnlyDisk, "is read-only", undoAndRestart(`remount it read-write`)},
-		{"read-only disk, copied", 1, true, readOnlyDisk, "is read-only",
+		{
+			"read-only disk, copied", 1, true, readOnlyDisk, "is read-only",
 			suggestion{`copy the data directory to a writable file system and name the copy with --data DIR`, func(in *incident, _ []string) {
 				in.copyData(dataFolder(in.t))
 				in.start(in.nodes[0])
-			}}},
+			}},
+		},
 		{"full disk", 1, true, fullDisk, "is full", undoAndRestart(`free some space and start`)},
 		{"volume not mounted", 1, true, unmountedVolume, "is not mounted", undoAndRestart(`mount it and start the node again`)},
 		{"log in use", 1, true, onAll(func(in *incident, dir string) {
@@ -77,19 +79,27 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"backup copied over the database, original put back", 1, true, onAll(keeping(stateFile, backupInPlace)), "is a backup", undoAndRestart(`put the original file back`)},
 		{"database missing, put back", 1, true, compacted(onAll(keeping("db", remove("db")))), "is missing", undoAndRestart(`put the db directory back`)},
 		{"log moved at run time, put back", 1, true, movedAtRunTime, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
-		{"log moved at run time on one node", 3, true, movedAtRunTime, "can no longer keep its data",
-			suggestion{`move the rest of the directory aside and let the node join again`, rejoinCluster.follow}},
+		{
+			"log moved at run time on one node", 3, true, movedAtRunTime, "can no longer keep its data",
+			suggestion{`move the rest of the directory aside and let the node join again`, rejoinCluster.follow},
+		},
 		{"row damaged at run time", 3, true, damagedRow, "database of this node is damaged", restartWith(`start it again, and it gets another from the leader`)},
 		{"single node, row damaged at run time", 1, true, damagedRow, "no other node has it", suggestion{`restore a backup`, func(in *incident, _ []string) {
 			in.must(in.restoreFile(filepath.Join(in.nodes[0].data, incidentBackup)))
 		}}},
 
-		{"recover without a directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{}) },
-			"no data folder", recoverRight(`name that of the node with --data DIR`)},
-		{"recover in the wrong directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{data: in.t.TempDir()}) },
-			"has no node.json", recoverRight(`name the right one with --data DIR`)},
-		{"recover while the node runs", 1, true, func(in *incident) string { return in.recoveryError(in.nodes[0]) },
-			"in use by another node", recoverRight(`stop that one`)},
+		{
+			"recover without a directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{}) },
+			"no data folder", recoverRight(`name that of the node with --data DIR`),
+		},
+		{
+			"recover in the wrong directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{data: in.t.TempDir()}) },
+			"has no node.json", recoverRight(`name the right one with --data DIR`),
+		},
+		{
+			"recover while the node runs", 1, true, func(in *incident) string { return in.recoveryError(in.nodes[0]) },
+			"in use by another node", recoverRight(`stop that one`),
+		},
 		{"recover a node without data", 3, true, func(in *incident) string {
 			onFirst(remove("raft", "db"))(in)
 			return in.recoveryError(in.nodes[0])

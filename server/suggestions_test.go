@@ -33,8 +33,10 @@ var (
 		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
 	recoverQuarantined = suggestion{"if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` " +
 		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
-	rejoinCluster = suggestion{`if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join`,
-		func(in *incident, _ []string) { in.rejoin(in.nodes[0], in.nodes[1]) }}
+	rejoinCluster = suggestion{
+		`if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join`,
+		func(in *incident, _ []string) { in.rejoin(in.nodes[0], in.nodes[1]) },
+	}
 	restoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
 		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restore}
 	writeCurrent = suggestion{`write (gen-\d+) into (\S+) and try again`, func(in *incident, m []string) {
@@ -66,8 +68,10 @@ func TestSuggestions(t *testing.T) {
 		{"single node, database missing", 1, false, onAll(remove("db")), "the log still has the missing entries", recoverAlone},
 		{"single node, database missing and log compacted", 1, true, compacted(onAll(remove("db"))), "is missing", restoreBackup},
 		{"single node, database outdated", 1, true, outdatedDatabase(false), "older than the log", recoverAlone},
-		{"single node, database outdated and log compacted", 1, true, outdatedDatabase(true), "older than the log",
-			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverNamed}},
+		{
+			"single node, database outdated and log compacted", 1, true, outdatedDatabase(true), "older than the log",
+			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverNamed},
+		},
 		{"single node, database damaged", 1, false, onAll(truncate("db/gen-1/state.db")), "is damaged", restoreBackup},
 		{"single node, database file missing", 1, true, onAll(remove("db/gen-1")), "state.db is missing", restoreBackup},
 		{"single node, database overwritten", 1, true, onAll(overwrite("db/gen-1/state.db")), "not a SQLite database", restoreBackup},
@@ -128,11 +132,13 @@ func TestSuggestions(t *testing.T) {
 		{"one node without log and database file", 3, true, onFirst(remove("raft", "db/gen-1")), "state.db is missing", rejoinCluster},
 		{"one node.json damaged", 3, true, onFirst(overwrite("node.json")), "node.json is damaged", rejoinCluster},
 		{"one database of another cluster", 3, true, onFirst(changeCluster), "two clusters were mixed", rejoinCluster},
-		{"one founding.json damaged", 3, true, onFirst(overwrite(foundingName)), "founding.json is damaged",
+		{
+			"one founding.json damaged", 3, true, onFirst(overwrite(foundingName)), "founding.json is damaged",
 			suggestion{`(\S+) is damaged; if this node has already joined its cluster, move the file aside and start the node again`, func(in *incident, m []string) {
 				in.moveAside(m[1])
 				in.start(in.nodes[0])
-			}}},
+			}},
+		},
 		{"node removed", 3, true, func(in *incident) string {
 			v := in.nodes[0]
 			_, err := in.nodes[1].client.RemoveMember(bounded(in.t), v.id(), false)
@@ -143,8 +149,10 @@ func TestSuggestions(t *testing.T) {
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			return in.refusal(in.nodes[0], keyEnv+"=")
-		}, "needs the cluster key", suggestion{`give the same file to every node, and name it with --cluster-key-file`,
-			func(in *incident, _ []string) { in.start(in.nodes[0]) }}},
+		}, "needs the cluster key", suggestion{
+			`give the same file to every node, and name it with --cluster-key-file`,
+			func(in *incident, _ []string) { in.start(in.nodes[0]) },
+		}},
 		{"new disk without --join", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			in.moveAside(in.nodes[0].data)
@@ -153,13 +161,17 @@ func TestSuggestions(t *testing.T) {
 			in.nodes[0].spawn(joins(in.nodes[1]))
 			mustBeReady(in.t, in.nodes[0])
 		}}},
-		{"member started without --cluster", 3, true, withoutCluster, "belongs to a cluster with",
-			suggestion{`start it with --cluster`, func(in *incident, _ []string) { in.start(in.nodes...) }}},
-		{"member started without --cluster, the others lost", 3, true, withoutCluster, "belongs to a cluster with",
+		{
+			"member started without --cluster", 3, true, withoutCluster, "belongs to a cluster with",
+			suggestion{`start it with --cluster`, func(in *incident, _ []string) { in.start(in.nodes...) }},
+		},
+		{
+			"member started without --cluster, the others lost", 3, true, withoutCluster, "belongs to a cluster with",
 			suggestion{"if those nodes are permanently lost, run `orrery cluster recover --data (\\S+)`", func(in *incident, m []string) {
 				in.nodes = in.nodes[:1]
 				in.recoverNamed(m)
-			}}},
+			}},
+		},
 	})
 }
 
