@@ -103,7 +103,7 @@ func clientHint(e *client.Error) string {
 	case "namespace_not_found":
 		return "`orrery namespace ls` lists those that there are, `orrery namespace create NAME` makes one"
 	case client.CodeEventsTrimmed:
-		return "run the command again without --after; `orrery events --after oldest` starts at the oldest stored event"
+		return "run the command again, without --after if you used it"
 	}
 	return e.Hint
 }

@@ -218,7 +218,7 @@ func (a *API) awaitOperation(ctx context.Context, o *job.Operation, d time.Durat
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			return o, nil //nolint:nilerr // the time is over
+			return a.machine.Operation(o.Key()) // a restore may have changed or discarded it
 		}
 	}
 }

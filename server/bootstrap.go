@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/port"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/job"
 )
 
@@ -63,6 +65,27 @@ func (s *Server) onClone(address string, older bool) {
 	s.net.conflicts.Clone(s.net.node, s.net.port.Advertise(), address, older)
 }
 
+// admitPeer rejects a node of this cluster if this node has never had other members. The data directory
+// is then a copy from before the cluster grew. It would lead alone, reject the real members as removed,
+// and write entries that Raft cannot tell from theirs, so the node has to stop.
+func (s *Server) admitPeer(node, address string) bool {
+	if len(s.data.peers()) > 0 {
+		return true
+	}
+	servers := s.node.Status().Servers
+	if len(servers) == 0 { // Raft has not started, and the log may add members: let the peer retry
+		_, stored := s.machine.Configuration()
+		return stored == nil || len(raft.DecodeConfiguration(stored).Servers) > 1
+	}
+	if len(servers) > 1 || servers[0].ID != s.net.node {
+		return true
+	}
+	err := fmt.Errorf("this data directory is a copy from before the cluster had other members, but node %s at %s is one; "+
+		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.Rejoin)
+	s.net.outdated.Store(&err)
+	return false
+}
+
 // bootstrapHold returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
 // time since it started looking for other nodes.
 func (s *Server) bootstrapHold(waited time.Duration) string {
@@ -90,21 +113,23 @@ func (s *Server) splitCluster() error {
 	if s.net.conflicts.HasOlderClone() && len(s.otherNodes()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
 	}
+	if err := s.net.outdated.Load(); err != nil {
+		return job.Errorf(job.Unavailable, "second_cluster", "%s", *err)
+	}
 	return s.secondCluster()
 }
 
-// secondCluster returns an error if this node has bootstrapped a cluster of its own at the address of
-// another cluster's member. That happens if the other cluster was unreachable when this node started.
+// secondCluster returns an error if this node is a cluster of its own at the address of another cluster's
+// member. That happens if it started empty without --cluster, or while the other cluster was unreachable.
 func (s *Server) secondCluster() error {
-	if s.cfg.BootstrapExpect != 1 {
+	peer, ok := s.net.claim.get()
+	if !ok {
 		return nil
 	}
-	peer, ok := s.net.claim.get()
-	mine := s.clusterID()
-	if !ok || mine == "" || mine == peer.Cluster || len(s.otherNodes()) > 0 {
+	if mine := s.clusterID(); mine == "" || mine == peer.Cluster || len(s.otherNodes()) > 0 {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
 		peer.Node, peer.Address, peer.Expected, peer.Cluster).
-		WithHint("to rejoin that cluster, note this node's jobs (`orrery job ls`), stop it, move its data directory aside and start it with --join %s instead of --bootstrap-expect 1; to keep the new cluster, stop the other one", peer.Address)
+		WithHint("to rejoin that cluster, note this node's jobs (`orrery job ls`), stop it, move its data directory aside and start it with --join %s and without --bootstrap-expect 1; to keep the new cluster, stop the other one", peer.Address)
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/founding"
@@ -34,6 +35,7 @@ type network struct {
 	transport *transport.Transport
 	conflicts *membership.Conflicts
 	opened    time.Time
+	outdated  atomic.Pointer[error] // see admitPeer
 	claim     addressClaim
 }
 
@@ -57,6 +59,7 @@ func (s *Server) joinNetwork() (err error) {
 		Version:       cfg.Version,
 		Cluster:       s.clusterID,
 		Ring:          n.ring,
+		Admit:         s.admitPeer,
 		OnClone:       s.onClone,
 		OnMismatch:    s.onMismatch,
 		MaxHandshakes: s.sockets.handshakes,

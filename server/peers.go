@@ -59,6 +59,9 @@ func (s *Server) keepPeers(ctx context.Context) error {
 	var linked, told []string
 	warned := false
 	for {
+		if err := s.net.outdated.Load(); err != nil {
+			return *err
+		}
 		nodes := s.otherNodes()
 		for _, id := range nodes {
 			if !slices.Contains(linked, id) {

@@ -374,3 +374,37 @@ func TestRestoreEndsOpenJobStreams(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t)
+	nodes := f.add(3)
+	first, old := nodes[0], dataFolder(t)
+	startChild(t, "node", dataEnv+"="+first.data, httpEnv+"="+first.http).stop()
+	if err := os.CopyFS(old, os.DirFS(first.data)); err != nil {
+		t.Fatal(err)
+	}
+	for _, v := range nodes {
+		v.spawn(joins(nodes...))
+	}
+	f.agree(3, nodes...)
+	submitToEach(t, nodes...)
+	for _, v := range nodes {
+		v.kill()
+	}
+	first.data = old
+	first.spawn(joins(nodes...))
+	f.eventually("ready", first.readyz) // it cannot know while the others are down
+	for _, v := range nodes[1:] {
+		v.spawn(joins(nodes...))
+	}
+	first.says("a copy from before the cluster had other members")
+	<-first.exited
+
+	// Follow the hint.
+	first.wipe()
+	first.spawn(joins(nodes...))
+	f.eventually("ready", first.readyz)
+	f.agree(3, nodes...)
+	first.has(3)
+}

@@ -38,6 +38,9 @@ type Config struct {
 	// OnMismatch is called when a peer has the key but belongs to another cluster, or wants to reach
 	// another node. It must not block. Nil does nothing.
 	OnMismatch func(Mismatch)
+	// Admit decides whether to keep a connection, in either direction, to another node that belongs to
+	// this node's cluster. It must not block. Nil admits all.
+	Admit func(node, address string) bool
 	// OnClone is called on contact with another process that has this node's ID. older is true if that
 	// process started first. It must not block. Nil does nothing.
 	OnClone func(address string, older bool)
@@ -79,6 +82,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	if cfg.Cluster == nil {
 		cfg.Cluster = func() string { return "" }
+	}
+	if cfg.Admit == nil {
+		cfg.Admit = func(_, _ string) bool { return true }
 	}
 	if cfg.OnClone == nil {
 		cfg.OnClone = func(string, bool) {}

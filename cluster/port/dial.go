@@ -171,6 +171,8 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 	case h.Refused == refusedForeign, foreign(mine.Cluster, h.Cluster):
 		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); check --join; if the cluster that you want to keep is healthy, move the data directory of the node that should join it aside",
 			who.Node, addr, h.Cluster, mine.Cluster)
+	case !p.admits(mine, h):
+		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a member that this node knows", who.Node, addr)
 	case h.Refused == refusedStopping:
 		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping", who.Node, addr)
 	case h.Refused != "":

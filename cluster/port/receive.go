@@ -103,6 +103,8 @@ func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring
 	case peer.Expected != "":
 		mine.Refused = refusedWrongNode
 		p.cfg.OnMismatch(peer)
+	case !p.admits(mine, h):
+		mine.Refused = refusedStopping
 	default:
 		mine.Refused = l.reserve()
 	}
@@ -126,6 +128,11 @@ func (p *Port) answer(w *wire, conn *tls.Conn, l *listener, h hello, who keyring
 
 func (p *Port) hello() hello {
 	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise, Started: p.started}
+}
+
+// admits applies Config.Admit.
+func (p *Port) admits(mine, peer hello) bool {
+	return mine.Cluster == "" || peer.Cluster != mine.Cluster || peer.Node == mine.Node || p.cfg.Admit(peer.Node, peer.Address)
 }
 
 // checkClone reports a peer that is another process with this node's ID.
