@@ -65,11 +65,11 @@ func (s *Server) onClone(address string, older bool) {
 	s.net.conflicts.Clone(s.net.node, s.net.port.Advertise(), address, older)
 }
 
-// admitPeer rejects a node of this cluster if this node has never had other members. The data directory
-// is then a copy from before the cluster grew. It would lead alone, reject the real members as removed,
-// and write entries that Raft cannot tell from theirs, so the node has to stop.
+// admitPeer rejects a node of this cluster if this node is the only member and has never seen it. The data
+// directory is then a copy from before that node joined. It would lead alone, reject the real members as
+// removed, and write entries that Raft cannot tell from theirs, so this node has to stop.
 func (s *Server) admitPeer(node, address string) bool {
-	if len(s.data.peers()) > 0 {
+	if s.data.hasSeen(node) {
 		return true
 	}
 	servers := s.node.Status().Servers
@@ -80,7 +80,7 @@ func (s *Server) admitPeer(node, address string) bool {
 	if len(servers) > 1 || servers[0].ID != s.net.node {
 		return true
 	}
-	err := fmt.Errorf("this data directory is a copy from before the cluster had other members, but node %s at %s is one; "+
+	err := fmt.Errorf("this data directory is a copy from before node %s at %s joined the cluster; "+
 		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.Rejoin)
 	s.net.outdated.Store(&err)
 	return false

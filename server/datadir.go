@@ -33,6 +33,8 @@ type identity struct {
 	// Peers are the cluster addresses of the other servers when they were last seen:
 	// with them a node finds its cluster again after a restart.
 	Peers []string `json:"peers,omitempty"`
+	// Members are the IDs of all other nodes that this node has seen as members, including former ones.
+	Members []string `json:"members,omitempty"`
 	// Version is that of the program that wrote the file.
 	Version string `json:"version"`
 }
@@ -194,16 +196,24 @@ func (d *dataDir) mixedClusters(database string) string {
 	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.id.Cluster, database)
 }
 
-// setPeers remembers the addresses of the other servers.
-func (d *dataDir) setPeers(addrs []string) error {
+// setPeers stores the addresses of the other members, and adds their IDs to those seen before.
+func (d *dataDir) setPeers(ids, addrs []string) error {
 	addrs = slices.Sorted(slices.Values(addrs))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if slices.Equal(d.id.Peers, addrs) {
+	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.id.Members))))
+	if slices.Equal(d.id.Peers, addrs) && slices.Equal(d.id.Members, ids) {
 		return nil
 	}
-	d.id.Peers = addrs
+	d.id.Peers, d.id.Members = addrs, ids
 	return d.save()
+}
+
+// hasSeen reports whether this node has ever seen the given one as a member.
+func (d *dataDir) hasSeen(node string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Contains(d.id.Members, node)
 }
 
 // cluster is the cluster that the folder belongs to, "" while there is none.

@@ -106,7 +106,7 @@ func (s *Server) rememberPeers(nodes []string) error {
 				addrs = append(addrs, a)
 			}
 		}
-		if err := s.data.setPeers(addrs); err != nil {
+		if err := s.data.setPeers(nodes, addrs); err != nil {
 			return err
 		}
 	}

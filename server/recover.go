@@ -236,6 +236,6 @@ func isNode(path string) error {
 func (d *dataDir) leaveCluster() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.id.Cluster, d.id.Peers = "", nil
+	d.id.Cluster, d.id.Peers, d.id.Members = "", nil, nil
 	return d.save()
 }

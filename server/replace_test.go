@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -378,9 +379,19 @@ func TestRestoreEndsOpenJobStreams(t *testing.T) {
 func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t)
-	nodes := f.add(3)
-	first, old := nodes[0], dataFolder(t)
-	startChild(t, "node", dataEnv+"="+first.data, httpEnv+"="+first.http).stop()
+	pair := f.bootstrap(2)
+	first, removed, old := pair[0], pair[1], dataFolder(t)
+	removedID := removed.id()
+	f.eventually("the member is recorded", func() (bool, string) {
+		b, err := os.ReadFile(filepath.Join(first.data, "node.json"))
+		return strings.Contains(string(b), removedID), fmt.Sprint(string(b), err)
+	})
+	if _, err := first.client.RemoveMember(bounded(t), removedID, false); err != nil {
+		t.Fatal(err)
+	}
+	removed.says("removed from its cluster")
+	first.stop()
+	nodes := append([]*testNode{first}, f.add(2)...)
 	if err := os.CopyFS(old, os.DirFS(first.data)); err != nil {
 		t.Fatal(err)
 	}
@@ -398,7 +409,7 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	for _, v := range nodes[1:] {
 		v.spawn(joins(nodes...))
 	}
-	first.says("a copy from before the cluster had other members")
+	first.says("this data directory is a copy from before node")
 	<-first.exited
 
 	// Follow the hint.

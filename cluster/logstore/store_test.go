@@ -71,8 +71,9 @@ func TestDeleteRange(t *testing.T) {
 		{name: "end of the log", trimmable: 5, applied: 900, marker: 800, low: 901, high: 2000, want: "1-900"},
 		{name: "the whole log when another leader has other entries", applied: 0, marker: 0, low: 1, high: 2000, want: "0-0"},
 		{name: "everything after an install", trimmable: 5, applied: 3000, marker: 1000, installed: true, low: 1, high: 2000, want: "0-0"},
-		{name: "applied entries stay", trimmable: 5, applied: 900, marker: 800, low: 900, high: 2000, want: "1-2000", refused: "900 is applied"},
-		{name: "no cut across the marker", trimmable: 2000, applied: 900, marker: 800, low: 1, high: 2000, want: "1-2000", refused: "the marker is at 800"},
+		{name: "applied entries stay", trimmable: 5, applied: 900, marker: 800, low: 900, high: 2000, want: "1-2000", refused: "the current leader lacks"},
+		{name: "no cut across the marker", trimmable: 2000, applied: 900, marker: 800, low: 1, high: 2000, want: "1-2000", refused: "the current leader lacks"},
+		{name: "a conflict below the marker is not compaction", trimmable: 2000, applied: 2000, marker: 2000, low: 900, high: 2000, want: "1-2000", refused: "the current leader lacks"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
