@@ -106,6 +106,8 @@ type Config struct {
 	// Contacts returns the ids of nodes that may know the cluster, while this node is
 	// no member yet; nil means none.
 	Contacts func() []string
+	// WasMember is membership.Config.WasMember.
+	WasMember func(id string) bool
 	// Conflicts is included in this node's status. Nil creates an empty set.
 	Conflicts *membership.Conflicts
 	// Draining tells whether this node gives its agents away, Receiving how much has come

@@ -71,7 +71,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			}, func() float64 { return oneIf(n.life.stalls.cause() != "") }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_conflicts",
-				Help: "Nodes of other clusters with the same key, and duplicate node IDs, seen in the last two minutes.",
+				Help: "Nodes of other clusters with the same key, duplicate node IDs and unknown members seen in the last two minutes.",
 			}, func() float64 { return float64(len(n.cfg.Conflicts.List())) }),
 			prometheus.NewCounterFunc(prometheus.CounterOpts{
 				Name: "orrery_cluster_resyncs_total",

@@ -104,7 +104,7 @@ func open(cfg Config) (*Node, error) {
 	}
 	n.members = membership.New(membership.Config{
 		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTP, Version: cfg.Version, Schema: cfg.newest,
-		Node: host{n}, Machine: cfg.Machine, Store: n.store, Peers: cfg.Peers, Contacts: cfg.Contacts, Conflicts: cfg.Conflicts,
+		Node: host{n}, Machine: cfg.Machine, Store: n.store, Peers: cfg.Peers, Contacts: cfg.Contacts, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
 		CleanupFloor: cfg.CleanupFloor, Cleanup: cfg.cleanup, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
 	n.snaps = snapshot.New(snapshot.Config{

@@ -419,3 +419,30 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	f.agree(3, nodes...)
 	first.has(3)
 }
+
+// An old copy that has admitted a new node is not alone any more, but must not evict the real members.
+func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
+	t.Parallel()
+	testenv.RequireLong(t, "grows a cluster twice")
+	f := newTestCluster(t)
+	nodes := f.add(3)
+	first, member, late, old := nodes[0], nodes[1], nodes[2], dataFolder(t)
+	startChild(t, "node", dataEnv+"="+first.data, httpEnv+"="+first.http).stop()
+	if err := os.CopyFS(old, os.DirFS(first.data)); err != nil {
+		t.Fatal(err)
+	}
+	first.spawn(joins(nodes...))
+	member.spawn(joins(nodes...))
+	f.agree(2, first, member)
+	member.says("this node is a member of the cluster")
+	first.kill()
+	member.kill()
+	first.data = old
+	first.spawn(joins(nodes...))
+	late.spawn(joins(nodes...))
+	f.agree(2, first, late)
+	member.spawn()
+	first.reportsConflict("the leader has no record of it")
+	member.says("the leader has no record of it")
+	member.stop() // fails if it has exited with an error
+}

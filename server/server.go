@@ -203,6 +203,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 	if s.net != nil {
 		conf.Transport, conf.Receiving = s.net.transport, s.net.transport.Receiving
 		conf.Found, conf.Contacts = s.net.founding.Found, s.net.founding.Contacts
+		conf.WasMember = s.data.hasSeen
 		conf.Peers, conf.Address, conf.Conflicts = s.net.mesh, s.net.port.Advertise(), s.net.conflicts
 		conf.HTTP, conf.Draining, conf.Leaving = s.url, s.draining.Load, s.leaving.Load
 	}

@@ -48,6 +48,15 @@ func (c *Conflicts) DuplicateID(node, address, other string) {
 		"the process that started later exits; if both keep running, stop the copy, and check it for jobs that only it has accepted (`orrery job ls`) before you move its data directory aside")
 }
 
+// UnknownMember records that a node claims to be a member although the leader has never seen it as one.
+// It returns the description.
+func (c *Conflicts) UnknownMember(node, address string) string {
+	description := "node " + node + " at " + address + " has data of this cluster, but the leader has no record of it: " +
+		"if it was removed or replaced, stop it; otherwise the leader's side was started from an old copy of a data directory, so stop that side and keep this node's data"
+	c.add(description)
+	return description
+}
+
 // Clone records direct contact with another process that has this node's ID. older is true if that
 // process started first.
 func (c *Conflicts) Clone(node, address, other string, older bool) {

@@ -80,7 +80,7 @@ func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	switch {
 	case member && s.Address == j.Address:
 	case !member && !j.Fresh:
-		return JoinReply{}, m.refuseStranger(ctx, r, j.ID)
+		return JoinReply{}, m.refuseStranger(ctx, r, j.ID, j.Address)
 	default:
 		if err := m.place(ctx, r, c, Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
 			return JoinReply{}, err
@@ -165,9 +165,8 @@ func (m *Members) admissible(j JoinRequest) error {
 	return nil
 }
 
-// refuseStranger tells a node that is no member, and once was one, that it can't come
-// back. It makes sure first that this is what the cluster decided.
-func (m *Members) refuseStranger(ctx context.Context, r *raft.Raft, id string) error {
+// refuseStranger rejects a former member, after confirming with a quorum that it is not one any more.
+func (m *Members) refuseStranger(ctx context.Context, r *raft.Raft, id, address string) error {
 	term := m.node.Term()
 	if _, err := m.node.ReadIndex(ctx); err != nil {
 		return err
@@ -184,6 +183,10 @@ func (m *Members) refuseStranger(ctx context.Context, r *raft.Raft, id string) e
 	}
 	if _, member := Find(Servers(r), id); member {
 		return job.ErrNotLeader
+	}
+	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
+		// codeRemoved stops the node permanently, and it may have the newer data.
+		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.UnknownMember(id, address))
 	}
 	return job.Errorf(job.Conflict, codeRemoved, "node %s is no member of this cluster any more: it was removed, or its data folder is from before", id).
 		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")

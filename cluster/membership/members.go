@@ -76,6 +76,8 @@ type Config struct {
 	// cluster.
 	Peers    peers.Peers
 	Contacts func() []string
+	// WasMember reports whether this node has ever seen the given one as a member. Nil means yes.
+	WasMember func(id string) bool
 	// CleanupFloor is how many voters stay at least when a silent one is removed. Cleanup is
 	// for tests, in the place of the setting node_cleanup_after.
 	CleanupFloor    int
