@@ -329,6 +329,25 @@ func TestRolledBackMajority(t *testing.T) {
 	intact.has(last)
 }
 
+// Restoring a follower's rescue backup would roll back the whole cluster.
+func TestNewMemberThatLosesItsDirectoryIsToldToRejoin(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t)
+	nodes := f.add(3)
+	for _, v := range nodes {
+		v.spawn(joins(nodes...), expects(3))
+	}
+	mustBeReady(t, nodes...)
+	v := nodes[2]
+	if err := os.Rename(v.data, v.data+".moved"); err != nil {
+		t.Fatal(err)
+	}
+	v.says("provided that a majority of the nodes still have their data")
+	<-v.exited
+	v.spawn(joins(nodes...), expects(3))
+	f.agree(3, nodes...)
+}
+
 func TestRestoreEndsOpenJobStreams(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)

@@ -293,9 +293,9 @@ func (s *Store) DeleteRange(low, high uint64) error {
 }
 
 // ErrLostCommits means that the leader's log contradicts entries that this node knows to be committed.
-var ErrLostCommits = errors.New("this node has committed changes that the current leader lacks, probably because another node was started from an old copy of its data directory; " +
-	"keep this directory, which may be their only copy; to continue with them, take a backup of the running cluster, stop all nodes and run " + remedy.RecoverCommand("DIR") +
-	" on this node, even if another has a higher term; to give them up, move this directory aside and start the node again with --join")
+var ErrLostCommits = errors.New("this node has committed changes that the current leader lacks, probably because it or another node was started from an old copy of its data directory; " +
+	"keep this directory, which may be the only one with those changes; if the copy is another node, take a backup of the cluster if it has a leader, stop all nodes and run " + remedy.RecoverCommand("DIR") +
+	" on this node, even if another has a higher term; if the copy is this node and the others have a leader, move this directory aside and start the node again with --join")
 
 // Installed takes note that the machine has a newer state than the log leads to.
 // Raft drops the whole log next, unless it is empty.
