@@ -90,6 +90,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 		s.net.gossip.Update()
 		select {
 		case <-ctx.Done():
+			s.rememberPeersNow(ctx)
 			return nil
 		case <-tick.C:
 		case <-changed:
@@ -113,6 +114,17 @@ func (s *Server) rememberPeers(nodes []string) error {
 	return s.data.setCluster(s.machine.ClusterID(), s.cfg.Version)
 }
 
+// rememberPeersNow does not wait for the next round of keepPeers. Until node.json names the cluster, a
+// node that loses its log and database would look new, and vote again under its old ID.
+func (s *Server) rememberPeersNow(ctx context.Context) {
+	if s.net == nil {
+		return
+	}
+	if err := s.rememberPeers(s.otherNodes()); err != nil {
+		s.log.WarnContext(ctx, "node.json could not be updated", obs.Err(err))
+	}
+}
+
 // awaitReady closes ready once this node has a leader and has caught up with it. It then prunes
 // the quarantined databases, unless the node is the only member: after a recovery, the operator may
 // still need an earlier copy.
@@ -122,6 +134,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		_, err := s.node.ReadIndex(ctx)
 		switch {
 		case err == nil:
+			s.rememberPeersNow(ctx)
 			s.onReady.Do(func() { close(s.ready) })
 			if len(s.otherNodes()) > 0 {
 				fsm.PruneQuarantine(ctx, s.data.sub("db"), s.log)
