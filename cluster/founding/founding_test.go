@@ -40,7 +40,7 @@ func TestThreeNodesAgree(t *testing.T) {
 		w.start("n-b", 3)
 		w.start("n-c", 3)
 		time.Sleep(time.Minute)
-		if text := w.said("n-c"); !strings.Contains(text, "waiting for 3 nodes to begin the cluster, 2 seen: n-b at n-b:7701, n-c (this one); start the others with --join n-c:7701") ||
+		if text := w.said("n-c"); !strings.Contains(text, "waiting for 3 nodes to begin the cluster, 2 seen: n-b at n-b:7701, n-c (this one); start the others with --bootstrap-expect 3 --join n-c:7701") ||
 			strings.Count(text, "waiting for a cluster") < 6 {
 			t.Errorf("while it waits a node says:\n%s", text)
 		}
@@ -174,7 +174,7 @@ func TestDifferentExpectationsAreSaid(t *testing.T) {
 		w.start("n-c", 5)
 		w.start("n-d", 0)
 		time.Sleep(time.Minute)
-		want := "2 seen: n-a (this one), n-b at n-b:7701; start the others with --join n-a:7701; n-c at n-c:7701 was started with --bootstrap-expect 5, and this node with 3: start all of them with the same number"
+		want := "2 seen: n-a (this one), n-b at n-b:7701; start the others with --bootstrap-expect 3 --join n-a:7701; n-c at n-c:7701 was started with --bootstrap-expect 5, and this node with 3: start all of them with the same number"
 		if text := w.said("n-a"); !strings.Contains(text, want) {
 			t.Errorf("n-a says:\n%s", text)
 		}

@@ -45,8 +45,8 @@ func (v view) waiting(cfg Config) string {
 	case cfg.Expect == 0:
 		return "no member of a cluster answers yet at the addresses of --join; to begin a new cluster, start every one of its nodes with --bootstrap-expect N"
 	case v.founders == nil:
-		text := fmt.Sprintf("waiting for %d nodes to begin the cluster, %d seen: %s; start the others with --join %s",
-			cfg.Expect, len(v.fresh), v.names(cfg.Node), cfg.Address)
+		text := fmt.Sprintf("waiting for %d nodes to begin the cluster, %d seen: %s; start the others with --bootstrap-expect %d --join %s",
+			cfg.Expect, len(v.fresh), v.names(cfg.Node), cfg.Expect, cfg.Address)
 		if len(v.others) > 0 {
 			text += fmt.Sprintf("; %s, and this node with %d: start all of them with the same number", strings.Join(v.others, ", "), cfg.Expect)
 		}
