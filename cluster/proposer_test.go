@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/command"
@@ -32,9 +33,9 @@ type outcome struct {
 // awaitQueued waits until n items wait for the proposer.
 func (r *running) awaitQueued(t testing.TB, n int) {
 	t.Helper()
-	for r.proposer.Queued() != n {
-		if t.Context().Err() != nil {
-			t.Fatal("the test ended before the items were queued")
+	for deadline := time.Now().Add(2 * time.Minute); r.proposer.Queued() != n; {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d items are queued, want %d", r.proposer.Queued(), n)
 		}
 		runtime.Gosched()
 	}
@@ -43,9 +44,9 @@ func (r *running) awaitQueued(t testing.TB, n int) {
 // awaitFlying waits until n entries are in flight.
 func (r *running) awaitFlying(t testing.TB, n int) {
 	t.Helper()
-	for r.proposer.InFlight() != n {
-		if t.Context().Err() != nil {
-			t.Fatal("the test ended before the entries were in flight")
+	for deadline := time.Now().Add(2 * time.Minute); r.proposer.InFlight() != n; {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d entries are in flight, want %d", r.proposer.InFlight(), n)
 		}
 		runtime.Gosched()
 	}
@@ -73,7 +74,13 @@ func TestPropose(t *testing.T) {
 		r, first, release := blocked(t, Config{})
 		var outcomes []<-chan outcome
 		for i, p := range payloads(1, 100) {
-			outcomes = append(outcomes, r.proposing(t.Context(), submit(p)))
+			// Bypass admission control, which rejects new jobs once the queue has stalled for a while.
+			done := make(chan outcome, 1)
+			go func() {
+				results, err := r.proposer.Propose(t.Context(), []command.Item{submit(p)})
+				done <- outcome{results, err}
+			}()
+			outcomes = append(outcomes, done)
 			r.awaitQueued(t, i+1)
 		}
 		release()
