@@ -40,7 +40,7 @@ func openGenerations(folder string) (generations, error) {
 	g := generations{folder: folder}
 	if err := durable.MkdirAll(folder); err != nil {
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
-			"the folder %s cannot be made (%s); choose a folder that this user may write to", folder, pathReason(err))
+			"the directory %s cannot be created (%s); make the data directory writable for the user that runs this node, and move aside any file of that name", folder, pathReason(err))
 	}
 	found, err := g.list()
 	if err != nil {

@@ -107,6 +107,14 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			write(in.t, m[1], keyring.Generate())
 			in.start(in.nodes...)
 		}}},
+		{"key file empty on every node", 3, true, func(in *incident) string {
+			in.stop(in.nodes...)
+			write(in.t, in.nodes[0].f.key, "")
+			return in.refusal(in.nodes[0])
+		}, "there is no key", suggestion{"if no node has a key, create one with `orrery cluster key` and copy it to every node", func(in *incident, _ []string) {
+			write(in.t, in.nodes[0].f.key, keyring.Generate())
+			in.start(in.nodes...)
+		}}},
 		{"wrong key", 3, true, func(in *incident) string {
 			v := in.nodes[0]
 			in.stop(v)
@@ -198,6 +206,16 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 			v.spawn(joins(in.nodes...))
 			v.unready("start every one of its nodes with --bootstrap-expect N")
 			in.stop(v)
+		},
+		"too few nodes": func(in *incident) {
+			v := in.nodes[0]
+			v.spawn(expects(3))
+			v.unready("start the others with --bootstrap-expect 3 --join " + v.cluster)
+			for _, other := range in.nodes[1:] {
+				other.spawn(expects(3), joins(v))
+			}
+			mustBeReady(in.t, in.nodes...)
+			in.stop(in.nodes...)
 		},
 		"different numbers": func(in *incident) {
 			in.spawn(in.nodes[:2]...)

@@ -44,6 +44,27 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"no permission for db", 1, true, ownedByRoot("db"), "permission denied", undoAndRestart(forUser)},
 		{"no permission for CURRENT", 1, true, ownedByRoot("db/CURRENT"), "permission denied", undoAndRestart(forUser)},
 		{"no permission for the database", 1, true, ownedByRoot(stateFile), "permission denied", undoAndRestart(forUser)},
+		{"no permission for the log", 1, true, ownedByRoot("raft/raft.db"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
+		{"no permission for the journal", 1, true, ownedByRoot("raft/journal-0"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
+		{"no permission for the write-ahead log", 1, true, afterCrash(ownedByRoot(stateFile + "-wal")), "permission denied", undoAndRestart(forUser)},
+		{"database not writable", 1, true, func(in *incident) string {
+			ownedByRoot(stateFile)(in)
+			in.run("chmod", "644", filepath.Join(in.nodes[0].data, stateFile))
+			return in.refusal(in.nodes[0])
+		}, "permission denied", undoAndRestart(forUser)},
+		{"database locked", 1, true, onAll(func(in *incident, dir string) {
+			db, err := sql.Open("sqlite", "file:"+filepath.Join(dir, stateFile)+"?_pragma=locking_mode(exclusive)&_txlock=exclusive")
+			in.must(err)
+			tx, err := db.BeginTx(in.t.Context(), nil)
+			in.must(err)
+			in.undo = func() { in.must(errors.Join(tx.Rollback(), db.Close())) }
+		}), "in use by another program", undoAndRestart(`stop that one first`)},
+		{"file in place of db", 3, true, onFirst(func(in *incident, dir string) {
+			remove("db")(in, dir)
+			overwrite("db")(in, dir)
+			in.undo = func() { in.moveAside(filepath.Join(dir, "db")) }
+		}), "cannot be created", undoAndRestart(`move aside any file of that name`)},
+		{"journal lost after a crash", 3, true, afterCrash(onFirst(remove("raft/journal-0"))), "is missing or truncated", rejoinCluster},
 		{"privileged port", 1, true, func(in *incident) string {
 			if first, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start"); string(first) != "1024\n" {
 				in.t.Skip("low ports need no privileges on this system")
@@ -77,11 +98,45 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"database of another program, original put back", 1, true, onAll(foreignDatabase), "another program", undoAndRestart(`put the original file back`)},
 		{"database of another program, original lost", 1, true, onAll(foreignDatabase), "another program", restoreBackup},
 		{"backup copied over the database, original put back", 1, true, onAll(keeping(stateFile, backupInPlace)), "is a backup", undoAndRestart(`put the original file back`)},
+		{
+			"write-ahead log of another database, original put back", 1, true,
+			func(in *incident) string {
+				in.stop(in.nodes...) // the first write-ahead log holds the whole database
+				in.start(in.nodes...)
+				in.snapshot()
+				return afterCrash(onAll(keeping(stateFile, backupInPlace)))(in)
+			},
+			"belongs to another database", undoAndRestart(`put the original back if you have it`),
+		},
+		{"database of another cluster, original put back", 1, true, onAll(keeping("db", func(in *incident, dir string) {
+			other := newIncident(in.t, 1)
+			other.stop(other.nodes...)
+			remove("db")(in, dir)
+			in.run("cp", "-a", filepath.Join(other.nodes[0].data, "db"), dir)
+		})), "two clusters were mixed", undoAndRestart(`put the original db directory back`)},
 		{"database missing, put back", 1, true, compacted(onAll(keeping("db", remove("db")))), "is missing", undoAndRestart(`put the db directory back`)},
 		{"log moved at run time, put back", 1, true, movedAtRunTime, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
 		{
 			"log moved at run time on one node", 3, true, movedAtRunTime, "can no longer keep its data",
 			suggestion{`move the rest of the directory aside and let the node join again`, rejoinCluster.follow},
+		},
+		{
+			"log moved at run time, the other nodes lost", 3, true, movedAtRunTime, "can no longer keep its data",
+			suggestion{"If none does, start a new cluster and use the newest rescued database; this node's was saved to (\\S+) for `orrery restore`", func(in *incident, m []string) {
+				in.stop(in.nodes...)
+				for _, v := range in.nodes {
+					in.moveAside(v.data)
+				}
+				in.start(in.nodes...)
+				in.must(in.restoreFile(m[1]))
+			}},
+		},
+		{
+			"log moved at run time, one other node left", 3, true, movedAtRunTime, "can no longer keep its data",
+			suggestion{"If only a minority do, run `orrery cluster recover` on one of those", func(in *incident, _ []string) {
+				in.stop(in.nodes...)
+				in.recoverNode(in.nodes[1])
+			}},
 		},
 		{"row damaged at run time", 3, true, damagedRow, "database of this node is damaged", restartWith(`start it again, and it gets another from the leader`)},
 		{"single node, row damaged at run time", 1, true, damagedRow, "no other node has it", suggestion{`restore a backup`, func(in *incident, _ []string) {
@@ -108,6 +163,17 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.recoverNode(in.nodes[1])
 		}}},
 		{"restore another file", 1, true, badBackup(func(b []byte) []byte { return b[100:] }), "backup", goodBackup("give one that `orrery backup` has made")},
+		{"restore onto a small disk", 1, true, func(in *incident) string {
+			backup := filepath.Join(in.nodes[0].data, incidentBackup) // not on the volume, where it would be pruned
+			mount := in.onVolume()
+			in.start(in.nodes[0])
+			in.run("fallocate", "-l", "240M", filepath.Join(mount, "filler"))
+			in.undo = func() {
+				in.run("mount", "-o", "remount,size=1g", mount)
+				in.must(in.restoreFile(backup))
+			}
+			return fmt.Sprint(in.restoreFile(backup))
+		}, "disk", suggestion{`add (disk )?space`, func(in *incident, _ []string) { in.undo() }}},
 		{"restore a truncated backup", 1, true, badBackup(func(b []byte) []byte { return b[:len(b)/2] }), "cut off", goodBackup("give one that `orrery backup` has made")},
 		{"restore a damaged backup", 1, true, badBackup(func(b []byte) []byte {
 			b[len(b)/2] ^= 0xff
@@ -160,6 +226,14 @@ func (in *incident) requireRoot(purpose string) {
 	in.t.Helper()
 	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
 		in.t.Skip("needs root on Linux to " + purpose)
+	}
+}
+
+// afterCrash first kills the first node.
+func afterCrash(provoke func(*incident) string) func(*incident) string {
+	return func(in *incident) string {
+		in.nodes[0].kill()
+		return provoke(in)
 	}
 }
 
