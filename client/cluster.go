@@ -77,8 +77,8 @@ type Member struct {
 	Divergence string `json:"divergence,omitempty"`
 	// Stuck is the cause while the node's write path is stuck.
 	Stuck string `json:"stuck,omitempty"`
-	// Conflicts describes nodes of other clusters with the same key, and duplicate node IDs, that this
-	// node has seen in the last two minutes.
+	// Conflicts describes the misconfigured nodes that this node has seen in the last two minutes: nodes
+	// of other clusters with the same key, duplicate node IDs, and members unknown to the leader.
 	Conflicts []string `json:"conflicts,omitempty"`
 	// Stale is true when there was no leader to ask: this is what the node that
 	// answered knows itself, and of the others it knows little.

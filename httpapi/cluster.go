@@ -150,7 +150,7 @@ func (a *API) clusterResource() resource {
 				"trouble":      "What is wrong with its disk; absent when nothing is known to be.",
 				"divergence":   "Set while this node's state differs from another node's and no majority agrees on either. Names the log index and each node's checksum.",
 				"stuck":        "The cause while the node's write path is stuck; absent otherwise.",
-				"conflicts":    "Nodes of other clusters with the same key, and duplicate node IDs, that this node has seen in the last two minutes. Each entry includes the fix.",
+				"conflicts":    "Misconfigured nodes that this node has seen in the last two minutes: nodes of other clusters with the same key, duplicate node IDs, and members unknown to the leader. Each entry includes the fix.",
 				"stale":        "There was no leader to ask: this is what the node that answered knows itself.",
 				"draining":     "It gives its agents away and takes no new ones.",
 				"state":        "How it stands: ready, joining, installing (it receives a copy of the database), restoring, draining, troubled, stopping, stopped, silent, or unknown without a leader to ask.",

@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/job"
 )
 
-// A node with an empty data directory cannot tell a first start from a replaced disk. This file keeps
-// it from bootstrapping a second cluster in the latter case. The evidence is that the existing cluster
-// keeps connecting to the address of its lost member.
+// This file keeps a node from running as a second cluster beside the real one. That can happen if its data
+// directory is empty after a disk replacement, is a clone, or is an old copy. The evidence comes from
+// connections on the cluster port: for example, a cluster keeps dialing the address of its lost member.
 
 const (
 	// soloBootstrapDelay is how long a node with --bootstrap-expect 1 listens for an existing cluster.

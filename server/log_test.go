@@ -40,7 +40,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 	t.Run("backup to another file system", func(t *testing.T) {
 		dir, err := os.MkdirTemp("/dev/shm", "orrery") //nolint:usetesting // it must be another file system
 		if err != nil {
-			t.Skip(err)
+			t.Skipf("needs /dev/shm as a second file system: %v", err)
 		}
 		defer os.RemoveAll(dir)
 		path := filepath.Join(dir, "backup.db")

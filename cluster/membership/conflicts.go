@@ -21,7 +21,7 @@ const (
 )
 
 // Conflicts holds recent evidence of a misconfigured node: one that has the cluster key but belongs to
-// another cluster, or one that uses a member's ID. It is safe for concurrent use.
+// another cluster, one that uses a member's ID, or a member unknown to the leader. It is safe for concurrent use.
 type Conflicts struct {
 	log        *slog.Logger
 	olderClone atomic.Bool

@@ -294,7 +294,7 @@ type Member struct {
 	Divergence string `json:"divergence,omitempty"`
 	// Stuck is the cause while the node's write path is stuck.
 	Stuck string `json:"stuck,omitempty"`
-	// Conflicts describes nodes of other clusters and duplicate node IDs that this node has seen recently.
+	// Conflicts is the node's Conflicts.List.
 	Conflicts []string `json:"conflicts,omitempty"`
 	// Stale is true when there was no leader to ask: this is what the node that was
 	// asked knows itself, and of the others it knows little.
