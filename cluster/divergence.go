@@ -22,6 +22,8 @@ import (
 const (
 	// methodDigest returns a node's latest digest at or before a log index.
 	methodDigest = "cluster.digest"
+	// methodVoters returns the IDs of the voters in a node's Raft configuration.
+	methodVoters = "cluster.voters"
 	// methodVerified sends a node the hashes that a verification has collected.
 	methodVerified = "cluster.verified"
 )
@@ -117,6 +119,9 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 			}
 			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), Cluster: d.cfg.Machine.ClusterID()}, nil
 		}),
+		methodVoters: peers.Answer(func(context.Context, string, struct{}) ([]string, error) {
+			return d.localVoters(), nil
+		}),
 		methodVerified: peers.Answer(func(ctx context.Context, _ string, c comparison) (struct{}, error) {
 			d.verified(ctx, c)
 			return struct{}{}, nil
@@ -124,8 +129,23 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 	}
 }
 
-// voters returns the IDs of the voters, or nil before Raft has started.
-func (d *divergenceDetector) voters() (ids []string) {
+// voters returns the IDs of the voters according to the leader, because this node's own list may
+// be part of what has diverged. Without a response from the leader it returns the local list.
+func (d *divergenceDetector) voters(ctx context.Context) []string {
+	if r := d.node.raft.Load(); r != nil {
+		if _, leader := r.LeaderWithID(); leader != "" && string(leader) != d.cfg.ID {
+			ctx, cancel := context.WithTimeout(ctx, membership.PollLimit)
+			defer cancel()
+			if ids, err := peers.Request[[]string](ctx, d.cfg.Peers, string(leader), methodVoters, struct{}{}); err == nil && len(ids) > 0 {
+				return ids
+			}
+		}
+	}
+	return d.localVoters()
+}
+
+// localVoters returns the IDs of the voters in this node's configuration, or nil before Raft has started.
+func (d *divergenceDetector) localVoters() (ids []string) {
 	if r := d.node.raft.Load(); r != nil {
 		for _, s := range r.GetConfiguration().Configuration().Servers {
 			if s.Suffrage == raft.Voter {
@@ -153,7 +173,7 @@ func (d *divergenceDetector) run(ctx context.Context) {
 		if latest.Index == 0 || latest == confirmed {
 			continue
 		}
-		voters := d.voters()
+		voters := d.voters(ctx)
 		c := d.compare(ctx, voters, latest.Index)
 		switch majority := c.majority(voters); {
 		case c.Sums[d.cfg.ID] == "": // nothing could be compared
@@ -254,7 +274,7 @@ func (d *divergenceDetector) announce(ctx context.Context, v *Verification) (out
 	for id := range v.Faults {
 		c.Sums[id] = inconsistentRows
 	}
-	outvoted = c.outvoted(d.voters())
+	outvoted = c.outvoted(d.voters(ctx))
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), membersLimit)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -285,7 +305,7 @@ func (d *divergenceDetector) verified(ctx context.Context, c comparison) {
 	if mine == "" || mine != c.Sums[d.cfg.ID] {
 		return
 	}
-	switch majority := c.majority(d.voters()); {
+	switch majority := c.majority(d.voters(ctx)); {
 	case majority == mine:
 		d.clear(&d.verifyAlarm)
 	case majority != "":

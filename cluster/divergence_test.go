@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/command"
@@ -30,6 +31,12 @@ func (c *dbCluster) submitKeyed(t *testing.T) {
 func (c *dbCluster) editDatabase(t *testing.T, i int, statement string) {
 	t.Helper()
 	c.equal(t)
+	c.restartEdited(t, i, statement)
+}
+
+// restartEdited is editDatabase for a cluster whose nodes may already differ.
+func (c *dbCluster) restartEdited(t *testing.T, i int, statement string) {
+	t.Helper()
 	c.stop(t, i)
 	db, err := sql.Open("sqlite", filepath.Join(c.dirs[i], "db", "gen-1", "state.db"))
 	check(t, err)
@@ -165,6 +172,32 @@ func TestDivergence(t *testing.T) {
 			t.Fatalf("Verify returned %+v, %v", v, err)
 		}
 		c.awaitResync(t, 0)
+	})
+	// An old copy of a data directory can have other members at the same log index and term.
+	withOtherMembers := func(t *testing.T) *dbCluster {
+		t.Helper()
+		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
+			if i == 2 {
+				cfg.Founders = []raft.Server{{ID: "n3", Address: "n3"}, {ID: "n9", Address: "n9"}}
+			}
+		})
+		c.submitKeyed(t)
+		c.record(t, 2, "0")
+		return c
+	}
+	run("a node with a wrong member list is outvoted by digests", func(t *testing.T) {
+		c := withOtherMembers(t)
+		c.restartEdited(t, 2, flipKeyBit)
+		c.submitKeyed(t)
+		c.awaitResync(t, 2)
+	})
+	run("a node with a wrong member list is outvoted by verify", func(t *testing.T) {
+		c := withOtherMembers(t)
+		c.restartEdited(t, 2, editCounter)
+		if v, err := c.node(0).Verify(t.Context()); err != nil || !slices.Equal(v.Resyncing, []string{"n3"}) {
+			t.Fatalf("Verify returned %+v, %v", v, err)
+		}
+		c.awaitResync(t, 2)
 	})
 	run("verify raises an alarm without a majority", func(t *testing.T) {
 		c := newDBCluster(t, 2, 0, nil)
