@@ -279,6 +279,8 @@ func explainPath(path string, err error) error {
 		return fmt.Errorf("the disk that holds %s is full; free some space and start again, nothing was damaged", path)
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("the file system of %s is read-only; remount it read-write, or copy the data directory to a writable file system and name the copy with --data DIR", path)
+	case errors.Is(err, syscall.EIO):
+		return fmt.Errorf("the data directory cannot be used: %w; check the disk and its mount, then start the node again", err)
 	case errors.Is(err, syscall.ENOTDIR):
 		return fmt.Errorf("%s is not a folder; name one with --data DIR", path)
 	default:

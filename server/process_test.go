@@ -54,6 +54,8 @@ const (
 	configEnv = "ORRERY_TEST_CONFIG"
 	// userEnv is the ID of the user that the node runs as. Only root can set it.
 	userEnv = "ORRERY_TEST_USER"
+	// programEnv is the path of another build of the test binary, which the child runs instead.
+	programEnv = "ORRERY_TEST_PROGRAM"
 	// levelEnv is from where on the node logs; warnings when it is not set.
 	levelEnv = "ORRERY_TEST_LEVEL"
 )
@@ -71,6 +73,9 @@ func TestMain(m *testing.M) {
 	role := os.Getenv(roleEnv)
 	if role == "" {
 		os.Exit(testenv.RunParallel(m, 6))
+	}
+	if program := os.Getenv(programEnv); program != "" && program != os.Args[0] {
+		panic(syscall.Exec(program, []string{program}, os.Environ())) // only returns an error
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
@@ -104,6 +109,10 @@ func childNode(ctx context.Context) error {
 		// No test is about it, so the process ends with it.
 		OnRepair: func(what string) { panic("the leader had counted wrong: " + what) },
 		Log:      slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})),
+	}
+	cfg.OnHang = func(err error) { // as cli does
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
 	cfg.MaxConnections, _ = strconv.Atoi(os.Getenv(maxConnectionsEnv))
 	if n, err := strconv.ParseUint(os.Getenv(openFilesEnv), 10, 64); err == nil {
@@ -146,7 +155,7 @@ func childNode(ctx context.Context) error {
 	}
 	go func() {
 		<-s.Ready()
-		if err := setLease(ctx, client.Config{Addr: s.URL(), CAFile: cfg.TLSCert}, lease); err != nil {
+		if err := setLease(ctx, client.Config{Addr: s.URL(), CAFile: cfg.TLSCert, Token: cfg.Token}, lease); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 		}
 		fmt.Println("ready")

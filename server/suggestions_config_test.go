@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,7 +32,47 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		in.t.Cleanup(in.undo)
 		return in.refusal(in.nodes[0])
 	}
+	const token = "0123456789abcdef0123456789abcdef"
+	onAllAddresses := func(in *incident) string {
+		return httpEnv + "=" + strings.Replace(in.nodes[0].http, "127.0.0.1", "", 1)
+	}
+	public := func(config string) func(*incident) string {
+		return func(in *incident) string { return withFlags(onAllAddresses(in), configEnv+"="+config)(in) }
+	}
+	withToken := func(pattern string, useTLS bool) suggestion {
+		return suggestion{pattern, func(in *incident, _ []string) {
+			config := map[string]any{"Token": token, "Insecure": !useTLS}
+			if useTLS {
+				cert, key := writeCertificate(in.t, in.t.TempDir(), 1, time.Hour)
+				in.ca, config["TLSCert"], config["TLSKey"] = cert, cert, key
+			}
+			b, err := json.Marshal(config)
+			in.must(err)
+			in.token, in.env = token, []string{onAllAddresses(in), configEnv + "=" + string(b)}
+			in.start(in.nodes[0])
+		}}
+	}
 	followSuggestions(t, []suggestionCase{
+		{"public address, token and TLS added", 1, true, public(`{}`), "no token is set", withToken(`--token-file token --tls-cert FILE --tls-key FILE`, true)},
+		{"public address, TLS added", 1, true, public(`{"Token":"` + token + `"}`), "without TLS", withToken(`--tls-cert FILE and --tls-key FILE`, true)},
+		{"public address, --insecure added", 1, true, public(`{"Token":"` + token + `"}`), "without TLS", withToken(`allow it with --insecure`, false)},
+		{"no private address to advertise", 3, true, func(in *incident) string {
+			in.requireRoot("create a network namespace")
+			v := in.nodes[0]
+			in.stop(v)
+			in.env = []string{clusterEnv + "=" + strings.Replace(v.cluster, "127.0.0.1", "", 1)}
+			if out, err := exec.CommandContext(bounded(in.t), "unshare", "-n", "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
+				in.t.Skipf("cannot create a network namespace: %v: %s", err, out)
+			}
+			cmd := exec.CommandContext(bounded(in.t), "unshare", "-n", "sh", "-c", `ip link set lo up && exec "$0"`, os.Args[0])
+			cmd.Env = slices.Concat(os.Environ(), in.flags(v), []string{roleEnv + "=node"})
+			out, _ := cmd.CombinedOutput()
+			return string(out)
+		}, "has no private one", suggestion{`with --advertise HOST:PORT`, func(in *incident, _ []string) {
+			in.env = append(in.env, configEnv+`={"Advertise":"127.0.0.1"}`)
+			in.start(in.nodes[0])
+			in.env = nil // the other nodes keep their own ports
+		}}},
 		{"no data directory", 1, true, withFlags(dataEnv + "="), "no data folder", restartWith(`name one with --data DIR`)},
 		{"data directory is a file", 1, true, func(in *incident) string {
 			return withFlags(dataEnv + "=" + filepath.Join(in.nodes[0].data, "node.json"))(in)

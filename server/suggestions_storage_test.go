@@ -1,7 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -13,10 +15,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"golang.org/x/sys/unix"
 )
 
 const stateFile = "db/gen-1/state.db"
@@ -82,6 +86,12 @@ func TestSuggestionsForStorage(t *testing.T) {
 			}},
 		},
 		{"full disk", 1, true, fullDisk, "is full", undoAndRestart(`free some space and start`)},
+		{"hung disk", 1, true, hungDisk, "the disk has held up", undoAndRestart(`check the disk`)},
+		{"I/O errors at run time", 1, true, failedDisk, "input/output error", undoAndRestart(`check the disk|mount the volume`)},
+		{"I/O errors at startup", 1, true, func(in *incident) string {
+			failedDisk(in)
+			return in.refusal(in.nodes[0])
+		}, "input/output error", undoAndRestart(`check the disk`)},
 		{"volume not mounted", 1, true, unmountedVolume, "is not mounted", undoAndRestart(`mount it and start the node again`)},
 		{"log in use", 1, true, onAll(func(in *incident, dir string) {
 			log, err := logstore.Open(filepath.Join(dir, "raft"))
@@ -89,11 +99,10 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.undo = func() { in.must(log.Close()) }
 		}), "another process uses the log", undoAndRestart(`stop that process first`)},
 
-		// There is no newer binary to start. These cases show that the refusal leaves the data usable
-		// for a version that knows the format, by putting the original version number back.
+		// These cases show that the refusal leaves the data usable for a version that knows the
+		// format, by putting the original version number back.
 		{"newer layout", 1, true, onAll(replaceText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", undoAndRestart(`start it with that version or a newer one`)},
 		{"newer founding.json", 3, true, onFirst(replaceText(foundingName, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
-		{"newer schema", 1, true, onAll(setPragma("user_version", "999")), "schema version 999", undoAndRestart(`with the version of Orrery that wrote it`)},
 
 		{"database of another program, original put back", 1, true, onAll(foreignDatabase), "another program", undoAndRestart(`put the original file back`)},
 		{"database of another program, original lost", 1, true, onAll(foreignDatabase), "another program", restoreBackup},
@@ -174,6 +183,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			}
 			return fmt.Sprint(in.restoreFile(backup))
 		}, "disk", suggestion{`add (disk )?space`, func(in *incident, _ []string) { in.undo() }}},
+		{"restore a backup that contradicts itself", 1, true, contradictoryBackup, "no state that a cluster can go on from", goodBackup(`give another backup`)},
 		{"restore a truncated backup", 1, true, badBackup(func(b []byte) []byte { return b[:len(b)/2] }), "cut off", goodBackup("give one that `orrery backup` has made")},
 		{"restore a damaged backup", 1, true, badBackup(func(b []byte) []byte {
 			b[len(b)/2] ^= 0xff
@@ -268,6 +278,61 @@ func (in *incident) onVolume() string {
 	return mount
 }
 
+// onExt4 restarts the first node on an ext4 file system in an image file. It returns the image and
+// the mount point.
+func (in *incident) onExt4() (image, mount string) {
+	in.requireRoot("mount a file system")
+	image, mount = filepath.Join(in.t.TempDir(), "image"), in.t.TempDir()
+	const create = `truncate -s 1G "$0" && mkfs.ext4 -q "$0" && mount -o loop "$0" "$1"`
+	if out, err := exec.CommandContext(bounded(in.t), "sh", "-c", create, image, mount).CombinedOutput(); err != nil {
+		in.t.Skipf("cannot mount an ext4 image: %v: %s", err, out)
+	}
+	in.t.Cleanup(func() { in.run("umount", mount) })
+	in.stop(in.nodes[0])
+	in.copyData(filepath.Join(mount, "data"))
+	in.run("sync", "-f", mount)
+	in.start(in.nodes[0])
+	in.submit(in.nodes[0])
+	return image, mount
+}
+
+// submitToBrokenDisk sends a job to the first node, which must not acknowledge it.
+func (in *incident) submitToBrokenDisk() {
+	ctx, cancel := context.WithTimeout(in.t.Context(), 2*time.Second)
+	defer cancel()
+	if j, err := in.nodes[0].client.Submit(ctx, client.Submission{Type: "lost"}); err == nil {
+		in.t.Errorf("job %d was acknowledged", j.ID)
+	}
+}
+
+// hungDisk freezes the first node's file system until the node gives up.
+func hungDisk(in *incident) string {
+	_, mount := in.onExt4()
+	v := in.nodes[0]
+	in.run("fsfreeze", "--freeze", mount)
+	defer in.run("fsfreeze", "--unfreeze", mount)
+	in.submitToBrokenDisk()
+	v.says("the disk has held up")
+	in.undo = func() { <-v.exited } // the kernel keeps the process until its writes return
+	return v.stderr.String()
+}
+
+// failedDisk shuts down the first node's file system, as ext4 does when its device fails.
+func failedDisk(in *incident) string {
+	const ext4Shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH in linux/ext4.h
+	image, mount := in.onExt4()
+	root, err := os.Open(mount)
+	in.must(err)
+	in.must(errors.Join(unix.IoctlSetPointerInt(int(root.Fd()), ext4Shutdown, withoutFlush), root.Close()))
+	in.submitToBrokenDisk()
+	<-in.nodes[0].exited
+	in.undo = func() {
+		in.run("umount", mount)
+		in.run("mount", "-o", "loop", image, mount) // replays the file system's journal
+	}
+	return in.nodes[0].stderr.String()
+}
+
 func readOnlyDisk(in *incident) string {
 	mount := in.onVolume()
 	in.run("mount", "-o", "remount,ro", mount)
@@ -345,14 +410,6 @@ func (in *incident) query(dir, statement string) (value string) {
 	return value
 }
 
-func setPragma(name, value string) damage {
-	return func(in *incident, dir string) {
-		old := in.query(dir, "PRAGMA "+name)
-		in.query(dir, "PRAGMA "+name+" = "+value)
-		in.undo = func() { in.query(dir, "PRAGMA "+name+" = "+old) }
-	}
-}
-
 func foreignDatabase(in *incident, dir string) {
 	keeping(stateFile, func(in *incident, dir string) {
 		remove(stateFile)(in, dir)
@@ -412,4 +469,20 @@ func badBackup(change func([]byte) []byte) func(*incident) string {
 		write(in.t, path, string(change(b)))
 		return fmt.Sprint(in.restoreFile(path))
 	}
+}
+
+// contradictoryBackup restores a backup with a valid checksum whose columns disagree with its jobs.
+func contradictoryBackup(in *incident) string {
+	return badBackup(func(b []byte) []byte {
+		size := len(b) / 4096 * 4096 // the pages, without the trailer
+		dir, oldSum := in.t.TempDir(), sha256.Sum256(b[:size])
+		path := filepath.Join(dir, stateFile)
+		in.must(os.MkdirAll(filepath.Dir(path), 0o700))
+		write(in.t, path, string(b[:size]))
+		in.query(dir, "UPDATE jobs SET state = 5")
+		edited, err := os.ReadFile(path)
+		in.must(err)
+		newSum := sha256.Sum256(edited)
+		return append(edited, bytes.Replace(b[size:], oldSum[:], newSum[:], 1)...)
+	})(in)
 }

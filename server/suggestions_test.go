@@ -202,6 +202,7 @@ type incident struct {
 	jobs  map[job.ID]string // the type of each acknowledged job
 	env   []string          // overrides the flags of every node
 	ca    string            // the certificate of the nodes, if they use TLS
+	token string            // the API token, if the nodes require one
 	undo  func()            // removes the cause of the error, if provoke has set it
 }
 
@@ -286,6 +287,7 @@ func (in *incident) spawn(nodes ...*testNode) {
 		if in.ca != "" {
 			cfg = client.Config{Addr: "https://" + v.http, CAFile: in.ca}
 		}
+		cfg.Token = in.token
 		c, err := client.New(cfg)
 		in.must(err)
 		v.client, v.child = c, spawn(in.t, "node", in.flags(v)...)

@@ -1,0 +1,139 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/orrery-io/orrery/cluster/port"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/job"
+)
+
+// TestSuggestionsForOtherSchema follows the advice of a node that meets data from a newer version.
+func TestSuggestionsForOtherSchema(t *testing.T) {
+	t.Parallel()
+	testenv.RequireLong(t, "builds a second binary")
+	migration := fmt.Sprintf("../fsm/schema/%04d.sql", fsm.NewestSchema+1)
+	newer := programEnv + "=" + buildVariant(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
+	upgrade := func(in *incident) {
+		in.stop(in.nodes...)
+		in.env = []string{newer, levelEnv + "=info"}
+		in.start(in.nodes...)
+		in.nodes[0].f.eventually("the schema is migrated", func() (bool, string) {
+			// A single node migrates before it is ready.
+			return len(in.nodes) == 1 || slices.ContainsFunc(in.nodes, func(v *testNode) bool {
+				return strings.Contains(v.stderr.String(), "every node knows the newer schema")
+			}), ""
+		})
+		in.submit(in.nodes[0])
+	}
+	var backup string
+	followSuggestions(t, []suggestionCase{
+		{"database of a newer version", 1, true, func(in *incident) string {
+			upgrade(in)
+			return withFlags(programEnv + "=")(in)
+		}, "schema version", restartWith(`with the version of Orrery that wrote it`)},
+		{"joining a newer cluster", 3, true, func(in *incident) string {
+			upgrade(in)
+			v := in.nodes[0]
+			in.stop(v)
+			in.moveAside(v.data)
+			return in.refusal(v, programEnv+"=")
+		}, "schema version", restartWith(`start it with the version of Orrery that the cluster runs`)},
+		{"backup of a newer version", 1, true, func(in *incident) string {
+			upgrade(in)
+			v := in.nodes[0]
+			backup = filepath.Join(in.t.TempDir(), "backup.db")
+			_, err := v.client.Backup(bounded(in.t), backup, nil)
+			in.must(err)
+			in.stop(v)
+			in.moveAside(v.data)
+			in.env = nil
+			in.start(v)
+			return fmt.Sprint(in.restoreFile(backup))
+		}, "schema version", suggestion{`restore it with the version of Orrery that made it`, func(in *incident, _ []string) {
+			in.stop(in.nodes...)
+			in.env = []string{newer}
+			in.start(in.nodes...)
+			in.must(in.restoreFile(backup))
+		}}},
+	})
+}
+
+// TestSuggestionForOtherProtocol upgrades one node to a version that cannot talk to the others.
+func TestSuggestionForOtherProtocol(t *testing.T) {
+	t.Parallel()
+	testenv.RequireLong(t, "builds a second binary")
+	const file, declaration = "../cluster/port/protocol.go", "const NodeProtocol = %d"
+	source, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	newer := programEnv + "=" + buildVariant(t, file,
+		strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1))
+	followSuggestions(t, []suggestionCase{{"one node upgraded", 3, true, func(in *incident) string {
+		v := in.nodes[0]
+		in.stop(v)
+		in.env = []string{newer}
+		in.spawn(v)
+		v.says("node protocol")
+		return v.stderr.String()
+	}, "node protocol", suggestion{`stop all nodes, then start them all with the newer version`, func(in *incident, _ []string) {
+		in.stop(in.nodes...)
+		in.start(in.nodes...)
+	}}}})
+}
+
+// buildVariant builds this test binary with one source file added or replaced, and returns its path.
+func buildVariant(t *testing.T, file, content string) string {
+	t.Helper()
+	dir := t.TempDir()
+	replacement, overlay, binary := filepath.Join(dir, "replacement"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "server.test")
+	b, err := json.Marshal(map[string]any{"Replace": map[string]string{file: replacement}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, replacement, content)
+	write(t, overlay, string(b))
+	if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
+		t.Fatalf("go test -c: %v\n%s", err, out)
+	}
+	return binary
+}
+
+// TestSuggestionForLegacyJournal starts on the directory of a crashed node that used the unsalted journal.
+func TestSuggestionForLegacyJournal(t *testing.T) {
+	t.Parallel()
+	testenv.RequireLong(t, "builds an earlier commit")
+	const commit = "046d650"
+	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() != nil {
+		t.Skip("needs the git history")
+	}
+	in := &incident{t: t, nodes: newTestCluster(t).add(1), jobs: map[job.ID]string{}}
+	source, v := t.TempDir(), in.nodes[0]
+	in.run("sh", "-c", `git -C .. archive "$0" | tar -x -C "$1" && go -C "$1" build -o orrery .`, commit, source)
+	runOld := func(stop syscall.Signal) {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", v.data, "--http", v.http)
+		in.must(cmd.Start())
+		v.client = newClient(t, "http://"+v.http)
+		v.f.eventually("the old version is ready", v.readyz)
+		in.submit(v)
+		in.must(cmd.Process.Signal(stop))
+		_ = cmd.Wait()
+	}
+	runOld(syscall.SIGKILL)
+	if got := in.refusal(v); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
+		t.Fatalf("unexpected error: %s", got)
+	}
+	runOld(syscall.SIGTERM)
+	in.start(v)
+	in.check()
+}
