@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // BenchmarkRelay passes jobs through one connection: dispatch, acknowledgement,

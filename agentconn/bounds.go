@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // Bounds on what an agent may send; what is longer is cut, and says so.

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 const (

@@ -3,7 +3,7 @@ package agentconn
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // How logs are gathered, so that lines written one by one cost few entries of the

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // TestLargeHello has an agent say more of itself than is kept.

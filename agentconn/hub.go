@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

@@ -5,8 +5,8 @@ import (
 	"io"
 	"sync"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // Request is what agents are asked together.

@@ -1,6 +1,6 @@
 package agentconn
 
-import "github.com/orrery-io/orrery/job"
+import "github.com/orrery-io/orrery/api/job"
 
 // Bounds lists the limits on what agents may send.
 func Bounds() []job.Bound {

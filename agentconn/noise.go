@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // What is of no use to anybody costs the node and the leader all the same: results of attempts that the

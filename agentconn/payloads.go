@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
 )
 
 var errPayloadsFull = job.Errorf(job.Overloaded, "agent_busy", "the agent's node has reached its limit for payloads that are queued for agents").

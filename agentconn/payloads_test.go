@@ -4,9 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {

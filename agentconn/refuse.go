@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // A dispatch that does not reach the agent is handed back to the leader, with a reject such as

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // dispatchOf is a dispatch with a payload of some size.

@@ -1,6 +1,6 @@
 package agentconn
 
-import "github.com/orrery-io/orrery/wire"
+import "github.com/orrery-io/orrery/internal/wire"
 
 // An agent keeps a result until it is acknowledged, but sends a reject only once. If the
 // reject got lost on its way to the leader, the next heartbeat would look as if the agent had

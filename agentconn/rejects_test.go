@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 func TestRejects(t *testing.T) {

@@ -3,8 +3,8 @@ package agentconn
 import (
 	"sync"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 var errRepliesFull = job.Errorf(job.Overloaded, "memory_full",

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 func TestUnreadRepliesAreLimited(t *testing.T) {

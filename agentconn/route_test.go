@@ -6,8 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 	dto "github.com/prometheus/client_model/go"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/token"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // welcomeTimeout is how long an agent may be silent before its welcome, which says how often

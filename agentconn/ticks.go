@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // lastMoment is the end of the year 9999, in milliseconds.

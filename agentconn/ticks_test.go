@@ -4,8 +4,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // TestCheckTicks has an agent report what the state machine must never store.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 const (

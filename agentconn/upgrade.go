@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // ServeHTTP upgrades a request to a WebSocket and returns; the session goes on

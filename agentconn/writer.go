@@ -10,7 +10,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // sendQueue has the messages that wait to be written to the agent. session.mu guards it.

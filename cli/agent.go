@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/spf13/cobra"
 )
 

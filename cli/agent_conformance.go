@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/conformance"
+	"github.com/orrery-io/orrery/cli/internal/conformance"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/spf13/cobra"
 )

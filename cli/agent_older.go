@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // olderWithin is how long a program has to say its version.

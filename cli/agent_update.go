@@ -8,16 +8,16 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/orrery-io/orrery/agent/builtin"
-	"github.com/orrery-io/orrery/internal/keeper"
 	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/updater"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
 // updates says whether jobs may replace the agent's program.
 type updates struct {
 	keyFile string
 	key     ed25519.PublicKey
-	kept    *keeper.Kept // nil when they may not
+	kept    *updater.Kept // nil when they may not
 }
 
 // keepAgent makes this process the keeper of an agent that can be updated, until that has ended. In the agent
@@ -37,7 +37,7 @@ func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ co
 		return ctx, false, usagef("--update-key doesn't work on Windows")
 	}
 	within, cancel := context.WithCancelCause(ctx)
-	if u.kept = keeper.Child(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.kept != nil {
+	if u.kept = updater.Child(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.kept != nil {
 		return within, false, nil
 	}
 	cancel(nil)
@@ -54,7 +54,7 @@ func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ co
 	}
 	a.started()
 	streams := a.daemon.Load()
-	code, err := keeper.Run(ctx, keeper.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: streams.stdout, Stderr: streams.stderr})
+	code, err := updater.Run(ctx, updater.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: streams.stdout, Stderr: streams.stderr})
 	if err == nil && code != 0 {
 		err = &exitError{code: code} // the agent has said why
 	}

@@ -3,7 +3,7 @@ package cli
 import (
 	"encoding/json"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/spf13/cobra"
 )
 

@@ -11,9 +11,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/bench"
+	"github.com/orrery-io/orrery/cli/internal/bench"
 	"github.com/spf13/cobra"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/bench"
+	"github.com/orrery-io/orrery/cli/internal/bench"
 )
 
 // showBench writes a report for people.

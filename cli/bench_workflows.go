@@ -1,9 +1,9 @@
 package cli
 
 import (
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/internal/bench"
+	"github.com/orrery-io/orrery/cli/internal/bench"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 

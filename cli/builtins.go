@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/spf13/cobra"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/server"
 	"github.com/spf13/cobra"
 )

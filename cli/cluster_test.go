@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 const threeNodes = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"n-one","state":"follower","term":4,"applied":90,` +

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/agent/builtin"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/orrery-io/orrery/agent/builtin"
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // down copies a file or a folder of the agent to this machine.
@@ -131,7 +131,7 @@ func (c *copier) fetch(ctx context.Context, info *builtin.FileInfo, target strin
 	if err := os.Rename(part, target); err != nil {
 		return err
 	}
-	_ = folder.Sync(dir) // not every file system supports it
+	_ = atomicfs.Sync(dir) // not every file system supports it
 	c.copied++
 	c.bytes += info.Size
 	return nil

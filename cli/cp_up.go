@@ -16,8 +16,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/agent/builtin"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // sendPart is how much of a file goes with one call: as Base64 it has to fit into a payload.

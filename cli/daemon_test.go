@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // pipe returns a pipe that is closed when the test ends.

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/spf13/cobra"
 )
 

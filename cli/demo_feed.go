@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // demoStall is how long the demonstration goes on without anything happening.

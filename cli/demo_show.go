@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 const (

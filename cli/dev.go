@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server"
 	"github.com/spf13/cobra"
 )

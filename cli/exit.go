@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // The exit codes, the same for every command.

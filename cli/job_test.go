@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestJobSubmit(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/spf13/cobra"
 )
 

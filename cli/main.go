@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/orrery-io/orrery/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
 // Main runs the program and returns its exit code; see heed for what signals do.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/spelling"
-	"github.com/orrery-io/orrery/job"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server"
 )
 

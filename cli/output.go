@@ -24,7 +24,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 	"golang.org/x/sys/unix"
 )
 

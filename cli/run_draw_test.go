@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/client/clienttest"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/servertest"
 )
 
 // TestDrawGraph_with_steps_in_code: what a job does in steps of its code stands in the run, while it does them and
 // when it has.
 func TestDrawGraph_with_steps_in_code(t *testing.T) {
-	node := clienttest.Start(t)
+	node := servertest.Start(t)
 	node.AgentWith(agent.Config{ID: "one"}, func(a *agent.Agent) {
 		agent.Handle(a, "order", func(ctx context.Context, _ *agent.Job[any]) (string, error) {
 			if _, err := agent.Step(ctx, "charge", func(context.Context) (int, error) { return 7, nil }); err != nil {

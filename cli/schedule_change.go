@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 

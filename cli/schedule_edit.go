@@ -3,7 +3,7 @@ package cli
 import (
 	"fmt"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 

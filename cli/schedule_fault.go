@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // faulty shows the mistakes of expressions and exclusions where they are:

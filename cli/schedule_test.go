@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/agent/builtin"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/spelling"
-	"github.com/orrery-io/orrery/job"
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
@@ -64,10 +64,10 @@ func (a *app) saveSearches(all map[string]string) error {
 	}
 	text, err := yaml.Marshal(all) // in the order of the names
 	if err == nil {
-		err = folder.MkdirAll(filepath.Dir(file))
+		err = atomicfs.MkdirAll(filepath.Dir(file))
 	}
 	if err == nil {
-		err = folder.Write(file, text)
+		err = atomicfs.Write(file, text)
 	}
 	if err != nil {
 		return failuref("", "save searches: %s", err)

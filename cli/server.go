@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/config"
+	"github.com/orrery-io/orrery/cli/internal/config"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/spelling"
 	"github.com/orrery-io/orrery/server"

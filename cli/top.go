@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/gdamore/tcell/v3"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 

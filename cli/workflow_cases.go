@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow/workflowtest"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 	"github.com/spf13/cobra"
 )
 

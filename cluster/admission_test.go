@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // watching drives an admission from look to look: a leader that writes 100 entries of

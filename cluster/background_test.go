@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func TestBackgroundProposalsDoNotCrowdOutClients(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/snapshot"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/ctxio"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/until"
 	"github.com/orrery-io/orrery/internal/wallclock"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Backup writes everything that was acknowledged before the call, on any node, to one
@@ -242,7 +242,7 @@ func (s *restorer) copyBackup(ctx context.Context, path string, size int64) (_ s
 	if err != nil {
 		return "", err
 	}
-	_, err = io.Copy(to, until.Reader(ctx, from))
+	_, err = io.Copy(to, ctxio.Reader(ctx, from))
 	if err = errors.Join(err, to.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(to.Name()))
 	}

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // backedUp records jobs in a cluster, backs it up, and records more. It returns the

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/job"
 	"github.com/tinylib/msgp/msgp"
 )
 

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/internal/folder"
-	"github.com/orrery-io/orrery/job"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -80,7 +80,7 @@ type Config struct {
 	OnHang func(error)
 	// Pins receives the files of the log. It is checked after every write to the log, and an error
 	// stops the node before the write is acknowledged. It may be nil.
-	Pins *folder.Pins
+	Pins *atomicfs.Pins
 
 	// Transport connects the nodes. Nil means that this node is alone, and forms a
 	// cluster of itself when its folder is empty.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestDiskLevelFollowsTheMajority(t *testing.T) {

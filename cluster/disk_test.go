@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/machinetest"
-	"github.com/orrery-io/orrery/job"
 )
 
 // badDisk is a log whose writes can be held up or refused.

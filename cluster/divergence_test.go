@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // submitKeyed submits the same job with an idempotency key each time.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/job"
 )
 
 // fullDisk is a disk with so little room that its node gets no vote.

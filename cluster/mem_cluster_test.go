@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/job"
 )
 
 // memCluster is a cluster whose nodes come, go and move. All of it is in memory, in a bubble

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/machinetest"
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // running is a node while it runs.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/cluster/link"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
-	"github.com/orrery-io/orrery/job"
 )
 
 // portCluster is a cluster of nodes with real databases, ports and links on loopback. The

@@ -11,14 +11,14 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/internal/wallclock"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Recovery describes the result of Recover.
@@ -191,11 +191,11 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 // another disk, it stays in place and only the log's files are renamed.
 func moveLogAside(dir string) (string, error) {
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() {
-		if aside, err := folder.MoveAside(dir); !errors.Is(err, syscall.EBUSY) {
+		if aside, err := atomicfs.MoveAside(dir); !errors.Is(err, syscall.EBUSY) {
 			return aside, err
 		}
 	}
-	return folder.MoveAside(filepath.Join(dir, logstore.File)) // logstore.Open then moves the journal
+	return atomicfs.MoveAside(filepath.Join(dir, logstore.File)) // logstore.Open then moves the journal
 }
 
 // replay applies the log's entries up to in.Index, committed or not. If the log is about to be

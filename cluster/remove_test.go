@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestRemove(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestRestoreWithoutRoom(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/machinetest"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // TestOlderNode lets a leader be asked for what a node of an older version can't apply:

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/machinetest"
 	"github.com/orrery-io/orrery/cluster/proposer"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // blocker blocks the first goroutine that passes it after arm, until release.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/machinetest"
-	"github.com/orrery-io/orrery/job"
 )
 
 // threeNodes is three nodes over transports in memory. They run in a bubble of virtual time,

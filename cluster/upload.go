@@ -13,10 +13,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/cluster/snapshot"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // methodRestore brings a backup to the leader, in pieces; the last one has it

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/peers"
-	"github.com/orrery-io/orrery/job"
 )
 
 // TestRestoreSucceedsWhenRetried follows the "try again" hint of each error that interrupts an upload.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // TestVerify_fault: a column that is in no hash is wrong on one node, which is named and resynchronizes.

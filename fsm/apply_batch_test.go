@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func callback(typ string) *job.Template {

@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // applier applies commands of one kind. It returns a refusal before it has changed

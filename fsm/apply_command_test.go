@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // TestAppliers proves that every kind of command is applied, by the function for its

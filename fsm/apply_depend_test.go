@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // after is a submission that waits for the end of other jobs.

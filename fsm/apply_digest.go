@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/orrery-io/orrery/command"
+import "github.com/orrery-io/orrery/fsm/command"
 
 // schemaDigest is the first version with a digest. Starting at a migration gives every node the
 // same first entry, however far each had applied the log when it was upgraded.

@@ -4,8 +4,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func (b *bundle) digest() Digest { return b.m.Digest(math.MaxUint64) }

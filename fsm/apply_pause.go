@@ -1,8 +1,8 @@
 package fsm
 
 import (
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // A job that is paused is Scheduled: it leaves the index of what is ready, and the windows of

@@ -3,8 +3,8 @@ package fsm
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func (b *bundle) ready() (ids []job.ID) {

@@ -3,8 +3,8 @@ package fsm
 import (
 	"strings"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // setRetention says how long jobs of a queue, or of a namespace, are kept after they ended.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // What a run is told is put into its inbox, and wakes the leader. What becomes of it is decided there,

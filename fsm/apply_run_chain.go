@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // chain checks the runs that one run causes against the limits of its chain. The totals are stored

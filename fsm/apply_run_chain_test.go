@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Package runs tests the other limits end to end. This one is too large for that.

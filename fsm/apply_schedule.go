@@ -3,8 +3,8 @@ package fsm
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // schedule reads a schedule; the error is a refusal when there is none, or when rev

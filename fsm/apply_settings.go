@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // settingsKey is the name of the only row of settings.

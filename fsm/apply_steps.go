@@ -3,8 +3,8 @@ package fsm
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // saveStep keeps what a step has returned. Like a checkpoint it makes no event, nor another

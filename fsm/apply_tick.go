@@ -3,8 +3,8 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // tick records the outcome of one planned time, or of several consecutive ones. The cursor only

@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // ErrNoWorkflow says that there is no such workflow.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // author writes a random log: commands that fit, commands that do not fit, and

@@ -3,7 +3,7 @@ package fsm
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // A restore or a recovery discards history, and with it the record of the numbers that were

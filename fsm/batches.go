@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 )
 
 // cachedBatches bounds the rows of batches that are kept in memory although SQLite has them.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // readBatches reads the batches of a backup.

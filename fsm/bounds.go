@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/orrery-io/orrery/job"
+import "github.com/orrery-io/orrery/api/job"
 
 // Bounds lists the limits on the state that a node holds in memory.
 func Bounds() []job.Bound {

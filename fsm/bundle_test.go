@@ -6,8 +6,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // bundle is a machine with a running flusher and the log that it was fed.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // TestReaders asks everything that can be asked, from many goroutines, while the

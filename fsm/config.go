@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -45,7 +45,7 @@ type Config struct {
 	// gets the error. It must not wait or ask the machine. Nil does nothing.
 	OnDamage func(error)
 	// Pins receives the files of the database that is in use. It may be nil.
-	Pins *folder.Pins
+	Pins *atomicfs.Pins
 	// DiskReserve returns the disk reserve in bytes; see RoomFor. Nil means none.
 	DiskReserve func() int64
 

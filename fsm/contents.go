@@ -7,7 +7,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 	"modernc.org/sqlite"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // crossCheck compares the rows of a database with one another: what one table says of another

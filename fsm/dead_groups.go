@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // DeadGroup is a kind of dead letter: jobs of one type that failed in one way.

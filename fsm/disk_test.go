@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/job"
 )
 
 func (b *bundle) diskUsage() disk.Database {

@@ -3,8 +3,8 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // Entry is one entry of the log. Data is an encoded command.Entry.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Dead letters are counted in groups as they come and go, so that telling which there are

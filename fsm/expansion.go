@@ -1,8 +1,8 @@
 package fsm
 
 import (
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // Expansion estimates the bytes that applying an item writes in addition to its own encoded size:

@@ -9,7 +9,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // The bounds of the ring, which is bounded in bytes too: Config.RingBytes.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 )
 
 // flush is everything that one transaction writes: the state between two entries,

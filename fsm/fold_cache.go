@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // foldsKept is how many folds are kept, of little more than foldBytes

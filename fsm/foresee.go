@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // Prospect is what apply would make of a submission.

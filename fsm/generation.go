@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	durable "github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/api/job"
+	durable "github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/remedy"
-	"github.com/orrery-io/orrery/job"
 )
 
 // generations is the folder with the databases: gen-N/state.db, and CURRENT that

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func typeWeight(t *job.Type) int {

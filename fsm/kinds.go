@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 )
 
 // kind is one kind of rows: those of one table in SQLite, and what is of them in memory.

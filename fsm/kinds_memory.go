@@ -4,8 +4,8 @@ import (
 	"context"
 	"database/sql/driver"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 )
 
 // The kinds of rows that are not simply resident, and what rows keep in memory, in bytes.

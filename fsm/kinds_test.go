@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func kindNamed(t *testing.T, name string) *kind {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // maxLimits bounds how many limits may be declared: their rows stay in memory, and each is

@@ -3,8 +3,8 @@ package fsm
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // TestPauseLimit: whatever the leader has decided by what it knew, nothing starts that names a

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 const (

@@ -3,7 +3,7 @@ package fsm
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -4,7 +4,7 @@ import (
 	"embed"
 	"fmt"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // migration brings the schema from the version before it to version.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"sync"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Minute is what has happened in a namespace within a minute, by the log's time.

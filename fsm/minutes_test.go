@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestMinutes(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 )
 
 // schemaNamespaces is the first version that has namespaces besides the default one.

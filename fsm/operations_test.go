@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func (b *bundle) operation(id job.ID) *job.Operation {

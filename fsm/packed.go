@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 
 	"github.com/minio/minlz"
 )

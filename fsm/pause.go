@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // PauseSchedules pauses all schedules in a backup that nobody else uses, and returns how

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // latest is the last moment that a row may speak of: a hundred years, the longest delay,

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"

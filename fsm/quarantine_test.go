@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func TestQuarantine(t *testing.T) {

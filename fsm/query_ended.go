@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 const sqlEnded = `SELECT id, state, finished_at, coalesce(retention, 0), created_at, coalesce(keyed, 0), place

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // LogQuery says which lines of a job's log are wanted.

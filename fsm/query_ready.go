@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // The questions of the scheduler about jobs that may run, see query_scheduler.go.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Workflow returns a workflow, nil when there is none.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // The questions of the scheduler. What SQLite answers may be a flush old; rows

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 const sqlTicks = "SELECT doc FROM ticks WHERE schedule = ? AND seq < ? ORDER BY seq DESC LIMIT ?"

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 
 	"github.com/tinylib/msgp/msgp"
 )

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
 )
 
 // kill stops the machine as the end of its process would: nothing more is

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // maxRequestBytes is how much room the remembered requests may take in the database.

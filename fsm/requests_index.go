@@ -3,7 +3,7 @@ package fsm
 import (
 	"math"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // generationSpan is about how long one generation of the index takes ids in.

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 	"github.com/tinylib/msgp/msgp"
 )
 

@@ -1,8 +1,8 @@
 package fsm
 
 import (
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // queueBytes is about what a queue keeps in memory.

@@ -7,9 +7,9 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
 	"github.com/tinylib/msgp/msgp"
 )
 

@@ -4,7 +4,7 @@ package fsm
 //msgp:replace job.Time with:int64
 
 import (
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // keyRow is what an idempotency key stands for.

@@ -5,8 +5,8 @@ import (
 	"database/sql/driver"
 	"fmt"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 )
 
 // schemaRuns is the first version that has workflows and their runs.

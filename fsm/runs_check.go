@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // readWorkflows reads the workflows of a backup, with all their definitions.

@@ -8,7 +8,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // search walks the jobs that a filter selects, by id: down from the newest, or up. It reads

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // BenchmarkList lists the first page by each kind of filter, with many waiting jobs:

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
 )
 
 // crowd is a machine with jobs of many kinds, in rows and in segments, in two namespaces.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // BenchmarkPacked reads completed jobs of segments: ORRERY_BENCH_JOBS of them, 100,000 by

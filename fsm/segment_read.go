@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Who reads jobs of any state reads the rows of jobs, and with them what is in segments: in

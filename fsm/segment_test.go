@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
 )
 
 // twins are two machines that apply the same: one has every job in a row of its own, the

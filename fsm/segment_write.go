@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 const (

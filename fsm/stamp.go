@@ -13,8 +13,8 @@ import (
 	"os"
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/remedy"
-	"github.com/orrery-io/orrery/job"
 )
 
 // A database that was not closed has a part of its content in the write-ahead log

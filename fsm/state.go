@@ -4,8 +4,8 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Marker says which point of the log the database stands for as a snapshot.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"os"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Stats is how the machine stands, for people and dashboards.

@@ -3,8 +3,8 @@ package fsm
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // schemaPlacement is the first version in which jobs have a placement.

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/remedy"
-	"github.com/orrery-io/orrery/job"
 
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/internal/until"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxio"
 )
 
 // Trial uses a backup as a cluster would after restoring it, on a copy beside it that
@@ -64,7 +64,7 @@ func copyBackup(ctx context.Context, from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(dst, until.Reader(ctx, io.LimitReader(src, size)))
+	_, err = io.Copy(dst, ctxio.Reader(ctx, io.LimitReader(src, size)))
 	return errors.Join(err, dst.Close())
 }
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // compareCounters compares the counters of types and of groups of dead letters with all

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // logical reads the rows that must be equal on every node, each table in the order of its

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func TestHash(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"math"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // largeRow is from when on a row is worth asking how large it is, in bytes.

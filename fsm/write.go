@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // The statements of the flusher, besides those that a kind has made from its columns. Rows

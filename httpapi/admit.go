@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/admission"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // rejected converts a rejection of the job at p in the request body to an API error.

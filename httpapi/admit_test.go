@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/admission"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 type noTypes struct{}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestAgentActions(t *testing.T) {

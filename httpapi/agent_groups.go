@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/scheduler"
 )
 

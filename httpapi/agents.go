@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/scheduler"
-	"github.com/orrery-io/orrery/selector"
 )
 
 // AgentInfo is an agent: what is recorded of it, and how busy it is now.

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/connlimit"
-	"github.com/orrery-io/orrery/job"
 )
 
 // anonymousBodyTimeout replaces BodyTimeout for requests without valid credentials.

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler"
-	"github.com/orrery-io/orrery/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

@@ -17,13 +17,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/ctxio"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/until"
-	"github.com/orrery-io/orrery/job"
 )
 
 const (
@@ -103,7 +103,7 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	defer os.Remove(file.Name()) // not earlier, because the disk budget looks for it
 	defer file.Close()
 	sum := sha256.New()
-	size, err := io.Copy(sum, until.Reader(ctx, file))
+	size, err := io.Copy(sum, ctxio.Reader(ctx, file))
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 // BatchAnswer says what became of each job of a batch.

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // BatchExplanation says why a batch has not ended, or how it has.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // BenchmarkSubmit is the whole handler of POST /v1/jobs with a machine that has

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 // The limits on bodies, in bytes.

@@ -12,11 +12,11 @@ import (
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // testCaller answers as agents would: by what the type says.

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // A page that shows things wants to know which of them are others now, not each event: a busy cluster has more of those

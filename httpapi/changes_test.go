@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // followed opens the stream of changes, and returns what reads its next message.

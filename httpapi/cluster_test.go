@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // testCluster notes what is asked of it.

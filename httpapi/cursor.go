@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // A cursor is where a list goes on. Clients treat it as opaque; it is the format

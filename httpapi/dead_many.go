@@ -3,8 +3,8 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // deadMost is how many dead letters a request changes by a filter while it waits.

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/admission"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // DeadLetters is a page of dead letters, with all of them in groups.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/spelling"
-	"github.com/orrery-io/orrery/job"
 )
 
 // path is the place of a field: the JSON pointer of what holds it, and its name.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestSubmit_bad_input(t *testing.T) {

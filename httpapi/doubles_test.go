@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 type fsmFilter = fsm.JobFilter

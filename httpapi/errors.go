@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Problem is the body of every answer that is not a success: RFC 9457.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/orrery-io/orrery/admission"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // expansionFactor is how many times its body limit a batch may measure with defaults applied.

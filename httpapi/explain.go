@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/scheduler"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // mostDependencies is how many of the jobs that one waits for are explained.

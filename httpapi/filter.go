@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // The filter grammar, the same in every place where jobs are selected. A filter is

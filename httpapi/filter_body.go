@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/url"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 // filter reads a filter in a body: text of the grammar, or an object with the same

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestParseFilter(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // lookEvery is how often the kept log is looked at for lines that did not come

@@ -6,10 +6,10 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/token"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // guard decides who may speak with the node at all.

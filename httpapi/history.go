@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // LogLine is one line of a job's log.

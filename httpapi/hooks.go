@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // A webhook is a request from outside that begins a run. Who sends it has no token: the body is signed,

@@ -3,8 +3,8 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // jobMatchParam is the header by which only a certain revision is acted on.

@@ -1,8 +1,8 @@
 package httpapi
 
 import (
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonobject"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Jobs, and the answers to their submission, are written as the tags of their types say, but

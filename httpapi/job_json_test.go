@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // fillIn sets everything in v.

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // jobPart is what can be read of a job alone, as the bytes that it is.

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // JobPart is one thing that comes of a job while it is done. Besides id and attempt one field is

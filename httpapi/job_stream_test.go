@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // TestJobStream_missingEnd reads the stream of a job whose output nobody has any more.

@@ -6,9 +6,9 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/schema"
-	"github.com/orrery-io/orrery/job"
 )
 
 // JobTypeBody is what a user says of a type of jobs. It is read by decodeType; the struct is

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // lasting are requests that may last, streams and waits: they end when the API closes. The

@@ -3,8 +3,8 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 func (a *API) limitPauseRoutes() []route {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/scheduler"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 func lines(first int64, texts ...string) []job.LogLine {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // namespaceParams are those of every route about what belongs to a namespace.

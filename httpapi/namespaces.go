@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // Namespace is a namespace with what it holds.

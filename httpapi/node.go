@@ -9,9 +9,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 

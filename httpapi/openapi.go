@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // openAPI makes the document (OpenAPI 3.1, JSON) of all resources.

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/operations"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
 // lead has the node carry out operations until the test ends, or stop is called.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // Overview is what somebody wants to know first of a namespace.

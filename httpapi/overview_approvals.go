@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // No index knows which runs wait for an approval, so the running ones are scanned.

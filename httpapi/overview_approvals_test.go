@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestRestoreDropsCachedApprovals(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/httpapi/dashboard"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // serveDashboard registers the page at / and its files. They hold nothing of the cluster, so everybody gets them: the

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // readParams are what reads have in common.

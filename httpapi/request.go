@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 // requestHeader carries the id by which the cluster recognises a repeated request, and

@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/token"
-	"github.com/orrery-io/orrery/job"
 )
 
 // response is the ResponseWriter of one request; it remembers what was answered.

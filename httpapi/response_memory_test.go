@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestLogPagesAreLimitedInBytes(t *testing.T) {

@@ -3,10 +3,10 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 // keepingDoc is what both routes have in common.

@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Room is the memory that requests may have while they are under way. The zero Room

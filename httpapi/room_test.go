@@ -15,9 +15,9 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/job"
 )
 
 // roomy is an API with room for little.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
-	"github.com/orrery-io/orrery/wire"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // What runs of workflows ask of agents is what others ask of them through the API.

@@ -11,11 +11,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/runs"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // RunBody is what a run is asked for with. It is read by readRun; the struct is what the OpenAPI

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // Run is one execution of a workflow.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"unicode/utf8"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 // checkJSON says what is wrong with a text, which the answer calls what; nil means

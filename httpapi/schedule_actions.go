@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 func (a *API) scheduleActionRoutes() []route {

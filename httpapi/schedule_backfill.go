@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/cron"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Backfill is the body of POST …/backfill.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/cron"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/cron"
 )
 
 func (r *reply) backfill() *BackfillAnswer {

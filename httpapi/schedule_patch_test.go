@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestPatchSchedule(t *testing.T) {

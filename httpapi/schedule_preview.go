@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Preview is the body of POST /v1/schedules/preview.

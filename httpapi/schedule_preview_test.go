@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/cron"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/cron"
 )
 
 func TestPreviewSchedule(t *testing.T) {

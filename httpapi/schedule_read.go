@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // ScheduleList is a page of schedules, by name.

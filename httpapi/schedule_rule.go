@@ -10,11 +10,11 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/orrery-io/orrery/admission"
-	"github.com/orrery-io/orrery/cron"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
-	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // ruleOf makes the rule of a schedule, of which name, anchor and definition count. The

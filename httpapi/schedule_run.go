@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/runs"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // admitSchedule validates the target of a schedule: its job template, or its workflow and input.

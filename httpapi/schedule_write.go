@@ -7,9 +7,9 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/due"
-	"github.com/orrery-io/orrery/job"
 )
 
 func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 const nightly = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/spelling"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
 )
 
 // selectorParam chooses agents.

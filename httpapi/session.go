@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // A browser that shows the dashboard has the token in a cookie, which no script can read. Every node understands it,

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/access"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // Flow is how many jobs have ended lately, and since when others wait.

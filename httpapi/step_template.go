@@ -3,7 +3,7 @@ package httpapi
 import (
 	"errors"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // StepTemplate reads what a step of a workflow says of its job: the fields of a submission but for

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // SubmissionField is one field of a submission. POST /v1/jobs, batches, the templates of

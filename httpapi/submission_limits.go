@@ -2,7 +2,7 @@ package httpapi
 
 import (
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 var (

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // The fields of a submission that are about other jobs.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestUnique(t *testing.T) {

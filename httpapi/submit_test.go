@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 func TestSubmit(t *testing.T) {

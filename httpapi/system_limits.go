@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/access"
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
 // SystemLimits are the limits that nobody can change.

@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/job"
 )
 
 // Twin is what an agent should be, what it says it is, and where the two differ.

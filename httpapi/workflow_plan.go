@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // WorkflowPlan is what a run would do.

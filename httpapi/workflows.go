@@ -13,11 +13,11 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/orrery-io/orrery/access"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // Workflow is a workflow with one of its definitions.

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/leader"
-	"github.com/orrery-io/orrery/selector"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // agent is what the leader knows of one agent. It outlives the agent's sessions:

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // What the leader counts for an agent is soft: nothing would notice a mistake, and a slot

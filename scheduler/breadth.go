@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"hash/maphash"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // Each class of agents is linked to every group that it serves, and a class can serve one group for

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // A leader may have been deposed without knowing it: cut off from the others, or

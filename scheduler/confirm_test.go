@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // voters are the other nodes: while they are deaf, nobody confirms the leader.

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // effects collects what follows from a change of the matching state: envelopes to

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // The end of a session may be lost on its way to the leader, which goes on sending there.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/spelling"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
 )
 
 // ReasonKind is what a Reason is about.

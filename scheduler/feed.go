@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 )
 
 // feedChunk is how many events are handled before the mutex is let go.

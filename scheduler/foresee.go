@@ -3,7 +3,7 @@ package scheduler
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Outlook is what would become of a job that is not there.

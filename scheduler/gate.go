@@ -3,8 +3,8 @@ package scheduler
 import (
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 )
 
 // demand is what decides who may have a job, and when. Jobs with the same demand are one

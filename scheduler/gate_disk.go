@@ -3,8 +3,8 @@ package scheduler
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // diskPollInterval is how often the scheduler calls Config.DiskCritical.

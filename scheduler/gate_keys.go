@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // pausedKeys is the gate of limits that are paused: nothing starts that names their keys.

@@ -1,6 +1,6 @@
 package scheduler
 
-import "github.com/orrery-io/orrery/job"
+import "github.com/orrery-io/orrery/api/job"
 
 // pausedTypes is the gate of types of jobs that are paused.
 type pausedTypes map[job.Key]*refusal

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // How long a lease is, is a setting of the cluster, and an agent is told by its welcome,

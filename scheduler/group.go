@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // group is the waiting jobs with the same demand.

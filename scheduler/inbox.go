@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // inboxChunk is how many envelopes are handled before the mutex is let go.

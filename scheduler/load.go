@@ -3,7 +3,7 @@ package scheduler
 import (
 	"maps"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // AgentLoad is how busy an agent is, as the leader knows at this moment. It is not

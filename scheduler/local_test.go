@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 func TestLocalSchedulesAreSentInRounds(t *testing.T) {

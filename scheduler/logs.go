@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/leader"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // Config.LogBytes bounds the log lines that wait to be recorded. What comes beyond is

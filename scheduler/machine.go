@@ -3,9 +3,9 @@ package scheduler
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // machine is what the scheduler asks of the state machine. A *fsm.Machine is one,

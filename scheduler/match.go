@@ -1,8 +1,8 @@
 package scheduler
 
 import (
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // matching is what jobs and agents are matched by: the groups of waiting jobs, the classes

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

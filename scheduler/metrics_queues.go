@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

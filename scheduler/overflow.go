@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // overflow has a group looked at that waits for a limit, if its jobs are not to wait.

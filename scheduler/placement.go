@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Who gets a job is decided by how the agents stand in line that may have it and have credit: the

@@ -3,9 +3,9 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // A job may ask for more than a type and a queue: its requirement selects the agents that may

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // nothing is what Prepare returns when it has not changed anything.

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // record is a command on its way into the log.

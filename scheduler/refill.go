@@ -6,7 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // refill asks for more of a group's jobs from the database.

@@ -3,10 +3,10 @@ package scheduler
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // How long a job is kept from an agent that has failed to take it: rejectFirst, doubled

@@ -1,6 +1,6 @@
 package scheduler
 
-import "github.com/orrery-io/orrery/job"
+import "github.com/orrery-io/orrery/api/job"
 
 // tenant is those jobs of a queue that share a fairness key. Those without one are a tenant,
 // too.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/leader"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

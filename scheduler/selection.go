@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // Selectors are user input, and their cost multiplies with the number of agents and pools. So an

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // What jobs share with others: limits on how much runs at once (counter), limits on how much

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"fmt"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // schemaPolicies is the schema with which every node knows attempts that are put off.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/leader"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // Every pending job can have claims of its own, and therefore its own group, pool and limiters.

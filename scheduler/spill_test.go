@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // smallBudget holds about ten groups per queue.

@@ -1,6 +1,6 @@
 package scheduler
 
-import "github.com/orrery-io/orrery/job"
+import "github.com/orrery-io/orrery/api/job"
 
 // Jobs that are spread over a label go where the fewest of them are. The agents of their pool
 // stand in zones, one for each value of the label, and in the pool's own line each zone has one

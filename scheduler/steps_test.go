@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // TestWait_of_a_job_with_too_many_steps ends it: a handler that sleeps in a loop would make its

@@ -3,9 +3,9 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
+	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // Jobs with a sticky key go to the agent that had the one before, for as long as it is there:

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 )
 
 // An agent that sends heartbeats and does not take what it is given would get every job

@@ -3,8 +3,8 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // How many waiting jobs a window holds. It is filled up to its size, asks for more when it

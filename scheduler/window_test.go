@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func drain(w *window) []job.ID {

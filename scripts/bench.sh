@@ -275,7 +275,7 @@ machine() {
 	say "run $run of $runs: state machine in process"
 	export TMPDIR=$work
 	note machine/1 "$(go test -run '^$' -bench 'Jobs/callers=1024$' -benchtime 300000x ./cluster | "$perf" gobench)"
-	note machine/3 "$(go test -run '^$' -bench 'Jobs/callers=1024$' -benchtime 100000x ./internal/clustertest | "$perf" gobench)"
+	note machine/3 "$(go test -run '^$' -bench 'Jobs/callers=1024$' -benchtime 100000x ./cluster/clustertest | "$perf" gobench)"
 	unset TMPDIR
 }
 

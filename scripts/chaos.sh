@@ -61,7 +61,7 @@ if [[ -z $program ]]; then
 	go build -trimpath -tags chaos ${overlay:+-overlay "$overlay"} -o "$program" .
 fi
 # The agents are the suite itself.
-go test -c ${overlay:+-overlay "$overlay"} -o "$tmp/chaos.test" ./chaos
+go test -c ${overlay:+-overlay "$overlay"} -o "$tmp/chaos.test" ./server/chaos
 mkdir -p "$tmp/cluster" "$keep"
 keep=$(cd "$keep" && pwd)
 

@@ -116,7 +116,7 @@ step_release() {
 race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
 
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
-single_threaded='/(access|command|job|wire|chaos/mutants|internal/(config|due|layering|spelling))$'
+single_threaded='/(access|command|job|wire|server/chaos/mutants|internal/(config|due|layering|spelling))$'
 
 # Packages that use testing/synctest run on one CPU. In Go 1.26, two goroutines of a bubble whose
 # timers fire at the same time share a race detector context, which crashes. The detector works
@@ -125,7 +125,7 @@ step_race() {
 	local all bubbles status=0
 	local flags=("${race_flags[@]}" -vet=off -short -parallel 3 -timeout 20m)
 	all=$(go list ./... | grep -vE "$single_threaded")
-	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!bench/peers' | xargs -n1 dirname |
+	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!scripts/peers' | xargs -n1 dirname |
 		sort -ru | sed 's|^|./|' | xargs go list) # reverse order starts server, the slowest, first
 	grep -vxF "$bubbles" <<<"$all" | CGO_ENABLED=1 xargs go test "${flags[@]}" || status=1
 	CGO_ENABLED=1 xargs go test "${flags[@]}" -cpu 1 <<<"$bubbles" || status=1
@@ -145,7 +145,7 @@ step_chaos() { scripts/chaos.sh --quick --duration 45s; }
 step_long_tests() { ORRERY_TEST_LONG=1 go test -parallel 2 -timeout 60m ./...; }
 step_long_race() {
 	ORRERY_TEST_LONG=1 CGO_ENABLED=1 go test "${race_flags[@]}" -vet=off -cpu 1 -parallel 2 -timeout 30m \
-		-run 'TestNodeKilled$|TestRelay_lossy|TestPartitions|TestUnique_race' ./server ./internal/clustertest
+		-run 'TestNodeKilled$|TestRelay_lossy|TestPartitions|TestUnique_race' ./server ./cluster/clustertest
 }
 step_long_chaos() { scripts/chaos.sh --quick; }
 
@@ -176,7 +176,7 @@ step_fuzz() {
 			fuzz_one "$pkg" "$name"
 			count=$((count + 1))
 		done < <(cd "$pkg" && "$tmp/fuzz.test" -test.list '^Fuzz' | grep '^Fuzz')
-	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!bench/peers' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
+	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!scripts/peers' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
 	((count > 0)) || fail "found no fuzz tests"
 	echo "$count fuzz tests"
 }
@@ -184,9 +184,9 @@ step_fuzz() {
 step_bench_tools() {
 	go vet -modfile=tools.mod scripts/perf/*.go
 	go test -modfile=tools.mod scripts/perf/*.go
-	go -C bench/peers mod tidy -diff || fail "to fix: cd bench/peers && go mod tidy"
-	go -C bench/peers vet ./...
-	go -C bench/peers test ./...
+	go -C scripts/peers mod tidy -diff || fail "to fix: cd scripts/peers && go mod tidy"
+	go -C scripts/peers vet ./...
+	go -C scripts/peers test ./...
 	timeout --foreground -k 10 300 scripts/bench.sh --quick
 }
 

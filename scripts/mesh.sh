@@ -36,7 +36,7 @@ unset ORRERY_ADDR ORRERY_TOKEN ORRERY_TOKEN_FILE GOGC GOMEMLIMIT GOMAXPROCS GODE
 go build -trimpath -o "$work/orrery" .
 go build -trimpath -o "$work/mesh" scripts/mesh/*.go
 if [[ $* != *--only* || $* == *peers* ]]; then
-	go -C bench/peers build -trimpath -o "$work/peers" .
-	go -C bench/peers build -trimpath -o "$work/nats-server" github.com/nats-io/nats-server/v2
+	go -C scripts/peers build -trimpath -o "$work/peers" .
+	go -C scripts/peers build -trimpath -o "$work/nats-server" github.com/nats-io/nats-server/v2
 fi
 "$work/mesh" --programs "$work" "$@"

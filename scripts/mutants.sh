@@ -2,7 +2,7 @@
 #
 # Proves that the chaos suite can see: builds programs with one safety taken out, and
 # runs the part of the suite, or the unit test, that must notice. Red when a mutant
-# survives. chaos/mutants/list.go has the mutants.
+# survives. server/chaos/mutants/list.go has the mutants.
 #
 #   scripts/mutants.sh            all of them
 #   scripts/mutants.sh fence ack  only these
@@ -18,7 +18,7 @@ root=0
 [[ $(id -u) == 0 ]] && root=1
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-go build -o "$tmp/mutants" ./chaos/mutants
+go build -o "$tmp/mutants" ./server/chaos/mutants
 survived=0
 table=
 while IFS='|' read -r name what expect faults duration pkg test needs; do

@@ -56,7 +56,7 @@ install() {
 
 say "building"
 export CGO_ENABLED=0
-go -C bench/peers build -o "$work/peers" .
+go -C scripts/peers build -o "$work/peers" .
 mapfile -t missing < <("$work/peers" --packages "$@" 2>/dev/null)
 if ((${#missing[@]} > 0)); then
 	if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null; then
@@ -67,7 +67,7 @@ if ((${#missing[@]} > 0)); then
 	fi
 fi
 go build -trimpath -o "$work/orrery" .
-go -C bench/peers build -o "$work/nats-server" github.com/nats-io/nats-server/v2 ||
+go -C scripts/peers build -o "$work/nats-server" github.com/nats-io/nats-server/v2 ||
 	say "nats-server could not be built and is left out"
 
 "$work/peers" --programs "$work" --revision "$(git describe --always --dirty 2>/dev/null || echo unknown)" "$@"

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/ctxio"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/until"
 	"golang.org/x/sys/unix"
 )
 
@@ -80,7 +80,7 @@ func copyDurably(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer os.Remove(part)
-	if _, err = io.Copy(dst, until.Reader(ctx, src)); err == nil {
+	if _, err = io.Copy(dst, ctxio.Reader(ctx, src)); err == nil {
 		err = dst.Sync()
 	}
 	if err := errors.Join(err, dst.Close()); err != nil {

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/internal/remedy"
-	"github.com/orrery-io/orrery/job"
 )
 
 // This file keeps a node from running as a second cluster beside the real one. That can happen if its data

@@ -14,11 +14,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // runAgent connects an agent until the test ends, and returns when it is ready.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestCalls_withoutAMajority kills two nodes of three. The agent of the third answers calls long after its heartbeats

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // testCluster is nodes in processes of their own, which have the same cluster key.

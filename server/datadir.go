@@ -14,7 +14,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/remedy"
 	"golang.org/x/sys/unix"
 )
@@ -46,7 +46,7 @@ type dataDir struct {
 	// created is set if the directory had no node before.
 	created bool
 	// pins holds every file that a restart needs.
-	pins folder.Pins
+	pins atomicfs.Pins
 
 	mu      sync.Mutex // setCluster and setPeers
 	unsaved bool       // the last save failed
@@ -86,7 +86,7 @@ func lockDataDir(path string) (*dataDir, error) {
 	if err := checkMounted(abs); err != nil {
 		return nil, err
 	}
-	if err := folder.MkdirAll(abs); err != nil {
+	if err := atomicfs.MkdirAll(abs); err != nil {
 		return nil, explainPath(abs, err)
 	}
 	// A folder that is somebody else's gets no file of ours.
@@ -241,7 +241,7 @@ func (d *dataDir) save() error {
 		return err // the path may now belong to another node
 	}
 	d.pins.Set("identity")
-	err = folder.Write(file, append(b, '\n'))
+	err = atomicfs.Write(file, append(b, '\n'))
 	d.pins.Set("identity", file)
 	if d.unsaved = err != nil; err != nil {
 		return explainPath(file, err)

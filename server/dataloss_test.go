@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestNodeStopsWhenItLosesFiles also follows the advice of the error, and expects the job that was

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestDiskBudget submits jobs to a node on a small disk until it rejects them. The node must

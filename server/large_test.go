@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestLargeRestart fills a database, kills the node during further writes and restarts it,

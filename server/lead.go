@@ -4,17 +4,17 @@ import (
 	"context"
 	"time"
 
-	"github.com/orrery-io/orrery/batches"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/leader"
-	"github.com/orrery-io/orrery/operations"
-	"github.com/orrery-io/orrery/pauses"
-	"github.com/orrery-io/orrery/retention"
-	"github.com/orrery-io/orrery/runs"
-	"github.com/orrery-io/orrery/ticks"
+	"github.com/orrery-io/orrery/scheduler/batches"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/orrery-io/orrery/scheduler/operations"
+	"github.com/orrery-io/orrery/scheduler/pauses"
+	"github.com/orrery-io/orrery/scheduler/retention"
+	"github.com/orrery-io/orrery/scheduler/runs"
+	"github.com/orrery-io/orrery/scheduler/schedules"
 )
 
 // leaderServices returns what this node runs while it leads. A new service gets its line
@@ -22,7 +22,7 @@ import (
 func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 	return []leader.Service{
 		{Name: "scheduler", Lead: s.sched.Lead},
-		{Name: "ticks", Lead: ticks.New(ticks.Config{
+		{Name: "ticks", Lead: schedules.New(schedules.Config{
 			Machine: s.machine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
 			Begin: func(ctx context.Context, namespace, workflow string, input job.JSON) (*job.RunSpec, error) {
 				return workflows.Definitions.Begin(ctx, namespace, workflow, 0, input)

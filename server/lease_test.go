@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // execution is a program that leaves its process id in a folder, and notes there when the

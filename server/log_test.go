@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestEmbeddedNodeWithBlockedHandler also checks a backup that is staged on the data disk.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/orrery-io/orrery/admission"
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/link"
@@ -13,9 +12,10 @@ import (
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/runs"
+	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 const mib = 1 << 20

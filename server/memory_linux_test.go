@@ -18,10 +18,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // small is the memory of the nodes under test.

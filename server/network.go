@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/cluster/founding"
+	"github.com/orrery-io/orrery/cluster/bootstrap"
 	"github.com/orrery-io/orrery/cluster/gossip"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/cluster/link"
@@ -31,7 +31,7 @@ type network struct {
 	port      *port.Port
 	mesh      *link.Mesh
 	gossip    *gossip.Gossip
-	founding  *founding.Founding
+	founding  *bootstrap.Founding
 	transport *transport.Transport
 	conflicts *membership.Conflicts
 	opened    time.Time
@@ -98,7 +98,7 @@ func (s *Server) joinNetwork() (err error) {
 	}); err != nil {
 		return err
 	}
-	n.founding, err = founding.New(founding.Config{
+	n.founding, err = bootstrap.New(bootstrap.Config{
 		Node:     id,
 		Address:  n.port.Advertise(),
 		File:     s.data.sub(foundingName),

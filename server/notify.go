@@ -11,9 +11,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/agent/builtin"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
 // maxNotifyHeaders limits the status line and headers of a response, in bytes. The default is 10 MiB.

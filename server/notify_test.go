@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 func TestNotify(t *testing.T) {

@@ -21,11 +21,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/agent/builtin"
-	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // The tests of this package kill real processes: the test binary starts itself

@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/internal/folder"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 )
 
 // RecoveryConfig selects the node to recover.
@@ -172,12 +172,12 @@ func (r *Recovery) arrange(ctx context.Context) (moved []string, err error) {
 			return
 		}
 		var aside string
-		if aside, err = folder.MoveAside(r.data.sub(name)); err != nil || aside == "" {
+		if aside, err = atomicfs.MoveAside(r.data.sub(name)); err != nil || aside == "" {
 			return
 		}
 		moved = append(moved, aside)
 		if from != "" {
-			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.sub(name)), folder.Sync(r.data.path))
+			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.sub(name)), atomicfs.Sync(r.data.path))
 		}
 	}
 	if live := r.data.sub("db"); r.dbDir != live {

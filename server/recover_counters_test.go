@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestCountersSurviveDisasters loses history in every supported way while one agent keeps running.

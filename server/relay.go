@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler"
-	"github.com/orrery-io/orrery/wire"
 )
 
 // What the nodes say to each other about agents.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // gatherBeats is for how long heartbeats are gathered. They are the most of what very many idle agents say, and no

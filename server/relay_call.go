@@ -6,9 +6,9 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // callRoom is the memory, in bytes, that a call from another node counts as, and callInputRoom what it

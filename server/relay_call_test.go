@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // TestRelay_call has agents on all nodes answer whoever asks, on any node, with a leader or not.

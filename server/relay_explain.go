@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/scheduler"
 )
 

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // breakThings severs connections of all kinds now and then until ctx ends.

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // inputs are what callers of this node send to agents of other nodes, until those fetch it.

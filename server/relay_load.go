@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/scheduler"
 )
 

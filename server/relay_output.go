@@ -6,8 +6,8 @@ import (
 	"io"
 
 	"github.com/orrery-io/orrery/agentconn"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // Output implements httpapi.Hub: it gives each what an attempt sends whose agent is connected to

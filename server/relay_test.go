@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
 	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // handlerLog is what the agents' handlers do.

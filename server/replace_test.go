@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // readyz returns the node's response to GET /readyz, and whether it is ready.

@@ -7,12 +7,12 @@ import (
 	"os"
 	"strings"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/runs"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // runs makes the service that has runs of workflows go on. What it asks of agents goes the way of those

@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // writeCertificate writes one that vouches for itself, and its key.

@@ -17,13 +17,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/link"
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // simulation is three nodes in a bubble of virtual time, as far as agents are concerned:

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"golang.org/x/sys/unix"
 )
 

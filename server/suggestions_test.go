@@ -14,10 +14,10 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // suggestion is the expected text of a piece of advice, with a function that does what it says.

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
 )
 
 // TestSuggestionsForOtherSchema follows the advice of a node that meets data from a newer version.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/internal/cork"
+	"github.com/orrery-io/orrery/internal/coalesce"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -23,8 +23,8 @@ type conn struct {
 	// dialed means that this node made the connection: it asks, the other answers.
 	dialed bool
 	ws     *websocket.Conn
-	net    net.Conn        // under ws; for its deadlines, and to close it hard
-	cork   *cork.Transport // under ws, too; nil unless dialed
+	net    net.Conn            // under ws; for its deadlines, and to close it hard
+	cork   *coalesce.Transport // under ws, too; nil unless dialed
 	// wanted reports whether the connection shall stay although nothing happens on it.
 	wanted func() bool
 

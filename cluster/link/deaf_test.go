@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // TestDeaf has a node sent refusals that it never reads.

@@ -1,6 +1,6 @@
 package link
 
-import "github.com/orrery-io/orrery/job"
+import "github.com/orrery-io/orrery/api/job"
 
 //msgp:replace job.ErrorKind with:uint8
 

@@ -3,7 +3,7 @@
 package link
 
 import (
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/tinylib/msgp/msgp"
 )
 

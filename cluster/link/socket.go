@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/internal/cork"
+	"github.com/orrery-io/orrery/internal/coalesce"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -72,7 +72,7 @@ func (m *Mesh) dial(ctx context.Context, node string, e epoch) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	corked := cork.NewTransport(oneConn{nc})
+	corked := coalesce.NewTransport(oneConn{nc})
 	ws, resp, err := websocket.Dial(ctx, "http://node"+path, &websocket.DialOptions{
 		HTTPClient:      &http.Client{Transport: corked},
 		HTTPHeader:      http.Header{epochHeader: {e.String()}},

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
 )
@@ -31,7 +31,7 @@ func (e *DamageError) Unwrap() error { return e.error }
 // Open opens the log in dir, and creates it if it is missing. It returns a *DamageError if the
 // files are corrupt.
 func Open(dir string) (Backend, error) {
-	if err := folder.MkdirAll(dir); err != nil {
+	if err := atomicfs.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
 	path := filepath.Join(dir, File)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 )
 
 // A commit of bolt writes the pages on the way to an entry and syncs twice: 0.5 to 1 ms, all
@@ -87,7 +87,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 		}
 	}
 	// The log file and the journal files may be new.
-	if err := folder.Sync(dir); err != nil {
+	if err := atomicfs.Sync(dir); err != nil {
 		return nil, err
 	}
 	last, err := log.LastIndex()
@@ -140,7 +140,7 @@ func checkJournalExists(dir string, log Backend) error {
 // of the last acknowledged entries.
 func moveJournalAside(dir string) error {
 	for _, name := range journalFiles {
-		if _, err := folder.MoveAside(filepath.Join(dir, name)); err != nil {
+		if _, err := atomicfs.MoveAside(filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}

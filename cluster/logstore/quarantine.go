@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 )
 
 // QuarantineDir is the subdirectory of a log's directory that Quarantine writes to.
@@ -24,7 +24,7 @@ func (s *Store) Quarantine(dir string) error {
 	if end.Index == 0 || FileBytes(target) > 0 && endOf(target) == end {
 		return nil
 	}
-	if err := folder.MkdirAll(target); err != nil {
+	if err := atomicfs.MkdirAll(target); err != nil {
 		return err
 	}
 	partial := filepath.Join(target, File+".new")
@@ -37,7 +37,7 @@ func (s *Store) Quarantine(dir string) error {
 	if err := os.Rename(partial, filepath.Join(target, File)); err != nil {
 		return err
 	}
-	return folder.Sync(target)
+	return atomicfs.Sync(target)
 }
 
 // copyEntries writes the entries up to last to a new log file.

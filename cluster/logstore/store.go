@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/internal/folder"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/internal/remedy"
@@ -35,7 +35,7 @@ type Config struct {
 	// Backend holds the log. Required.
 	Backend Backend
 	// Pins is checked after each write of entries, a term or a vote. It may be nil.
-	Pins *folder.Pins
+	Pins *atomicfs.Pins
 	// WriteTimeout is how long a write may take.
 	WriteTimeout time.Duration
 	// Trimmable is the highest index that may be deleted because it is in the database,

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/peers"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 )
 
 // JoinRequest is what a node says of itself when it wants to become a member, or when it

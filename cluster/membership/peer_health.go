@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/peers"
-	"github.com/orrery-io/orrery/job"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // fullEntry is the weight of a log entry that has reached one of its limits.

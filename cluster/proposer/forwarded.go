@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/job"
 )
 
 // MethodPropose is the method with which a node forwards calls to the leader.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/orrery-io/orrery/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // Install is the payload of the jobs.

@@ -25,8 +25,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func main() {

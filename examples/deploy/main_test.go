@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client/clienttest"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/server/servertest"
 )
 
 // TestRoll rolls out three versions of a small app, of which the last does not work.
@@ -25,7 +25,7 @@ func TestRoll(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	node := clienttest.Start(t)
+	node := servertest.Start(t)
 	for id, env := range map[string]string{"web-1": "prod", "web-2": "prod", "web-3": "test"} {
 		m := machine{artifacts: artifacts, root: t.TempDir()}
 		node.AgentWith(agent.Config{ID: id, Labels: map[string]string{"env": env}}, m.handle)

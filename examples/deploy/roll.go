@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // roll installs the version on the machines that the selector chooses, one after the other. The

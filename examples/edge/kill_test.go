@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/client/clienttest"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/servertest"
 )
 
 // TestMain makes the test's program a device when it is given a folder. The device prints each tick
@@ -67,7 +67,7 @@ func switchOn(t *testing.T, node, folder, values string) (begun func() string, k
 // TestKilledInTheDark kills a device twice in the middle of a tick, and has it begin once without
 // a network. Each tick becomes one job, with all its attempts.
 func TestKilledInTheDark(t *testing.T) {
-	node, folder := clienttest.Start(t), t.TempDir()
+	node, folder := servertest.Start(t), t.TempDir()
 	if err := schedule(t.Context(), node.Client, "buoy", "@every 1s", Measure{Samples: 1}); err != nil {
 		t.Fatal(err)
 	}

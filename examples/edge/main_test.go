@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/client/clienttest"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/servertest"
 )
 
 // sensor gives what the test says, when it says it.
@@ -27,7 +27,7 @@ func (s sensor) read(ctx context.Context) (float64, error) {
 // TestOffline cuts the network while a device measures. It goes on, and what it has measured comes when
 // the network is back, as the result of the first attempt.
 func TestOffline(t *testing.T) {
-	node := clienttest.Start(t)
+	node := servertest.Start(t)
 	cable := newCable(t, node.URL)
 	offline := make(chan struct{}, 10)
 	cfg := deviceConfig("buoy", cable.url())
@@ -56,7 +56,7 @@ func TestOffline(t *testing.T) {
 
 // TestSwitchedOff ends a device while it measures. It goes on with what it had stored.
 func TestSwitchedOff(t *testing.T) {
-	node := clienttest.Start(t)
+	node := servertest.Start(t)
 	s := make(sensor)
 	first := node.AgentWith(deviceConfig("buoy", node.URL), device{read: s.read, patience: time.Minute}.handle)
 	j, err := submit(t.Context(), node.Client, "buoy", Measure{Samples: 4})

@@ -12,8 +12,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/cron"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/cron"
 )
 
 // maxCounted is how far ticks in a row are counted; beyond it the history says "at least".

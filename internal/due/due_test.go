@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 func TestCatchUpIsBounded(t *testing.T) {

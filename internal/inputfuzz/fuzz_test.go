@@ -11,13 +11,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/selector"
-	"github.com/orrery-io/orrery/workflow"
-	"github.com/orrery-io/orrery/workflow/workflowtest"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
 // checker measures operations and keeps statistics.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // Trim removes leading and trailing JSON white space.

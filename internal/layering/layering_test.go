@@ -29,7 +29,7 @@ const (
 var layers = [][]string{
 	{"."},
 	{"cli", "examples/embedded", "examples/deploy", "examples/edge"},
-	{"internal/bench", "internal/conformance"},
+	{"cli/internal/bench", "cli/internal/conformance"},
 	{"server"},
 	{"server/internal/seam"},
 	{"httpapi"},
@@ -41,7 +41,7 @@ var layers = [][]string{
 	{"cluster/logstore"},
 	{"cluster/transport"},
 	{"cluster/raftlog"},
-	{"cluster/founding"},
+	{"cluster/bootstrap"},
 	{"cluster/gossip"},
 	{"cluster/link"},
 	{"cluster/port"},
@@ -49,39 +49,39 @@ var layers = [][]string{
 	{"cluster/peers"},
 	{"fsm"},
 	{"fsm/internal/rowcache"},
-	{"workflow/workflowtest"},
+	{"sdk/go/workflowtest"},
 	{"command", "workflow", "selector"},
-	{"internal/local"},
+	{"sdk/go/internal/local"},
 	{"internal/due", "internal/jsonscan"},
-	{"access", "job", "wire", "cron", "internal/folder", "internal/cork", "internal/jsonobject", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue", "internal/remedy"},
+	{"access", "job", "wire", "cron", "internal/atomicfs", "internal/coalesce", "internal/jsonobject", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue", "internal/remedy"},
 }
 
 // exceptions are arrows between neighbours that are meant.
 var exceptions = map[string][]string{
 	"wire": {"job"}, // frames carry the words of the domain
 	// Steps say on which agents they are done; tests run workflows in memory.
-	"workflow": {"selector", "workflow/workflowtest"},
+	"workflow": {"selector", "sdk/go/workflowtest"},
 }
 
 // sdks are the public packages beside the layers, each with all it may import.
 // Users compile them into their own programs, so they stay small.
 var sdks = map[string][]string{
-	"client":          {"job", "internal/jsonobject", "internal/token", "internal/trust"},
-	"agent":           {"job", "wire", "internal/jsonscan", "internal/folder", "internal/local", "internal/cork", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue"},
-	"agent/builtin":   {"agent", "job", "internal/jsonscan"},
-	"agent/agenttest": {"agent", "job", "wire"},
+	"client":                 {"job", "internal/jsonobject", "internal/token", "internal/trust"},
+	"agent":                  {"job", "wire", "internal/jsonscan", "internal/atomicfs", "sdk/go/internal/local", "internal/coalesce", "internal/token", "internal/trust", "internal/blocking", "internal/logqueue"},
+	"sdk/go/agent/builtin":   {"agent", "job", "internal/jsonscan"},
+	"sdk/go/agent/agenttest": {"agent", "job", "wire"},
 }
 
 // sdkUsers are the layers that may import an SDK.
-var sdkUsers = []string{"cli", "internal/bench", "examples/embedded", "examples/deploy", "examples/edge", "server"}
+var sdkUsers = []string{"cli", "cli/internal/bench", "examples/embedded", "examples/deploy", "examples/edge", "server"}
 
 // helpers are leaves: they import nothing of ours, and everything may import
 // them but the packages in pure.
-var helpers = []string{"internal/obs", "internal/config", "internal/spelling", "internal/schema", "internal/expression", "internal/supervise", "internal/keeper", "internal/wallclock", "internal/memory", "internal/disk", "internal/connlimit", "internal/until", "internal/budget", "internal/pattern", "internal/yamldoc"}
+var helpers = []string{"internal/obs", "cli/internal/config", "internal/spelling", "internal/schema", "internal/expression", "internal/supervise", "internal/updater", "internal/wallclock", "internal/memory", "internal/disk", "internal/connlimit", "internal/ctxio", "internal/budget", "internal/pattern", "internal/yamldoc"}
 
 // helperImports lists the few helpers that a helper may import.
 var helperImports = map[string][]string{
-	"internal/config":     {"internal/yamldoc"},
+	"cli/internal/config": {"internal/yamldoc"},
 	"internal/expression": {"internal/budget", "internal/pattern"},
 	"internal/pattern":    {"internal/budget"},
 	"internal/schema":     {"internal/budget", "internal/pattern"},
@@ -93,11 +93,11 @@ var pure = []string{"access", "job", "wire", "cron", "command", "client", "agent
 
 // testOnly packages are imported by tests alone. They may import what the
 // layer "server" may, and server itself.
-var testOnly = []string{"internal/clustertest", "internal/logtest", "internal/testenv", "cluster/transport/transporttest", "cluster/machinetest", "chaos", "internal/inputfuzz", "client/clienttest", "server/simulation"}
+var testOnly = []string{"cluster/clustertest", "fsm/fsmtest", "internal/testenv", "cluster/transport/transporttest", "cluster/machinetest", "chaos", "internal/inputfuzz", "server/servertest", "server/simulation"}
 
 // standalone are packages that are no part of the product: they import nothing of
 // ours and nobody imports them.
-var standalone = []string{"internal/layering", "internal/compat", "internal/msgpgen", "chaos/mutants"}
+var standalone = []string{"internal/layering", "internal/compat", "internal/msgpgen", "server/chaos/mutants"}
 
 // Package is what `go list -json` says of a package, as far as it matters here.
 type Package struct {
@@ -270,16 +270,16 @@ func TestArrowsPointDown_canFail(t *testing.T) {
 		{"client to job", "client", "job", ""},
 		{"client to wire", "client", "wire", "no more than job"},
 		{"agent to wire", "agent", "wire", ""},
-		{"agent to its built-in handlers", "agent", "agent/builtin", "no more than job, wire"},
-		{"built-in handlers to agent", "agent/builtin", "agent", ""},
+		{"agent to its built-in handlers", "agent", "sdk/go/agent/builtin", "no more than job, wire"},
+		{"built-in handlers to agent", "sdk/go/agent/builtin", "agent", ""},
 		{"cli to client", "cli", "client", ""},
 		{"server to agent", "server", "agent", ""},
 		{"a layer to an SDK", "httpapi", "client", "the SDKs are for users"},
 		{"a layer to a helper", "cluster", "internal/obs", ""},
 		{"the domain to a helper", "job", "internal/obs", "free of logging"},
 		{"a helper to the domain", "internal/obs", "job", "a helper is a leaf"},
-		{"product to test helper", "server", "internal/clustertest", "for tests only"},
-		{"test to test helper", "server", "test:internal/clustertest", ""},
+		{"product to test helper", "server", "cluster/clustertest", "for tests only"},
+		{"test to test helper", "server", "test:cluster/clustertest", ""},
 		{"test to its own package", "fsm", "test:fsm", ""},
 		{"test to an SDK", "agentconn", "test:agent", ""},
 		{"test of an SDK to the server", "client", "test:server", ""},

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // twins measures how soon a connected agent hears what it should be, and looks for lost changes of

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/client"
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func get(ctx context.Context, url string) (string, error) {

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/bench"
 	"github.com/orrery-io/orrery/httpapi"
-	"github.com/orrery-io/orrery/internal/bench"
-	"github.com/orrery-io/orrery/workflow"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // speed measures runs beside jobs on one node, and how long a large definition takes to check.

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/agent"
-	"github.com/orrery-io/orrery/job"
-	"github.com/orrery-io/orrery/wire"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // The agents. All but rawAgent use the Go SDK.

@@ -10,8 +10,8 @@ import (
 	"regexp"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/job"
 )
 
 // audit checks the state, takes a backup, and checks that the backup can be restored.

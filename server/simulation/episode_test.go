@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // op is one operation of an episode.

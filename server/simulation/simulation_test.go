@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/command"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 

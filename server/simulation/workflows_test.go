@@ -3,7 +3,7 @@ package simulation
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/job"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // A workflow starts only workflows that come after it in this list, which keeps chains short.

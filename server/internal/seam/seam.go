@@ -5,8 +5,8 @@ import (
 	"net"
 
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/command"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 )
 

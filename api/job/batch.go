@@ -1,0 +1,242 @@
+package job
+
+//go:generate go run ../../internal/msgpgen batch.go
+
+//msgp:replace Time with:int64
+//msgp:replace ID with:int64
+//msgp:replace BatchState with:uint8
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+// Limits of batches.
+const (
+	// MaxBatchDepth bounds how deep batches are nested; one without a parent has depth 1.
+	// The end of a job may end as many batches at once.
+	MaxBatchDepth = 8
+	// MaxBatchSpec bounds a BatchSpec with its callbacks, in bytes: it is written again with
+	// the counts, as long as jobs end.
+	MaxBatchSpec = 64 << 10
+)
+
+// BatchState is where a batch stands.
+type BatchState uint8
+
+// The states. The numbers are stored and never change.
+const (
+	// BatchOpen takes jobs, and does not end.
+	BatchOpen BatchState = iota + 1
+	// BatchRunning ends with the last of its jobs.
+	BatchRunning
+	// BatchCancelling was asked to stop, and ends with the last of its jobs.
+	BatchCancelling
+	// BatchSucceeded means that every job has completed. It is final.
+	BatchSucceeded
+	// BatchFailed ended with jobs that did not complete. When those are retried and all
+	// complete, it becomes BatchSucceeded.
+	BatchFailed
+	// BatchCancelled ended after it was asked to stop. It is final.
+	BatchCancelled
+)
+
+// BatchStates lists every state in order.
+var BatchStates = []BatchState{BatchOpen, BatchRunning, BatchCancelling, BatchSucceeded, BatchFailed, BatchCancelled}
+
+var batchStateNames = [...]string{"", "open", "running", "cancelling", "succeeded", "failed", "cancelled"}
+
+// String returns the word used in API, CLI and docs.
+func (s BatchState) String() string { return nameOf(batchStateNames[:], s) }
+
+// MarshalText implements encoding.TextMarshaler.
+func (s BatchState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *BatchState) UnmarshalText(text []byte) error {
+	return parseName(batchStateNames[:], "a state of a batch", text, s)
+}
+
+// Ended reports whether the batch has ended.
+func (s BatchState) Ended() bool { return s >= BatchSucceeded }
+
+// BatchSpec is what a user says of a batch, checked and with its defaults filled in.
+type BatchSpec struct {
+	// Description is for people.
+	Description string   `json:"description,omitempty" msg:"d,omitempty"`
+	Tags        []string `json:"tags,omitempty" msg:"tg,omitempty"`
+	Metadata    Labels   `json:"metadata,omitempty" msg:"md,omitempty"`
+	// Parent is the batch that does not end before this one; zero is none.
+	Parent ID `json:"parent,omitempty" msg:"p,omitempty"`
+	// The callbacks are jobs that are made when the batch ends, each once at most, and nil
+	// is none: OnComplete however it ends, OnFailure when not every job has completed, and
+	// OnSuccess when every job has, if need be later, after some were retried.
+	OnSuccess  *Template `json:"on_success,omitempty" msg:"os,omitempty"`
+	OnFailure  *Template `json:"on_failure,omitempty" msg:"of,omitempty"`
+	OnComplete *Template `json:"on_complete,omitempty" msg:"oc,omitempty"`
+}
+
+// Batch is the row of a batch: jobs that are counted together, and what is made when they
+// have ended. Rows are immutable; apply makes a new version.
+type Batch struct {
+	// ID comes from the sequence of all ids, and is lower than those of its jobs.
+	ID ID `json:"id" msg:"id"`
+	// Namespace is where it belongs, and its jobs with it; "" is the default one.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	BatchSpec `msg:"s"`
+
+	State BatchState `json:"state" msg:"st"`
+	// Jobs counts its jobs by state. One that was deleted after its end stays counted.
+	Jobs Counts `json:"jobs" msg:"j"`
+	// Batches counts those of which it is the parent.
+	Batches NestedCounts `json:"batches,omitzero" msg:"b,omitempty"`
+	// Callbacks are the jobs that were made at its end.
+	Callbacks Callbacks `json:"callbacks,omitzero" msg:"c,omitempty"`
+
+	// CreatedAt and the other times are the leader's clock. CreatedBy is the name of the
+	// token with which it was made; "" for none.
+	CreatedAt Time   `json:"created_at" msg:"ca"`
+	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	ClosedAt  Time   `json:"closed_at,omitempty,omitzero" msg:"cl,omitempty"`
+	// EndedAt is when it ended first.
+	EndedAt      Time   `json:"ended_at,omitempty,omitzero" msg:"e,omitempty"`
+	CancelReason string `json:"cancel_reason,omitempty" msg:"cx,omitempty"`
+	// Depth is how deep it is nested, from 1.
+	Depth int `json:"-" msg:"dp"`
+}
+
+// NestedCounts counts the batches of which a batch is the parent.
+type NestedCounts struct {
+	// Unfinished have not ended, Succeeded and Failed have; cancelled ones have failed.
+	Unfinished int64 `json:"unfinished,omitempty" msg:"u,omitempty"`
+	Succeeded  int64 `json:"succeeded,omitempty" msg:"s,omitempty"`
+	Failed     int64 `json:"failed,omitempty" msg:"f,omitempty"`
+}
+
+// Callbacks are the jobs that the end of a batch has made; zero is none.
+type Callbacks struct {
+	Success  ID `json:"success,omitempty" msg:"s,omitempty"`
+	Failure  ID `json:"failure,omitempty" msg:"f,omitempty"`
+	Complete ID `json:"complete,omitempty" msg:"c,omitempty"`
+}
+
+// Unfinished is how many of its jobs and nested batches have not ended.
+func (b *Batch) Unfinished() int64 { return b.Jobs.Unfinished() + b.Batches.Unfinished }
+
+// Good reports whether every job and nested batch that has ended did so well.
+func (b *Batch) Good() bool {
+	return b.Batches.Failed == 0 && b.Jobs[Failed] == 0 && b.Jobs[TimedOut] == 0 && b.Jobs[Cancelled] == 0 && b.Jobs[Expired] == 0
+}
+
+// Counts are numbers of jobs, indexed by State; index 0 is not used. In JSON it is an object
+// without those that are zero.
+type Counts [10]int64
+
+// Total is how many jobs there are.
+func (c *Counts) Total() (n int64) {
+	for _, x := range c {
+		n += x
+	}
+	return n
+}
+
+// Unfinished is how many have not ended.
+func (c *Counts) Unfinished() int64 { return c[Scheduled] + c[Pending] + c[Dispatched] + c[Running] }
+
+// MarshalJSON writes an object in the order of the states.
+func (c Counts) MarshalJSON() ([]byte, error) { return marshalCounts(c[:], States) }
+
+// UnmarshalJSON reads what MarshalJSON writes. States that this version does not know are
+// left out.
+func (c *Counts) UnmarshalJSON(b []byte) error {
+	*c = Counts{}
+	return unmarshalCounts(b, c[:], States)
+}
+
+// marshalCounts writes numbers that are indexed by a state as an object with those that are not
+// zero, in the order of the states.
+func marshalCounts[S interface {
+	~uint8
+	fmt.Stringer
+}](counts []int64, states []S) ([]byte, error) {
+	b := []byte{'{'}
+	for _, s := range states {
+		if counts[s] == 0 {
+			continue
+		}
+		if len(b) > 1 {
+			b = append(b, ',')
+		}
+		b = fmt.Appendf(b, "%q:%d", s.String(), counts[s])
+	}
+	return append(b, '}'), nil
+}
+
+// unmarshalCounts reads what marshalCounts writes.
+func unmarshalCounts[S interface {
+	~uint8
+	fmt.Stringer
+}](b []byte, counts []int64, states []S) error {
+	var byName map[string]int64
+	if err := json.Unmarshal(b, &byName); err != nil {
+		return err
+	}
+	for _, s := range states {
+		counts[s] = byName[s.String()]
+	}
+	return nil
+}
+
+// Check returns everything that is wrong with a BatchSpec; empty means that the state
+// machine will take it.
+func (s *BatchSpec) Check() []FieldError {
+	var errs []FieldError
+	if n := len(s.Description); n > MaxDescription {
+		errs = append(errs, FieldError{Pointer: "/description", Detail: fmt.Sprintf("is %d bytes long; the limit is %d", n, MaxDescription)})
+	}
+	if !printable(strings.ReplaceAll(s.Description, "\n", "")) {
+		errs = append(errs, FieldError{Pointer: "/description", Detail: "has a control character other than the line end"})
+	}
+	errs = append(errs, CheckTags(s.Tags)...)
+	errs = append(errs, CheckLabels("/metadata", s.Metadata)...)
+	errs = append(errs, s.OnSuccess.checkCallback("/on_success")...)
+	errs = append(errs, s.OnFailure.checkCallback("/on_failure")...)
+	errs = append(errs, s.OnComplete.checkCallback("/on_complete")...)
+	if n := s.Msgsize(); n > MaxBatchSpec {
+		errs = append(errs, FieldError{Detail: fmt.Sprintf("has %d bytes besides its jobs; the limit is %d, so keep the payloads of callbacks small", n, MaxBatchSpec)})
+	}
+	return errs
+}
+
+// checkCallback returns what is wrong with a callback at pointer, which may be nil.
+func (t *Template) checkCallback(pointer string) []FieldError {
+	if t == nil {
+		return nil
+	}
+	errs := t.Spec.Check()
+	for _, x := range []struct {
+		set             bool
+		pointer, detail string
+	}{
+		{t.RunAt != 0, "/run_at", "has no place here: the end of the batch says when; give delay to have the job run later"},
+		{t.ExpiresAt != 0, "/start_by", "has no place here: nobody knows when the batch ends; give expires_in"},
+		{t.IdempotencyKey != "", "/idempotency_key", "has no place here: a callback is made once as it is"},
+		{t.Batch != 0, "/batch", "has no place here: a callback belongs to the parent of its batch, when there is one"},
+		{t.Unique != nil, "/unique", "has no place here: a callback is made, whatever else there is"},
+		{t.Debounce != nil, "/debounce", "has no place here: a callback is made once"},
+		{t.Collect != nil, "/collect", "has no place here: a callback is made once"},
+		{t.DependsOn != nil, "/depends_on", "has no place here: add those jobs to the batch"},
+	} {
+		if x.set {
+			errs = append(errs, FieldError{Pointer: x.pointer, Detail: x.detail})
+		}
+	}
+	for i := range errs {
+		errs[i].Pointer = pointer + errs[i].Pointer
+	}
+	return errs
+}
+
+// ErrBatchNotFound is returned for a batch that does not exist (any more).
+var ErrBatchNotFound = &Error{Kind: NotFound, Code: "batch_not_found", Message: "there is no such batch"}

@@ -1,0 +1,241 @@
+package job
+
+//go:generate go run ../../internal/msgpgen operation.go
+
+//msgp:replace Time with:int64
+//msgp:replace ID with:int64
+//msgp:replace Duration with:int64
+//msgp:replace JSON with:[]byte
+//msgp:replace BulkAction with:uint8
+//msgp:replace OperationState with:uint8
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// BulkAction is what an operation does to each of its jobs.
+type BulkAction uint8
+
+// The actions. The numbers are stored and never change.
+const (
+	// BulkCancel ends waiting jobs, and asks active ones to stop.
+	BulkCancel BulkAction = iota + 1
+	// BulkRetry makes jobs run again that ended badly, and now those that wait for their
+	// time.
+	BulkRetry
+	// BulkRedrive takes jobs out of the dead letters and runs them again, with another
+	// payload or in another queue if wanted.
+	BulkRedrive
+	// BulkDelete removes ended jobs.
+	BulkDelete
+	// BulkSet changes waiting jobs.
+	BulkSet
+)
+
+var bulkNames = [...]string{"", "cancel", "retry", "redrive", "delete", "set"}
+
+// BulkActions lists the names of all actions.
+func BulkActions() []string { return bulkNames[1:] }
+
+// String returns the word used in API, CLI and docs.
+func (a BulkAction) String() string { return nameOf(bulkNames[:], a) }
+
+// MarshalText implements encoding.TextMarshaler.
+func (a BulkAction) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (a *BulkAction) UnmarshalText(b []byte) error {
+	return parseName(bulkNames[:], "what can be done to many jobs", b, a)
+}
+
+// bulk says to which line of the state table an action belongs, and which states are meant
+// when a filter names none.
+var bulk = [...]struct {
+	action Action
+	states []State
+}{
+	BulkCancel:  {ActCancel, []State{Scheduled, Pending, Dispatched, Running}},
+	BulkRetry:   {ActRetry, []State{Failed, TimedOut}},
+	BulkRedrive: {ActRedrive, []State{Failed, TimedOut}},
+	BulkDelete:  {ActDelete, []State{Completed, Failed, TimedOut, Cancelled, Expired}},
+	BulkSet:     {ActChange, []State{Scheduled, Pending}},
+}
+
+// Narrow makes a filter that names no states select those for which the action is meant.
+// The error names a state in which a job can't be acted on so.
+func (a BulkAction) Narrow(f *Filter) error {
+	b := bulk[a]
+	if len(f.States) == 0 {
+		f.States = slices.Clone(b.states)
+	}
+	for _, s := range f.States {
+		if !Accepts(s, b.action) {
+			return fmt.Errorf("a job that is %s cannot be %s", s, b.action)
+		}
+	}
+	return nil
+}
+
+// Change is what becomes different about a job that waits, or that is redriven. The zero
+// Change changes nothing.
+type Change struct {
+	// Priority is 0 to 9; nil leaves it.
+	Priority *int   `json:"priority,omitempty" msg:"p,omitempty"`
+	Queue    string `json:"queue,omitempty" msg:"q,omitempty"`
+	// RunAt is when the job may run; a moment that has passed means at once. Delay counts
+	// to it from when the change is recorded. At most one is set.
+	RunAt Time     `json:"run_at,omitempty,omitzero" msg:"r,omitempty"`
+	Delay Duration `json:"delay,omitempty" msg:"d,omitempty"`
+	// Payload and PayloadBytes take the place of whatever payload there was. At most one is
+	// set.
+	Payload      JSON   `json:"payload,omitempty" msg:"pl,omitempty"`
+	PayloadBytes []byte `json:"payload_bytes,omitempty" msg:"pb,omitempty"`
+}
+
+// IsZero reports whether nothing changes.
+func (c *Change) IsZero() bool {
+	return c.Priority == nil && c.Queue == "" && c.RunAt == 0 && c.Delay == 0 && !c.SetsPayload()
+}
+
+// SetsPayload reports whether the change replaces the job's payload.
+func (c *Change) SetsPayload() bool { return len(c.Payload)+len(c.PayloadBytes) > 0 }
+
+// MayChangeKeys reports whether the change sets a field from which a job's uniqueness digest or
+// limit keys can be computed.
+func (c *Change) MayChangeKeys() bool { return c.SetsPayload() || c.Queue != "" || c.Priority != nil }
+
+// Check returns everything that is wrong with a change.
+func (c *Change) Check() []FieldError {
+	// What may be is what a submission may have.
+	s := Spec{Type: "x", Queue: c.Queue, Payload: c.Payload, PayloadBytes: c.PayloadBytes, RunAt: c.RunAt}
+	if c.Priority != nil {
+		s.Priority = *c.Priority
+	}
+	s.Normalize()
+	errs := s.Check()
+	if c.RunAt != 0 && c.Delay != 0 {
+		errs = append(errs, FieldError{Pointer: "/delay", Detail: "can't stand beside run_at: give one of them, not both"})
+	}
+	if c.Delay < 0 || c.Delay > MaxDuration {
+		errs = append(errs, FieldError{Pointer: "/delay", Detail: "is negative, or longer than a hundred years"})
+	}
+	return errs
+}
+
+// OperationState is where an operation stands.
+type OperationState uint8
+
+// The states. The numbers are stored and never change.
+const (
+	OperationRunning OperationState = iota + 1
+	// OperationCompleted has looked at every job that it was about.
+	OperationCompleted
+	// OperationCancelled was ended by request. What it had done stays.
+	OperationCancelled
+	// OperationFailed could not go on; Operation.Error says why.
+	OperationFailed
+)
+
+var operationNames = [...]string{"", "running", "completed", "cancelled", "failed"}
+
+// String returns the word used in API, CLI and docs.
+func (s OperationState) String() string { return nameOf(operationNames[:], s) }
+
+// MarshalText implements encoding.TextMarshaler.
+func (s OperationState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *OperationState) UnmarshalText(b []byte) error {
+	return parseName(operationNames[:], "the state of an operation", b, s)
+}
+
+// Limits on operations.
+const (
+	// MaxOperations is how many may run at a time, in all namespaces together.
+	MaxOperations = 100
+	// MaxOperationErrors is how many jobs an operation names that could not be changed.
+	MaxOperationErrors = 10
+	// MaxStep is how many jobs one step of an operation changes.
+	MaxStep = 1000
+	// MaxPace bounds Operation.PerSecond.
+	MaxPace = 1_000_000
+	// MaxFilter bounds the text of a filter that is kept, in bytes.
+	MaxFilter = 8 << 10
+)
+
+// Operation is something that is done to all jobs that a filter selects. They are those
+// with an id up to Through that fit when the operation comes to them; it goes by id.
+// Rows are immutable.
+type Operation struct {
+	// ID is of the same sequence as those of jobs.
+	ID        ID         `json:"id" msg:"id"`
+	Namespace string     `json:"namespace,omitempty" msg:"ns,omitempty"`
+	Action    BulkAction `json:"action" msg:"a"`
+	// Filter is in the grammar of lists, with states and with times that are moments.
+	Filter string `json:"filter" msg:"f,omitempty"`
+	// Set is what BulkSet and BulkRedrive change.
+	Set Change `json:"set,omitzero" msg:"c"`
+	// Reason is kept with jobs that are cancelled.
+	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
+	// PerSecond is how many jobs are changed in a second at most; zero means as many as
+	// leave others their latency.
+	PerSecond int `json:"per_second,omitempty" msg:"ps,omitempty"`
+
+	State OperationState `json:"state" msg:"st"`
+	// Rev grows by one with each step.
+	Rev       uint64 `json:"revision" msg:"rv"`
+	CreatedAt Time   `json:"created_at" msg:"ca"`
+	// CreatedBy is the name of the token with which it was begun; "" for none.
+	CreatedBy  string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	FinishedAt Time   `json:"finished_at,omitempty,omitzero" msg:"fa,omitempty"`
+
+	// Through is the newest job that there was at the start.
+	Through ID `json:"through" msg:"t"`
+	// Position is up to where all jobs were looked at.
+	Position ID `json:"position" msg:"p,omitempty"`
+	// Again are jobs before Position that were changed by somebody else between the look
+	// and the step: they are looked at again.
+	Again []ID `json:"-" msg:"ag,omitempty"`
+
+	// Total is how many jobs fitted at the start; with AtLeast there were more than could
+	// be counted in time.
+	Total   int64 `json:"total" msg:"n,omitempty"`
+	AtLeast bool  `json:"at_least,omitempty" msg:"al,omitempty"`
+	// Done counts the jobs that were changed, Skipped those that had got into a state in
+	// which there was nothing to do, and Failed those that refused: Errors has the first.
+	Done    int64      `json:"done" msg:"d,omitempty"`
+	Skipped int64      `json:"skipped" msg:"sk,omitempty"`
+	Failed  int64      `json:"failed" msg:"fl,omitempty"`
+	Errors  []JobError `json:"errors,omitempty" msg:"e,omitempty"`
+	// Error is why the operation failed.
+	Error string `json:"error,omitempty" msg:"er,omitempty"`
+}
+
+// JobError says why a job could not be changed.
+type JobError struct {
+	Job     ID     `json:"job" msg:"j"`
+	Message string `json:"message" msg:"m"`
+}
+
+// Key is the operation's: its id is its name.
+func (o *Operation) Key() Key { return OperationKey(o.Namespace, o.ID) }
+
+// OperationKey is that of an operation in a namespace.
+func OperationKey(namespace string, id ID) Key { return KeyOf(namespace, id.String()) }
+
+// ErrOperationNotFound is returned for an operation that does not exist (any more).
+var ErrOperationNotFound = &Error{Kind: NotFound, Code: "operation_not_found", Message: "there is no such operation"}
+
+// MaxShortReason is the most bytes of a reason that a bulk or batch cancellation stores in each job.
+const MaxShortReason = 64
+
+// ShortReason truncates reason to MaxShortReason bytes, at a character boundary.
+func ShortReason(reason string) string {
+	const ellipsis = "…"
+	if len(reason) <= MaxShortReason {
+		return reason
+	}
+	return strings.ToValidUTF8(reason[:MaxShortReason-len(ellipsis)], "") + ellipsis
+}

@@ -1,0 +1,445 @@
+package job
+
+//go:generate go run ../../internal/msgpgen run.go
+
+//msgp:replace Time with:int64
+//msgp:replace Duration with:int64
+//msgp:replace ID with:int64
+//msgp:replace JSON with:[]byte
+//msgp:replace RunState with:uint8
+//msgp:replace RunStepState with:uint8
+//msgp:replace RunWord with:uint8
+
+// Limits of runs.
+const (
+	// MaxOutput bounds what a step, or a run, hands on, in bytes. What is larger belongs elsewhere,
+	// with a reference to it as the output.
+	MaxOutput = 256 << 10
+	// MaxRunSize bounds a run with all that its steps have handed on, in bytes: it is written again
+	// while it goes on.
+	MaxRunSize = 4 << 20
+	// MaxRunSignals is the number of stored signals at which a run rejects those that no step waits for.
+	// Signals that were accepted concurrently may exceed it.
+	MaxRunSignals = 100
+	// MaxRunSignalBytes limits the payloads of those signals together.
+	MaxRunSignalBytes = 1 << 20
+	// MaxRunDepth bounds how deep runs are nested; one that no run has begun has depth 1.
+	MaxRunDepth = 16
+)
+
+// Limits of a chain: a root run and all runs that it causes, directly or indirectly, through steps
+// or through triggers on the events of its runs and jobs.
+const (
+	// MaxChainDepth is the number of causal links between the root and a run.
+	MaxChainDepth = 100
+	// MaxChainRecursion is the number of runs whose workflow is already among their own causes.
+	MaxChainRecursion = 1000
+	// MaxChainRuns is the number of runs of any kind.
+	MaxChainRuns = 1_000_000
+	// MaxChainOpen is the number of runs that have not ended. It keeps nested loops from starting
+	// more runs than a node can cancel within its disk reserve.
+	MaxChainOpen = 50_000
+	// MaxChainOpenSteps is the sum of RunSpec.StepCount over the runs that have not ended. It bounds
+	// the product of a loop's parallelism and the size of its body, and so the work of a cancellation.
+	MaxChainOpenSteps = 1_000_000
+	// ChainRestartAfter is how long a root run must have been running before it can start one
+	// successor of the same workflow as the root of a new chain. This permits slow, endless loops.
+	ChainRestartAfter = Minute
+)
+
+// CodeChainLimit is the Error.Code and RunError.Kind of a run that a chain limit kept from starting.
+const CodeChainLimit = "chain_limit"
+
+// RunChain is the position of a run in its chain. It never changes.
+type RunChain struct {
+	// Root is the first run of the chain, and Depth the distance to it. Both are zero for a root.
+	Root  ID  `msg:"r,omitempty"`
+	Depth int `msg:"d,omitempty"`
+	// Workflows are the distinct workflows of the runs that caused this one.
+	Workflows []string `msg:"w,omitempty"`
+	// AfterFault is set if a workflow.untriggered event started the chain. Trigger errors in such a
+	// chain emit no further event, because that event would start another chain.
+	AfterFault bool `msg:"f,omitempty"`
+}
+
+// ChainTotals counts the runs of a chain, except its root.
+type ChainTotals struct {
+	// Runs and Recursive are compared with MaxChainRuns and MaxChainRecursion.
+	Runs      int64 `msg:"n,omitempty"`
+	Recursive int64 `msg:"r,omitempty"`
+	// Open counts the runs that have not ended, and is compared with MaxChainOpen. The root is not
+	// deleted while there are any, because that would reset the totals.
+	Open int64 `msg:"o,omitempty"`
+	// OpenSteps is compared with MaxChainOpenSteps.
+	OpenSteps int64 `msg:"s,omitempty"`
+}
+
+// RunState is where a run stands.
+type RunState uint8
+
+// The states. The numbers are stored and never change.
+const (
+	// RunPending waits for other runs with the same key to end.
+	RunPending RunState = iota + 1
+	RunRunning
+	// RunPaused begins no steps; what has begun goes on.
+	RunPaused
+	// RunStopping begins nothing more, and waits for the end of what has begun.
+	RunStopping
+	// RunCompensating undoes what was done.
+	RunCompensating
+	// RunFinishing does what is done last, whatever became of the run.
+	RunFinishing
+	// RunCompleted, RunFailed, RunCancelled and RunTimedOut are ends.
+	RunCompleted
+	RunFailed
+	RunCancelled
+	RunTimedOut
+)
+
+// Ended reports whether the run has ended. It can go on: see RunRetry and RunUndo.
+func (s RunState) Ended() bool { return s >= RunCompleted }
+
+// RunStepState is where a step of a run stands.
+type RunStepState uint8
+
+// The states. The numbers are stored and never change.
+const (
+	// StepRunning is being done: by a job, by another run, by steps within it.
+	StepRunning RunStepState = iota + 1
+	// StepWaiting waits for a time, a signal, an event or an approval.
+	StepWaiting
+	StepCompleted
+	// StepSkipped was not done: its condition did not hold, or what it needs has not completed.
+	StepSkipped
+	StepFailed
+	StepCancelled
+	StepTimedOut
+)
+
+// Ended reports whether the step has ended.
+func (s RunStepState) Ended() bool { return s >= StepCompleted }
+
+// Bad reports whether it ended without being done, though it should have been.
+func (s RunStepState) Bad() bool { return s >= StepFailed }
+
+// Run is the row of one execution of a workflow. Rows are immutable; apply makes a new version.
+type Run struct {
+	// ID comes from the sequence of all ids, and is lower than those of its jobs.
+	ID ID `json:"id" msg:"id"`
+	// Namespace is where it belongs with its workflow and its jobs; "" is the default one.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	RunSpec   `msg:"s"`
+	RunHead   `msg:"h"`
+
+	// Turn counts the turns that were recorded: what a turn was made of has no other one since.
+	Turn uint64 `json:"-" msg:"t,omitempty"`
+	// Steps are those that have begun or were skipped, in this order. Compensations are steps, too:
+	// see UndoOf.
+	Steps []RunStep `json:"steps" msg:"st,omitempty"`
+	// Inbox is what the run has been told since its last turn, oldest first.
+	Inbox []RunMessage `json:"-" msg:"in,omitempty"`
+
+	// Chain is set if another run caused this one. Caused is set on the root of a chain.
+	Chain  *RunChain    `json:"-" msg:"ch,omitempty"`
+	Caused *ChainTotals `json:"-" msg:"cd,omitempty"`
+
+	// CreatedAt and the other times are the leader's clock. CreatedBy is the name of the token with
+	// which it was begun; "" for none.
+	CreatedAt Time   `json:"created_at" msg:"ca"`
+	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// IdempotencyKey is the one with which it was begun; "" for none.
+	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
+}
+
+// Given is the input that counts.
+func (r *Run) Given() JSON {
+	if r.RunHead.Input != nil {
+		return r.RunHead.Input
+	}
+	return r.RunSpec.Input
+}
+
+// RunSpec is what a run was begun with. It never changes.
+type RunSpec struct {
+	// Workflow and Version name the definition, which the run keeps.
+	Workflow string `json:"workflow" msg:"w"`
+	Version  int    `json:"version" msg:"v"`
+	// Body is the id of a step that repeats steps: the run does these once, for one item, with Item
+	// as its input. "" is the whole workflow.
+	Body string `json:"body,omitempty" msg:"b,omitempty"`
+	// Input has been checked, and has its defaults.
+	Input JSON `json:"input,omitempty" msg:"i,omitempty"`
+	// Parent is the step of another run that has begun this one; nil for none.
+	Parent *StepRef `json:"parent,omitempty" msg:"p,omitempty"`
+	// Depth is how deep it is nested, from 1.
+	Depth int `json:"-" msg:"d"`
+	// StepCount is the number of steps in the run's definition, without those of its child runs.
+	StepCount int64 `json:"-" msg:"sc,omitempty"`
+	// Cause says what has begun it.
+	Cause RunCause `json:"cause,omitzero" msg:"c,omitempty"`
+	// Key is shared with other runs of the workflow, of which so many run at once as it says; "" is none.
+	Key string `json:"key,omitempty" msg:"k,omitempty"`
+	// Tags are words to find it by.
+	Tags []string `json:"tags,omitempty" msg:"tg,omitempty"`
+	// Retention is how long it is kept after its end; zero means the default.
+	Retention Duration `json:"retention,omitempty" msg:"re,omitempty"`
+}
+
+// RunCause says what has begun a run.
+type RunCause struct {
+	// Kind is "schedule", "event", "webhook" or "run"; "" is somebody who asked for it.
+	Kind string `json:"kind,omitempty" msg:"k,omitempty"`
+	// Name is that of the schedule or the trigger, or the ID of the step.
+	Name string `json:"name,omitempty" msg:"n,omitempty"`
+	// ID is what exactly: the planned time of a tick, the event, the delivery.
+	ID string `json:"id,omitempty" msg:"i,omitempty"`
+}
+
+// StepRef names a step of a run, or one item of it.
+type StepRef struct {
+	Run  ID     `json:"run" msg:"r"`
+	Step string `json:"step" msg:"s"`
+	// Item counts from 1; zero for a step that has none.
+	Item int64 `json:"item,omitempty" msg:"i,omitempty"`
+}
+
+// RunHead is what changes of a run besides its steps. Every turn brings all of it.
+type RunHead struct {
+	State RunState `json:"state" msg:"s"`
+	// Outcome is the state in which the run will end, once that is decided; zero before.
+	Outcome RunState `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
+	Output  JSON     `json:"output,omitempty" msg:"ou,omitempty"`
+	// Error says why it doesn't complete: of the first step that failed.
+	Error *RunError `json:"error,omitempty" msg:"e,omitempty"`
+	// Wake is when the run has to be looked at if nothing happens before; zero means never. See WakeAtOnce. Apply
+	// looks at once at one that has been told something.
+	Wake Time `json:"-" msg:"wk,omitempty"`
+
+	StartedAt Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
+	EndedAt   Time `json:"ended_at,omitempty,omitzero" msg:"ea,omitempty"`
+	// Deadline is when the run times out; zero means never.
+	Deadline Time `json:"deadline,omitempty,omitzero" msg:"dl,omitempty"`
+	// PausedAt is zero for a run that is not paused. Times that pass in a pause count from its end.
+	PausedAt Time   `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
+	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
+	// Reason is why it is paused, or was cancelled.
+	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
+	// Ended is how many of its steps have, and gives each its Order.
+	Ended int `json:"-" msg:"en,omitempty"`
+	// Acts is set while the leader itself does something for the run, or listens for it.
+	Acts bool `json:"-" msg:"ac,omitempty"`
+	// Signals are those that no step has waited for yet, oldest first.
+	Signals []Signal `json:"signals,omitempty" msg:"sg,omitempty"`
+	// Input replaces the one of the spec when the run went on with another; nil is that.
+	Input JSON `json:"-" msg:"ip,omitempty"`
+	// Retries is how often the run was told to go on where it had failed.
+	Retries int `json:"retries,omitempty" msg:"rt,omitempty"`
+	// Undo means that the run had completed, and undoes what it did because its parent does.
+	Undo bool `json:"undo,omitempty" msg:"ud,omitempty"`
+}
+
+// RunError says why a run, or a step of it, did not complete.
+type RunError struct {
+	// Step is the one that failed; "" when it is none, as with a timeout of the run.
+	Step string `json:"step,omitempty" msg:"s,omitempty"`
+	Item int64  `json:"item,omitempty" msg:"i,omitempty"`
+	// Kind is that of the Failure of a job, or "expression", "timeout", "rejected", "output_too_large",
+	// "run".
+	Kind    string `json:"kind" msg:"k"`
+	Message string `json:"message" msg:"m"`
+}
+
+// RunStep is where one step of a run stands.
+type RunStep struct {
+	// ID is that of the definition; that of a compensation begins with UndoPrefix.
+	ID    string       `json:"id" msg:"i"`
+	State RunStepState `json:"state" msg:"s"`
+	// Job or Run does it, the newest one when it was begun again; zero is none.
+	Job ID `json:"job,omitempty" msg:"j,omitempty"`
+	Run ID `json:"run,omitempty" msg:"r,omitempty"`
+	// Times is how often it was begun: more than once when it is repeated, tried again or resumed.
+	Times int `json:"times,omitempty" msg:"n,omitempty"`
+	// Tries is how often it has failed since it last succeeded.
+	Tries int `json:"tries,omitempty" msg:"ts,omitempty"`
+	// Branch is the one that was chosen of a step that has several, from 1; zero is all.
+	Branch int `json:"branch,omitempty" msg:"br,omitempty"`
+	// Stopping is how a step that was asked to stop will have ended; zero means that it wasn't.
+	Stopping  RunStepState `json:"stopping,omitempty,omitzero" msg:"sp,omitempty"`
+	StartedAt Time         `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
+	EndedAt   Time         `json:"ended_at,omitempty,omitzero" msg:"ea,omitempty"`
+	// Order is its place among those that have ended, from 1.
+	Order int `json:"-" msg:"o,omitempty"`
+	// Until is when a step that waits goes on or times out, or when one is begun again; zero means
+	// never.
+	Until  Time      `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+	Output JSON      `json:"output,omitempty" msg:"ou,omitempty"`
+	Error  *RunError `json:"error,omitempty" msg:"e,omitempty"`
+	// Reason is why it was skipped, what it waits for, or what it has said, in words.
+	Reason string `json:"reason,omitempty" msg:"re,omitempty"`
+	// Loop is how far one is that does something for many items; nil for others.
+	Loop *Loop `json:"items,omitempty" msg:"l,omitempty"`
+	// Inner are the steps in code of its job, without their results; nil for none.
+	Inner *Steps `json:"steps,omitempty" msg:"in,omitempty"`
+	// Votes are the answers to a step that waits for an approval.
+	Votes []Vote `json:"votes,omitempty" msg:"v,omitempty"`
+	// Since is the index of the log at which a step began to wait for an event.
+	Since uint64 `json:"-" msg:"si,omitempty"`
+}
+
+// Size returns the bytes of the step's variable data, which count toward MaxRunSize.
+func (s *RunStep) Size() int {
+	n := len(s.Output) + len(s.Reason) + s.Inner.summarySize()
+	if s.Error != nil {
+		n += len(s.Error.Message)
+	}
+	if s.Loop != nil {
+		n += len(s.Loop.Targets)
+	}
+	for i := range s.Votes {
+		n += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
+	}
+	return n
+}
+
+// SignalBytes returns the size of the payloads of the signals that no step has waited for yet.
+func (h *RunHead) SignalBytes() (n int) {
+	for i := range h.Signals {
+		n += len(h.Signals[i].Payload)
+	}
+	return n
+}
+
+// Forgotten reports whether the step is to be taken out of the run, because it is done anew.
+func (s *RunStep) Forgotten() bool { return s.State == 0 }
+
+// UndoPrefix begins the ids of steps that undo others.
+const UndoPrefix = "~"
+
+// Loop is how far a step is that does something for many items.
+type Loop struct {
+	Total     int64 `json:"total" msg:"t"`
+	Running   int64 `json:"running" msg:"r,omitempty"`
+	Completed int64 `json:"completed" msg:"c,omitempty"`
+	Failed    int64 `json:"failed" msg:"f,omitempty"`
+	// Next is the item that is begun next, from 1; behind Total there is none. A compensation goes
+	// backwards: it undoes the next item that has completed below Next.
+	Next int64 `json:"-" msg:"n,omitempty"`
+	// Again is for a run that goes on where it failed: items from this one on that have ended badly
+	// are begun again. Zero means that none are.
+	Again int64 `json:"-" msg:"a,omitempty"`
+	// Targets are the agents that the selector of an agents step matched when the step started. For
+	// the items of a foreach step, see ItemList.
+	Targets JSON `json:"targets,omitempty" msg:"g,omitempty"`
+}
+
+// Vote is one answer to a step that waits for an approval.
+type Vote struct {
+	By      string `json:"by,omitempty" msg:"b,omitempty"`
+	At      Time   `json:"at" msg:"a"`
+	Approve bool   `json:"approve" msg:"y"`
+	Reason  string `json:"reason,omitempty" msg:"r,omitempty"`
+	// Form is what was filled in; nil for nothing.
+	Form JSON `json:"form,omitempty" msg:"f,omitempty"`
+}
+
+// RunItem is the row of one item of a step that does something for many.
+type RunItem struct {
+	StepRef `msg:"k"`
+	State   RunStepState `json:"state" msg:"s"`
+	Job     ID           `json:"job,omitempty" msg:"j,omitempty"`
+	Child   ID           `json:"child,omitempty" msg:"c,omitempty"`
+	Output  JSON         `json:"output,omitempty" msg:"o,omitempty"`
+	Error   *RunError    `json:"error,omitempty" msg:"e,omitempty"`
+	EndedAt Time         `json:"ended_at,omitempty,omitzero" msg:"ea,omitempty"`
+}
+
+// ItemList is the JSON array that the expression of a foreach step produced when the step started.
+//
+// It is stored as the Output of the step's RunItem number ListItem, which has no state. It is not
+// part of the RunStep, because every transition of the loop writes that to the log again.
+type ItemList struct {
+	Step  string `msg:"s"`
+	Items JSON   `msg:"i"`
+}
+
+// ListItem is the number of the RunItem that stores an ItemList. Real items count from 1.
+const ListItem = 0
+
+// RunWord is what a run can be told.
+type RunWord uint8
+
+// The words. The numbers are stored and never change.
+const (
+	// RunStepEnded comes from the job, the run or the call that does a step, or an item of it.
+	RunStepEnded RunWord = iota + 1
+	// RunSignal has a Name, and a Payload for the step that waits for it.
+	RunSignal
+	// RunVote answers a step that waits for an approval: Approve, Text is the reason, Payload the form.
+	RunVote
+	// RunPause, RunResume and RunCancel come with a reason, Text.
+	RunPause
+	RunResume
+	RunCancel
+	// RunRetry has a run that did not complete go on where it failed; Payload replaces its input
+	// unless it is nil.
+	RunRetry
+	// RunUndo has a run that has completed undo what it did, because its parent does.
+	RunUndo
+	// RunEvent is an event that a step has waited for: Payload is the event. If Error is set, the step fails instead.
+	RunEvent
+	// RunAdmit lets a pending run begin.
+	RunAdmit
+)
+
+// RunMessage is something that a run has been told.
+type RunMessage struct {
+	Word RunWord `msg:"w"`
+	At   Time    `msg:"a"`
+	By   string  `msg:"b,omitempty"`
+	// Step and Item say which step is meant; "" leaves that open.
+	Step string `msg:"s,omitempty"`
+	Item int64  `msg:"i,omitempty"`
+	// Job or Run is what has ended, State how.
+	Job   ID           `msg:"j,omitempty"`
+	Run   ID           `msg:"r,omitempty"`
+	State RunStepState `msg:"st,omitempty"`
+	// Times is the try that has ended of a step that the engine does itself.
+	Times int `msg:"ts,omitempty"`
+	// Name, Payload, Text and Approve are what the word says of them; Payload is the output of a step.
+	Name    string    `msg:"n,omitempty"`
+	Payload JSON      `msg:"p,omitempty"`
+	Text    string    `msg:"t,omitempty"`
+	Approve bool      `msg:"y,omitempty"`
+	Error   *RunError `msg:"e,omitempty"`
+	// Inner are the steps in code of the job that has ended; nil for none.
+	Inner *Steps `msg:"in,omitempty"`
+	// Spilled is nonzero if Payload is stored in a row of its own: see [SpillRef].
+	Spilled int64 `msg:"sl,omitempty"`
+}
+
+// SpillRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
+// is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.
+// The row is deleted when the message is consumed.
+func SpillRef(run ID, spilled int64) StepRef { return StepRef{Run: run, Item: spilled} }
+
+// RunTurn is what was decided for a run after it had been looked at: its part of what changes.
+// What it begins and stops stands beside it.
+type RunTurn struct {
+	// Seen is how many messages of the inbox the turn has taken.
+	Seen int     `msg:"n,omitempty"`
+	Head RunHead `msg:"h"`
+	// Steps are those that are new or changed, and replace those of the same id. One without a
+	// state is forgotten.
+	Steps []RunStep `msg:"s,omitempty"`
+	// Items are those that have ended.
+	Items []RunItem `msg:"i,omitempty"`
+	// Lists holds one item list for each foreach step that starts in this transition or had none stored.
+	Lists []ItemList `msg:"l,omitempty"`
+	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
+	Ended bool `msg:"e,omitempty"`
+}
+
+// WakeAtOnce is the Wake of a run that waits for nothing. It has passed by every clock, which the time of its
+// last turn may not have: the clock may have been set back since, or be another leader's.
+const WakeAtOnce Time = 1

@@ -1,0 +1,106 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// callAgents measures round trips: an agent's handler, or those of all agents, answer over HTTP, and
+// nothing is recorded.
+func (r *run) callAgents(ctx context.Context) error {
+	if err := r.connectAll(ctx); err != nil {
+		return err
+	}
+	for range r.cfg.Shared {
+		line := r.api.CallLine()
+		defer line.Close()
+		r.lines = append(r.lines, line)
+	}
+	r.begin("calling agents", r.loadTime(), r.counters.acked.Load)
+	return r.load(ctx)
+}
+
+// ask has an agent answer over a connection that the callers share.
+func (s *sender) ask(ctx context.Context, t ticket) error {
+	r := s.run
+	s.sent++
+	payload := make(json.RawMessage, r.cfg.Payload)
+	for i := range payload {
+		payload[i] = 'x'
+	}
+	payload[0], payload[len(payload)-1] = '"', '"'
+	putDigits(payload[1:1+stampDigits], uint64(max(t.due, 0)))
+	answer, err := r.lines[s.number%len(r.lines)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queue, agentDigits, s.next()), JobType, payload, 0)
+	r.counters.requests.Add(1)
+	switch {
+	case ctx.Err() != nil:
+		return nil //nolint:nilerr // the time is over
+	case err != nil:
+		r.counters.trouble(kindOf(err), err.Error())
+		s.failed(t, true)
+		return nil
+	case answer.Outcome != job.Completed.String():
+		return fmt.Errorf("agent %s has answered: %s, %+v", answer.Agent, answer.Outcome, answer.Error)
+	}
+	return s.acked(t, reply{}, r.now())
+}
+
+// next is the number of the agent whose turn it is.
+func (s *sender) next() uint64 {
+	return (s.sent*uint64(s.run.cfg.Connections)+uint64(s.number))%uint64(s.run.cfg.Agents) + 1
+}
+
+// agentDigits is the length of the part of an agent's id that says which one it is.
+const agentDigits = 5
+
+// newCallForm renders a request that calls an agent, or all of them. agent is where the digits of
+// its id are, 0 for all.
+func newCallForm(c formConfig, all bool) (f *form, agent int) {
+	payload := make([]byte, c.payload-2-stampDigits)
+	for i := range payload {
+		payload[i] = 'x'
+	}
+	body := `"` + zeroStamp + string(payload) + `"`
+	var head bytes.Buffer
+	fmt.Fprintf(&head, "POST %s/v1/", c.path)
+	if all {
+		fmt.Fprintf(&head, "call/%s?target=all&selector=group=%s", JobType, c.queue)
+	} else {
+		fmt.Fprintf(&head, "agents/%s-", c.queue)
+		agent = head.Len()
+		fmt.Fprintf(&head, "%0*d/call/%s", agentDigits, 0, JobType)
+	}
+	fmt.Fprintf(&head, " HTTP/1.1\r\nHost: %s\r\nUser-Agent: orrery-bench\r\nContent-Type: application/json\r\nContent-Length: %d\r\n", c.host, len(body))
+	if c.token != "" {
+		fmt.Fprintf(&head, "Authorization: Bearer %s\r\n", c.token)
+	}
+	head.WriteString("\r\n")
+	f = &form{body: head.Len(), stamps: []int{head.Len() + 1}}
+	f.raw = append(head.Bytes(), body...)
+	return f, agent
+}
+
+// fillCall writes which agent is called, each in its turn, and when the call is due.
+func (s *sender) fillCall(t ticket) {
+	if s.agent > 0 {
+		putDigits(s.form.raw[s.agent:s.agent+agentDigits], s.next())
+	}
+	putDigits(s.form.raw[s.form.stamps[0]:s.form.stamps[0]+stampDigits], uint64(max(t.due, 0)))
+}
+
+// answered checks the answer of a call to all agents.
+func (s *sender) answered(rep reply) error {
+	if rep.status != http.StatusOK {
+		return fmt.Errorf("%s answered %d", s.conn.to.base, rep.status)
+	}
+	want := fmt.Appendf(nil, `"ended":"answered","asked":%d}`, s.run.cfg.Agents)
+	if s.run.cfg.All && !bytes.Contains(rep.body, want) {
+		return fmt.Errorf("not all of %d agents have answered: …%s", s.run.cfg.Agents, rep.body[max(0, len(rep.body)-300):])
+	}
+	return nil
+}

@@ -1,0 +1,178 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// WorkflowConfig says how runs of workflows are measured. The zero value of each number is a default.
+type WorkflowConfig struct {
+	// Client and Agent say where the cluster is.
+	Client client.Config
+	Agent  agent.Config
+	// Steps is how many steps a run has, one after the other, each a no-op job (3).
+	Steps int
+	// Runs is how many are begun in all (20,000), Batch how many by one request (100), from so many
+	// Connections (16); at most InFlight have begun and not ended (2,500).
+	Runs, Batch, Connections, InFlight int
+	// Agents connect with Slots each (2 and 500).
+	Agents, Slots int
+	// Alone is how many runs are measured one after the other while nothing else is to do (200).
+	Alone int
+}
+
+// WorkflowReport is what was measured.
+type WorkflowReport struct {
+	Steps int `json:"steps"`
+	Runs  int `json:"runs"`
+	// Rate is in runs per second, from the first request until the last run had ended.
+	Rate float64 `json:"runs_per_second"`
+	// P50 and P99 are how long one run takes alone, in milliseconds, from the request until the client knows its end.
+	P50 float64 `json:"alone_p50_ms"`
+	P99 float64 `json:"alone_p99_ms"`
+}
+
+// Workflows measures how fast runs of workflows go through a cluster, and how long one takes alone. What it
+// makes is deleted at the end.
+func Workflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, err error) {
+	for _, x := range []struct {
+		to *int
+		or int
+	}{{&cfg.Steps, 3}, {&cfg.Runs, 20_000}, {&cfg.Batch, 100}, {&cfg.Connections, 16}, {&cfg.InFlight, 2500}, {&cfg.Agents, 2}, {&cfg.Slots, 500}, {&cfg.Alone, 200}} {
+		*x.to = cmp.Or(*x.to, x.or)
+	}
+	w := &workflows{cfg: cfg, name: "bench-" + strings.ToLower(rand.Text()[:8])}
+	if w.api, err = client.New(cfg.Client); err != nil {
+		return nil, err
+	}
+	definition := "workflow: " + w.name + "\nsteps:\n" + strings.Repeat(fmt.Sprintf("  - {job: %s, queue: %s}\n", w.name, w.name), cfg.Steps) + "retention: 1m\ndefaults: {retention: 1m}\n"
+	if _, err := w.api.PutWorkflow(ctx, w.name, []byte(definition), client.Condition{}); err != nil {
+		return nil, err
+	}
+	life, end := context.WithCancel(ctx)
+	defer end()
+	if err := w.connect(life); err != nil {
+		return nil, err
+	}
+	rep = &WorkflowReport{Steps: cfg.Steps, Runs: cfg.Runs}
+	if rep.P50, rep.P99, err = w.alone(ctx); err == nil {
+		rep.Rate, err = w.many(ctx)
+	}
+	if tidy := w.api.DeleteWorkflow(context.WithoutCancel(ctx), w.name, client.Condition{}); err == nil {
+		err = tidy
+	}
+	return rep, err
+}
+
+type workflows struct {
+	cfg  WorkflowConfig
+	name string
+	api  *client.Client
+}
+
+// connect has agents do the jobs until ctx ends, and returns when the first run has ended.
+func (w *workflows) connect(ctx context.Context) error {
+	for i := range w.cfg.Agents {
+		cfg := w.cfg.Agent
+		cfg.ID, cfg.Slots, cfg.Queues = fmt.Sprintf("%s-%d", w.name, i), w.cfg.Slots, []string{w.name}
+		cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+		a, err := agent.New(cfg)
+		if err != nil {
+			return err
+		}
+		agent.Handle(a, w.name, func(context.Context, *agent.Job[any]) (any, error) { return nil, nil }) //nolint:nilnil // a no-op
+		go func() { _ = a.Run(ctx) }()
+	}
+	return w.one(ctx)
+}
+
+// one runs the workflow once.
+func (w *workflows) one(ctx context.Context) error {
+	r, err := w.api.StartRun(ctx, w.name, nil, client.RunOptions{})
+	if err == nil {
+		r, err = w.api.WaitRun(ctx, r.ID)
+	}
+	if err == nil && r.State != job.RunCompleted {
+		err = fmt.Errorf("run %d has %s", r.ID, r.State)
+	}
+	return err
+}
+
+// alone returns how long one run takes while there are no others, in milliseconds.
+func (w *workflows) alone(ctx context.Context) (p50, p99 float64, err error) {
+	list := make([]float64, w.cfg.Alone)
+	for i := range list {
+		if !pauseFor(ctx, 20*time.Millisecond) {
+			return 0, 0, context.Cause(ctx)
+		}
+		began := time.Now()
+		if err := w.one(ctx); err != nil {
+			return 0, 0, err
+		}
+		list[i] = time.Since(began).Seconds() * 1000
+	}
+	slices.Sort(list)
+	return list[len(list)/2], list[len(list)*99/100], nil
+}
+
+// many returns how many runs end in a second.
+func (w *workflows) many(ctx context.Context) (rate float64, err error) {
+	ended := func() (int64, error) {
+		x, err := w.api.Workflow(ctx, w.name, 0)
+		if err != nil {
+			return 0, err
+		}
+		return x.Runs[job.RunCompleted] + x.Runs[job.RunFailed], nil
+	}
+	before, err := ended()
+	if err != nil {
+		return 0, err
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var begun, done atomic.Int64
+	want := int64(w.cfg.Runs)
+	began := time.Now()
+	var all sync.WaitGroup
+	for range w.cfg.Connections {
+		all.Go(func() {
+			for ctx.Err() == nil {
+				ahead := begun.Add(int64(w.cfg.Batch)) - int64(w.cfg.Batch)
+				n := min(int64(w.cfg.Batch), want-ahead)
+				if n <= 0 {
+					return
+				}
+				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && pauseFor(ctx, 5*time.Millisecond) {
+				}
+				if _, err := w.api.StartRuns(ctx, w.name, make([]client.RunStart, n)); err != nil {
+					fail(err)
+				}
+			}
+		})
+	}
+	defer all.Wait()
+	for done.Load() < want {
+		if !pauseFor(ctx, 10*time.Millisecond) {
+			return 0, context.Cause(ctx)
+		}
+		n, err := ended()
+		if err != nil {
+			fail(err)
+			return 0, err
+		}
+		done.Store(n - before)
+	}
+	return float64(want) / time.Since(began).Seconds(), nil
+}

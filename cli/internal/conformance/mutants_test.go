@@ -1,0 +1,334 @@
+package conformance
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// mutant is an agent with a fault: the good one, behind a proxy that changes what it says or hears.
+type mutant struct {
+	// caught is the case that must find it.
+	caught string
+	// insists has the agent begin anew when a node has refused it for good.
+	insists bool
+	// up changes what the agent sends, down what it is sent. They return what goes on; back is sent
+	// the other way.
+	up, down func(p *proxy, m wire.Message) (on, back []wire.Message)
+	// more slots than the agent says that it has.
+	slots int
+}
+
+// proxy is what a mutant remembers of what went through.
+type proxy struct {
+	mu     sync.Mutex
+	seen   map[wire.Held]int
+	acks   map[wire.Held]wire.Message
+	number uint64
+}
+
+func on(m ...wire.Message) (on, back []wire.Message) { return m, nil }
+
+var mutants = map[string]*mutant{
+	"none": {}, // the good agent behind the proxy
+	"forgets results": {caught: "results-are-kept", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		if r := m.Result; r != nil {
+			if p.seen[wire.Held{Job: r.Job, Fence: r.Fence}]++; p.seen[wire.Held{Job: r.Job, Fence: r.Fence}] > 1 {
+				return nil, nil
+			}
+		}
+		return on(m)
+	}},
+	"acknowledges after execution": {caught: "ack-before-execution", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		switch {
+		case m.Ack != nil:
+			p.acks[wire.Held{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			return nil, nil
+		case m.Start != nil:
+			return nil, nil
+		case m.Result != nil:
+			return on(p.acks[wire.Held{Job: m.Result.Job, Fence: m.Result.Fence}], m)
+		}
+		return on(m)
+	}},
+	"executes before it acknowledges": {caught: "progress", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		switch {
+		case m.Ack != nil:
+			p.acks[wire.Held{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			return nil, nil
+		case m.Progress != nil:
+			return on(m, p.acks[wire.Held{Job: m.Progress.Job, Fence: m.Progress.Fence}])
+		}
+		return on(m)
+	}},
+	"has no lease": {
+		caught: "lease-without-answers",
+		up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+			if m.Heartbeat != nil { // it believes that the leader has answered
+				return []wire.Message{m}, []wire.Message{{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}}}
+			}
+			return on(m)
+		},
+	},
+	"leaves out what waits": {caught: "slots", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Heartbeat != nil {
+			m.Heartbeat.Held = slices.DeleteFunc(m.Heartbeat.Held, func(h wire.Held) bool { return h.Waiting })
+		}
+		return on(m)
+	}},
+	"leaves out its outbox": {caught: "lists", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Heartbeat != nil {
+			m.Heartbeat.Outbox = nil
+		}
+		return on(m)
+	}},
+	"does not tell what it has seen": {caught: "hello", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Heartbeat != nil {
+			m.Heartbeat.Seen = 0
+		}
+		return on(m)
+	}},
+	"tells a number too early": {caught: "lists", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Heartbeat != nil {
+			m.Heartbeat.Seen = max(m.Heartbeat.Seen, p.number)
+			m.Heartbeat.Held, m.Heartbeat.Outbox = nil, nil
+		}
+		return on(m)
+	}, down: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Dispatch != nil {
+			p.number = m.Dispatch.Number
+		}
+		return on(m)
+	}},
+	"speaks before the welcome": {caught: "hello", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Hello != nil {
+			return on(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, Seen: 1}})
+		}
+		return on(m)
+	}},
+	"runs more than it has slots": {caught: "slots", slots: 1, up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Hello != nil {
+			m.Hello.Slots--
+		}
+		return on(m)
+	}},
+	"reports what was taken from it": {caught: "cancel-with-drop", down: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if c := m.Cancel; c != nil && c.Drop {
+			return []wire.Message{m}, []wire.Message{{Result: &wire.Result{Job: c.Job, Fence: c.Fence, Outcome: "failed"}}}
+		}
+		return on(m)
+	}},
+	"acknowledges an older attempt": {caught: "older-fence", down: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		if d := m.Dispatch; d != nil {
+			if p.number > uint64(d.Fence) {
+				return nil, []wire.Message{{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}}
+			}
+			p.number = uint64(d.Fence)
+		}
+		return on(m)
+	}},
+	"executes a second dispatch": {caught: "dispatch-twice", down: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		if d := m.Dispatch; d != nil {
+			id := wire.Held{Job: d.Job, Fence: d.Fence}
+			if p.seen[id]++; p.seen[id] == 2 {
+				return []wire.Message{m}, []wire.Message{
+					{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{{Seq: 1, Level: "info", Text: "once more"}}}},
+					{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}},
+				}
+			}
+		}
+		return on(m)
+	}},
+	"leaves a gap in the log": {caught: "log", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Log != nil {
+			for i := range m.Log.Lines {
+				m.Log.Lines[i].Seq *= 2
+			}
+		}
+		return on(m)
+	}},
+	"keeps no lines": {caught: "log", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		if l := m.Log; l != nil {
+			id := wire.Held{Job: l.Job, Fence: l.Fence}
+			if p.seen[id]++; p.seen[id] > 1 {
+				return nil, nil
+			}
+		}
+		return on(m)
+	}},
+	"counts with floats": {caught: "large-numbers", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Ack != nil {
+			m.Ack.Job = job.ID(float64(m.Ack.Job))
+		}
+		return on(m)
+	}},
+	"knows no credit": {caught: "calls-credit", down: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Call != nil {
+			m.Call.Credit = 1 << 30
+		}
+		return on(m)
+	}},
+	"leaves without a word": {caught: "sigterm", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		if m.Bye != nil {
+			return nil, nil
+		}
+		return on(m)
+	}},
+	"insists after a fatal error":  {caught: "fatal-error", insists: true},
+	"ends when it hears news":      {caught: "unknown-is-skipped"},
+	"writes a field that is wrong": {caught: "job"},
+}
+
+// between puts the proxy before each node of the configuration.
+func (m *mutant) between(cfg *agent.Config) error {
+	cfg.Slots += m.slots
+	p := &proxy{seen: map[wire.Held]int{}, acks: map[wire.Held]wire.Message{}}
+	for i, addr := range cfg.Addrs {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		cfg.Addrs[i] = "http://" + listener.Addr().String()
+		go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { m.pass(w, r, p, addr) })) //nolint:gosec // a test
+	}
+	return nil
+}
+
+func (m *mutant) pass(w http.ResponseWriter, r *http.Request, p *proxy, addr string) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	protocols := []string{wire.SubprotocolJSON}
+	node, _, err := websocket.Dial(ctx, addr+wire.Path, &websocket.DialOptions{Subprotocols: protocols})
+	if err != nil {
+		w.WriteHeader(http.StatusBadGateway)
+		return
+	}
+	defer node.CloseNow()
+	ag, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: protocols})
+	if err != nil {
+		return
+	}
+	defer ag.CloseNow()
+	node.SetReadLimit(wire.MaxFrame)
+	ag.SetReadLimit(wire.MaxFrame)
+	go func() {
+		defer cancel()
+		m.pump(ctx, p, ag, node, m.up)
+	}()
+	m.pump(ctx, p, node, ag, m.down)
+}
+
+// pump passes frames on, as change has them, until a connection ends.
+func (m *mutant) pump(ctx context.Context, p *proxy, from, to *websocket.Conn, change func(*proxy, wire.Message) (_, _ []wire.Message)) {
+	for {
+		_, frame, err := from.Read(ctx)
+		if err != nil {
+			_ = to.Close(max(websocket.CloseStatus(err), websocket.StatusNormalClosure), "")
+			return
+		}
+		if m == mutants["ends when it hears news"] && bytes.Contains(frame, []byte("novelty")) {
+			os.Exit(3)
+		}
+		msgs, err := wire.DecodeFrame(wire.JSON, frame, wire.Limits{})
+		if err != nil {
+			return
+		}
+		var on, back []wire.Message
+		p.mu.Lock()
+		for _, msg := range msgs {
+			if msg.Welcome != nil {
+				msg.Welcome.Nodes = nil // or the agent goes past the proxy
+			}
+			if change == nil {
+				on = append(on, msg)
+				continue
+			}
+			x, y := change(p, msg)
+			on, back = append(on, x...), append(back, y...)
+		}
+		p.mu.Unlock()
+		if m.write(ctx, to, on) != nil || m.write(ctx, from, back) != nil {
+			return
+		}
+	}
+}
+
+func (m *mutant) write(ctx context.Context, to *websocket.Conn, msgs []wire.Message) error {
+	if len(msgs) == 0 {
+		return nil
+	}
+	frame, err := wire.AppendFrame(nil, wire.JSON, msgs)
+	if err != nil {
+		return err
+	}
+	if m == mutants["writes a field that is wrong"] {
+		frame = bytes.ReplaceAll(frame, []byte(`"outcome":"completed"`), []byte(`"outcome":"completed","log_sequence":0`))
+	}
+	return to.Write(ctx, websocket.MessageText, frame)
+}
+
+// TestMutants checks the cases: each finds the agent that it is there for.
+func TestMutants(t *testing.T) {
+	t.Parallel()
+	cases := allCases(t)
+	mutants := maps.Clone(mutants)
+	if !testenv.Long() {
+		for _, name := range slices.Sorted(maps.Keys(mutants))[3:] {
+			delete(mutants, name)
+		}
+	}
+	found := map[string]Result{}
+	var mu sync.Mutex
+	var playing sync.WaitGroup
+	free := make(chan struct{}, 8)
+	play := func(name string, c Case, patience time.Duration) {
+		playing.Go(func() {
+			free <- struct{}{}
+			defer func() { <-free }()
+			err := Run(t.Context(), Config{Command: program(t, name), Patience: patience, Report: func(r Result) {
+				mu.Lock()
+				defer mu.Unlock()
+				found[name+": "+c.Name] = r
+			}}, []Case{c})
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	for name, m := range mutants {
+		for _, c := range cases {
+			if c.Name == m.caught {
+				play(name, c, 2*time.Second)
+				play("none", c, 0)
+			}
+		}
+	}
+	playing.Wait()
+	for name, m := range mutants {
+		t.Run(name, func(t *testing.T) {
+			r, played := found[name+": "+m.caught]
+			if r.Fault == nil && m.caught != "" {
+				t.Errorf("%s (%t) lets it pass", m.caught, played)
+			}
+			t.Log(r.Fault)
+			// The proxy alone must not be what is found.
+			if m.caught != "" {
+				passed(t, found["none: "+m.caught])
+			}
+		})
+	}
+}

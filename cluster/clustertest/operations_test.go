@@ -1,0 +1,117 @@
+package clustertest
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/scheduler/operations"
+)
+
+// TestOperationLosesLeaders redrives 10,050 failures on three nodes while the leader is killed
+// twice: none is left, none is lost, and none is redriven twice.
+func TestOperationLosesLeaders(t *testing.T) {
+	t.Parallel()
+	var c atomic.Pointer[Cluster]
+	config := Config{Real: true, Change: func(i int, cfg *cluster.Config) {
+		m, _ := cfg.Machine.(*fsm.Machine)
+		cfg.Lead = func(ctx context.Context, term uint64) error {
+			propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+				if c := c.Load(); c != nil {
+					if n := c.Nodes[i].Up(); n != nil {
+						return n.Propose(ctx, items...)
+					}
+				}
+				return nil, job.ErrNotLeader
+			}
+			return operations.New(operations.Config{Machine: m, Propose: propose}).Lead(ctx, term)
+		}
+	}}
+	c.Store(Start(t, config))
+	x := c.Load()
+	const n = 10_050
+	ids := failures(t, x, n)
+	f := job.Filter{}
+	if err := job.BulkRedrive.Narrow(&f); err != nil {
+		t.Fatal(err)
+	}
+	id := x.Record(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), Total: n}})[0].Job
+	for _, done := range []int64{2000, 6000} {
+		l := x.Leader()
+		for o := operationOn(t, l, id); o.Done < done; o = operationOn(t, l, id) {
+			time.Sleep(time.Millisecond)
+		}
+		i := x.Index(l)
+		l.Crash()
+		x.Leader()
+		x.Start(i)
+	}
+	l := x.Leader()
+	o := operationOn(t, l, id)
+	for ; o.State == job.OperationRunning; o = operationOn(t, l, id) {
+		time.Sleep(5 * time.Millisecond)
+		l = x.Leader()
+	}
+	if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
+		t.Errorf("it is %+v", o)
+	}
+	for _, id := range ids {
+		if j, err := l.Disk.Job(t.Context(), id); err != nil || j.State != job.Pending || j.Rev != 4 {
+			t.Fatalf("job %d is %+v, %v", id, j, err)
+		}
+	}
+	x.Agree()
+}
+
+// operationOn is the operation as a node knows it, which must have applied its start.
+func operationOn(t *testing.T, n *Node, id job.ID) *job.Operation {
+	t.Helper()
+	for {
+		o, err := n.Disk.Operation(job.OperationKey("", id))
+		if err == nil {
+			return o
+		}
+		if t.Context().Err() != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// failures makes n dead letters.
+func failures(t *testing.T, x *Cluster, n int) (ids []job.ID) {
+	t.Helper()
+	record := func(items []command.Item) []command.Result {
+		results := x.Record(x.Leader(), items...)
+		for _, r := range results {
+			if r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		}
+		return results
+	}
+	var items []command.Item
+	for range n {
+		items = append(items, Submit("1", ""))
+	}
+	for part := range slices.Chunk(items, 1000) {
+		var dispatches, ends []command.Item
+		for _, r := range record(part) {
+			ids = append(ids, r.Job)
+			dispatches = append(dispatches, command.Item{Command: &command.Dispatch{Job: r.Job, Assign: command.Assign{Agent: "x"}}})
+		}
+		for i, r := range record(dispatches) {
+			ends = append(ends, command.Item{Command: &command.Finish{
+				Job: dispatches[i].Command.(*command.Dispatch).Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeFailed, Next: job.Failed,
+			}})
+		}
+		record(ends)
+	}
+	return ids
+}

@@ -1,0 +1,69 @@
+package clustertest
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+// TestUnique_race has 64 clients on three nodes submit jobs that are the same, while the
+// leadership changes. Each job that was made has ended before the next one: nobody wins twice.
+func TestUnique_race(t *testing.T) {
+	t.Parallel()
+	const clients, digests = 64, 5
+	c := Start(t, Config{Real: true})
+	c.Record(c.Leader(), command.Item{Command: &command.Migrate{To: fsm.NewestSchema}})
+	made := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
+	for i := range made {
+		made[i] = map[job.ID]int{}
+	}
+	var mu sync.Mutex
+	for round := range testenv.Size(5, 12) {
+		var all sync.WaitGroup
+		for client := range clients {
+			all.Go(func() {
+				digest := client % digests
+				it := command.Item{
+					Request: command.NewRequest(fmt.Sprintf("%d of %d", round, client)),
+					Command: &command.Submit{Spec: job.Spec{
+						Type: "noop", Queue: "default", Priority: 4, MaxAttempts: 5,
+						Unique: &job.Unique{Digest: fmt.Sprint(digest), OnConflict: job.OnConflict(client % 2)}, // return or reject
+					}},
+				}
+				r := c.Record(c.Nodes[client%len(c.Nodes)], it)[0]
+				mu.Lock()
+				defer mu.Unlock()
+				switch {
+				case r.Err == nil && !r.Existing:
+					made[digest][r.Job]++
+				case r.Err != nil && (r.Err.Code != "not_unique" || r.Err.Job == 0):
+					t.Errorf("refused with %+v", r.Err)
+				}
+			})
+		}
+		all.Wait()
+		for digest, ids := range made {
+			if len(ids) != round+1 {
+				t.Fatalf("in round %d the jobs of digest %d are %v", round, digest, ids)
+			}
+			for id, winners := range ids {
+				if winners != 1 {
+					t.Errorf("job %d was made for %d clients", id, winners)
+				}
+				c.Record(c.Leader(), command.Item{Request: command.NewRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
+			}
+		}
+		if round%4 == 3 {
+			l := c.Leader()
+			c.Net.Isolate(l.ID)
+			c.Leader(l)
+			c.Net.Heal()
+		}
+	}
+	c.Agree()
+}

@@ -1,0 +1,364 @@
+package command
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+// moreSamples are those that tests of single resources add.
+var moreSamples []Command
+
+func sampled(c ...Command) int {
+	moreSamples = append(moreSamples, c...)
+	return len(moreSamples)
+}
+
+// samples holds one command of every kind with all fields set.
+func samples() []Command {
+	code := 3
+	failure := &job.Failure{Kind: "exit", Message: "no", Stack: "at main", ExitCode: &code, Permanent: true}
+	spec := job.Spec{
+		Type: "email.send", Queue: "default", Payload: job.JSON(`{"a":1}`), PayloadBytes: []byte{0, 1}, Priority: 9, MaxAttempts: 3,
+		Retry:   job.Retry{Backoff: job.List, Initial: 1, Max: 2, Multiplier: 1.5, Delays: []job.Duration{5, 6}, NoJitter: true},
+		Timeout: 7, Lease: 8, ExpiresAt: 9, RunAt: 10, Tags: []string{"t"}, Metadata: job.Labels{{Key: "k", Value: "v"}},
+		CorrelationID: "c", Traceparent: "00-1", IdempotencyKey: "key", Retention: 11, Batch: 12,
+		Concurrency: []job.Concurrency{{Key: "k", Limit: 1, Units: 2, WhenFull: job.KeepNewest}},
+		Rate:        []job.Rate{{Key: "k", N: 1, Per: 2, Burst: 3, Units: 4, WhenFull: job.DropWhenFull}}, FairnessKey: "f",
+		Unique:    &job.Unique{By: []string{"/a"}, States: 6, Period: 1, OnConflict: job.ConflictReplace, Digest: "d"},
+		Debounce:  &job.Debounce{Key: "k", Wait: 1, MaxWait: 2},
+		Collect:   &job.Collect{Key: "k", Max: 2, Wait: 1},
+		DependsOn: &job.DependsOn{Jobs: []job.ID{1}, Items: []int{2}, OnFailure: job.FailureWaits},
+	}
+	assign := Assign{Agent: "a", Session: "s", Node: "n", Rates: []RateMark{{Key: "k", After: 1}}}
+	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, Done: []job.ID{1}, From: &Attempt{Job: 1, Fence: 2}, Of: &job.StepRef{Run: 1, Step: "s", Item: 2}}
+	return append(moreSamples, []Command{
+		&submit,
+		&SubmitAll{Jobs: []Submit{submit, {Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
+		&AdvanceRun{
+			Run: 1, Turn: 2, Change: job.RunTurn{Seen: 1, Head: job.RunHead{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
+			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, Ended: []job.RunMessage{{Word: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
+			StopRuns: []RunStop{{Run: 4, Word: job.RunUndo, Text: "t", Of: &job.StepRef{Run: 1, Step: "~s"}}},
+			Outputs:  []InboxOutput{{Message: 1, Index: 2, Item: true}},
+		},
+		&Ready{Jobs: []job.ID{1, 2}},
+		&Dispatch{Job: 1, Assign: assign, Queue: "q"},
+		&Start{Job: 1, Fence: 2},
+		&Progress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
+		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
+		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
+		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, Next: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LogSeq: 3, Sent: 4, Pattern: "p", Wait: &job.Wait{Step: "s", Signal: "n", Until: 5}, Then: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
+		&Cancel{Job: 1, Reason: "r", Rev: 3},
+		&Expire{Job: 1},
+		&Retry{Job: 1, Rev: 3},
+		&Promote{Job: 1, Rev: 3},
+		&Redrive{Jobs: []job.ID{1}, Payload: job.JSON(`2`), Queue: "q"},
+		&Delete{Jobs: []job.ID{1}, OnlyDead: true},
+		&SetQueue{Queue: "q", Paused: true, Reason: "r", Until: 3},
+		&SetAgent{Agent: job.Agent{
+			ID: "a", Name: "n", Group: "g", Labels: job.Labels{{Key: "k", Value: "v"}}, Capabilities: []job.Capability{{Type: "t", Version: "1"}},
+			Queues: []string{"q"}, Slots: 4, Version: "v", Status: job.AgentDraining, Session: "s", Node: "n", FirstSeenAt: 1, ConnectedAt: 2, DisconnectedAt: 3,
+		}},
+		&AgentGone{ID: "a", Session: "s", Status: job.AgentLost},
+		&ForgetAgents{IDs: []string{"a"}},
+		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, Reset: []string{"b"}},
+		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
+		&OrderAgents{IDs: []string{"a"}, To: job.ToRestart, Now: true, Until: 2, Reason: "r", Done: 1},
+		&Init{ClusterID: "c", Replaces: "before", Recovered: true},
+		&Migrate{To: 2},
+		&TrimFeed{Through: 1 << 40},
+		&Verify{},
+		&SetSchedule{
+			Name: "n", Rev: 4, Anchor: 5, Cursor: 6, Next: 7, Run: &job.RunSpec{Workflow: "w", Version: 1},
+			Spec: job.ScheduleSpec{
+				Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1, End: 2, Exclude: []string{"12-25"}, Jitter: 3,
+				CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: 4, Max: 5}, Overlap: job.OverlapQueueOne,
+				Template: job.Template{Spec: spec, Delay: 6, ExpiresIn: 7, Unsaid: job.FieldQueue},
+			},
+		},
+		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, Rev: 6},
+		&DeleteSchedule{Name: "n", Rev: 6},
+		&Tick{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 1, After: 1, Planned: 2, Through: 3, Count: 4, AtLeast: true, Action: job.TickMissed, Reason: "r", Next: 5, Run: &job.RunSpec{Workflow: "w", Version: 1}},
+		&RunSchedule{Schedule: "n", Keys: &TemplateKeys{Concurrency: []job.Concurrency{{Key: "c"}}, Rate: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, Rev: 3, Times: []job.Time{1, 2}, Reason: "r", Run: &job.RunSpec{Workflow: "w", Version: 1}},
+		&ReportTicks{Schedule: "n", ID: 1, Agent: "a", Rev: 2, Next: 5, Ticks: []LocalTick{{After: 3, Tick: job.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
+		&SetSettings{Match: true, Rev: 1, Set: []job.SettingValue{{Name: "n", Value: 2}}, Reset: []string{"m"}},
+		&NarrowLease{Rev: 1},
+		&DeleteQueue{Queue: "q"},
+		&Release{Job: 1},
+	}...)
+}
+
+func encode(t testing.TB, e *Entry) []byte {
+	t.Helper()
+	b, err := e.Append(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestEntry(t *testing.T) {
+	t.Run("every kind comes back as it was", func(t *testing.T) {
+		e := &Entry{Time: 1_700_000_000_000, Version: "v1.2.3"}
+		for i, c := range samples() {
+			e.Items = append(e.Items, Item{Request: NewRequest(fmt.Sprint("request-", i)), Part: uint32(i), Command: c}, //nolint:gosec // small
+				Item{Request: NewRequest(fmt.Sprint("request-", i)), Part: uint32(i + 1), Command: c}, Item{Command: c}) //nolint:gosec // small
+		}
+		b := encode(t, e)
+		got, err := Decode(b)
+		if err != nil || !reflect.DeepEqual(got, e) {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+	t.Run("the result shares no memory with the input", func(t *testing.T) {
+		e := &Entry{Time: 1, Version: "v", Items: []Item{{Request: NewRequest("r"), Command: samples()[0]}}}
+		b := encode(t, e)
+		got, err := Decode(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range b {
+			b[i] = 0xff
+		}
+		if !reflect.DeepEqual(got, e) {
+			t.Errorf("it changed to %+v", got)
+		}
+	})
+	t.Run("an entry without items", func(t *testing.T) {
+		got, err := Decode(encode(t, &Entry{Time: 5}))
+		if err != nil || got.Time != 5 || len(got.Items) != 0 {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+	t.Run("Size is an upper bound", func(t *testing.T) {
+		for _, c := range samples() {
+			it := Item{Request: NewRequest(strings.Repeat("r", MaxRequestID)), Part: math.MaxUint32, Command: c}
+			b, err := it.append(nil, nil)
+			if err != nil || len(b) > it.Size() {
+				t.Errorf("%T: %d bytes, Size says %d, %v", c, len(b), it.Size(), err)
+			}
+		}
+	})
+	t.Run("unknown fields are skipped", func(t *testing.T) {
+		b := encode(t, &Entry{Items: []Item{{Command: &Expire{Job: 7}}}})
+		// {"j":7} becomes {"j":7,"zz":[1,"x"]}.
+		i := bytes.LastIndexByte(b, 0x81)
+		b[i] = 0x82
+		b = append(b, 0xa2, 'z', 'z', 0x92, 1, 0xa1, 'x')
+		got, err := Decode(b)
+		if err != nil || !reflect.DeepEqual(got.Items[0].Command, &Expire{Job: 7}) {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+}
+
+// TestEncodedIsDecoded makes every list and every byte string of every command
+// long: an entry that was encoded and cannot be decoded stops all nodes for good.
+func TestEncodedIsDecoded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("skipped with -short: has no concurrency, and takes minutes with the race detector")
+	}
+	for _, n := range testenv.Size([]int{100_001}, []int{100_000, 100_001, job.MaxPayload, 5 << 20}) {
+		seen := make(map[string]bool)
+		for i, c := range samples() {
+			for _, f := range slicesOf(reflect.ValueOf(c), seen) {
+				name := fmt.Sprintf("%T: a %s of %d", c, f.Type(), n)
+				if f.Type().Elem().Size() > 64 && n > 100_001 {
+					continue // heavy, and said already
+				}
+				old := reflect.ValueOf(f.Interface())
+				f.Set(reflect.MakeSlice(f.Type(), n, n))
+				e := &Entry{Items: []Item{{Command: samples()[i]}, {Command: c}}}
+				if b, err := e.Append(nil); err == nil {
+					if _, err := Decode(b); err != nil {
+						t.Errorf("%s was encoded; to decode it gives: %v", name, err)
+					}
+				} else if f.Type().Elem().Kind() == reflect.Uint8 {
+					t.Errorf("%s: %v", name, err)
+				}
+				f.Set(old)
+			}
+		}
+	}
+}
+
+// slicesOf returns all slices below v, but those inside other slices, and those fields of a
+// type that were seen: a type is encoded by the same code wherever it stands.
+func slicesOf(v reflect.Value, seen map[string]bool) []reflect.Value {
+	switch v.Kind() {
+	case reflect.Slice:
+		return []reflect.Value{v}
+	case reflect.Pointer:
+		return slicesOf(v.Elem(), seen)
+	case reflect.Struct:
+		var all []reflect.Value
+		for at, field := range v.Fields() {
+			name := v.Type().String() + "." + at.Name
+			if field.Kind() == reflect.Slice && seen[name] {
+				continue
+			}
+			seen[name] = true
+			all = append(all, slicesOf(field, seen)...)
+		}
+		return all
+	default:
+		return nil
+	}
+}
+
+func TestDecodeRefuses(t *testing.T) {
+	good := encode(t, &Entry{Time: 1, Version: "v7", Items: []Item{{Request: NewRequest("r"), Command: &Expire{Job: 7}}}})
+	t.Run("an unknown kind, with the version that wrote it", func(t *testing.T) {
+		b := encode(t, &Entry{Version: "v7", Items: []Item{{Command: &Verify{}}}})
+		b[len(b)-3] = 100
+		_, err := Decode(b)
+		unknown, ok := errors.AsType[*UnknownKindError](err)
+		if !ok || unknown.Kind != 100 || unknown.Version != "v7" || !strings.Contains(err.Error(), `"v7"`) {
+			t.Errorf("got %v", err)
+		}
+	})
+	t.Run("an unknown layout", func(t *testing.T) {
+		b := bytes.Clone(good)
+		b[0] = 9
+		if _, err := Decode(b); err == nil || !strings.Contains(err.Error(), "layout 9") {
+			t.Errorf("got %v", err)
+		}
+	})
+	t.Run("every truncation", func(t *testing.T) {
+		for n := range good {
+			if e, err := Decode(good[:n]); err == nil {
+				t.Errorf("%d of %d bytes gave %+v", n, len(good), e)
+			}
+		}
+	})
+	t.Run("bytes too many", func(t *testing.T) {
+		if _, err := Decode(append(bytes.Clone(good), 0)); err == nil {
+			t.Error("was decoded")
+		}
+	})
+	t.Run("more items than there can be", func(t *testing.T) {
+		if _, err := Decode([]byte{format, 0, 0xa0, 0xdd, 0xff, 0xff, 0xff, 0xff}); err == nil {
+			t.Error("was decoded")
+		}
+	})
+	t.Run("a list longer than there can be, when it is encoded and decoded", func(t *testing.T) {
+		e := &Entry{Items: []Item{{Command: &Ready{Jobs: make([]job.ID, 100_001)}}}}
+		if _, err := e.Append(nil); err == nil {
+			t.Error("was encoded")
+		}
+		b := []byte{format, 0, 0xa0, 0x91, byte(KindSubmitAll), 0xc0, 0x81, 0xa1, 'j', 0xdd, 0xff, 0xff, 0xff, 0xff}
+		if _, err := Decode(b); err == nil {
+			t.Error("was decoded")
+		}
+	})
+	t.Run("the next part of no request", func(t *testing.T) {
+		b := encode(t, &Entry{Items: []Item{{Command: &Verify{}}}})
+		b[len(b)-2] = 0xc3
+		if _, err := Decode(b); err == nil {
+			t.Error("was decoded")
+		}
+	})
+	t.Run("a request id that is too long", func(t *testing.T) {
+		b := encode(t, &Entry{Items: []Item{{Request: NewRequest(strings.Repeat("x", MaxRequestID+1)), Command: &Verify{}}}})
+		if _, err := Decode(b); err == nil {
+			t.Error("was decoded")
+		}
+	})
+}
+
+func FuzzDecode(f *testing.F) {
+	all := &Entry{Time: 5, Version: "v"}
+	for i, c := range samples() {
+		f.Add(encode(f, &Entry{Time: job.Time(i), Items: []Item{{Request: NewRequest("r"), Command: c}}}))
+		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewRequest("q"), Part: uint32(i), Command: c}) //nolint:gosec // small
+	}
+	f.Add(encode(f, all))
+	f.Add(encode(f, scoped()))
+	f.Add([]byte{})
+	f.Add([]byte{format, 0, 0xa0, 0xdd, 0, 1, 0, 0})
+	f.Fuzz(func(t *testing.T, b []byte) {
+		e, err := Decode(b)
+		if err != nil {
+			return
+		}
+		// What was decoded once is stable: replicas that read it back from their rows
+		// encode the same bytes.
+		once := encode(t, e)
+		again, err := Decode(once)
+		if err != nil {
+			t.Fatalf("%+v is not decoded again: %v", e, err)
+		}
+		if twice := encode(t, again); !bytes.Equal(once, twice) {
+			t.Errorf("%x became %x", once, twice)
+		}
+	})
+}
+
+// entry500 is what the proposer makes under load.
+func entry500() *Entry {
+	e := &Entry{Time: 1_700_000_000_000, Version: "v1.0.0"}
+	payload := job.JSON(`"` + strings.Repeat("x", 198) + `"`)
+	for range 500 {
+		e.Items = append(e.Items, Item{Command: &Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payload, Priority: 4, MaxAttempts: 5}}})
+	}
+	return e
+}
+
+func BenchmarkAppend(b *testing.B) {
+	e := entry500()
+	var buf []byte
+	b.ReportAllocs()
+	for b.Loop() {
+		var err error
+		if buf, err = e.Append(buf[:0]); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*500), "ns/item")
+	b.ReportMetric(float64(len(buf))/500, "bytes/item")
+}
+
+func BenchmarkDecode(b *testing.B) {
+	buf := encode(b, entry500())
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := Decode(buf); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*500), "ns/item")
+}
+
+// BenchmarkCommands is one command of each kind there and back, alone in its entry.
+func BenchmarkCommands(b *testing.B) {
+	for _, c := range samples() {
+		b.Run(strings.TrimPrefix(fmt.Sprintf("%T", c), "*command."), func(b *testing.B) {
+			e := &Entry{Time: 1_700_000_000_000, Version: "v1.0.0", Items: []Item{{Command: c}}}
+			buf := encode(b, e)
+			b.Run("encode", func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					var err error
+					if buf, err = e.Append(buf[:0]); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+			b.Run("decode", func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					if _, err := Decode(buf); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		})
+	}
+}

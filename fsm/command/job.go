@@ -1,0 +1,305 @@
+package command
+
+//msgp:limit arrays:100000 maps:100000 marshal:true
+
+//msgp:replace job.Time with:int64
+//msgp:replace job.ID with:int64
+//msgp:replace job.Fence with:uint64
+//msgp:replace job.State with:uint8
+//msgp:replace job.Outcome with:uint8
+//msgp:replace job.JSON with:[]byte
+//msgp:replace job.Duration with:int64
+//msgp:replace job.Key with:string
+
+import "github.com/orrery-io/orrery/api/job"
+
+// Submit records a new job.
+type Submit struct {
+	Spec job.Spec `msg:"s"`
+	// Delay counts from the time of the entry to the job's RunAt, and ExpiresIn to its
+	// ExpiresAt, so that they are measured by the clock which says when they are over.
+	// Zero means none.
+	Delay     job.Duration `msg:"d,omitempty"`
+	ExpiresIn job.Duration `msg:"x,omitempty"`
+	// BodyHash tells whether a repeated idempotency key came with the same body.
+	// It is only looked at when Spec.IdempotencyKey is set.
+	BodyHash []byte `msg:"h,omitempty,limit=67108864"`
+	// Assign dispatches the job in the same entry, because an agent is free.
+	Assign *Assign `msg:"a,omitempty"`
+	// Done are those of Spec.DependsOn that had completed when the submission was taken.
+	// That is final, so apply need not read them.
+	Done []job.ID `msg:"dn,omitempty"`
+	// From is the attempt that submits it: one of a job of the same batch may do so after
+	// the batch was closed. Nil is anybody.
+	From *Attempt `msg:"f,omitempty"`
+	// Of is the step of a run that the job does; nil for one of its own.
+	Of *job.StepRef `msg:"of,omitempty"`
+}
+
+// Kind implements Command.
+func (*Submit) Kind() Kind { return KindSubmit }
+
+// Since implements Newer.
+func (c *Submit) Since() int { return c.Spec.Since() }
+
+// Unassign implements Assignable.
+func (c *Submit) Unassign() { c.Assign = nil }
+
+// SubmitAll records several jobs, or none of them when one is refused.
+type SubmitAll struct {
+	Jobs []Submit `msg:"j"`
+}
+
+// Kind implements Command.
+func (*SubmitAll) Kind() Kind { return KindSubmitAll }
+
+// Since implements Newer.
+func (c *SubmitAll) Since() (since int) {
+	for i := range c.Jobs {
+		since = max(since, c.Jobs[i].Since())
+	}
+	return since
+}
+
+// Unassign implements Assignable.
+func (c *SubmitAll) Unassign() {
+	for i := range c.Jobs {
+		c.Jobs[i].Unassign()
+	}
+}
+
+// Attempt names an attempt of a job.
+type Attempt struct {
+	Job job.ID `msg:"j"`
+	// Fence is that of the attempt; zero is the current one, whichever that is.
+	Fence job.Fence `msg:"f,omitempty"`
+}
+
+// Assign names the agent that gets a job.
+type Assign struct {
+	Agent   string `msg:"a"`
+	Session string `msg:"s"`
+	Node    string `msg:"n"`
+	// Rates say from when on more may start of what shares a rate with the job.
+	Rates []RateMark `msg:"r,omitempty"`
+}
+
+// RateMark moves the moment from which more may start of what names a key: to so long after the
+// entry's time. The clocks of leaders differ, and that of the log never falls.
+type RateMark struct {
+	Key job.Key `msg:"k"`
+	// After is in microseconds. A moment before the one that the key has changes nothing.
+	After int64 `msg:"n"`
+}
+
+// Assignable is a command in which the leader may have assigned jobs to agents.
+type Assignable interface {
+	Command
+	// Unassign takes all of it back: another leader decides anew.
+	Unassign()
+}
+
+// Ready makes jobs pending whose time has come. Jobs that are no longer
+// scheduled are passed over.
+type Ready struct {
+	Jobs []job.ID `msg:"j"`
+}
+
+// Kind implements Command.
+func (*Ready) Kind() Kind { return KindReady }
+
+// Dispatch gives a pending job to an agent. The log index becomes its fence.
+type Dispatch struct {
+	Job    job.ID `msg:"j"`
+	Assign Assign `msg:"a"`
+	// Queue is the one for which the agent was chosen; "" means "default". A job that has
+	// moved to another one meanwhile is not dispatched.
+	Queue string `msg:"q,omitempty"`
+}
+
+// Kind implements Command.
+func (*Dispatch) Kind() Kind { return KindDispatch }
+
+// Start records that an attempt has been running for a while.
+type Start struct {
+	Job   job.ID    `msg:"j"`
+	Fence job.Fence `msg:"f"`
+}
+
+// Kind implements Command.
+func (*Start) Kind() Kind { return KindStart }
+
+// Progress records how far an attempt is.
+type Progress struct {
+	Job      job.ID       `msg:"j"`
+	Fence    job.Fence    `msg:"f"`
+	Progress job.Progress `msg:"p"`
+}
+
+// Kind implements Command.
+func (*Progress) Kind() Kind { return KindProgress }
+
+// SaveCheckpoint keeps what an attempt wants the next one to know. One that is older than what
+// is there changes nothing.
+type SaveCheckpoint struct {
+	Job   job.ID    `msg:"j"`
+	Fence job.Fence `msg:"f"`
+	Seq   int64     `msg:"s"`
+	Data  []byte    `msg:"d,omitempty,limit=67108864"`
+}
+
+// Kind implements Command.
+func (*SaveCheckpoint) Kind() Kind { return KindSaveCheckpoint }
+
+// AppendLog stores lines of an attempt's log that follow what is stored of it. Others
+// are passed over: those that came before, and those behind a gap that no line's Cut
+// explains.
+type AppendLog struct {
+	Job   job.ID        `msg:"j"`
+	Fence job.Fence     `msg:"f"`
+	Lines []job.LogLine `msg:"l"`
+	// Agent says who sent the lines. Without it the attempt must not have ended; with
+	// it, it may have a moment ago.
+	Agent string `msg:"a,omitempty"`
+}
+
+// Kind implements Command.
+func (*AppendLog) Kind() Kind { return KindAppendLog }
+
+// Finish ends an attempt, and says what becomes of the job.
+type Finish struct {
+	Job     job.ID      `msg:"j"`
+	Fence   job.Fence   `msg:"f"`
+	Outcome job.Outcome `msg:"o"`
+	// Next is the job's state afterwards: an end state, Pending, or Scheduled
+	// together with RunAt. The leader decides it; the state table checks it.
+	Next  job.State `msg:"n"`
+	RunAt job.Time  `msg:"r,omitempty"`
+
+	Result      job.JSON     `msg:"re,omitempty,limit=67108864"`
+	ResultBytes []byte       `msg:"rb,omitempty,limit=67108864"`
+	Error       *job.Failure `msg:"e,omitempty"`
+
+	// LogSeq is the number of the attempt's last line, as its agent says; when the
+	// log ends before it, the log says how many are missing. Zero is not known.
+	LogSeq int64 `msg:"ls,omitempty"`
+	// Sent is how long the attempt's output was.
+	Sent int64 `msg:"s,omitempty"`
+	// Pattern is what the message of the error has in common with others, for a job that
+	// becomes a dead letter.
+	Pattern string `msg:"pt,omitempty"`
+	// Wait is what a snoozed job waits for, nil when only for its time. Next is Scheduled then,
+	// and RunAt zero.
+	Wait *job.Wait `msg:"w,omitempty"`
+	// Then is the next turn of the run that the job does a step of, which counts when the run has heard
+	// everything else. Nil leaves it to another entry.
+	Then *AdvanceRun `msg:"th,omitempty"`
+}
+
+// Kind implements Command.
+func (*Finish) Kind() Kind { return KindFinish }
+
+// Unassign implements Assignable.
+func (c *Finish) Unassign() { c.Then = nil }
+
+// Since implements Newer.
+func (c *Finish) Since() int {
+	return max(sinceIf(c.Outcome == job.OutcomeSnoozed, schemaPolicies), sinceIf(c.Wait != nil, schemaSteps))
+}
+
+// Cancel ends a waiting job, and asks an active one to stop.
+type Cancel struct {
+	Job    job.ID `msg:"j"`
+	Reason string `msg:"r,omitempty"`
+	// Rev has the command refused when the job has another revision; zero takes any.
+	Rev uint64 `msg:"v,omitempty"`
+}
+
+// Kind implements Command.
+func (*Cancel) Kind() Kind { return KindCancel }
+
+// Expire ends a job that was not started by its deadline.
+type Expire struct {
+	Job job.ID `msg:"j"`
+}
+
+// Kind implements Command.
+func (*Expire) Kind() Kind { return KindExpire }
+
+// Retry makes an ended job run again, or one between two attempts run now. It
+// gets a full set of attempts again when it had none left.
+type Retry struct {
+	Job job.ID `msg:"j"`
+	// Rev has the command refused when the job has another revision; zero takes any.
+	Rev uint64 `msg:"v,omitempty"`
+}
+
+// Kind implements Command.
+func (*Retry) Kind() Kind { return KindRetry }
+
+// Promote makes a delayed job run now.
+type Promote struct {
+	Job job.ID `msg:"j"`
+	// Rev has the command refused when the job has another revision; zero takes any.
+	Rev uint64 `msg:"v,omitempty"`
+}
+
+// Kind implements Command.
+func (*Promote) Kind() Kind { return KindPromote }
+
+// Redrive takes jobs out of the dead letters and makes them pending with a full
+// set of attempts. Jobs that are not dead letters are passed over and not counted
+// in the Result.
+type Redrive struct {
+	Jobs []job.ID `msg:"j"`
+	// Payload and Queue replace the jobs' own when set.
+	Payload job.JSON `msg:"p,omitempty,limit=67108864"`
+	Queue   string   `msg:"q,omitempty"`
+}
+
+// Kind implements Command.
+func (*Redrive) Kind() Kind { return KindRedrive }
+
+// Delete removes ended jobs with all that belongs to them. Jobs that have not
+// ended are passed over and not counted in the Result.
+type Delete struct {
+	Jobs []job.ID `msg:"j"`
+	// OnlyDead passes over everything that is not a dead letter.
+	OnlyDead bool `msg:"d,omitempty"`
+}
+
+// Kind implements Command.
+func (*Delete) Kind() Kind { return KindDelete }
+
+// Release tells more of the jobs that wait for one that it has ended, when they were too
+// many for the entry that ended it.
+type Release struct {
+	Job job.ID `msg:"j"`
+}
+
+// Kind implements Command.
+func (*Release) Kind() Kind { return KindRelease }
+
+// SetQueue pauses or resumes a queue. One that is paused need not exist yet.
+type SetQueue struct {
+	Queue  string `msg:"q"`
+	Paused bool   `msg:"p,omitempty"`
+	Reason string `msg:"r,omitempty"`
+	// Until is when a paused one goes on by itself; zero means never. One is resumed only
+	// while its pause ends then; zero resumes any.
+	Until job.Time `msg:"u,omitempty"`
+}
+
+// Kind implements Command.
+func (*SetQueue) Kind() Kind { return KindSetQueue }
+
+// Since implements Newer.
+func (c *SetQueue) Since() int { return sinceIf(c.Until != 0, schemaPolicies) }
+
+// DeleteQueue removes a queue in which all jobs have ended and none is a dead letter.
+type DeleteQueue struct {
+	Queue string `msg:"q"`
+}
+
+// Kind implements Command.
+func (*DeleteQueue) Kind() Kind { return KindDeleteQueue }

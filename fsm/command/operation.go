@@ -1,0 +1,76 @@
+package command
+
+//go:generate go run ../../internal/msgpgen operation.go
+
+//msgp:limit arrays:100000 maps:100000 marshal:true
+
+//msgp:replace job.ID with:int64
+//msgp:replace job.BulkAction with:uint8
+
+import "github.com/orrery-io/orrery/api/job"
+
+// SetJob changes a job that waits.
+type SetJob struct {
+	Job job.ID `msg:"j"`
+	// Rev has the command refused when the job has another revision; zero takes any.
+	Rev uint64     `msg:"v,omitempty"`
+	Set job.Change `msg:"s"`
+}
+
+// Kind implements Command.
+func (*SetJob) Kind() Kind { return KindSetJob }
+
+// StartOperation begins to do something to all jobs that a filter selects. The fields are
+// those of job.Operation.
+type StartOperation struct {
+	Action    job.BulkAction `msg:"a"`
+	Filter    string         `msg:"f,omitempty"`
+	Set       job.Change     `msg:"s"`
+	Reason    string         `msg:"r,omitempty"`
+	PerSecond int            `msg:"ps,omitempty"`
+	Total     int64          `msg:"n,omitempty"`
+	AtLeast   bool           `msg:"al,omitempty"`
+}
+
+// Kind implements Command.
+func (*StartOperation) Kind() Kind { return KindStartOperation }
+
+// StepOperation does it to some of the jobs, and moves the operation's position together
+// with that. It is refused when the operation has another revision than Rev, so nothing is
+// done twice, whoever proposes it.
+type StepOperation struct {
+	Operation job.ID `msg:"o"`
+	Rev       uint64 `msg:"v"`
+	// Jobs are those that fit, and Revs their revisions when the leader has looked. One that
+	// has another revision by now is to be looked at again.
+	Jobs []job.ID `msg:"j,omitempty"`
+	Revs []uint64 `msg:"jv,omitempty"`
+	// Rejected are selected jobs for which the change was not admitted. They count as failed.
+	Rejected []job.JobError `msg:"rj,omitempty"`
+	// Position is up to where the leader has looked at all jobs.
+	Position job.ID `msg:"p"`
+	// Last means that there are no more.
+	Last bool `msg:"l,omitempty"`
+}
+
+// Kind implements Command.
+func (*StepOperation) Kind() Kind { return KindStepOperation }
+
+// EndOperation ends an operation that is under way: as failed when it says why, else as
+// cancelled.
+type EndOperation struct {
+	Operation job.ID `msg:"o"`
+	Error     string `msg:"e,omitempty"`
+}
+
+// Kind implements Command.
+func (*EndOperation) Kind() Kind { return KindEndOperation }
+
+// ForgetOperations removes operations that have ended. Others are passed over.
+type ForgetOperations struct {
+	// Keys are those of the operations.
+	Keys []string `msg:"k"`
+}
+
+// Kind implements Command.
+func (*ForgetOperations) Kind() Kind { return KindForgetOperations }

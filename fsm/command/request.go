@@ -1,0 +1,104 @@
+package command
+
+import (
+	"crypto/sha256"
+
+	"github.com/orrery-io/orrery/api/job"
+
+	"github.com/tinylib/msgp/msgp"
+)
+
+// RequestKeep is how long a request is remembered from when it was recorded, by the
+// log's time. It goes into each request as a fact, so nodes need not agree on it.
+const RequestKeep = 10 * job.Minute
+
+// MaxRequestID is how long the id of a request may be, in bytes.
+const MaxRequestID = 192
+
+// Request makes what is proposed repeatable: while the state machine remembers it, the
+// same request gets its first answer again, and another one with its id is refused.
+type Request struct {
+	// ID was chosen by who asks. It is never empty.
+	ID string
+	// Digest tells what is asked for: the operation and all that it is given.
+	Digest [16]byte
+	// Keep is how long it is remembered; RequestKeep.
+	Keep job.Duration
+}
+
+// NewRequest makes a request of an id and everything that it asks for, each part with
+// its length, so that no two that differ have the same digest.
+func NewRequest(id string, asks ...[]byte) *Request {
+	r := &Request{ID: id, Keep: RequestKeep}
+	var room [256]byte
+	b := room[:0]
+	for _, part := range asks {
+		b = msgp.AppendBytes(b, part)
+	}
+	sum := sha256.Sum256(b)
+	copy(r.Digest[:], sum[:])
+	return r
+}
+
+// size is an upper bound of the encoded size.
+func (r *Request) size() int {
+	if r == nil {
+		return 1
+	}
+	return 1 + 5 + len(r.ID) + 2 + len(r.Digest) + 5 + 9
+}
+
+// appendRequest encodes which part of which request an item is: nil for none, true for
+// the part after that of the item before, else an array of four.
+func (it *Item) appendRequest(b []byte, before *Item) []byte {
+	r := it.Request
+	if r == nil {
+		return msgp.AppendNil(b)
+	}
+	if before != nil && before.Request != nil && it.Part == before.Part+1 && (r == before.Request || *r == *before.Request) {
+		return msgp.AppendBool(b, true)
+	}
+	b = msgp.AppendArrayHeader(b, 4)
+	b = msgp.AppendString(b, r.ID)
+	b = msgp.AppendBytes(b, r.Digest[:])
+	b = msgp.AppendUint32(b, it.Part)
+	return msgp.AppendInt64(b, int64(r.Keep))
+}
+
+func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
+	next := msgp.NextType(b)
+	if next == msgp.NilType {
+		return msgp.ReadNilBytes(b)
+	}
+	if next == msgp.BoolType {
+		same, b, err := msgp.ReadBoolBytes(b)
+		if err != nil || !same || before == nil || before.Request == nil || before.Part+1 == 0 {
+			return nil, errTruncated
+		}
+		it.Request, it.Part = before.Request, before.Part+1
+		return b, nil
+	}
+	n, b, err := msgp.ReadArrayHeaderBytes(b)
+	if err != nil || n != 4 {
+		return nil, errTruncated
+	}
+	r := &Request{}
+	if r.ID, b, err = msgp.ReadStringBytes(b); err != nil {
+		return nil, err
+	}
+	digest, b, err := msgp.ReadBytesZC(b)
+	if err != nil {
+		return nil, err
+	}
+	if r.ID == "" || len(r.ID) > MaxRequestID || len(digest) != len(r.Digest) {
+		return nil, errTruncated
+	}
+	copy(r.Digest[:], digest)
+	if it.Part, b, err = msgp.ReadUint32Bytes(b); err != nil {
+		return nil, err
+	}
+	keep, b, err := msgp.ReadInt64Bytes(b)
+	r.Keep = job.Duration(keep)
+	it.Request = r
+	return b, err
+}

@@ -1,0 +1,148 @@
+package command
+
+//go:generate go run ../../internal/msgpgen run.go
+
+//msgp:replace job.ID with:int64
+//msgp:replace job.JSON with:[]byte
+//msgp:replace job.Duration with:int64
+//msgp:replace job.RunWord with:uint8
+//msgp:replace job.Key with:string
+
+import "github.com/orrery-io/orrery/api/job"
+
+// schemaRuns is the version of the schema with which every node knows workflows and their runs.
+const schemaRuns = 9
+
+// SetWorkflow records a definition, which must be good. One that is that of the newest version makes
+// no other one.
+type SetWorkflow struct {
+	Name        string `msg:"n"`
+	Description string `msg:"d,omitempty"`
+	// Source is the definition as it was given.
+	Source []byte `msg:"s"`
+	// Triggered and TriggerBytes are as in job.Workflow.
+	Triggered    bool `msg:"t,omitempty"`
+	TriggerBytes int  `msg:"tb,omitempty"`
+	// When is compared with the revision.
+	When Condition `msg:"w,omitempty"`
+}
+
+// Kind implements Command.
+func (*SetWorkflow) Kind() Kind { return KindSetWorkflow }
+
+// DeleteWorkflow removes a workflow with all versions. It is refused while runs of it are open; ended
+// ones stay.
+type DeleteWorkflow struct {
+	Name string    `msg:"n"`
+	When Condition `msg:"w,omitempty"`
+}
+
+// Kind implements Command.
+func (*DeleteWorkflow) Kind() Kind { return KindDeleteWorkflow }
+
+// StartRun begins a run. Its input has been checked with the definition of the version that it names.
+type StartRun struct {
+	Spec job.RunSpec `msg:"s"`
+	// IdempotencyKey makes a repeated one return the first run, BodyHash tells others apart.
+	IdempotencyKey string `msg:"k,omitempty"`
+	BodyHash       []byte `msg:"h,omitempty"`
+	// Origin is the run whose event, or whose job's event, triggered this one. The new run joins its
+	// chain. It is zero if no run caused the event.
+	Origin job.ID `msg:"o,omitempty"`
+	// AfterFault is as in job.RunChain.
+	AfterFault bool `msg:"af,omitempty"`
+	// First is its first turn, without the id that it gets; nil leaves that to another entry.
+	First *AdvanceRun `msg:"f,omitempty"`
+}
+
+// Kind implements Command.
+func (*StartRun) Kind() Kind { return KindStartRun }
+
+// Unassign implements Assignable.
+func (c *StartRun) Unassign() { c.First = nil }
+
+// TellRun tells a run something. Who says it and when is that of the entry.
+type TellRun struct {
+	Run     job.ID         `msg:"r"`
+	Message job.RunMessage `msg:"m"`
+}
+
+// Kind implements Command.
+func (*TellRun) Kind() Kind { return KindTellRun }
+
+// AdvanceRun records a turn of a run with all that it begins and stops.
+type AdvanceRun struct {
+	Run job.ID `msg:"r"`
+	// Turn is how many the run had when this one was decided; with another number it is refused.
+	Turn   uint64      `msg:"t,omitempty"`
+	Change job.RunTurn `msg:"c"`
+	// Jobs and Runs do steps, which their Of and their Parent name.
+	Jobs []Submit      `msg:"j,omitempty"`
+	Runs []job.RunSpec `msg:"rs,omitempty"`
+	// Ended are steps and items that end without a job or run to say so: what could not begin, and
+	// what has begun a run for which nobody waits. The run is told of them in the same entry.
+	Ended []job.RunMessage `msg:"e,omitempty"`
+	// StopJobs are cancelled, and StopRuns are told Word.
+	StopJobs []job.ID  `msg:"sj,omitempty"`
+	StopRuns []RunStop `msg:"sr,omitempty"`
+	// Outputs lists the outputs that were left out of Change to keep the log entry small.
+	Outputs []InboxOutput `msg:"o,omitempty"`
+}
+
+// InboxOutput specifies that the output of a step or item is the payload of a message in the run's inbox.
+type InboxOutput struct {
+	// Message is an index into the inbox.
+	Message int `msg:"m,omitempty"`
+	// Index is an index into Change.Items if Item is set, and into Change.Steps otherwise.
+	Index int  `msg:"i,omitempty"`
+	Item  bool `msg:"t,omitempty"`
+}
+
+// RunStop is what a run says to one that it has begun: to end, or to undo what it did.
+type RunStop struct {
+	Run  job.ID      `msg:"r"`
+	Word job.RunWord `msg:"w"`
+	Text string      `msg:"t,omitempty"`
+	// Of is the step that the run does from now on, when it has ended and is to go on; nil leaves that.
+	Of *job.StepRef `msg:"of,omitempty"`
+}
+
+// Kind implements Command.
+func (*AdvanceRun) Kind() Kind { return KindAdvanceRun }
+
+// Unassign implements Assignable.
+func (c *AdvanceRun) Unassign() {
+	for i := range c.Jobs {
+		c.Jobs[i].Unassign()
+	}
+}
+
+// DeleteRuns removes runs that have ended, with their items; their jobs stay. Others are passed over,
+// and not counted in the Result.
+type DeleteRuns struct {
+	Runs []job.ID `msg:"r"`
+	// Anywhere is as in DeleteBatches.
+	Anywhere bool `msg:"a,omitempty"`
+}
+
+// Kind implements Command.
+func (*DeleteRuns) Kind() Kind { return KindDeleteRuns }
+
+// SeenEvents says how far the triggers of workflows have come in the feed, and which could not begin a
+// run.
+type SeenEvents struct {
+	// Through is the index of the last entry whose events were looked at.
+	Through uint64         `msg:"t"`
+	Faults  []TriggerFault `msg:"f,omitempty"`
+}
+
+// TriggerFault is a trigger that should have begun a run and could not.
+type TriggerFault struct {
+	Workflow job.Key `msg:"w"`
+	Text     string  `msg:"t"`
+	// Quiet records the error without an event. See job.RunChain.AfterFault.
+	Quiet bool `msg:"q,omitempty"`
+}
+
+// Kind implements Command.
+func (*SeenEvents) Kind() Kind { return KindSeenEvents }

@@ -1,0 +1,187 @@
+package command
+
+//msgp:limit arrays:100000 maps:100000 marshal:true
+
+//msgp:replace job.Time with:int64
+//msgp:replace job.TickAction with:uint8
+//msgp:replace job.ID with:int64
+//msgp:replace job.State with:uint8
+//msgp:replace job.JSON with:[]byte
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// SetSchedule makes a schedule or gives it another definition.
+type SetSchedule struct {
+	Name string           `msg:"n"`
+	Spec job.ScheduleSpec `msg:"s"`
+	// Rev is the revision that the definition was made from, zero when there was no
+	// such schedule; with another one it is refused.
+	Rev uint64 `msg:"r,omitempty"`
+	// Anchor is where intervals count from; it is only looked at for a new schedule.
+	Anchor job.Time `msg:"a"`
+	// Cursor is the moment up to which nothing fires (any more): now for a new
+	// schedule or one that has got other times, zero to leave it. One before that of
+	// the schedule is refused.
+	Cursor job.Time `msg:"c,omitempty"`
+	// Next is the first planned time behind the cursor, zero for none.
+	Next job.Time `msg:"x,omitempty"`
+	// Run is the run that a queued tick starts under the new definition. It is nil if the
+	// definition creates jobs.
+	Run *job.RunSpec `msg:"rn,omitempty"`
+}
+
+// Kind implements Command.
+func (*SetSchedule) Kind() Kind { return KindSetSchedule }
+
+// Since implements Newer.
+func (c *SetSchedule) Since() int {
+	return max(c.Spec.Template.Since(), sinceIf(c.Spec.Template.Unsaid != 0, schemaPolicies), sinceIf(c.Spec.Workflow != "", schemaRuns),
+		sinceIf(c.Spec.Agent != "", schemaLocal))
+}
+
+// PauseSchedule pauses or resumes a schedule.
+type PauseSchedule struct {
+	Name   string `msg:"n"`
+	Paused bool   `msg:"p,omitempty"`
+	Reason string `msg:"r,omitempty"`
+	// Until is when a paused one goes on by itself; zero means never.
+	Until job.Time `msg:"u,omitempty"`
+	// Rev has the command refused when the schedule has another revision; zero takes
+	// any.
+	Rev uint64 `msg:"v,omitempty"`
+}
+
+// Kind implements Command.
+func (*PauseSchedule) Kind() Kind { return KindPauseSchedule }
+
+// DeleteSchedule removes a schedule with its history. Its jobs stay.
+type DeleteSchedule struct {
+	Name string `msg:"n"`
+	// Rev has the command refused when the schedule has another revision; zero takes
+	// any.
+	Rev uint64 `msg:"v,omitempty"`
+}
+
+// Kind implements Command.
+func (*DeleteSchedule) Kind() Kind { return KindDeleteSchedule }
+
+// Tick records what becomes of a planned time of a schedule, or of several in a row.
+// It is refused when the planned time is not behind the schedule's cursor, which it
+// moves: so each is decided once.
+type Tick struct {
+	Schedule string `msg:"s"`
+	// Rev is the revision for which it was decided; with another one it is refused.
+	Rev     uint64   `msg:"v"`
+	Planned job.Time `msg:"p"`
+	// After is the cursor that the schedule must have reached. It keeps a tick from overtaking an
+	// earlier one that was rejected, which would then never be decided.
+	After job.Time `msg:"af,omitempty"`
+	// Through is the last one of several; zero for one. Count is how many there are,
+	// at least that many with AtLeast.
+	Through job.Time `msg:"t,omitempty"`
+	Count   int      `msg:"c"`
+	AtLeast bool     `msg:"l,omitempty"`
+	// Action is TickFired or TickCaughtUp, which make the job and are refused while
+	// jobs are open that may not be; TickQueued; or TickMissed, TickSkipped,
+	// TickPaused.
+	Action job.TickAction `msg:"a"`
+	Reason string         `msg:"r,omitempty"`
+	// Next is the first planned time behind this, zero for none.
+	Next job.Time `msg:"x,omitempty"`
+	// Run is begun instead of a job, by a schedule that names a workflow.
+	Run *job.RunSpec `msg:"rn,omitempty"`
+	// Keys replace the computed keys of the schedule's template. Nil leaves them unchanged.
+	Keys *TemplateKeys `msg:"k,omitempty"`
+}
+
+// Kind implements Command.
+func (*Tick) Kind() Kind { return KindTick }
+
+// TemplateKeys are the fields of a job.Template that admission computes. They change when the
+// defaults of the job's type do.
+type TemplateKeys struct {
+	Concurrency     []job.Concurrency `msg:"c,omitempty"`
+	Rate            []job.Rate        `msg:"r,omitempty"`
+	FairnessKey     string            `msg:"f,omitempty"`
+	FairnessKeyFrom string            `msg:"ff,omitempty"`
+}
+
+// ChangedKeys returns the keys of admitted, or nil if they equal those of stored.
+func ChangedKeys(stored, admitted *job.Template) *TemplateKeys {
+	if slices.Equal(stored.Concurrency, admitted.Concurrency) && slices.Equal(stored.Rate, admitted.Rate) &&
+		stored.FairnessKey == admitted.FairnessKey && stored.FairnessKeyFrom == admitted.FairnessKeyFrom {
+		return nil
+	}
+	return &TemplateKeys{admitted.Concurrency, admitted.Rate, admitted.FairnessKey, admitted.FairnessKeyFrom}
+}
+
+// StoreIn writes the keys to t. It does nothing if k is nil.
+func (k *TemplateKeys) StoreIn(t *job.Template) {
+	if k != nil {
+		t.Concurrency, t.Rate, t.FairnessKey, t.FairnessKeyFrom = k.Concurrency, k.Rate, k.FairnessKey, k.FairnessKeyFrom
+	}
+}
+
+// RunSchedule makes jobs of a schedule by hand, whatever its times and its overlap
+// policy are.
+type RunSchedule struct {
+	Schedule string `msg:"s"`
+	// Rev is the revision of the schedule that Times and Run were derived from. The command is
+	// rejected if the schedule has changed since. Zero accepts any revision.
+	Rev uint64 `msg:"v,omitempty"`
+	// Times are the planned times of the past to make jobs for, in order; none makes
+	// one job for no planned time.
+	Times  []job.Time `msg:"t,omitempty"`
+	Reason string     `msg:"r,omitempty"`
+	// Run and Keys are as in Tick.
+	Run  *job.RunSpec  `msg:"rn,omitempty"`
+	Keys *TemplateKeys `msg:"k,omitempty"`
+}
+
+// Kind implements Command.
+func (*RunSchedule) Kind() Kind { return KindRunSchedule }
+
+// schemaLocal is the version of the schema that came with local schedules.
+const schemaLocal = 12
+
+// ReportTicks records what an agent has made of ticks of its local schedule. It moves the cursor
+// as Tick does, and passes over ticks that are not after it: so each is recorded once.
+type ReportTicks struct {
+	// It is refused unless the schedule has this name, id and agent.
+	Schedule string `msg:"s"`
+	ID       job.ID `msg:"i"`
+	Agent    string `msg:"a"`
+	// Rev is the revision that the agent has. Next, the first planned time after the ticks,
+	// counts when that is the newest.
+	Rev   uint64      `msg:"v"`
+	Next  job.Time    `msg:"x,omitempty"`
+	Ticks []LocalTick `msg:"t,omitempty"`
+}
+
+// Kind implements Command.
+func (*ReportTicks) Kind() Kind { return KindReportTicks }
+
+// LocalTick is an entry of a local schedule's history, with the job if it has fired.
+type LocalTick struct {
+	// After is where the agent's cursor stood before.
+	After job.Time `msg:"af"`
+	Tick  job.Tick `msg:"k"`
+
+	// Attempts have all ended; without any there is no job. State is the job's end.
+	Attempts []job.Attempt `msg:"at,omitempty"`
+	State    job.State     `msg:"st,omitempty"`
+	// These take the place of the template's.
+	Type         string   `msg:"t,omitempty"`
+	Payload      job.JSON `msg:"p,omitempty"`
+	PayloadBytes []byte   `msg:"pb,omitempty"`
+	MaxAttempts  int      `msg:"ma,omitempty"`
+	// These are of the last attempt, as in Finish and AppendLog.
+	Result      job.JSON      `msg:"re,omitempty,limit=67108864"`
+	ResultBytes []byte        `msg:"rb,omitempty,limit=67108864"`
+	Pattern     string        `msg:"pt,omitempty"`
+	Lines       []job.LogLine `msg:"l,omitempty"`
+}

@@ -1,0 +1,98 @@
+package command
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+
+	"github.com/tinylib/msgp/msgp"
+)
+
+// MaxName is how long the name of a namespace or an actor may be, in bytes.
+const MaxName = 128
+
+// namespace is the namespace as it is encoded: the default one as none.
+func (it *Item) namespace() string {
+	if it.Namespace == job.DefaultNamespace {
+		return ""
+	}
+	return it.Namespace
+}
+
+// scopeSize is an upper bound of what appendScope appends.
+func (it *Item) scopeSize() int { return 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor) }
+
+// appendScope encodes the namespace and the actor of an item, as a map in front of its
+// kind: nothing when both are those of the item before, and for a first item when it has
+// neither. So a log without them is not longer for them.
+func (it *Item) appendScope(b []byte, before *Item) ([]byte, error) {
+	if before == nil {
+		before = &Item{}
+	}
+	name := it.namespace()
+	if it.Actor == before.Actor && name == before.namespace() {
+		return b, nil
+	}
+	if len(name) > MaxName || len(it.Actor) > MaxName {
+		return nil, fmt.Errorf("a name of more than %d bytes", MaxName)
+	}
+	var n uint32
+	if name != "" {
+		n++
+	}
+	if it.Actor != "" {
+		n++
+	}
+	b = msgp.AppendMapHeader(b, n)
+	if name != "" {
+		b = msgp.AppendString(b, "n")
+		b = msgp.AppendString(b, name)
+	}
+	if it.Actor != "" {
+		b = msgp.AppendString(b, "a")
+		b = msgp.AppendString(b, it.Actor)
+	}
+	return b, nil
+}
+
+// decodeScope reads what appendScope has written, and passes over fields that it does not
+// know.
+func (it *Item) decodeScope(b []byte, before *Item) ([]byte, error) {
+	if msgp.NextType(b) != msgp.MapType {
+		if before != nil {
+			it.Namespace, it.Actor = before.Namespace, before.Actor
+		}
+		return b, nil
+	}
+	n, b, err := msgp.ReadMapHeaderBytes(b)
+	if err != nil {
+		return nil, err
+	}
+	for range n {
+		var key []byte
+		if key, b, err = msgp.ReadMapKeyZC(b); err != nil {
+			return nil, err
+		}
+		switch string(key) {
+		case "n":
+			it.Namespace, b, err = readName(b)
+			it.Namespace = it.namespace()
+		case "a":
+			it.Actor, b, err = readName(b)
+		default:
+			b, err = msgp.Skip(b)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+func readName(b []byte) (string, []byte, error) {
+	name, b, err := msgp.ReadStringBytes(b)
+	if err == nil && len(name) > MaxName {
+		err = errTruncated
+	}
+	return name, b, err
+}

@@ -1,0 +1,89 @@
+package command
+
+import (
+	"bytes"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+
+	"github.com/tinylib/msgp/msgp"
+)
+
+// scoped is an entry in which the namespace and the actor change.
+func scoped() *Entry {
+	e := &Entry{Time: 1, Version: "v"}
+	for _, x := range []Item{
+		{}, {}, {Actor: "ci"}, {Actor: "ci"}, {Namespace: "n", Actor: "ci"}, {Namespace: "n"}, {Namespace: "n", Request: NewRequest("r")}, {Actor: "ops"}, {}, {},
+	} {
+		x.Command = &Verify{}
+		e.Items = append(e.Items, x)
+	}
+	return e
+}
+
+func TestScope(t *testing.T) {
+	t.Run("comes back as it was", func(t *testing.T) {
+		e := scoped()
+		got, err := Decode(encode(t, e))
+		if err != nil || !reflect.DeepEqual(got, e) {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+	t.Run("costs nothing when there is none, and one byte or none when it is that of the item before", func(t *testing.T) {
+		verify := Item{Command: &Verify{}}
+		plain := len(encode(t, &Entry{Items: []Item{verify, verify, verify}}))
+		verify.Namespace = job.DefaultNamespace
+		if n := len(encode(t, &Entry{Items: []Item{verify, verify, verify}})); n != plain {
+			t.Errorf("the default namespace costs %d bytes", n-plain)
+		}
+		verify.Actor = "ci"
+		if n := len(encode(t, &Entry{Items: []Item{verify, verify, verify}})); n != plain+6 {
+			t.Errorf("one actor of three items costs %d bytes", n-plain)
+		}
+	})
+	t.Run("the default namespace is none", func(t *testing.T) {
+		got, err := Decode(encode(t, &Entry{Items: []Item{{Namespace: job.DefaultNamespace, Command: &Verify{}}, {Command: &Verify{}}}}))
+		if err != nil || got.Items[0].Namespace != "" {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+	t.Run("Size is an upper bound", func(t *testing.T) {
+		long := strings.Repeat("x", MaxName)
+		before := Item{Namespace: "n", Actor: "a"}
+		for _, it := range []Item{{}, {Namespace: long}, {Actor: long}, {Namespace: long, Actor: long}} {
+			it.Command = &Verify{}
+			if b, err := it.append(nil, &before); err != nil || len(b) > it.Size() {
+				t.Errorf("%d bytes, Size says %d, %v", len(b), it.Size(), err)
+			}
+		}
+	})
+	t.Run("a name that is too long is neither encoded nor decoded", func(t *testing.T) {
+		long := strings.Repeat("x", MaxName)
+		for _, it := range []Item{{Namespace: long}, {Actor: long}} {
+			it.Command = &Verify{}
+			b := encode(t, &Entry{Items: []Item{it}})
+			at := bytes.Index(b, []byte(long))
+			b[at-1]++
+			if _, err := Decode(append(bytes.Clone(b[:at]), append([]byte("x"), b[at:]...)...)); err == nil {
+				t.Error("was decoded")
+			}
+			it.Namespace, it.Actor = it.Namespace+it.Namespace, it.Actor+it.Actor
+			if _, err := (&Entry{Items: []Item{it}}).Append(nil); err == nil {
+				t.Error("was encoded")
+			}
+		}
+	})
+	t.Run("unknown fields are skipped", func(t *testing.T) {
+		b := encode(t, &Entry{Items: []Item{{Actor: "ci", Command: &Verify{}}}})
+		i := bytes.Index(b, []byte{0x81, 0xa1, 'a'})
+		b[i] = 0x82
+		field := msgp.AppendString(msgp.AppendString(nil, "zz"), "new")
+		b = append(bytes.Clone(b[:i+1]), append(field, b[i+1:]...)...)
+		got, err := Decode(b)
+		if err != nil || got.Items[0].Actor != "ci" {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+}

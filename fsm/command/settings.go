@@ -1,0 +1,28 @@
+package command
+
+//msgp:limit arrays:100000 maps:100000 marshal:true
+
+import "github.com/orrery-io/orrery/api/job"
+
+// SetSettings changes settings of the cluster. Whether the values may be is for
+// whoever proposes it to check.
+type SetSettings struct {
+	// Match means that it is refused unless Rev is the revision of the settings.
+	Match bool   `msg:"m,omitempty"`
+	Rev   uint64 `msg:"rv,omitempty"`
+	// Set gets these values, and Reset returns to the defaults.
+	Set   []job.SettingValue `msg:"s,omitempty"`
+	Reset []string           `msg:"r,omitempty"`
+}
+
+// Kind implements Command.
+func (*SetSettings) Kind() Kind { return KindSetSettings }
+
+// NarrowLease records that no agent holds a longer lease any more than the one in force.
+// It is passed over when the settings have another revision than Rev.
+type NarrowLease struct {
+	Rev uint64 `msg:"rv"`
+}
+
+// Kind implements Command.
+func (*NarrowLease) Kind() Kind { return KindNarrowLease }

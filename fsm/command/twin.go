@@ -1,0 +1,39 @@
+package command
+
+//go:generate go run ../../internal/msgpgen twin.go
+
+//msgp:replace job.Key with:string
+//msgp:replace job.JSON with:[]byte
+//msgp:replace job.TwinSide with:uint8
+
+import "github.com/orrery-io/orrery/api/job"
+
+// schemaTwins is the version of the schema that came with twins.
+const schemaTwins = 8
+
+// ChangeTwin changes one document of the twins of some agents; a twin that there is not is
+// made. Either all are changed or none.
+type ChangeTwin struct {
+	Agents []job.Key `msg:"a"`
+	// Side is the document that is changed.
+	Side job.TwinSide `msg:"d,omitempty"`
+	// Patch is a merge patch; with Replace it becomes the document instead.
+	Patch   job.JSON `msg:"p"`
+	Replace bool     `msg:"r,omitempty"`
+	// When is about the version of the document.
+	When Condition `msg:"w"`
+	// Seen and Error come with what an agent reports: see job.Twin.
+	Seen  uint64 `msg:"s,omitempty"`
+	Error string `msg:"e,omitempty"`
+}
+
+// Kind implements Command.
+func (*ChangeTwin) Kind() Kind { return KindChangeTwin }
+
+// DeleteTwin forgets what an agent should be and what it says it is.
+type DeleteTwin struct {
+	Agent job.Key `msg:"a"`
+}
+
+// Kind implements Command.
+func (*DeleteTwin) Kind() Kind { return KindDeleteTwin }

@@ -1,0 +1,58 @@
+package command
+
+//go:generate go run ../../internal/msgpgen type.go
+
+//msgp:replace job.Time with:int64
+
+import "github.com/orrery-io/orrery/api/job"
+
+// Condition says what must be true of a row for a command to change it. The zero value
+// always is.
+type Condition struct {
+	// Exists means that there must be one, Absent that there must be none.
+	Exists bool `msg:"e,omitempty"`
+	Absent bool `msg:"a,omitempty"`
+	// Rev is the revision that it must have; zero takes any.
+	Rev uint64 `msg:"r,omitempty"`
+}
+
+// Holds reports whether the condition is true of a row with a revision; zero is no row.
+func (c Condition) Holds(rev uint64) bool {
+	if rev == 0 {
+		return !c.Exists && c.Rev == 0
+	}
+	return !c.Absent && (c.Rev == 0 || c.Rev == rev)
+}
+
+// SetType gives a type of jobs a definition. A pause stays.
+type SetType struct {
+	Name string       `msg:"n"`
+	Spec job.TypeSpec `msg:"s"`
+	When Condition    `msg:"w"`
+}
+
+// Kind implements Command.
+func (*SetType) Kind() Kind { return KindSetType }
+
+// DeleteType forgets what was said of a type of jobs, with its pause.
+type DeleteType struct {
+	Name string    `msg:"n"`
+	When Condition `msg:"w"`
+}
+
+// Kind implements Command.
+func (*DeleteType) Kind() Kind { return KindDeleteType }
+
+// PauseType pauses or resumes a type of jobs. Of one that is paused nothing need be said
+// yet.
+type PauseType struct {
+	Name   string `msg:"n"`
+	Paused bool   `msg:"p,omitempty"`
+	Reason string `msg:"r,omitempty"`
+	// Until is as in SetQueue.
+	Until job.Time  `msg:"u,omitempty"`
+	When  Condition `msg:"w"`
+}
+
+// Kind implements Command.
+func (*PauseType) Kind() Kind { return KindPauseType }

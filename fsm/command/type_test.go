@@ -1,0 +1,70 @@
+package command
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+var (
+	sampleKept = &job.Retention{Completed: 1, Failed: 2, TimedOut: 3, Cancelled: 4, Expired: 5}
+
+	_ = sampled(
+		&SetType{
+			Name: "email.send",
+			Spec: job.TypeSpec{
+				Description: "mail", Schema: job.JSON(`{"type":"object"}`), Retention: sampleKept,
+				Defaults: &job.Defaults{
+					Queue: "mail", Priority: new(7), MaxAttempts: 3, Retry: &job.Retry{Backoff: job.Fixed, Initial: 5}, Timeout: 6, Lease: 7, Tags: []string{"t"},
+				},
+				Errors: []job.ErrorPolicy{{Match: "smtp*", Do: job.ErrorSnooze, Delay: 8}},
+			},
+			When: Condition{Exists: true, Rev: 9},
+		},
+		&DeleteType{Name: "email.send", When: Condition{Exists: true}},
+		&PauseType{Name: "email.send", Paused: true, Reason: "r", Until: 10, When: Condition{Absent: true}},
+		&PauseJob{Job: 11, Paused: true, Reason: "r", Until: 12, Rev: 13},
+		&SetRetention{Queue: "mail", Retention: sampleKept},
+	)
+)
+
+func TestCondition(t *testing.T) {
+	tests := []struct {
+		name      string
+		when      Condition
+		none, is7 bool
+		is8       bool
+	}{
+		{"none", Condition{}, true, true, true},
+		{"there must be one", Condition{Exists: true}, false, true, true},
+		{"there must be none", Condition{Absent: true}, true, false, false},
+		{"a revision", Condition{Rev: 7}, false, true, false},
+	}
+	for _, tt := range tests {
+		if a, b, c := tt.when.Holds(0), tt.when.Holds(7), tt.when.Holds(8); a != tt.none || b != tt.is7 || c != tt.is8 {
+			t.Errorf("%s: it holds for none %t, for revision 7 %t, for 8 %t", tt.name, a, b, c)
+		}
+	}
+}
+
+// TestSince proves that fields which came later are refused where a node doesn't know them.
+func TestSince(t *testing.T) {
+	tests := []struct {
+		name string
+		c    Command
+		want int
+	}{
+		{"a pause", &SetQueue{Queue: "q", Paused: true}, 1},
+		{"a pause with an end", &SetQueue{Queue: "q", Paused: true, Until: 1}, schemaPolicies},
+		{"a failure", &Finish{Outcome: job.OutcomeFailed}, 1},
+		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schemaPolicies},
+		{"a schedule", &SetSchedule{}, 2},
+		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{Unsaid: 1}}}, schemaPolicies},
+		{"a new kind", &PauseJob{}, schemaPolicies},
+	}
+	for _, tt := range tests {
+		if got := Since(tt.c); got != tt.want {
+			t.Errorf("%s is known since %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}

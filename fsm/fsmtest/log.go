@@ -1,0 +1,167 @@
+package fsmtest
+
+import (
+	"context"
+	"path/filepath"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// Log applies what is proposed at once. Several goroutines may use it.
+type Log struct {
+	Machine *fsm.Machine
+	t       testing.TB
+
+	mu     sync.Mutex
+	index  uint64
+	now    job.Time
+	refuse func(items []command.Item) error
+	// prepare is asked for each entry, as by the proposer; nil is not.
+	prepare func(items []command.Item) func([]command.Result, error)
+}
+
+// Open returns a log on a new state machine in dir, which ends with stop. In a bubble
+// stop must be called before the test ends.
+func Open(t testing.TB, dir string) (l *Log, stop func()) {
+	t.Helper()
+	m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l = &Log{Machine: m, t: t}
+	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends before the machine is closed
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err := m.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	l.Record(&command.Migrate{To: fsm.NewestSchema}, &command.Init{ClusterID: "test"})
+	return l, func() {
+		cancel()
+		wg.Wait()
+		if err := m.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// Play runs a test in a bubble of virtual time.
+func Play(t *testing.T, f func(t *testing.T, l *Log)) {
+	t.Helper()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l, stop := Open(t, dir)
+		defer stop() // also when f ends the test
+		f(t, l)
+	})
+}
+
+// Refuse has f asked before anything is applied; nil ends that.
+func (l *Log) Refuse(f func(items []command.Item) error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refuse = f
+}
+
+// Prepare has f asked for each entry, as the proposer does; nil ends that.
+func (l *Log) Prepare(f func(items []command.Item) func([]command.Result, error)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.prepare = f
+}
+
+// Propose is a leader.Propose.
+func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.refuse != nil {
+		if err := l.refuse(items); err != nil {
+			return nil, err
+		}
+	}
+	done := func([]command.Result, error) {}
+	if l.prepare != nil {
+		done = l.prepare(items)
+	}
+	l.index++
+	l.now = max(l.now, job.At(time.Now()))
+	e := command.Entry{Time: l.now, Version: "test", Items: items}
+	data, err := e.Append(nil)
+	if err != nil {
+		return nil, err
+	}
+	results, err := l.Machine.Apply([]fsm.Entry{{Index: l.index, Term: 1, Data: data}})
+	if err != nil {
+		l.t.Error(err)
+		return nil, err
+	}
+	done(results[0], nil)
+	return results[0], nil
+}
+
+// Record has commands applied, each of which must succeed.
+func (l *Log) Record(commands ...command.Command) []command.Result {
+	l.t.Helper()
+	items := make([]command.Item, len(commands))
+	for i, c := range commands {
+		items[i].Command = c
+	}
+	results, err := l.Propose(l.t.Context(), items...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	for i, r := range results {
+		if r.Err != nil {
+			l.t.Fatalf("%T: %v", commands[i], r.Err)
+		}
+	}
+	return results
+}
+
+// Backup writes a backup of the current state and returns its path.
+func (l *Log) Backup() string {
+	l.t.Helper()
+	path := filepath.Join(l.t.TempDir(), "backup.db")
+	if _, err := l.Machine.Backup(l.t.Context(), path, time.Now(), "test"); err != nil {
+		l.t.Fatal(err)
+	}
+	return path
+}
+
+// Restore replaces the state with a backup and consumes the file. Stop all services first, as a
+// leader does.
+func (l *Log) Restore(path string) {
+	l.t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index++
+	if _, err := l.Machine.Install(l.t.Context(), path, fsm.Marker{Index: l.index, Term: 1}); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// Lead has a service lead until stop is called; it must not fail.
+func (l *Log) Lead(lead func(ctx context.Context, term uint64) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := lead(ctx, 1); err != nil {
+			l.t.Errorf("lead: %v", err)
+		}
+	}()
+	return sync.OnceFunc(func() {
+		cancel()
+		<-done
+	})
+}

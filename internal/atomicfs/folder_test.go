@@ -1,0 +1,46 @@
+//go:build unix
+
+package atomicfs
+
+import (
+	"errors"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func TestClaim(t *testing.T) {
+	dir := t.TempDir()
+	first, err := Claim(dir, "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Claim(dir, "a"); err == nil {
+		t.Error("two have the folder at once")
+	}
+	_ = first.Close()
+	if _, err := Claim(dir, "b"); err == nil {
+		t.Error("another owner has got the folder")
+	}
+	again, err := Claim(dir, "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = again.Close()
+}
+
+func TestMkdirAll(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a", "b")
+	for range 2 {
+		if err := MkdirAll(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	file := filepath.Join(dir, "file")
+	if err := Write(file, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := MkdirAll(filepath.Join(file, "c")); !errors.Is(err, syscall.ENOTDIR) {
+		t.Errorf("below a file: got %v, want ENOTDIR", err)
+	}
+}

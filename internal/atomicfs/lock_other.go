@@ -1,0 +1,11 @@
+//go:build !unix
+
+package atomicfs
+
+import "os"
+
+// lock does nothing: the standard library has no locks of files here.
+func lock(*os.File) error { return nil }
+
+// Sync does nothing, because this platform cannot sync directories.
+func Sync(string) error { return nil }

@@ -1,0 +1,27 @@
+//go:build unix
+
+package atomicfs
+
+import (
+	"errors"
+	"os"
+	"syscall"
+)
+
+func lock(f *os.File) error {
+	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return errors.New("another process uses it")
+	}
+	return err
+}
+
+// Sync flushes the entries of a directory to disk. Call it after creating or renaming a file:
+// syncing the file does not make its name durable.
+func Sync(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}

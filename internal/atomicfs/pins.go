@@ -1,0 +1,93 @@
+package atomicfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+)
+
+// Pins detects that a path no longer leads to the file that a process is using. Writing and
+// syncing an open file still succeed after it has been deleted, moved or hidden by a mount, but
+// the next process does not find the data.
+//
+// The zero value is ready to use, and a nil *Pins checks nothing. It is safe for concurrent use.
+// It uses no file descriptors.
+type Pins struct {
+	mu     sync.Mutex
+	groups map[string][]pin
+	lost   error
+}
+
+type pin struct {
+	path string
+	info fs.FileInfo
+}
+
+// Set replaces the files of a group with those that are now at paths. Before deliberately
+// replacing a file, clear its group by calling Set without paths.
+func (p *Pins) Set(group string, paths ...string) {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.groups == nil {
+		p.groups = map[string][]pin{}
+	}
+	p.groups[group] = nil
+	for _, path := range paths {
+		info, _ := os.Stat(path) // Check reports a missing file
+		p.groups[group] = append(p.groups[group], pin{path, info})
+	}
+}
+
+// Check returns an error if a path no longer leads to its file. After that it always returns the
+// same error. Call it after syncing a write and before acknowledging it.
+func (p *Pins) Check() error {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, group := range p.groups {
+		for _, pin := range group {
+			if p.lost == nil {
+				p.lost = pin.check()
+			}
+		}
+	}
+	return p.lost
+}
+
+func (p pin) check() error {
+	info, err := os.Stat(p.path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%s was deleted or moved, or its volume was unmounted or mounted over", p.path)
+	case err != nil:
+		return fmt.Errorf("a file is no longer accessible: %w", err)
+	case !os.SameFile(info, p.info):
+		return fmt.Errorf("%s was replaced by another file", p.path)
+	}
+	return nil
+}
+
+// Watch calls Check four times a second and returns its first error, or nil when ctx is cancelled.
+func (p *Pins) Watch(ctx context.Context) error {
+	tick := time.NewTicker(250 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			if err := p.Check(); err != nil {
+				return err
+			}
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package coalesce
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"testing"
+)
+
+// peer switches protocols, and records the sizes of the writes.
+type peer struct {
+	io.ReadCloser
+
+	writes []int
+	err    error
+}
+
+func (p *peer) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: p}, nil
+}
+
+func (p *peer) Write(b []byte) (int, error) {
+	p.writes = append(p.writes, len(b))
+	return len(b), p.err
+}
+
+func TestGather(t *testing.T) {
+	const part = 4 << 10
+	for _, tt := range []struct {
+		name  string
+		parts int
+		err   error
+		want  []int
+	}{
+		{"a frame is one write", 16, nil, []int{16 * part, 1}},
+		{"what is gathered is bounded", bufferSize/part + 1, nil, []int{bufferSize, part, 1}},
+		{"the last write fails", 2, io.ErrClosedPipe, []int{2 * part, 1}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			p := &peer{ReadCloser: http.NoBody, err: tt.err}
+			tr := NewTransport(p)
+			resp, err := tr.RoundTrip(nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			conn := resp.Body.(io.Writer)
+			err = tr.Gather(tt.parts*part, func() error {
+				for range tt.parts {
+					_, _ = conn.Write(make([]byte, part))
+				}
+				return nil
+			})
+			_, _ = conn.Write([]byte{0}) // afterwards nothing waits
+			if !errors.Is(err, tt.err) || !slices.Equal(p.writes, tt.want) {
+				t.Errorf("writes of %v, %v; want %v, %v", p.writes, err, tt.want, tt.err)
+			}
+		})
+	}
+}

@@ -1,0 +1,2 @@
+// Package ctxio makes a long copy end with a context.
+package ctxio

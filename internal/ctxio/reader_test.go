@@ -1,0 +1,32 @@
+package ctxio_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/ctxio"
+)
+
+func TestReaderEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	r := ctxio.Reader(ctx, strings.NewReader("onetwo"))
+	first := make([]byte, 3)
+	if _, err := io.ReadFull(r, first); err != nil || string(first) != "one" {
+		t.Fatalf("read %q, %v before the end", first, err)
+	}
+	enough := errors.New("enough")
+	cancel(enough)
+	if n, err := r.Read(first); n != 0 || !errors.Is(err, enough) {
+		t.Fatalf("read %d bytes, %v after the end; want the cause", n, err)
+	}
+}
+
+func TestReaderPassesOnTheEnd(t *testing.T) {
+	all, err := io.ReadAll(ctxio.Reader(t.Context(), strings.NewReader("all")))
+	if err != nil || string(all) != "all" {
+		t.Fatalf("read %q, %v", all, err)
+	}
+}

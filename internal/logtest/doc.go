@@ -1,3 +1,0 @@
-// Package logtest is a state machine with a log of one node, for tests of what proposes
-// commands: without Raft, and with fsm's real machine.
-package logtest

@@ -1,0 +1,213 @@
+package selector
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/spelling"
+)
+
+// MaxText is how long a selector may be, in bytes.
+const MaxText = 2000
+
+const (
+	// maxSteps limits the evaluation of a selector for one agent. An agent for which the selector
+	// needs more does not match.
+	maxSteps = 20_000
+	// maxSelectSteps limits the evaluation of a selector for all agents in one call of Select.
+	maxSelectSteps = 4_000_000
+	// maxSimpleText is the maximum length of a simple selector, in bytes.
+	maxSimpleText = 256
+)
+
+// Simple reports whether text is a small selector in the short form. Parsing one takes microseconds.
+func Simple(text string) bool { return len(text) <= maxSimpleText && !isCEL(text) }
+
+// Agent is what is known of an agent.
+type Agent struct {
+	*job.Agent
+	// Gauges are those of its newest heartbeat; nil while they are not known.
+	Gauges map[string]float64
+}
+
+// Selector chooses agents. It never changes, and nil takes every agent.
+type Selector struct {
+	text  string
+	terms []term
+	cel   *expression.Program // nil for the short form
+	// labels and gauges are the names that it looks at.
+	labels, gauges []string
+	facts          []Fact
+	// allGauges means that it goes through them.
+	allGauges bool
+}
+
+// Parse reads a selector in the short form or in CEL; nothing is nil. What is wrong is told as an
+// *expression.Fault, whose text goes on after the name of the place.
+func Parse(text string) (*Selector, error) { return parse(text, nil) }
+
+func parse(text string, b *budget.Budget) (*Selector, error) {
+	if strings.TrimSpace(text) == "" {
+		return nil, nil //nolint:nilnil // nil takes every agent
+	}
+	switch {
+	case len(text) > MaxText:
+		return nil, fault(0, "is %d bytes long; the limit is %d", len(text), MaxText)
+	case !utf8.ValidString(text):
+		return nil, fault(0, "is not valid UTF-8")
+	}
+	s := &Selector{text: text}
+	var err error
+	if isCEL(text) {
+		err = s.compile(b)
+	} else {
+		b.Spend(len(text))
+		err = s.read()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// String is the text that was read.
+func (s *Selector) String() string {
+	if s == nil {
+		return ""
+	}
+	return s.text
+}
+
+// NeedsGauges reports whether it depends on what agents say in their heartbeats.
+func (s *Selector) NeedsGauges() bool { return s != nil && (len(s.gauges) > 0 || s.allGauges) }
+
+// Fits reports whether an agent is chosen.
+func (s *Selector) Fits(a Agent) bool { return s.FitsWithin(a, nil) }
+
+// FitsWithin is like Fits and spends the work from b, which may be nil. The result is meaningless if
+// b.Err() is not nil afterwards.
+func (s *Selector) FitsWithin(a Agent, b *budget.Budget) bool {
+	if s == nil {
+		return true
+	}
+	if s.cel != nil {
+		return s.evaluate(a, b.Sub(maxSteps))
+	}
+	own := b.Sub(maxSteps)
+	for i := range s.terms {
+		if t := &s.terms[i]; !own.Spend(t.cost(a)) || !t.fits(a) {
+			return false
+		}
+	}
+	return true
+}
+
+// Select returns the agents that match, in their order. It returns ctx.Err(), or a *job.Error if the
+// selector is too expensive for this many agents.
+func (s *Selector) Select(ctx context.Context, agents []Agent) ([]Agent, error) {
+	var matches []Agent
+	b := budget.New(ctx, maxSelectSteps)
+	for _, a := range agents {
+		if s.FitsWithin(a, b) {
+			matches = append(matches, a)
+		}
+		if errors.Is(b.Err(), budget.ErrExceeded) {
+			return nil, job.Errorf(job.Invalid, "invalid_selector", "the selector is too expensive to evaluate for %d agents", len(agents)).
+				WithHint("start it with a comparison that excludes most agents, or use fewer loops")
+		} else if b.Err() != nil {
+			return nil, b.Err()
+		}
+	}
+	return matches, nil
+}
+
+// Unknown says in a sentence which label or gauge of the selector none of the agents has, with
+// the nearest that there is; "" when each is there. It tells why nobody fits.
+func (s *Selector) Unknown(agents []Agent) string {
+	if s == nil {
+		return ""
+	}
+	var labels, gauges []string
+	known := make(map[string]bool)
+	add := func(to *[]string, kind, name string) {
+		if !known[kind+name] {
+			known[kind+name] = true
+			*to = append(*to, name)
+		}
+	}
+	for _, a := range agents {
+		for _, l := range a.AllLabels() {
+			add(&labels, "label", l.Key)
+		}
+		for g := range a.Gauges {
+			add(&gauges, "gauge", g)
+		}
+	}
+	for _, name := range s.labels {
+		if !known["label"+name] {
+			return "no agent has the label \"" + name + "\"" + spelling.DidYouMean(name, append(labels, fields...))
+		}
+	}
+	for _, name := range s.gauges {
+		if !known["gauge"+name] && !known["label"+name] {
+			return "no agent reports the gauge \"" + name + "\"" + spelling.DidYouMean(name, gauges)
+		}
+	}
+	return ""
+}
+
+// Cache has selectors as they were read. The zero value is ready for use, by several goroutines,
+// and nil keeps nothing.
+type Cache struct {
+	// MaxBytes limits the estimated size of the cache, 16 MiB by default. The newest selector stays
+	// even if it is larger. Set it before the first use.
+	MaxBytes int
+
+	mu    sync.Mutex
+	ready map[string]*Selector
+	bytes int
+}
+
+// most bounds the selectors that a cache keeps: each takes some kilobytes.
+const most = 1000
+
+const defaultCacheBytes = 16 << 20
+
+// Parse is the function Parse for texts that come again and again.
+func (c *Cache) Parse(text string) (*Selector, error) { return c.ParseWithin(text, nil) }
+
+// ParseWithin is like Parse and spends the work from b, which may be nil. A cached selector is free.
+// The result is meaningless if b.Err() is not nil afterwards.
+func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
+	if c == nil {
+		return parse(text, b)
+	}
+	c.mu.Lock()
+	s, ok := c.ready[text]
+	c.mu.Unlock()
+	if ok {
+		return s, nil
+	}
+	s, err := parse(text, b)
+	if err != nil {
+		return nil, err
+	}
+	size := 512 + 64*len(text)
+	if isCEL(text) {
+		size = expression.CompiledBytes(text)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytes += size; c.ready == nil || len(c.ready) >= most || c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
+		c.ready, c.bytes = make(map[string]*Selector), size
+	}
+	c.ready[text] = s
+	return s, nil
+}

@@ -1,0 +1,310 @@
+package selector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// web is an agent with something of everything.
+func web() Agent {
+	return Agent{
+		Agent: &job.Agent{
+			ID: "web-1", Name: "Web One", Group: "web", Node: "n1", Version: "v1.10.2",
+			Labels:       job.LabelsOf(map[string]string{"env": "prod", "disk": "ssd,fast", "kernel": "6.18.44", "k8s.io/zone": "eu-1", "empty": "", "group": "own"}),
+			Queues:       []string{"default", "mail"},
+			Capabilities: []job.Capability{{Type: "echo"}, {Type: "email.send", Version: "2.1"}},
+		},
+		Gauges: map[string]float64{"gpu_utilization": 37.5, "gpus": 2, "kernel": 1, "broken": math.NaN()},
+	}
+}
+
+func TestFits(t *testing.T) {
+	for _, tt := range []struct {
+		text string
+		want bool
+	}{
+		{"", true},
+		{" ", true},
+		{"env=prod", true},
+		{"env==prod", true},
+		{" env = prod , group != mail ", true},
+		{"env=dev", false},
+		{"env!=dev", true},
+		{"env!=prod", false},
+		{"env=dev|prod", true},
+		{"env!=dev|prod", false},
+		{"env=p*", true},
+		{"env=*o*", true},
+		{"env=p*d", true},
+		{"env=pr*rod", false},
+		{"env=*x*", false},
+		{`env="p*"`, false},
+		{`disk="ssd,fast"`, true},
+		{`disk='ssd,fast'|x`, true},
+		{"env", true},
+		{"!env", false},
+		{"zone", false},
+		{"!zone", true},
+		{"zone=x", false},
+		{"zone!=x", true},
+		{"zone=", false},
+		{"empty=", true},
+		{"empty", true},
+		{"k8s.io/zone=eu-*", true},
+		{"id=web-1", true},
+		{"name=Web One", true},
+		{"group=web", true}, // the agent's, not its label
+		{"labels.group=own", true},
+		{"node=n1,version=v1.10.2", true},
+		{"version>=1.9", true},
+		{"version<1.9", false},
+		{"version>1.10.2", false},
+		{"kernel>=6.9", true}, // the label, not the gauge
+		{"gauges.kernel>=6.9", false},
+		{"kernel<6", false},
+		{"gpu_utilization<50", true},
+		{"gpu_utilization<37.5", false},
+		{"gpu_utilization<=37.5", true},
+		{"gpu_utilization>50", false},
+		{"gauges.gpus=2", true},
+		{"gauges.gpus!=2", false},
+		{"gauges.gpus", true},
+		{"!gauges.tpus", true},
+		{"gauges.tpus!=2", true},
+		{"tpu_utilization<50", false},
+		{"tpu_utilization>=50", false},
+		{"broken<1", false},
+		{"broken>=1", false},
+		{"queue=mail", true},
+		{"queue!=mail", false},
+		{"queue=slow", false},
+		{"type=echo", true},
+		{"type=email.*", true},
+		{"type!=echo", false},
+		{"email.send@>=2", true},
+		{"email.send@>=2.2", false},
+		{"email.send@", true},
+		{"!sms.send@", true},
+		{"sms.send@>=1", false},
+		{"echo@>=0", false}, // without a version
+
+		{`labels.env == "prod" && group != "mail"`, true},
+		{`labels["k8s.io/zone"].startsWith("eu") && gauges.gpu_utilization < 50`, true},
+		{`(gauges.gpu_utilization > 50 || "mail" in queues)`, true},
+		{`"email.send" in capabilities && capabilities["email.send"].atLeast("2")`, true},
+		{`version.atLeast("1.9") && true`, true},
+		{`(version.atLeast("1.11"))`, false},
+		{`(labels.zone == "x")`, false},
+		{`(labels.zone != "x")`, false}, // nothing is known of it
+		{`!(labels.zone == "x")`, false},
+		{`!("zone" in labels) || labels.zone != "x"`, true},
+		{`labels.zone == "x" || labels.env == "prod"`, true},
+		{`has(labels.env)`, true},
+		{`labels.exists(k, k.startsWith("k8s"))`, true},
+		{`gauges.exists(g, gauges[g] == 2.0)`, true},
+		{`"gpu" in queues`, false},
+		{`labels.env in ["dev", "prod"]`, true},
+		{`["ma", "de"].all(p, queues.exists(q, q.startsWith(p)))`, true},
+		{`(1 / 0 == 1)`, false},
+	} {
+		s, err := Parse(tt.text)
+		if err != nil {
+			t.Errorf("%s: %v", tt.text, err)
+		} else if got := s.Fits(web()); got != tt.want {
+			t.Errorf("%s: %v", tt.text, got)
+		}
+	}
+}
+
+func TestParse_says_what_is_wrong(t *testing.T) {
+	deep := strings.Repeat("labels.exists(a, ", 4) + "true" + strings.Repeat(")", 4)
+	for text, want := range map[string]string{
+		",":                        "can't be read: character 1: expected a name; write it as in env=prod,group!=web",
+		"env=prod,":                "can't be read: character 10: expected a name",
+		"=prod":                    "character 1: expected a name",
+		"env=prod,é x=1":           `character 10: "é x" is no name`,
+		"é=1,é x=1":                `character 5: "é x" is no name`,
+		"!env=prod":                "character 1: a term with a value has no ! in front; write env!=…",
+		"env!":                     "character 4: expected != after \"env\"",
+		`env="prod`:                "character 5: the quotation mark has no second one",
+		`env="prod"x`:              `character 11: expected a comma before "x"`,
+		"label.env=prod":           `character 1: "label" is neither labels nor gauges; did you mean "labels"?`,
+		"queues=mail":              `character 1: "queues" is a list; did you mean "queue"?`,
+		"queue":                    "queue needs a value, as in queue=mail",
+		"queue>a":                  "queue is compared with = and != only",
+		"gauges.gpus=many":         `a gauge is compared with one number, not with "many"`,
+		"gpus<1|2":                 "gpus is compared with one number or version",
+		"gpus<":                    "gpus is compared with one number or version",
+		"env=prod && group=web":    "can't be read: line 1, column 4: a single = is for the short form, as in env=prod,group=web; write == here",
+		`label.env == "a" && true`: `can't be read: line 1, column 1: there is no "label"; did you mean "labels"?`,
+		`env == "prod" && true`:    `there is no "env"; a label is labels.env, a gauge gauges.env`,
+		`(gauges.gpus == 2)`:       "a gauge is equal to a number with a point only; write 50.0",
+		`(version > "1.9")`:        `character 10: texts would be compared letter by letter; write version.atLeast("1.10")`,
+		`(labels.env)`:             "gives a value of type string, and must be true or false for an agent",
+		`(labels.env == `:          "can't be read: line 1, column 16: ",
+		`name.matches("(a+)+b")`:   "matches is not available here",
+		"[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)": "a selector can't build lists or maps",
+		`{"a": 1}.a == 1`:              "a selector can't build lists or maps",
+		deep:                           "would make too much work with each agent",
+		strings.Repeat("(", 50) + "a":  "can't be read: ",
+		strings.Repeat("a", MaxText+1): "is 2001 bytes long; the limit is 2000",
+		"env=\xff":                     "is not valid UTF-8",
+	} {
+		if s, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.60s: %v, %v, want %q", text, s, err, want)
+		}
+	}
+}
+
+func TestSelectIsBounded(t *testing.T) {
+	a := web()
+	a.Capabilities = slices.Repeat(a.Capabilities, 500)
+	s, err := Parse("type!=a*|b*|c*|d*|f*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.Select(t.Context(), []Agent{a, a}); len(got) != 2 || err != nil {
+		t.Errorf("two agents: got %d, %v", len(got), err)
+	}
+	many := slices.Repeat([]Agent{a}, 10_000)
+	if _, err := s.Select(t.Context(), many); job.KindOf(err) != job.Invalid {
+		t.Errorf("10,000 agents: got %v", err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := s.Select(ctx, many); !errors.Is(err, context.Canceled) {
+		t.Errorf("canceled context: got %v", err)
+	}
+}
+
+func TestUnknown(t *testing.T) {
+	for text, want := range map[string]string{
+		"env=dev":                        "",
+		"evn=dev":                        `no agent has the label "evn"; did you mean "env"?`,
+		"gruop=web":                      `no agent has the label "gruop"; did you mean "group"?`,
+		"gpu_utilisation<5":              `no agent reports the gauge "gpu_utilisation"; did you mean "gpu_utilization"?`,
+		"kernel<5":                       "",
+		`(labels.evn == "dev")`:          `no agent has the label "evn"; did you mean "env"?`,
+		`(gauges["gpu_utilizatio"] < 5)`: `no agent reports the gauge "gpu_utilizatio"; did you mean "gpu_utilization"?`,
+		"":                               "",
+	} {
+		s, err := Parse(text)
+		if err != nil {
+			t.Fatal(text, err)
+		}
+		if got := s.Unknown([]Agent{web()}); got != want {
+			t.Errorf("%s: %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestNeedsGauges(t *testing.T) {
+	for text, want := range map[string]bool{
+		"": false, "env=prod": false, "cpu<5": true, "gauges.cpu=5": true,
+		`(labels.env == "prod")`: false, "(gauges.cpu < 5)": true, "gauges.exists(g, true)": true,
+	} {
+		if s, err := Parse(text); err != nil || s.NeedsGauges() != want {
+			t.Errorf("%s: %v, %v", text, s.NeedsGauges(), err)
+		}
+	}
+}
+
+func TestCompareVersions(t *testing.T) {
+	order := []string{"0", "0.9-rc.2", "0.9-rc.10", "0.9", "1.9", "1.10", "1.10.1", "v2-beta", "V2.0.0+build", "10", "2024.11", "x"}
+	for i, a := range order {
+		for j, b := range order {
+			got := CompareVersions(a, b)
+			if (got < 0) != (i < j) || (got > 0) != (i > j) {
+				t.Errorf("%s and %s: %d", a, b, got)
+			}
+		}
+	}
+	if CompareVersions("1", "v1.0.0+x") != 0 {
+		t.Error("1 is not 1.0.0")
+	}
+}
+
+func TestCache_is_bounded(t *testing.T) {
+	var c Cache
+	for i := range most + 10 {
+		text := fmt.Sprintf("env=%d", i)
+		a, err := c.Parse(text)
+		if b, _ := c.Parse(text); err != nil || a != b || len(c.ready) > most {
+			t.Fatal(err, a == b, len(c.ready))
+		}
+	}
+}
+
+// FuzzParse wants that whatever is read says which agents it takes, and the same when it is read
+// again, and that a place that is wrong is in the text.
+func FuzzParse(f *testing.F) {
+	for _, text := range []string{
+		"env=prod,group!=web,gpu_utilization<50", `a="x,y"|b*,!c,type=email.*`, "email.send@>=2.1-rc.1,labels.a.b='c'",
+		`labels.env == "prod" && gauges.gpu_utilization < 50`, `labels.exists(k, labels[k].size() > 3)`, "!(a)", "é=\"", "a,,",
+	} {
+		f.Add(text)
+	}
+	agents := []Agent{web(), {Agent: new(job.Agent)}}
+	f.Fuzz(func(t *testing.T, text string) {
+		s, err := Parse(text)
+		if err != nil {
+			if err.Error() == "" || s != nil {
+				t.Fatalf("%v, %v", s, err)
+			}
+			return
+		}
+		again, err := Parse(s.String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, a := range agents {
+			if s.Fits(a) != again.Fits(a) {
+				t.Fatalf("%q fits and doesn't", text)
+			}
+		}
+		s.Unknown(agents)
+	})
+}
+
+func BenchmarkParse(b *testing.B) {
+	for name, text := range texts {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, err := Parse(text); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+func BenchmarkFits(b *testing.B) {
+	a := web()
+	for name, text := range texts {
+		b.Run(name, func(b *testing.B) {
+			s, err := Parse(text)
+			if err != nil {
+				b.Fatal(err)
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				if !s.Fits(a) {
+					b.Fatal("doesn't fit")
+				}
+			}
+		})
+	}
+}
+
+var texts = map[string]string{
+	"short": "env=prod,group!=mail,gpu_utilization<50",
+	"cel":   `labels.env == "prod" && group != "mail" && gauges.gpu_utilization < 50`,
+}

@@ -1,2 +1,0 @@
-// Package until makes a long copy end with a context.
-package until

@@ -1,0 +1,228 @@
+package updater
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+)
+
+// The files by which keeper and child speak, as the child has them.
+const (
+	stopFile  = 3
+	wordsFile = 4
+)
+
+// env tells the child that it is one, and which file is to be replaced.
+const env = "ORRERY_KEPT"
+
+// Config says what is kept.
+type Config struct {
+	// Path is the program's file, Args are its arguments without its name.
+	Path string
+	Args []string
+	// ReadyWithin is how long a new version has until it is ready. Zero means a minute.
+	ReadyWithin time.Duration
+	// Log is told of updates. Nil means slog.Default().
+	Log *slog.Logger
+	// Stdout and Stderr are those of the child; nil means none.
+	Stdout, Stderr io.Writer
+}
+
+// Next is the file in which the keeper of a program expects its new version.
+func Next(path string) string { return path + ".next" }
+
+// Refused is the last new version that was no good.
+func Refused(path string) string { return path + ".refused" }
+
+// old is the version before, while the new one is on trial.
+func old(path string) string { return path + ".old" }
+
+// child is a running version.
+type child struct {
+	cmd   *exec.Cmd
+	stop  *os.File
+	words chan string
+	ended chan struct{}
+}
+
+// keeper is what Run has to remember.
+type keeper struct {
+	Config
+	*child
+	// then is what the child has asked for when it has ended: "update", "restart", or "" for nothing.
+	then string
+	// trial runs out when a new version has not said in time that it is ready; nil when none is on trial.
+	trial <-chan time.Time
+}
+
+// Run keeps the program running until it ends by itself, and returns its exit code. When ctx ends it
+// is told to stop. Should this process end before it, it ends at once.
+func Run(ctx context.Context, cfg Config) (code int, err error) {
+	cfg.ReadyWithin, cfg.Log = cmp.Or(cfg.ReadyWithin, time.Minute), cmp.Or(cfg.Log, slog.Default())
+	if _, err := os.Stat(old(cfg.Path)); err == nil {
+		cfg.Log.Warn("the keeper before this one ended during a trial; the old version is put back", "path", cfg.Path)
+		if err := restore(cfg.Path); err != nil {
+			return 0, err
+		}
+	}
+	k := &keeper{Config: cfg}
+	if k.child, err = cfg.start(); err != nil {
+		return 0, err
+	}
+	for done := ctx.Done(); ; {
+		select {
+		case word := <-k.words:
+			k.hear(word)
+		case <-done:
+			done = nil
+			k.tellStop()
+		case <-k.trial:
+			k.Log.Error("the new version is not ready in time", "path", k.Path)
+			kill(k.cmd.Process)
+			<-k.ended
+			err = k.next(ctx.Err() != nil)
+		case <-k.ended:
+			if k.trial == nil && k.then == "" {
+				return k.cmd.ProcessState.ExitCode(), nil
+			}
+			err = k.next(ctx.Err() != nil)
+		}
+		if err != nil || k.child == nil {
+			return 0, err
+		}
+	}
+}
+
+// hear handles what the child says.
+func (k *keeper) hear(word string) {
+	switch {
+	case word == "ready" && k.trial != nil:
+		k.trial = nil
+		_ = os.Remove(old(k.Path))
+		k.Log.Info("the new version runs", "path", k.Path)
+	case word == "update" && k.trial == nil:
+		k.then = word
+		k.tellStop()
+	case word == "restart":
+		k.then = cmp.Or(k.then, word) // it is ending by itself
+	}
+}
+
+func (c *child) tellStop() { _, _ = io.WriteString(c.stop, "stop\n") }
+
+// next starts the version that follows the one that has ended: the new one, or the old one again. When
+// the keeper is stopping it starts none, and there is no child any more.
+func (k *keeper) next(stopping bool) (err error) {
+	if k.trial != nil {
+		k.trial = nil
+		k.Log.Error("the new version has ended; the old one is put back", "path", k.Path, "exit", k.cmd.ProcessState.String())
+		if err := restore(k.Path); err != nil {
+			return err
+		}
+	} else if !stopping && k.then == "update" {
+		if err := swap(k.Path); err != nil {
+			k.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
+		} else {
+			k.trial = time.After(k.ReadyWithin)
+		}
+	}
+	k.then = ""
+	if stopping {
+		k.child = nil
+		return nil
+	}
+	k.child, err = k.start()
+	if err != nil && k.trial != nil {
+		k.trial = nil
+		k.Log.Error("the new version cannot be started; the old one is put back", "path", k.Path, "error", err)
+		if err := restore(k.Path); err != nil {
+			return err
+		}
+		k.child, err = k.start()
+	}
+	return err
+}
+
+// restore puts the old version back in place, and remembers the new one as refused.
+func restore(path string) error {
+	_ = os.Remove(Refused(path))
+	_ = os.Link(path, Refused(path)) // it is there to be looked at, and not to be tried again
+	if err := os.Rename(old(path), path); err != nil {
+		return fmt.Errorf("put the old version back: %w", err)
+	}
+	syncParent(path)
+	return nil
+}
+
+// swap puts the new version in place, and keeps the old one beside it.
+func swap(path string) error {
+	_ = os.Remove(old(path))
+	if err := os.Link(path, old(path)); err != nil {
+		return err
+	}
+	syncParent(path) // the rollback copy must be durable before the binary is replaced
+	if err := os.Rename(Next(path), path); err != nil {
+		return errors.Join(err, os.Remove(old(path)))
+	}
+	syncParent(path)
+	return nil
+}
+
+// syncParent flushes the directory that contains path, where the file system supports it.
+func syncParent(path string) {
+	if dir, err := os.Open(filepath.Dir(path)); err == nil {
+		_ = dir.Sync()
+		_ = dir.Close()
+	}
+}
+
+// start starts the program.
+func (cfg *Config) start() (*child, error) {
+	stopped, stop, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	words, say, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, stopped.Close(), stop.Close())
+	}
+	defer stopped.Close()
+	defer say.Close()
+	c := &child{stop: stop, words: make(chan string), ended: make(chan struct{})}
+	c.cmd = exec.Command(cfg.Path, cfg.Args...) //nolint:noctx // it is asked to end first
+	c.cmd.Env = append(os.Environ(), env+"="+cfg.Path)
+	c.cmd.Stdout, c.cmd.Stderr, c.cmd.ExtraFiles = cfg.Stdout, cfg.Stderr, []*os.File{stopped, say}
+	c.cmd.SysProcAttr = apart()
+	if err := c.cmd.Start(); err != nil {
+		return nil, errors.Join(err, stop.Close(), words.Close())
+	}
+	heard := make(chan struct{})
+	go func() {
+		defer close(heard)
+		for lines := bufio.NewScanner(words); lines.Scan(); {
+			select {
+			case c.words <- lines.Text():
+			case <-c.ended:
+			}
+		}
+		_ = words.Close()
+	}()
+	go func() {
+		_ = c.cmd.Wait()
+		_ = stop.Close()
+		select {
+		case <-heard: // also its last word
+		case <-time.After(time.Second): // somebody else has the file
+		}
+		close(c.ended)
+	}()
+	return c, nil
+}

@@ -1,0 +1,100 @@
+//go:build unix
+
+package updater
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// version writes a program that logs its name, and does this.
+func version(t *testing.T, file, name, does string) {
+	t.Helper()
+	if err := os.WriteFile(file, []byte("#!/bin/sh\necho "+name+" >>\"$1\"\n"+does+"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// serves is a program that is ready and runs until it is told to stop.
+const serves = "echo ready >&4; read word <&3"
+
+func TestUpdate(t *testing.T) {
+	for _, tt := range []struct{ name, does, want, runs string }{
+		{"a good one stays", serves, "old new", "new"},
+		{"one that crashes is replaced", "exit 3", "old new old", "old"},
+		{"one that is never ready is replaced", "sleep 1000", "old new old", "old"},
+		{"one that is no program is replaced", "", "old old", "old"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			file, log := filepath.Join(dir, "program"), filepath.Join(dir, "log")
+			// The old one asks for the update the first time.
+			version(t, file, "old", `[ -e "$1.asked" ] || { touch "$1.asked"; echo update >&4; }`+"\n"+serves)
+			version(t, Next(file), "new", tt.does)
+			if tt.does == "" {
+				if err := os.WriteFile(Next(file), []byte("\x7fELF"), 0o755); err != nil {
+					t.Fatal(err)
+				}
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			ended := make(chan error, 1)
+			go func() {
+				_, err := Run(ctx, Config{Path: file, Args: []string{log}, ReadyWithin: 2 * time.Second, Log: slog.New(slog.DiscardHandler)})
+				ended <- err
+			}()
+			names := func() string {
+				b, _ := os.ReadFile(log)
+				return strings.Join(strings.Fields(string(b)), " ")
+			}
+			for end := time.Now().Add(30 * time.Second); names() != tt.want; time.Sleep(10 * time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatalf("ran %q, want %q", names(), tt.want)
+				}
+			}
+			for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+				if _, err := os.Stat(old(file)); err != nil {
+					break
+				}
+				if time.Now().After(end) {
+					t.Fatal("the trial doesn't end")
+				}
+			}
+			cancel()
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+			if b, err := os.ReadFile(file); err != nil || !strings.Contains(string(b), "echo "+tt.runs+" ") {
+				t.Errorf("the file has %s, %v", b, err)
+			}
+			if _, err := os.Stat(Refused(file)); (err == nil) != (tt.runs == "old") {
+				t.Errorf("refused: %v", err)
+			}
+		})
+	}
+}
+
+func TestRunEndsWithTheProgram(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "program")
+	version(t, file, "x", "exit 7")
+	if code, err := Run(t.Context(), Config{Path: file, Args: []string{os.DevNull}}); code != 7 || err != nil {
+		t.Errorf("got %d, %v", code, err)
+	}
+}
+
+func TestRestart(t *testing.T) {
+	file, log := filepath.Join(t.TempDir(), "program"), filepath.Join(t.TempDir(), "log")
+	version(t, file, "x", `[ -e "$1.asked" ] && exit 7; touch "$1.asked"; echo restart >&4`)
+	if code, err := Run(t.Context(), Config{Path: file, Args: []string{log}}); code != 7 || err != nil {
+		t.Errorf("got %d, %v", code, err)
+	}
+	if b, err := os.ReadFile(log); string(b) != "x\nx\n" {
+		t.Errorf("got %q, %v", b, err)
+	}
+}

@@ -1,0 +1,48 @@
+package updater
+
+import (
+	"bufio"
+	"io"
+	"os"
+)
+
+// Kept is this process as the child of a keeper.
+type Kept struct {
+	// Path is the file that an update replaces.
+	Path  string
+	words *os.File
+}
+
+// Child returns nil when this process has no keeper. Otherwise stop is called when it shall end, and
+// gone when the keeper has ended. Programs that it starts are to get neither the variable nor the files.
+func Child(stop, gone func()) *Kept {
+	path := os.Getenv(env)
+	if path == "" {
+		return nil
+	}
+	_ = os.Unsetenv(env)
+	closeOnExec(stopFile)
+	closeOnExec(wordsFile)
+	go func() {
+		for lines := bufio.NewScanner(os.NewFile(stopFile, "stop")); lines.Scan(); {
+			stop()
+		}
+		gone()
+	}()
+	return &Kept{Path: path, words: os.NewFile(wordsFile, "words")}
+}
+
+// Ready says that this version does what it should.
+func (k *Kept) Ready() { _, _ = io.WriteString(k.words, "ready\n") }
+
+// Update has the keeper start the version in Next(Path), when this one has ended.
+func (k *Kept) Update() error {
+	_, err := io.WriteString(k.words, "update\n")
+	return err
+}
+
+// Restart has the keeper start this version again, when this process has ended.
+func (k *Kept) Restart() error {
+	_, err := io.WriteString(k.words, "restart\n")
+	return err
+}

@@ -1,0 +1,16 @@
+//go:build unix
+
+package updater
+
+import (
+	"os"
+	"syscall"
+)
+
+// apart keeps what is sent to the keeper's process group, such as Ctrl-C, from the child.
+func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+func closeOnExec(fd int) { syscall.CloseOnExec(fd) }
+
+// kill ends a child with its process group.
+func kill(p *os.Process) { _ = syscall.Kill(-p.Pid, syscall.SIGKILL) }

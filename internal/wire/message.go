@@ -1,0 +1,531 @@
+package wire
+
+//msgp:replace job.Time with:int64
+//msgp:replace job.Duration with:int64
+//msgp:replace job.ID with:int64
+//msgp:replace job.Fence with:uint64
+//msgp:replace job.Outcome with:uint8
+//msgp:replace job.JSON with:[]byte
+//msgp:replace job.Capability with:capability
+
+import "github.com/orrery-io/orrery/api/job"
+
+// Protocol is the version that this package speaks. A hello with another major
+// version is refused.
+const Protocol = 1
+
+// The WebSocket subprotocols, in order of preference.
+const (
+	SubprotocolMsgpack = "orrery.v1.msgpack"
+	SubprotocolJSON    = "orrery.v1.json"
+)
+
+// Path is where agents connect.
+const Path = "/v1/agents/connect"
+
+// Message is one message: exactly one field is set. A message with none is of a
+// kind that this program does not know.
+type Message struct {
+	// From the agent.
+	Hello      *Hello      `json:"hello,omitempty" msg:"hello,omitempty"`
+	Ack        *Ack        `json:"ack,omitempty" msg:"ack,omitempty"`
+	Reject     *Reject     `json:"reject,omitempty" msg:"reject,omitempty"`
+	Start      *Start      `json:"start,omitempty" msg:"start,omitempty"`
+	Progress   *Progress   `json:"progress,omitempty" msg:"progress,omitempty"`
+	Log        *Log        `json:"log,omitempty" msg:"log,omitempty"`
+	Checkpoint *Checkpoint `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
+	Chunk      *Chunk      `json:"chunk,omitempty" msg:"chunk,omitempty"`
+	Reply      *Reply      `json:"reply,omitempty" msg:"reply,omitempty"`
+	Result     *Result     `json:"result,omitempty" msg:"result,omitempty"`
+	Heartbeat  *Heartbeat  `json:"heartbeat,omitempty" msg:"heartbeat,omitempty"`
+
+	// To the agent.
+	Welcome       *Welcome       `json:"welcome,omitempty" msg:"welcome,omitempty"`
+	Dispatch      *Dispatch      `json:"dispatch,omitempty" msg:"dispatch,omitempty"`
+	ResultAck     *ResultAck     `json:"result_ack,omitempty" msg:"result_ack,omitempty"`
+	LogAck        *LogAck        `json:"log_ack,omitempty" msg:"log_ack,omitempty"`
+	CheckpointAck *CheckpointAck `json:"checkpoint_ack,omitempty" msg:"checkpoint_ack,omitempty"`
+	Call          *Call          `json:"call,omitempty" msg:"call,omitempty"`
+	Credit        *Credit        `json:"credit,omitempty" msg:"credit,omitempty"`
+	Hangup        *Hangup        `json:"hangup,omitempty" msg:"hangup,omitempty"`
+	Cancel        *Cancel        `json:"cancel,omitempty" msg:"cancel,omitempty"`
+	Beat          *Beat          `json:"beat,omitempty" msg:"beat,omitempty"`
+	Nodes         *Nodes         `json:"nodes,omitempty" msg:"nodes,omitempty"`
+	Error         *Error         `json:"error,omitempty" msg:"error,omitempty"`
+
+	Step    *Step    `json:"step,omitempty" msg:"step,omitempty"`
+	StepAck *StepAck `json:"step_ack,omitempty" msg:"step_ack,omitempty"`
+
+	// Both ways.
+	Post    *Post    `json:"post,omitempty" msg:"post,omitempty"`
+	Drain   *Drain   `json:"drain,omitempty" msg:"drain,omitempty"`
+	Bye     *Bye     `json:"bye,omitempty" msg:"bye,omitempty"`
+	Twin    *Twin    `json:"twin,omitempty" msg:"twin,omitempty"`
+	TwinAck *TwinAck `json:"twin_ack,omitempty" msg:"twin_ack,omitempty"`
+
+	// Of local schedules.
+	Schedules *Schedules `json:"schedules,omitempty" msg:"schedules,omitempty"`
+	Ticks     *Ticks     `json:"ticks,omitempty" msg:"ticks,omitempty"`
+	TicksAck  *TicksAck  `json:"ticks_ack,omitempty" msg:"ticks_ack,omitempty"`
+}
+
+// Held names an attempt that an agent has.
+type Held struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	// Waiting means that the attempt is in the agent's own queue and its handler
+	// has not begun.
+	Waiting bool `json:"waiting,omitempty" msg:"waiting,omitempty"`
+}
+
+// Hello is an agent's first message: who it is, and what it still has from an
+// earlier connection.
+type Hello struct {
+	Protocol     int               `json:"protocol" msg:"protocol"`
+	ID           string            `json:"id" msg:"id"`
+	Name         string            `json:"name,omitempty" msg:"name,omitempty"`
+	Group        string            `json:"group,omitempty" msg:"group,omitempty"`
+	Labels       map[string]string `json:"labels,omitempty" msg:"labels,omitempty"`
+	Capabilities []job.Capability  `json:"capabilities" msg:"capabilities"`
+	// Queues defaults to ["default"].
+	Queues []string `json:"queues,omitempty" msg:"queues,omitempty"`
+	// Slots is how many jobs run at once; at least 1.
+	Slots int `json:"slots" msg:"slots"`
+	// Version is that of the agent's program, SDK that of the library it uses.
+	Version string `json:"version,omitempty" msg:"version,omitempty"`
+	SDK     string `json:"sdk,omitempty" msg:"sdk,omitempty"`
+	// Held are the attempts that the agent still has; Outbox those whose results
+	// it will send again, because they were not acknowledged.
+	Held   []Held `json:"held,omitempty" msg:"held,omitempty"`
+	Outbox []Held `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	// Draining means that the agent wants nothing new.
+	Draining bool `json:"draining,omitempty" msg:"draining,omitempty"`
+	// Posts means that the agent takes posts.
+	Posts bool `json:"posts,omitempty" msg:"posts,omitempty"`
+	// Seen is the greatest number that the agent has seen, on whatever connection; 0
+	// for a process that was never welcomed.
+	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
+	// Twin asks for the agent's desired state, and says what it has of it. Without it none is
+	// sent.
+	Twin *TwinSeen `json:"twin,omitempty" msg:"twin,omitempty"`
+}
+
+// TwinSeen is the version of the desired state that an agent has; zero for none.
+type TwinSeen struct {
+	Version uint64 `json:"version,omitempty" msg:"version,omitempty"`
+}
+
+// Welcome answers Hello. Times are in milliseconds.
+type Welcome struct {
+	Session string `json:"session" msg:"session"`
+	Node    string `json:"node" msg:"node"`
+	Cluster string `json:"cluster" msg:"cluster"`
+	// Lease is how long the agent may be without a Beat before its work is given
+	// away. It must have stopped everything Margin before that.
+	Lease  int64 `json:"lease_ms" msg:"lease_ms"`
+	Margin int64 `json:"margin_ms" msg:"margin_ms"`
+	// Heartbeat is how often to send one.
+	Heartbeat int64    `json:"heartbeat_ms" msg:"heartbeat_ms"`
+	Nodes     []string `json:"nodes,omitempty" msg:"nodes,omitempty"`
+	// Drop are attempts of Hello.Held that the agent no longer owns: it stops them
+	// and reports nothing.
+	Drop []Held `json:"drop,omitempty" msg:"drop,omitempty"`
+	// Number is greater than that of every dispatch before it: see Dispatch.
+	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
+}
+
+// Dispatch gives an attempt to the agent.
+type Dispatch struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	Type  string    `json:"type" msg:"type"`
+	Queue string    `json:"queue" msg:"queue"`
+	// Attempt counts from 1.
+	Attempt       int               `json:"attempt" msg:"attempt"`
+	MaxAttempts   int               `json:"max_attempts" msg:"max_attempts"`
+	Priority      int               `json:"priority,omitempty" msg:"priority,omitempty"`
+	Payload       job.JSON          `json:"payload,omitempty" msg:"payload,omitempty"`
+	PayloadBytes  []byte            `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
+	CreatedAt     int64             `json:"created_at_ms" msg:"created_at_ms"`
+	Timeout       int64             `json:"timeout_ms,omitempty" msg:"timeout_ms,omitempty"`
+	Lease         int64             `json:"lease_ms,omitempty" msg:"lease_ms,omitempty"`
+	Metadata      map[string]string `json:"metadata,omitempty" msg:"metadata,omitempty"`
+	Tags          []string          `json:"tags,omitempty" msg:"tags,omitempty"`
+	CorrelationID string            `json:"correlation_id,omitempty" msg:"correlation_id,omitempty"`
+	Traceparent   string            `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
+	// Schedule is the name of the schedule that made the job, Tick the planned time
+	// that it stands for, in milliseconds; zero for one made by hand.
+	Schedule string `json:"schedule,omitempty" msg:"schedule,omitempty"`
+	Tick     int64  `json:"tick_ms,omitempty" msg:"tick_ms,omitempty"`
+	// Batch is the batch that counts the job, CallbackOf the one whose end has made it;
+	// zero is none.
+	Batch      job.ID `json:"batch,omitempty" msg:"batch,omitempty"`
+	CallbackOf job.ID `json:"callback_of,omitempty" msg:"callback_of,omitempty"`
+	// Snoozed is how many attempts before this one were put off.
+	Snoozed int `json:"snoozed,omitempty" msg:"snoozed,omitempty"`
+	// StartWithin, if it is not 0, is when the handler must have begun, or the agent hands the
+	// attempt back: so many milliseconds after the agent has sent the heartbeat that was
+	// answered last before this message. It is for jobs whose starts have a rate.
+	StartWithin int64 `json:"start_within_ms,omitempty" msg:"start_within_ms,omitempty"`
+	// Checkpoint is what an earlier attempt has stored last.
+	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
+	// Steps are those that earlier attempts have done.
+	Steps []DoneStep `json:"steps,omitempty" msg:"steps,omitempty"`
+	// Number grows with each dispatch to an agent, over connections and leaders. An
+	// agent's lists say how far it has seen them: what it had not been given when it
+	// made a list is not missing from it.
+	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
+}
+
+// Ack says that the agent has a dispatch and will execute it.
+type Ack struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+}
+
+// Reject hands an attempt back whose handler has not begun.
+type Reject struct {
+	Job    job.ID    `json:"job" msg:"job"`
+	Fence  job.Fence `json:"fence" msg:"fence"`
+	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
+}
+
+// Start says that a handler has been running for about a second. Agents do not
+// send it for shorter attempts.
+type Start struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	// Running is for how long already, in milliseconds.
+	Running int64 `json:"running_ms" msg:"running_ms"`
+}
+
+// Progress says how far a handler is. The last one within a short time wins.
+type Progress struct {
+	Job     job.ID    `json:"job" msg:"job"`
+	Fence   job.Fence `json:"fence" msg:"fence"`
+	Percent float64   `json:"percent,omitempty" msg:"percent,omitempty"`
+	Step    int       `json:"step,omitempty" msg:"step,omitempty"`
+	Steps   int       `json:"steps,omitempty" msg:"steps,omitempty"`
+	Message string    `json:"message,omitempty" msg:"message,omitempty"`
+}
+
+// LogLine is one line of an attempt's log.
+type LogLine struct {
+	// Seq counts the attempt's lines from 1, also those that were left out.
+	Seq   int64  `json:"seq" msg:"seq"`
+	Time  int64  `json:"time_ms" msg:"time_ms"`
+	Level string `json:"level" msg:"level"`
+	Text  string `json:"text" msg:"text"`
+	// More means that Text goes on in the next line of the same level: there is no
+	// newline between them.
+	More bool `json:"more,omitempty" msg:"more,omitempty"`
+	// Cut is how many lines right before this one were left out and will not come,
+	// CutBytes how long they were.
+	Cut      int64 `json:"cut,omitempty" msg:"cut,omitempty"`
+	CutBytes int64 `json:"cut_bytes,omitempty" msg:"cut_bytes,omitempty"`
+}
+
+// Log carries lines of an attempt's log. The agent keeps them until LogAck.
+type Log struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	Lines []LogLine `json:"lines" msg:"lines"`
+}
+
+// Checkpoint stores what the job's next attempt is to know. The agent sends it again until
+// CheckpointAck.
+type Checkpoint struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	// Seq counts the attempt's checkpoints from 1. Only a greater one replaces another.
+	Seq  int64  `json:"seq" msg:"seq"`
+	Data []byte `json:"data,omitempty" msg:"data,omitempty"`
+}
+
+// CheckpointAck says that a checkpoint is recorded or, with a Reason, that it never will be.
+type CheckpointAck struct {
+	Job    job.ID    `json:"job" msg:"job"`
+	Fence  job.Fence `json:"fence" msg:"fence"`
+	Seq    int64     `json:"seq" msg:"seq"`
+	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
+}
+
+// DoneStep is a step with what it returned. One without a result has waited for a signal that
+// did not come, or only for its time.
+type DoneStep struct {
+	Name   string   `json:"name" msg:"name"`
+	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
+}
+
+// Step stores what a step has returned, so that no later attempt does it again. The agent sends
+// it again until StepAck.
+type Step struct {
+	Job    job.ID    `json:"job" msg:"job"`
+	Fence  job.Fence `json:"fence" msg:"fence"`
+	Name   string    `json:"name" msg:"name"`
+	Result job.JSON  `json:"result" msg:"result"`
+}
+
+// StepAck says that a step is recorded or, with a Reason, that it never will be.
+type StepAck struct {
+	Job    job.ID    `json:"job" msg:"job"`
+	Fence  job.Fence `json:"fence" msg:"fence"`
+	Name   string    `json:"name" msg:"name"`
+	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
+}
+
+// Wait is what a job waits for between two attempts.
+type Wait struct {
+	// Step is the name of the step that does so.
+	Step string `json:"step" msg:"step"`
+	// Signal is the name of a signal; "" waits for the time only.
+	Signal string `json:"signal,omitempty" msg:"signal,omitempty"`
+}
+
+// Call has the agent's handler of a type answer somebody who waits for it. It is no job:
+// nothing of it is recorded, it takes no slot, and it ends with the connection.
+type Call struct {
+	// Call names it on this connection.
+	Call uint64 `json:"call" msg:"call"`
+	Type string `json:"type" msg:"type"`
+	// Payload is JSON, PayloadBytes raw bytes; at most one is there.
+	Payload      job.JSON `json:"payload,omitempty" msg:"payload,omitempty"`
+	PayloadBytes []byte   `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
+	// Timeout is how long the handler has, in milliseconds.
+	Timeout     int64  `json:"timeout_ms" msg:"timeout_ms"`
+	Traceparent string `json:"traceparent,omitempty" msg:"traceparent,omitempty"`
+	// Credit is how much the agent may send in chunks before it is given more: see Credit.
+	Credit int64 `json:"credit,omitempty" msg:"credit,omitempty"`
+	// Forget means that nobody waits: the agent sends nothing back.
+	Forget bool `json:"forget,omitempty" msg:"forget,omitempty"`
+	// Input means that the caller goes on sending: the node passes it on in chunks, for which
+	// the agent gives credit, and whose last one has End.
+	Input bool `json:"input,omitempty" msg:"input,omitempty"`
+}
+
+// ChunkCost is what a chunk takes of its call's credit besides its text and data, in bytes.
+const ChunkCost = 64
+
+// Chunk is what a handler says before it answers a call, in order, or to the agent what the
+// caller sends. One of its parts is set. With a job instead of a call it is output for whoever
+// follows the job, data or bytes.
+type Chunk struct {
+	Call  uint64    `json:"call,omitempty" msg:"call,omitempty"`
+	Job   job.ID    `json:"job,omitempty" msg:"job,omitempty"`
+	Fence job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
+	// At is how long the attempt's output is before this chunk, in bytes; data counts with the
+	// newline that follows it. LogSeq is the number of the last line of its log before it.
+	At     int64 `json:"at,omitempty" msg:"at,omitempty"`
+	LogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
+	// Line is one of its log; its Seq is zero.
+	Line     *LogLine  `json:"line,omitempty" msg:"line,omitempty"`
+	Progress *Progress `json:"progress,omitempty" msg:"progress,omitempty"`
+	// Data is a part of the answer, JSON or raw bytes.
+	Data  job.JSON `json:"data,omitempty" msg:"data,omitempty"`
+	Bytes []byte   `json:"bytes,omitempty" msg:"bytes,omitempty"`
+	// End means that this was all of the caller's input. It may come alone.
+	End bool `json:"end,omitempty" msg:"end,omitempty"`
+}
+
+// Cost is what the chunk takes of its call's credit, in bytes.
+func (c *Chunk) Cost() int64 {
+	n := ChunkCost + len(c.Data) + len(c.Bytes)
+	if c.Line != nil {
+		n += len(c.Line.Text)
+	}
+	return int64(n)
+}
+
+// Length is how many bytes of an attempt's output the chunk is.
+func (c *Chunk) Length() int64 {
+	if len(c.Data) > 0 {
+		return int64(len(c.Data)) + 1
+	}
+	return int64(len(c.Bytes))
+}
+
+// OutputCredit is how much of an attempt's output an agent may send on a connection before it is
+// given more, in bytes as Chunk.Cost counts them.
+const OutputCredit = 256 << 10
+
+// Reply ends a call with what the handler returned.
+type Reply struct {
+	Call uint64 `json:"call" msg:"call"`
+	// Outcome is completed, failed, timed_out or cancelled.
+	Outcome     string   `json:"outcome" msg:"outcome"`
+	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
+	ResultBytes []byte   `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
+	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
+}
+
+// Post is a message of a user, to an agent or from it to whoever listens. Nobody answers it.
+type Post struct {
+	// Topic says what it is about; it may be empty.
+	Topic string `json:"topic,omitempty" msg:"topic,omitempty"`
+	// Data is JSON, Bytes raw bytes; at most one is there.
+	Data  job.JSON `json:"data,omitempty" msg:"data,omitempty"`
+	Bytes []byte   `json:"bytes,omitempty" msg:"bytes,omitempty"`
+}
+
+// Credit lets the other side send more chunks of a call: what was read of those before. It may
+// send as long as some is left, whatever the next chunk costs.
+type Credit struct {
+	// Call names a call, Job and Fence an attempt whose output it is for.
+	Call  uint64    `json:"call,omitempty" msg:"call,omitempty"`
+	Job   job.ID    `json:"job,omitempty" msg:"job,omitempty"`
+	Fence job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
+	Bytes int64     `json:"bytes" msg:"bytes"`
+}
+
+// Hangup says that nobody waits for the answer to a call any more: the handler ends.
+type Hangup struct {
+	Call   uint64 `json:"call" msg:"call"`
+	Reason string `json:"reason,omitempty" msg:"reason,omitempty"`
+}
+
+// Result ends an attempt. The agent keeps it until ResultAck.
+type Result struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	// Outcome is completed, failed, timed_out, cancelled or snoozed.
+	Outcome     string   `json:"outcome" msg:"outcome"`
+	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
+	ResultBytes []byte   `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
+	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
+	// Snooze is how long a snoozed job waits for its next attempt, in milliseconds.
+	Snooze int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
+	// Wait is set when a step of the job waits: for so long at most, or without an end when
+	// Snooze is zero.
+	Wait *Wait `json:"wait,omitempty" msg:"wait,omitempty"`
+	// LogSeq is the number of the attempt's last line: the result is not recorded
+	// before it. Zero waits for none.
+	LogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
+	// Sent is how long all of the attempt's output was, in bytes; see Chunk.At.
+	Sent int64 `json:"sent,omitempty" msg:"sent,omitempty"`
+}
+
+// Failure says why an attempt did not end well.
+type Failure struct {
+	Kind      string `json:"kind" msg:"kind"`
+	Message   string `json:"message" msg:"message,omitempty"`
+	Stack     string `json:"stack,omitempty" msg:"stack,omitempty"`
+	ExitCode  *int   `json:"exit_code,omitempty" msg:"exit_code,omitempty"`
+	Permanent bool   `json:"permanent,omitempty" msg:"permanent,omitempty"`
+	// RetryAfter asks for this delay before the next attempt instead of the
+	// policy's, in milliseconds.
+	RetryAfter int64 `json:"retry_after_ms,omitempty" msg:"retry_after_ms,omitempty"`
+}
+
+// ResultAck says that a result was recorded, or refused for good; either way the
+// agent forgets it.
+type ResultAck struct {
+	Job      job.ID    `json:"job" msg:"job"`
+	Fence    job.Fence `json:"fence" msg:"fence"`
+	Accepted bool      `json:"accepted" msg:"accepted"`
+	Reason   string    `json:"reason,omitempty" msg:"reason,omitempty"`
+}
+
+// LogAck says that an attempt's lines up to Seq are recorded, or will never be; the
+// agent forgets them. None comes for lines that a ResultAck answers for.
+type LogAck struct {
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	Seq   int64     `json:"seq" msg:"seq"`
+	// Resend means that lines after Seq are missing: the agent sends all of them
+	// again, and the result after them.
+	Resend bool `json:"resend,omitempty" msg:"resend,omitempty"`
+}
+
+// Cancel asks the agent to stop an attempt and to report it as cancelled.
+type Cancel struct {
+	Job    job.ID    `json:"job" msg:"job"`
+	Fence  job.Fence `json:"fence" msg:"fence"`
+	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
+	// Grace is how long the handler has to end, in milliseconds.
+	Grace int64 `json:"grace_ms,omitempty" msg:"grace_ms,omitempty"`
+	// Drop means that the agent no longer owns the attempt: it stops it at once
+	// and reports nothing.
+	Drop bool `json:"drop,omitempty" msg:"drop,omitempty"`
+}
+
+// Heartbeat renews the leases of everything that the agent holds.
+type Heartbeat struct {
+	// Seq comes back in the Beat that answers it.
+	Seq uint64 `json:"seq" msg:"seq"`
+	// Held are the attempts that the agent has; Outbox those whose results were not
+	// acknowledged. Together they are everything.
+	Held   []Held `json:"held,omitempty" msg:"held,omitempty"`
+	Outbox []Held `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	// Seen is the greatest number that the agent had seen when it made the lists.
+	Seen uint64 `json:"seen,omitempty" msg:"seen,omitempty"`
+	// Gauges are whatever the agent wants to report, such as "cpu" or "queue".
+	Gauges map[string]float64 `json:"gauges,omitempty" msg:"gauges,omitempty"`
+}
+
+// Beat is the leader's answer to a Heartbeat: the lease runs anew from the moment
+// at which the agent sent heartbeat Seq.
+type Beat struct {
+	Seq uint64 `json:"seq" msg:"seq"`
+	// Drop are attempts that the agent lists as held and no longer owns.
+	Drop []Held `json:"drop,omitempty" msg:"drop,omitempty"`
+	// Number is not less than that of any dispatch before it: see Dispatch.
+	Number uint64 `json:"number,omitempty" msg:"number,omitempty"`
+}
+
+// Nodes tells the agent where else it can connect.
+type Nodes struct {
+	Nodes []string `json:"nodes" msg:"nodes"`
+}
+
+// Drain, from the agent: send nothing new. To the agent: finish and leave.
+type Drain struct {
+	Reason string `json:"reason,omitempty" msg:"reason,omitempty"`
+	// Restart, to the agent: begin anew after that.
+	Restart bool `json:"restart,omitempty" msg:"restart,omitempty"`
+}
+
+// Bye announces an orderly close of the connection.
+type Bye struct {
+	Reason string `json:"reason,omitempty" msg:"reason,omitempty"`
+	// Reconnect, from a node: connect elsewhere and carry on.
+	Reconnect bool `json:"reconnect,omitempty" msg:"reconnect,omitempty"`
+}
+
+// Twin, from a node: what the agent should be. From the agent: what it is. The agent sends its
+// own again until TwinAck, one at a time.
+type Twin struct {
+	// Version is that of the desired state: of Desired, and of what the agent had when it
+	// reported. Zero is that there is none.
+	Version uint64 `json:"version,omitempty" msg:"version,omitempty"`
+	// Desired is all of it, Difference what the agent has not reported so.
+	Desired    job.JSON `json:"desired,omitempty" msg:"desired,omitempty"`
+	Difference job.JSON `json:"difference,omitempty" msg:"difference,omitempty"`
+
+	// Seq counts what this process of the agent has reported, from 1.
+	Seq uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
+	// Reported is a merge patch on what was reported before; with Replace it takes its place.
+	Reported job.JSON `json:"reported,omitempty" msg:"reported,omitempty"`
+	Replace  bool     `json:"replace,omitempty" msg:"replace,omitempty"`
+	// Error says why the agent could not do what Version asks for.
+	Error string `json:"error,omitempty" msg:"error,omitempty"`
+}
+
+// TwinAck, from the agent: it has the desired state of this version. From a node: report Seq is
+// recorded or, with a Reason, never will be.
+type TwinAck struct {
+	Version uint64 `json:"version,omitempty" msg:"version,omitempty"`
+	Seq     uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
+	Reason  string `json:"reason,omitempty" msg:"reason,omitempty"`
+}
+
+// Error says why the node closes the connection or, with Ignored, that it goes on without
+// a message.
+type Error struct {
+	Code    string `json:"code" msg:"code"`
+	Message string `json:"message" msg:"message"`
+	// Fatal means that reconnecting cannot help.
+	Fatal bool `json:"fatal,omitempty" msg:"fatal,omitempty"`
+	// Ignored names the kind of a message that the node does not expect from an agent. The
+	// connection stays open.
+	Ignored string `json:"ignored,omitempty" msg:"ignored,omitempty"`
+}

@@ -1,0 +1,128 @@
+package workflow_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+// must reads a definition that has no problems.
+func must(t testing.TB, text string) *workflow.Definition {
+	t.Helper()
+	d, problems := workflow.Parse([]byte(text), workflow.Options{})
+	for _, p := range problems {
+		t.Errorf("%d:%d %s: %s", p.Line, p.Column, p.Path, p.Message)
+	}
+	if d == nil {
+		t.FailNow()
+	}
+	return d
+}
+
+// nothing is a world in which nothing is found.
+type nothing struct{ now job.Time }
+
+func (n nothing) Now() job.Time                                          { return n.now }
+func (nothing) Parent() (*workflow.Definition, *job.Run, workflow.World) { return nil, nil, nil }
+
+func (nothing) Outputs(string) (job.JSON, *job.RunError)           { return job.JSON("[]"), nil }
+func (nothing) Items(string, job.RunStepState, int64, int) []int64 { return nil }
+func (nothing) Item(string, int64) *job.RunItem                    { return nil }
+func (nothing) Agents(string) []string                             { return nil }
+func (nothing) Memory() *workflow.Memory                           { return nil }
+
+// BenchmarkAdvance makes the four turns of a run of three jobs.
+func BenchmarkAdvance(b *testing.B) {
+	for _, tt := range []struct{ name, text string }{
+		{"no-op", "workflow: w\nsteps: [{job: noop}, {job: noop}, {job: noop}]\n"},
+		{"payloads", `
+workflow: w
+input: {name: {type: string}}
+steps:
+  - {id: a, job: noop, with: {name: "${{ input.name }}"}}
+  - {id: b, job: noop, with: {text: "hello ${{ input.name }}", of: "${{ steps.a.output.n }}"}}
+  - {id: c, job: noop, with: {n: "${{ steps.b.output.n }}"}}
+`},
+		{"CEL", `
+workflow: w
+input: {name: {type: string}}
+steps:
+  - {id: a, job: noop, with: {name: "${{ input.name + '!' }}"}}
+  - {id: b, job: noop, if: "${{ steps.a.output.n > 0 }}"}
+  - {id: c, job: noop, with: {n: "${{ steps.b.output.n + 1 }}"}}
+`},
+	} {
+		d := must(b, tt.text)
+		b.Run(tt.name, func(b *testing.B) {
+			b.ReportAllocs()
+			w := nothing{workflowtest.Begin}
+			for b.Loop() {
+				r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"name":"ann"}`)}, RunHead: job.RunHead{State: job.RunRunning}}
+				for turns := 0; r.State == job.RunRunning; turns++ {
+					t := workflow.Advance(d, r, w)
+					r = r.After(&t.RunTurn)
+					for _, j := range t.Jobs {
+						r.Step(j.Step).Job = job.ID(turns + 2)
+						r.Inbox = []job.RunMessage{{Word: job.RunStepEnded, Step: j.Step, Job: job.ID(turns + 2), State: job.StepCompleted, Payload: job.JSON(`{"n":1}`)}}
+					}
+				}
+				if r.State != job.RunCompleted || len(r.Steps) != 3 {
+					b.Fatalf("%+v", r)
+				}
+			}
+		})
+	}
+}
+
+// BenchmarkParse reads a definition of 2,000 steps.
+func BenchmarkParse(b *testing.B) {
+	var text strings.Builder
+	text.WriteString("workflow: large\ninput: {name: {type: string}}\nsteps:\n  - {id: s0, job: noop}\n")
+	for i := 1; i < 2000; i++ {
+		fmt.Fprintf(&text, "  - id: s%d\n    job: noop\n    if: \"${{ input.name != 'x%d' }}\"\n    with: {name: \"${{ input.name }}\", before: \"${{ steps.s%d.output.n }}\"}\n    max_attempts: 3\n", i, i%20, i-1)
+	}
+	b.SetBytes(int64(text.Len()))
+	b.ReportAllocs()
+	source := []byte(text.String())
+	for b.Loop() {
+		if d, problems := workflow.Parse(source, workflow.Options{}); d == nil {
+			b.Fatal(problems)
+		}
+	}
+}
+
+// BenchmarkLoop has one of 100,000 items end, and the next one begin.
+func BenchmarkLoop(b *testing.B) {
+	d := must(b, "workflow: w\ninput: {all: {type: array}}\nsteps: [{id: each, foreach: \"${{ input.all }}\", job: noop, with: {of: \"${{ item }}\"}}]\n")
+	all := append(bytes.Repeat([]byte("1234567,"), 100_000-1), "1]"...)
+	r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"all":[` + string(all) + `}`)}, RunHead: job.RunHead{State: job.RunRunning}}
+	w := &oneItem{nothing: nothing{workflowtest.Begin}, it: &job.RunItem{State: job.StepRunning, Job: 7}}
+	t := workflow.Advance(d, r, w)
+	if len(t.Jobs) != 100 {
+		b.Fatalf("%d jobs", len(t.Jobs))
+	}
+	w.it.Output = t.Lists[0].Items // the item also serves as the list's row
+	r = r.After(&t.RunTurn)
+	r.Inbox = []job.RunMessage{{Word: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
+	b.ReportAllocs()
+	for b.Loop() {
+		if t := workflow.Advance(d, r, w); len(t.Jobs) != 1 || len(t.Items) != 1 {
+			b.Fatalf("%+v", t)
+		}
+	}
+}
+
+// oneItem is a world in which every item is the same.
+type oneItem struct {
+	nothing
+	it     *job.RunItem
+	memory workflow.Memory
+}
+
+func (o *oneItem) Item(string, int64) *job.RunItem { return o.it }
+func (o *oneItem) Memory() *workflow.Memory        { return &o.memory }

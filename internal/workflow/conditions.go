@@ -1,0 +1,119 @@
+package workflow
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+)
+
+// Estimates of heap use, in bytes. The heap tests in package runs compare them with measurements.
+const (
+	decodedBytesPerStep = 64
+	parsedBytesPerStep  = 10
+	definitionBytes     = 16 << 10
+	viewBytes           = 512
+	conditionBytes      = 128
+	inputFieldBytes     = 128
+)
+
+// Size estimates the heap bytes of a whole workflow's definition.
+func (d *Definition) Size() int { return d.size }
+
+// TriggerBytes returns Size if the workflow has an event trigger, and zero otherwise.
+func (d *Definition) TriggerBytes() int {
+	for i := range d.Triggers {
+		if d.Triggers[i].Event != nil {
+			return d.size
+		}
+	}
+	return 0
+}
+
+// Conditions holds the data that the conditions of waiting steps read, and tracks its size. The
+// iterations of a loop share their parent's row and decoded values. Nothing is evicted: to free the
+// memory, drop the Conditions and all of its Condition values. The zero value is ready for use. It is
+// not safe for concurrent use.
+type Conditions struct {
+	definitions map[*Definition]struct{}
+	views       map[viewKey]*view
+	size        int
+	decodeSteps int
+}
+
+type viewKey struct {
+	d    *Definition
+	run  job.ID
+	turn uint64
+}
+
+// Condition is the event filter of one waiting step.
+type Condition struct {
+	event Event
+}
+
+// Size estimates the heap bytes that c and its conditions retain.
+func (c *Conditions) Size() int { return c.size }
+
+// DecodeSteps returns the total work of decoding the values that c has cached.
+func (c *Conditions) DecodeSteps() int { return c.decodeSteps }
+
+// Add returns the condition of a step of the whole workflow d, or nil if the step does not wait for an
+// event. It calls load only if the condition reads the run, and returns the error of load.
+func (c *Conditions) Add(d *Definition, stepID string, load func() (*job.Run, World, error)) (*Condition, error) {
+	s := d.ids[stepID]
+	if s == nil || !s.waitsForEvent() {
+		return nil, nil //nolint:nilnil // documented above
+	}
+	if c.views == nil {
+		c.definitions, c.views = make(map[*Definition]struct{}), make(map[viewKey]*view)
+	}
+	if _, ok := c.definitions[d]; !ok {
+		c.definitions[d], c.size = struct{}{}, c.size+d.size
+	}
+	x := &Condition{event: *s.do.(*waits).event} //nolint:forcetypeassert // checked by waitsForEvent
+	c.size += conditionBytes
+	if x.event.cond == nil || !x.event.cond.readsRun() {
+		x.event.of = c.view(s.scope, new(job.Run), nil)
+		return x, nil
+	}
+	r, w, err := load()
+	if err != nil {
+		return nil, err
+	}
+	x.event.of = c.view(s.scope, r, w)
+	return x, nil
+}
+
+// view returns the shared view of a run.
+func (c *Conditions) view(d *Definition, r *job.Run, w World) *view {
+	key := viewKey{d, r.ID, r.Turn}
+	v := c.views[key]
+	if v == nil {
+		v = viewOf(d, r, w)
+		v.shared, c.views[key] = c, v
+		c.size += viewBytes + r.Msgsize() + 8*len(v.stands)
+	}
+	return v
+}
+
+// Matches is like Event.Matches.
+func (x *Condition) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
+	return x.event.Matches(event, b)
+}
+
+// retain records that a view has cached more data. c is nil for the view of a transition.
+func (c *Conditions) retain(bytes, decodeSteps int) {
+	if c != nil {
+		c.size += bytes + decodeSteps*decodedBytesPerStep
+		c.decodeSteps += decodeSteps
+	}
+}
+
+// readsRun reports whether an expression names anything but the event.
+func (e *expression) readsRun() bool {
+	if e.variable != nil {
+		return e.variable.root != causeRoot
+	}
+	return slices.ContainsFunc(e.code.vars, func(n named) bool { return n.variable.root != causeRoot })
+}

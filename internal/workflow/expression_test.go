@@ -1,0 +1,97 @@
+package workflow_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+// compute returns what an expression gives with an input, or why it gives nothing.
+func compute(t *testing.T, text, input string) string {
+	t.Helper()
+	d, problems := workflow.Parse(fmt.Appendf(nil, `{"workflow":"w","steps":[{"id":"a","set":%q}]}`, "${{ "+text+" }}"), workflow.Options{})
+	if d == nil {
+		return problems[0].Message
+	}
+	m := &workflowtest.Machine{}
+	id := m.Start(d, job.JSON(input))
+	m.Steps(10)
+	if r := m.Run(id); r.Error != nil {
+		return r.Error.Message
+	}
+	return string(m.Run(id).Output)
+}
+
+func TestExpressions(t *testing.T) {
+	const input = `{"n":3,"f":1.5,"text":"a b","list":[3,1,2],"of":[{"id":1},{"id":2}],"deep":{"a":{"b":[10,20]}}}`
+	for text, want := range map[string]string{
+		"input.deep.a.b[1]":                        "20",
+		"input['deep'][\"a\"].b":                   "[10,20]",
+		"input.n + 1":                              "4",
+		"input.f * 2.0":                            "3",
+		"input.text.split(' ')":                    `["a","b"]`,
+		"input.list.sort()":                        "[1,2,3]",
+		"input.list.sum()":                         "6",
+		"[1, 2.5].sum()":                           "3.5",
+		"input.of.map(o, o.id).join('-')":          `"1-2"`,
+		"[[1], [2, 3]].flatten()":                  "[1,2,3]",
+		"['a', 'b', 'a'].unique()":                 `["a","b"]`,
+		"[1, 2, 3].chunks(2)":                      "[[1,2],[3]]",
+		"{'a': 1}.merge({'b': 2}).keys()":          `["a","b"]`,
+		"parse('{\"x\": [1]}').x":                  "[1]",
+		"json({'a': input.n})":                     `"{\"a\":3}"`,
+		"has(input.gone) ? 1 : 2":                  "2",
+		"timestamp('2027-01-31T08:00:00Z')":        `"2027-01-31T08:00:00Z"`,
+		"'release/1'.matches('^release/[0-9]+$')":  "true",
+		"input.deep.zzz":                           `input.deep.zzz: there is no "zzz" in input.deep; it has a`,
+		"input.list[7]":                            "input.list[7]: the list has only 3 entries",
+		"input.n * 1.5":                            "input.n * 1.5: its parts don't fit together; string(x) makes text of a number, double(x) a broken number of a whole one",
+		"input.text.matches(input.text)":           "the pattern of matches must be a string literal; use startsWith, endsWith or contains for a computed one",
+		"'a'.matches('((a{100}){100}){100}')":      "the pattern can't be read: error parsing regexp: invalid repeat count: `{100}`",
+		"sise(input.list)":                         `there is no "sise"; did you mean "size"?`,
+		"range(9).map(a, range(100000).map(b, a))": "range(9).map(a, range(100000).map(b, a)): it exceeds the work limit; use fewer loops or smaller values, or move the work to a job",
+	} {
+		if got := compute(t, text, input); got != want {
+			t.Errorf("%s gives %s, want %s", text, got, want)
+		}
+	}
+}
+
+// TestExpressions_hideWork looks at work that CEL doesn't count by itself.
+func TestExpressions_hideWork(t *testing.T) {
+	long := strings.Repeat("a", 100_000)
+	shared := "[1]" + strings.Repeat(".map(a, [a, a, a, a])", 20)
+	input := fmt.Sprintf(`{"a":[["%s"]],"b":[["%[1]s"]],"x":"%[1]s","y":"%[1]s"}`, long)
+	for _, text := range []string{
+		"range(10000).all(i, input.a == input.b)",
+		shared + ".all(a, a == a)",
+		shared + ".all(a, a == a) || true",
+		shared + ".all(a, a in [a])",
+		shared + ".unique()",
+		"json(" + shared + ")",
+		shared,
+		"[1]" + strings.Repeat(".map(a, {'x': a, 'y': a})", 25),
+		"[[1]]" + strings.Repeat(".map(a, a + a + a + a)", 20) + ".size()",
+		"['x']" + strings.Repeat(".map(a, a + a + a + a)", 20) + ".size()",
+		"input.x.matches('(a{0,30}b?){0,30}c')",
+		"input.x.replace('a', input.y)",
+		"range(10000).all(i, {input.x: 1}.size() == 1)",
+		"range(10000).all(i, timestamp(0).getHours('Europe/Berlin') == 1)",
+		"range(10000).all(i, input.a[0] in input.b)",
+		"range(100).all(i, size(input.x) > 0)",
+		"range(100).all(i, bytes(input.x) != b'a')",
+		"range(100).all(i, string(input.x) != '')",
+		"range(100).all(i, input.x <= input.y)",
+		"size(range(100).map(i, input.x + input.y)) > 0",
+		"size(range(20000).map(i, i % 2 == 0 ? input.x : input.y).sort())",
+		"size(range(20000).map(i, i % 2 == 0 ? input.x : input.y).unique())",
+	} {
+		if got := compute(t, text, input); !strings.Contains(got, "exceeds the work limit") {
+			t.Errorf("%s gives %s", text, got)
+		}
+	}
+}

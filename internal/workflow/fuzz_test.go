@@ -1,0 +1,135 @@
+package workflow_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+// FuzzParse reads anything, and runs what can be run: nothing panics, every run ends or says for what it waits, and
+// each problem has a place.
+func FuzzParse(f *testing.F) {
+	files, err := filepath.Glob("../../examples/workflows/*.yaml")
+	if err != nil {
+		f.Fatal(err)
+	}
+	for _, name := range files {
+		if text, err := os.ReadFile(name); err == nil && !strings.HasSuffix(name, ".test.yaml") {
+			f.Add(string(text))
+		}
+	}
+	f.Add(`{"workflow":"w","steps":[{"set":"\ud83d\ude00 ${{ run.id }}"}]}`)
+	f.Add("workflow: w\nsteps: &a [{job: x}]\nfinally: *a\n")
+	f.Add("workflow: w\nsteps: [{repeat: {until: 'false', max: 3}, steps: [{delay: 1s}]}]\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		d, problems := workflow.Parse([]byte(text), workflow.Options{})
+		for _, p := range problems {
+			if p.Line < 1 || p.Column < 1 || p.Message == "" {
+				t.Errorf("%+v", p)
+			}
+		}
+		if d == nil {
+			if len(problems) == 0 {
+				t.Error("there is neither a definition nor a problem")
+			}
+			return
+		}
+		d.Graph()
+		in, faults := d.Input(nil)
+		if len(faults) > 0 {
+			return
+		}
+		if _, wrong := d.Key(in, nil); wrong != nil && wrong.Message == "" {
+			t.Error("the key can't be computed, and nobody says why")
+		}
+		m := &workflowtest.Machine{Play: func(w workflowtest.Work) workflowtest.Outcome {
+			return workflowtest.Outcome{Output: job.JSON(`{"a":[1,"b",null]}`), Takes: job.Second}
+		}}
+		id := m.Start(d, in)
+		m.Steps(2000)
+		r := m.Run(id)
+		if !r.State.Ended() && len(m.Explain(id)) == 0 {
+			t.Error("nothing explains why the run has not ended")
+		}
+		if len(r.Output) > 0 && !json.Valid(r.Output) {
+			t.Errorf("the output is no JSON: %q", r.Output)
+		}
+	})
+}
+
+// FuzzExpression computes anything with anything.
+func FuzzExpression(f *testing.F) {
+	for _, text := range []string{
+		"input.a", "input['a'][0]", "size(input.a) > 1 ? 'x' : json(input)", "range(100000).map(a, range(100000).map(b, a * b)).flatten().sum()",
+		"input.a.join('x').replace('', input.a.join('y'))", "has(input.x) && input.x.y", "[1, 2.5, 'a'].sort()", "{'b': 1}.merge({'a': input}).keys()",
+		"'aaaaaaaaaaaaaaaaaaaaaaaa'.matches('(a*)*b')", "input.a.chunks(0)", "timestamp('2027-01-01T00:00:00Z') + duration('1h')", "parse(json(input)) == input",
+	} {
+		f.Add(text, `{"a":["1",2,{"b":null}]}`)
+	}
+	f.Fuzz(func(t *testing.T, text, input string) {
+		if !job.JSON(input).Valid() || job.JSON(input).Depth() > job.MaxDepth || strings.Contains(text, "}}") {
+			return
+		}
+		quoted, err := json.Marshal("${{" + text + "}}")
+		if err != nil {
+			return
+		}
+		d, _ := workflow.Parse([]byte(`{"workflow":"w","steps":[{"set":`+string(quoted)+`}]}`), workflow.Options{})
+		if d == nil {
+			return
+		}
+		m := &workflowtest.Machine{}
+		id := m.Start(d, job.JSON(input))
+		m.Steps(100)
+		r := m.Run(id)
+		if !r.State.Ended() {
+			t.Fatalf("the run is %s", r.State)
+		}
+		if r.State == job.RunCompleted && !json.Valid(r.Output) {
+			t.Errorf("%s gives %q, which is no JSON", text, r.Output)
+		}
+		if r.State == job.RunFailed && r.Error.Message == "" {
+			t.Errorf("%s fails without a reason", text)
+		}
+	})
+}
+
+// FuzzWebhook maps any body to an input: what is accepted has the declared types.
+func FuzzWebhook(f *testing.F) {
+	d, problems := workflow.Parse([]byte(`
+workflow: w
+input: {ref: {type: string}, ids: {type: array, items: {type: string}}}
+triggers:
+  - webhook: {name: push}
+    input: {ref: "on ${{ body.ref }}", ids: "${{ body.commits.map(c, c.id) }}"}
+steps: [{log: "${{ input.ref }}"}]`), workflow.Options{})
+	if d == nil {
+		f.Fatal(problems)
+	}
+	for _, body := range []string{`{"ref":"main","commits":[{"id":"a"}]}`, `{"r\u0065f":"\"\ud800","commits":[]}`, `{"ref":1e999,"commits":[{"id":1}]}`, `[]`, `null`} {
+		f.Add(body)
+	}
+	f.Fuzz(func(t *testing.T, body string) {
+		if !json.Valid([]byte(body)) {
+			return // the API refuses it
+		}
+		mapped, failed := d.Triggers[0].Input(job.JSON(strings.TrimSpace(body)), nil)
+		if failed != nil {
+			return
+		}
+		input, faults := d.Input(mapped)
+		var got struct {
+			Ref string
+			IDs []string
+		}
+		if err := json.Unmarshal(input, &got); !json.Valid(mapped) || len(faults) == 0 && (err != nil || !strings.HasPrefix(got.Ref, "on ")) {
+			t.Errorf("the body %s gives the input %s: %v", body, mapped, err)
+		}
+	})
+}

@@ -1,0 +1,263 @@
+package workflow
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/internal/spelling"
+)
+
+// input is what a workflow wants to be told.
+type input struct {
+	text   job.JSON
+	schema *schema.Schema
+	typ    *cel.Type
+	// names are those of its fields, types and defaults stand beside them. No default is nil.
+	names    []string
+	types    []*cel.Type
+	defaults []job.JSON
+	// index has the position of each name.
+	index map[string]int
+	// closed means that there are no other fields.
+	closed bool
+}
+
+func (in *input) has(name string) bool {
+	if in == nil {
+		return false
+	}
+	_, ok := in.index[name]
+	return ok
+}
+
+// typeOf is what a field is, as far as that is declared.
+func (in *input) typeOf(name string) *cel.Type {
+	if in != nil {
+		if i, ok := in.index[name]; ok {
+			return in.types[i]
+		}
+	}
+	return cel.DynType
+}
+
+// readInput reads the short form, in which each field has its schema, or a whole JSON Schema. With open there may
+// be fields that nobody has declared, and that expressions can't name.
+func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
+	if n.Kind != yaml.MappingNode {
+		p.bad(n, path, "%s must be an object with a field for each thing, as in version: {type: string}", path)
+		return nil
+	}
+	in := &input{index: make(map[string]int)}
+	whole := false
+	for _, word := range []string{"type", "properties", "$schema", "$ref", "additionalProperties"} {
+		if v := lookup(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && lookup(v, "type") == nil) {
+			whole = true
+		}
+	}
+	text, ok := p.json(n, path)
+	if !ok {
+		return nil
+	}
+	if !whole {
+		text = p.shortInput(n, path, open)
+	}
+	s, faults := p.schema(text)
+	for _, f := range faults {
+		pointer := f.Pointer
+		if !whole {
+			pointer = strings.TrimPrefix(pointer, "/properties")
+		}
+		p.bad(at(n, pointer), path, "%s%s", describe(pointer, "the schema of the input "), f.Detail)
+	}
+	if len(faults) > 0 {
+		return nil
+	}
+	in.text, in.schema, in.typ = text, s, celType(text)
+	properties, _ := fieldOf(text, "properties")
+	var schemas []job.JSON
+	eachField(properties, func(name []byte, value job.JSON) {
+		in.index[unquoted(name)], schemas = len(in.names), append(schemas, value)
+		p.names++
+		def, _ := fieldOf(value, "default")
+		in.names, in.types, in.defaults = append(in.names, unquoted(name)), append(in.types, celType(value)), append(in.defaults, def)
+	})
+	other, there := fieldOf(text, "additionalProperties")
+	in.closed = there && string(other) == "false" || open && !whole
+	for i, def := range in.defaults {
+		if def != nil {
+			p.checkDefault(n, path, in.names[i], schemas[i], def)
+		}
+	}
+	return in
+}
+
+// schema compiles a schema, once for all steps that have the same one.
+func (p *parser) schema(text job.JSON) (*schema.Schema, []schema.Fault) {
+	if s := p.schemas[string(text)]; s != nil {
+		return s, nil
+	}
+	p.spend(len(text))
+	s, faults := schema.NewWithin(text, p.budget)
+	p.spend(0) // an exhausted budget is a problem of the whole definition
+	p.schemas[string(text)] = s
+	return s, faults
+}
+
+// checkDefault finds defaults that don't fit.
+func (p *parser) checkDefault(n *yaml.Node, path, name string, own, def job.JSON) {
+	if bytes.Contains(own, []byte(`"$ref"`)) {
+		return // it is seen when a run begins
+	}
+	s, faults := p.schema(own)
+	if len(faults) > 0 {
+		return
+	}
+	for _, f := range s.CheckWithin(def, p.budget) {
+		p.bad(n, join(path, name), "the default of %s %s", name, f.Detail)
+	}
+}
+
+// shortInput makes a schema of the short form.
+func (p *parser) shortInput(n *yaml.Node, path string, open bool) job.JSON {
+	out := []byte(`{"type":"object","properties":{`)
+	var required []string
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key, v := n.Content[i], n.Content[i+1]
+		if v.Kind != yaml.MappingNode {
+			p.bad(v, join(path, key.Value), "say what %s is, as in %[1]s: {type: string}", key.Value)
+			continue
+		}
+		must := lookup(v, "default") == nil
+		own := *v
+		if r := lookup(v, "required"); r != nil && r.Tag == "!!bool" { // no word of a schema when it is no list
+			must = r.Value == "true"
+			j := slices.Index(v.Content, r)
+			own.Content = slices.Delete(slices.Clone(v.Content), j-1, j+1)
+		}
+		if must {
+			required = append(required, key.Value)
+		}
+		text, ok := p.json(&own, join(path, key.Value))
+		if !ok {
+			continue
+		}
+		if len(out) > 0 && out[len(out)-1] != '{' {
+			out = append(out, ',')
+		}
+		out = append(append(quoted(out, key.Value), ':'), text...)
+	}
+	out = append(out, '}')
+	if !open {
+		out = append(out, `,"additionalProperties":false`...)
+	}
+	if len(required) > 0 {
+		list, _ := json.Marshal(required) // texts
+		out = append(append(out, `,"required":`...), list...)
+	}
+	return append(out, '}')
+}
+
+// celType is what a schema says of a value's type.
+func celType(s job.JSON) *cel.Type {
+	raw, _ := fieldOf(s, "type")
+	word, _ := textOf(raw)
+	switch word {
+	case "string":
+		return cel.StringType
+	case "integer":
+		return cel.IntType
+	case "number":
+		return cel.DoubleType
+	case "boolean":
+		return cel.BoolType
+	case "array":
+		items, _ := fieldOf(s, "items")
+		return cel.ListType(celType(items))
+	case "object":
+		return cel.MapType(cel.StringType, cel.DynType)
+	}
+	return cel.DynType
+}
+
+// maxSuggestions is the number of unknown fields of an input for which a similar name is looked up.
+const maxSuggestions = 10
+
+// Input returns the input of a run with its defaults, and what is wrong with it. The pointers are
+// those within the input.
+func (d *Definition) Input(given job.JSON) (job.JSON, []job.FieldError) {
+	return d.InputWithin(given, nil)
+}
+
+// InputWithin is like Input and spends the work from b, which may be nil.
+func (d *Definition) InputWithin(given job.JSON, b *budget.Budget) (job.JSON, []job.FieldError) {
+	if len(given) > job.MaxPayload {
+		return nil, []job.FieldError{{Detail: "is larger than 1 MiB"}}
+	}
+	if depth := given.Depth(); depth > job.MaxDepth {
+		return nil, []job.FieldError{{Detail: "is nested too deep"}}
+	}
+	in := d.input
+	if in == nil {
+		return given, nil
+	}
+	if len(given) == 0 || kindOf(given) == 'n' {
+		given = job.JSON("{}")
+	}
+	filled := in.fill(given)
+	var faults []job.FieldError
+	for i, f := range in.schema.CheckWithin(filled, b) {
+		detail := f.Detail
+		if detail == "is not a field here" && i < maxSuggestions {
+			detail += spelling.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.names)
+		}
+		faults = append(faults, job.FieldError{Pointer: f.Pointer, Detail: detail})
+	}
+	if len(faults) > 0 {
+		return nil, faults
+	}
+	return filled, nil
+}
+
+// fill adds the defaults of the fields that an object doesn't have.
+func (in *input) fill(given job.JSON) job.JSON {
+	if kindOf(given) != '{' {
+		return given
+	}
+	present := make([]bool, len(in.names))
+	eachField(given, func(name []byte, _ job.JSON) {
+		if i, ok := in.index[unquoted(name)]; ok {
+			present[i] = true
+		}
+	})
+	var more []byte
+	for i, def := range in.defaults {
+		if def != nil && !present[i] {
+			more = append(append(append(quoted(more, in.names[i]), ':'), def...), ',')
+		}
+	}
+	if more == nil {
+		return given
+	}
+	i := begin(given, 0)
+	rest := begin(given, i+1)
+	if rest < len(given) && given[rest] == '}' {
+		more = more[:len(more)-1]
+	}
+	return slices.Concat(given[:i+1], more, given[rest:])
+}
+
+// InputSchema returns the JSON Schema of the input; nil when none is declared.
+func (d *Definition) InputSchema() job.JSON {
+	if d.input == nil {
+		return nil
+	}
+	return d.input.text
+}

@@ -1,0 +1,123 @@
+package workflow
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/selector"
+)
+
+// Work limits, in the steps of package budget. docs/input-limits.md describes them for users.
+const (
+	// maxParseSteps limits reading and compiling one definition.
+	maxParseSteps = 5_000_000
+	// maxValueSteps limits all expressions of one condition or template together.
+	maxValueSteps = 500_000
+	// maxTriggerSteps limits the condition of a trigger, which runs for every event of its type.
+	maxTriggerSteps = 20_000
+	// yieldSteps is the work after which a transition leaves further messages, steps and items to the next one.
+	yieldSteps = 1_000_000
+	// maxTransitionSteps limits a transition or a plan. Expressions beyond it fail.
+	maxTransitionSteps = 3_000_000
+	// maxActSteps is divided among the templates of all call and notify steps, because Acts may
+	// evaluate all of them after every transition.
+	maxActSteps = 3_000_000
+)
+
+// maxOutputDepth limits the nesting of a step's output. Without it, each step could wrap the previous
+// output until no JSON parser accepts the run. It leaves room for loops around a job's deepest result.
+const maxOutputDepth = 2 * job.MaxDepth
+
+// maxTriggers limits the triggers of a new definition. Every event is compared with each of them.
+const maxTriggers = 20
+
+// The number of bytes of JSON that one step pays for.
+const (
+	scannedBytesPerStep = 64
+	copiedBytesPerStep  = 10
+)
+
+// InlineWorld is a World for a caller that must not be delayed, such as the proposer.
+type InlineWorld interface {
+	World
+	// InlineBudget returns the budget for all expressions and schemas that Advance and Acts evaluate,
+	// or nil for the usual limits. If it is exceeded, the caller must discard their results.
+	InlineBudget() *budget.Budget
+}
+
+func inlineBudget(w World) *budget.Budget {
+	if inline, ok := w.(InlineWorld); ok {
+		return inline.InlineBudget()
+	}
+	return nil
+}
+
+// metered returns a copy of the scope with a budget for one condition or template.
+func (sc *scope) metered(steps int) *scope {
+	total := sc.triggerTotal
+	if total == nil && sc.view != nil {
+		total = sc.total
+	}
+	c := *sc
+	c.budget, c.decoded = total.Sub(steps), nil
+	return &c
+}
+
+// overBudget returns the error of an expression that has exhausted its budget.
+func (e *expression) overBudget(sc *scope) *fault {
+	problem := "it exceeds"
+	if sc.view != nil && sc.total.Err() != nil {
+		problem = "the expressions that are evaluated together exceed"
+	}
+	return &fault{text: e.short() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
+}
+
+// parseAborted is the panic that ends Parse when its budget is exhausted.
+type parseAborted struct{}
+
+// spend aborts Parse if the budget does not have the steps.
+func (s *source) spend(steps int) {
+	if !s.budget.Spend(steps) {
+		panic(parseAborted{})
+	}
+}
+
+// aborted returns the problems of a definition whose parsing was aborted.
+func (s *source) aborted() []Problem {
+	switch {
+	case !errors.Is(s.budget.Err(), budget.ErrExceeded):
+		return []Problem{{Line: 1, Column: 1, Message: "the request was canceled"}}
+	case len(s.problems) > 0:
+		return s.found()
+	}
+	return []Problem{{Line: 1, Column: 1, Message: "the definition is too complex: its expressions, schemas and values, with aliases and defaults expanded, exceed the work limit; split it into several workflows"}}
+}
+
+// compileCostPerByte is the worst-case cost of compiling a selector or key expression.
+const compileCostPerByte = 30
+
+func selectorCost(text string) int {
+	if selector.Simple(text) {
+		return len(text)
+	}
+	return 200 + compileCostPerByte*len(text)
+}
+
+// submissionCost returns the cost of validating a job, which compiles its selector and key expressions.
+func submissionCost(raw job.JSON) int {
+	cost := 50 + len(raw)/copiedBytesPerStep
+	eachField(raw, func(name []byte, value job.JSON) {
+		switch {
+		case string(name) == "payload":
+		case string(name) == "requires":
+			text, _ := textOf(value)
+			cost += selectorCost(text)
+		case strings.HasSuffix(string(name), "key_from"), bytes.Contains(value, []byte(`"key_from"`)):
+			cost += 200 + compileCostPerByte*len(value)
+		}
+	})
+	return cost
+}

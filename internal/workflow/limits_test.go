@@ -1,0 +1,186 @@
+package workflow_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+func TestLoopsVisitMapKeysInOrder(t *testing.T) {
+	const input = `{"hosts":{"f":true,"c":true,"a":true,"e":false,"b":true,"d":true}}`
+	for text, want := range map[string]string{
+		"input.hosts.filter(h, input.hosts[h])":                       `["a","b","c","d","f"]`,
+		"{'z': 1, 'm': 2, 'b': 3, 'q': 4, 'a': 5}.map(k, k)":          `["a","b","m","q","z"]`,
+		"{10: 0, 9: 0, 'x': 0, true: 0, false: 0}.map(k, k)":          `[false,true,9,10,"x"]`,
+		"{1: 0, 'b': 0, 2: 0, 'a': 0}.keys()":                         `["a","b"]`,
+		"parse(json(input)).hosts.merge({'g': 1}).map(k, k).join('')": `"abcdefg"`,
+	} {
+		for range 10 {
+			if got := compute(t, text, input); got != want {
+				t.Fatalf("%s returned %s, want %s", text, got, want)
+			}
+		}
+	}
+}
+
+// costly is a condition that takes most of the budget of one condition.
+const costly = `"${{ range(45).all(i, size(input.s) > 0) }}"`
+
+func costlyInput() job.JSON { return job.JSON(`{"s":"` + strings.Repeat("a", 100_000) + `"}`) }
+
+func mustParse(t *testing.T, source string) *workflow.Definition {
+	t.Helper()
+	d, problems := workflow.Parse([]byte(source), workflow.Options{})
+	if d == nil {
+		t.Fatal(problems)
+	}
+	return d
+}
+
+func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
+	d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {if: "+costly+", set: 1}\n", 12))
+	m := &workflowtest.Machine{}
+	id := m.Start(d, costlyInput())
+	m.Steps(100)
+	if r := m.Run(id); r.State != job.RunCompleted || r.Turn < 4 {
+		t.Errorf("the run is %s after %d transitions: %+v", r.State, r.Turn, r.Error)
+	}
+	plan := d.Plan(t.Context(), costlyInput())
+	if plan[0].Will != "run" || plan[11].Will != "maybe" {
+		t.Errorf("plan: %+v", plan)
+	}
+}
+
+func TestExpressionsOfOneValueShareABudget(t *testing.T) {
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, "workflow: w\nsteps: [{set: ["+costly+", "+costly+"]}]"), costlyInput())
+	m.Steps(100)
+	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "exceeds the work limit") {
+		t.Errorf("the run is %s: %+v", r.State, r.Error)
+	}
+}
+
+func TestParseAndPlanStopWhenCanceled(t *testing.T) {
+	source := "workflow: w\nsteps: [{if: " + costly + ", set: 1}]"
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if d, problems := workflow.ParseContext(ctx, []byte(source), workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, "canceled") {
+		t.Errorf("parse: %v", problems)
+	}
+	if plan := mustParse(t, source).Plan(ctx, costlyInput()); plan[0].Will != "maybe" {
+		t.Errorf("plan: %+v", plan)
+	}
+}
+
+func TestLargestOrdinaryDefinitionIsWithinTheLimits(t *testing.T) {
+	var b strings.Builder
+	b.WriteString("workflow: w\nsteps:\n- {id: s0, job: j}\n")
+	for i := 1; i < workflow.MaxSteps; i++ {
+		fmt.Fprintf(&b, "- {id: s%d, job: j, if: 'input.n > %[1]d', with: {a: '${{ steps.s%d.output.a }}'}}\n", i, i-1)
+	}
+	mustParse(t, b.String())
+}
+
+func TestStepsCannotStoreUnboundedText(t *testing.T) {
+	t.Parallel()
+	const steps = 1500
+	for name, step := range map[string]string{
+		"selector": `agents: {match: "${{ input.s }}"}, job: t`,
+		"failure":  `fail: "${{ input.s }}"`,
+		"log":      `log: "${{ input.s }}"`,
+	} {
+		d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {"+step+", needs: [], on_error: continue}\n", steps))
+		m := &workflowtest.Machine{}
+		id := m.Start(d, job.JSON(`{"s":"`+strings.Repeat("a", 5000)+`"}`))
+		m.Steps(steps)
+		r := m.Run(id)
+		size := 0
+		for _, s := range r.Steps {
+			size += len(s.Reason)
+			if s.Error != nil {
+				size += len(s.Error.Message)
+			}
+		}
+		if r.State != job.RunCompleted || size > job.MaxRunSize+steps*300 {
+			t.Errorf("%s: the run is %s and stores %d bytes of text", name, r.State, size)
+		}
+	}
+}
+
+func TestOutputsCannotNestWithoutLimit(t *testing.T) {
+	t.Parallel()
+	source := "workflow: w\nsteps:\n- {id: s0, set: 1}\n"
+	for i := range 5 {
+		source += fmt.Sprintf("- {id: s%d, set: %s\"${{ steps.s%d.output }}\"%s}\n", i+1, strings.Repeat("[", 40), i, strings.Repeat("]", 40))
+	}
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, source), nil)
+	m.Steps(10)
+	if r := m.Run(id); r.State != job.RunFailed || r.Error.Step != "s4" || !strings.Contains(r.Error.Message, "nested 160 levels deep") {
+		t.Errorf("the run is %s: %+v", r.State, r.Error)
+	}
+}
+
+func TestDeletionsCannotTriggerWorkflows(t *testing.T) {
+	t.Parallel()
+	for _, typ := range []string{"run.deleted", "job.deleted"} {
+		source := []byte("workflow: w\ntriggers: [{event: {type: [run.ended, " + typ + "]}}]\nsteps: [{log: x}]")
+		if d, problems := workflow.Parse(source, workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, typ+" cannot trigger") {
+			t.Errorf("a new definition with %s has the problems %v", typ, problems)
+		}
+		d, problems := workflow.Parse(source, workflow.Options{Stored: true})
+		if d == nil || !slices.Equal(d.Triggers[0].Event.Types, []string{"run.ended"}) {
+			t.Errorf("a stored definition must load without %s: %v", typ, problems)
+		}
+	}
+}
+
+func TestStepErrorsDoNotGrowInJSON(t *testing.T) {
+	t.Parallel()
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, `{workflow: w, steps: [{fail: "${{ input.s }}"}]}`), job.JSON(`{"s":"a\u0001b\nc"}`))
+	m.Steps(2)
+	if got := m.Run(id).Steps[0].Error.Message; got != "a b\nc" {
+		t.Errorf("the message is %q", got)
+	}
+}
+
+func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
+	t.Parallel()
+	const steps = 80
+	source := "workflow: w\nsteps:\n"
+	for i := range steps {
+		source += fmt.Sprintf("- {id: s%d, approval: {count: 2}, needs: [], on_error: continue}\n", i)
+	}
+	d, m := mustParse(t, source), &workflowtest.Machine{}
+	id := m.Start(d, nil)
+	m.Steps(1)
+	rejected := 0
+	for i := range steps {
+		vote := job.RunMessage{Word: job.RunVote, Step: fmt.Sprint("s", i), Approve: true, Payload: job.JSON(`"` + strings.Repeat("x", 64000) + `"`)}
+		if err := d.Vote(m.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
+			rejected++
+		}
+		m.Tell(id, vote) // as if it had been checked before the others arrived
+		m.Steps(1)
+	}
+	if size := m.Run(id).Msgsize(); rejected == 0 || size > job.MaxRunSize+steps*1000 {
+		t.Errorf("%d answers were rejected, and the run has %d bytes", rejected, size)
+	}
+}
+
+func TestInvalidComputedSelectorIsReported(t *testing.T) {
+	t.Parallel()
+	m := &workflowtest.Machine{}
+	id := m.Start(mustParse(t, `{workflow: w, steps: [{job: t, agents: {match: "${{ input.s }}"}}]}`), job.JSON(`{"s":"e=x &&& ("}`))
+	m.Steps(2)
+	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "is invalid") {
+		t.Errorf("the run is %s: %+v", r.State, r.Error)
+	}
+}

@@ -1,0 +1,439 @@
+package workflow
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/selector"
+)
+
+// Memory is what Advance keeps of a run from one turn to the next: the lists that it goes through. The zero value
+// is ready for use.
+type Memory struct {
+	retries int
+	lists   map[string]*list
+	// found are numbers of items that are begun again or undone, in this order. They don't change while
+	// that is done, so they are looked up many at a time.
+	found map[found]chunk
+}
+
+// found says which items were looked up: of which step, and whether backwards.
+type found struct {
+	step string
+	down bool
+}
+
+// foundMost is how many are looked up at a time.
+const foundMost = 1000
+
+// Size is about how many bytes it has. What is small is found again as fast.
+func (m *Memory) Size() (n int) {
+	for _, l := range m.lists {
+		n += len(l.raw) + 4*len(l.at)
+	}
+	for _, c := range m.found {
+		n += 8 * len(c.all)
+	}
+	return n
+}
+
+// number is the item of the scope, from 1; zero is none.
+func (sc *scope) number() int64 {
+	if sc.item == nil {
+		return 0
+	}
+	return sc.index + 1
+}
+
+// startLoop finds the items of a step, and begins the first.
+func (t *turn) startLoop(s *step, st *job.RunStep) {
+	fail := func(kind, message string) {
+		t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
+	}
+	st.Loop = &job.Loop{Next: 1}
+	if s.undoes != nil {
+		of := t.stands[s.undoes.index].Loop
+		st.Loop.Total, st.Loop.Next = of.Completed, of.Total+1
+		t.fill(s, st)
+		return
+	}
+	if s.loop.agents != nil {
+		text, wrong := s.loop.agents.text(&scope{view: t.view})
+		if wrong != nil {
+			fail(expressionKind, wrong.text)
+			return
+		}
+		if len(text) > selector.MaxText {
+			fail(expressionKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxText))
+			return
+		}
+		agents := t.w.Agents(text)
+		if len(agents) == 0 && inlineBudget(t.w) == nil { // an inline caller discards this transition
+			if _, err := selector.Parse(text); err != nil {
+				fail(expressionKind, fmt.Sprintf("the selector %q is invalid: %v", text, err))
+				return
+			}
+		}
+		if len(agents) == 0 {
+			fail("no_agents", fmt.Sprintf("no agent is connected that fits %q", text))
+			return
+		}
+		agents = agents[:min(int64(len(agents)), max(s.loop.target.up(int64(len(agents))), 1))]
+		raw, err := json.Marshal(agents)
+		if err != nil || t.tooLarge(s, raw, len(raw)) != nil {
+			fail("too_many", fmt.Sprintf("%d agents fit, which is too many for one step; narrow the selector", len(agents)))
+			return
+		}
+		st.Loop.Targets = raw
+	} else if _, fixed := s.loop.items.static(); !fixed {
+		raw, wrong := s.loop.items.render(&scope{view: t.view})
+		if wrong != nil {
+			fail(expressionKind, wrong.text)
+			return
+		}
+		t.recordItems(s, raw)
+	}
+	items, wrong := t.items(s, st)
+	if wrong != nil {
+		fail(expressionKind, wrong.text)
+		return
+	}
+	st.Loop.Total = int64(len(items.at))
+	t.fill(s, st)
+}
+
+// items returns what a step is done for.
+func (t *turn) items(s *step, st *job.RunStep) (*list, *fault) {
+	m := t.w.Memory()
+	if m != nil && m.retries != t.head.Retries {
+		*m = Memory{retries: t.head.Retries}
+	}
+	raw, wrong := t.recordedItems(s, st)
+	if wrong != nil {
+		return nil, wrong
+	}
+	// The cached list may come from a transition that was never committed.
+	if m != nil && m.lists[s.id] != nil && bytes.Equal(m.lists[s.id].raw, raw) {
+		return m.lists[s.id], nil
+	}
+	l, ok := listOf(raw)
+	if !ok {
+		return nil, faultf("foreach needs a list, and was given %s", wordOf(raw))
+	}
+	if m != nil {
+		if m.lists == nil {
+			m.lists = make(map[string]*list)
+		}
+		m.lists[s.id] = &l
+	}
+	return &l, nil
+}
+
+// recordedItems returns the JSON array of a step's items as it was when the step started.
+func (t *turn) recordedItems(s *step, st *job.RunStep) (job.JSON, *fault) {
+	if st.Loop.Targets != nil {
+		return st.Loop.Targets, nil
+	}
+	if raw, fixed := s.loop.items.static(); fixed {
+		return raw, nil
+	}
+	for _, l := range slices.Backward(t.out.Lists) {
+		if l.Step == s.id {
+			return l.Items, nil
+		}
+	}
+	if row := t.w.Item(s.id, job.ListItem); row != nil {
+		return row.Output, nil
+	}
+	return t.recordMissingItems(s, st)
+}
+
+// recordMissingItems evaluates and records the list of a step that an earlier version of Orrery
+// started. Those versions stored only the number of items.
+func (t *turn) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *fault) {
+	raw, wrong := s.loop.items.render(&scope{view: t.view})
+	if wrong != nil {
+		return nil, wrong
+	}
+	switch l, ok := listOf(raw); {
+	case !ok:
+		return nil, faultf("foreach needs a list, and was given %s", wordOf(raw))
+	case int64(len(l.at)) != st.Loop.Total:
+		return nil, faultf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.at), st.Loop.Total)
+	}
+	t.recordItems(s, raw)
+	return raw, nil
+}
+
+// recordItems stores the list of a foreach step with this transition.
+func (t *turn) recordItems(s *step, raw job.JSON) {
+	t.out.Lists = append(t.out.Lists, job.ItemList{Step: s.id, Items: raw})
+	t.bytes -= len(raw)
+}
+
+// fill begins as many items as may run at once, and ends the step when there are none left.
+func (t *turn) fill(s *step, st *job.RunStep) {
+	if st.Loop == nil {
+		return
+	}
+	l := st.Loop
+	spent := s.spent(l)
+	if !spent && st.Stopping == 0 && t.begins(s) {
+		t.fillItems(s, t.edit(s))
+		st = t.stands[s.index]
+		l = st.Loop
+		spent = s.spent(l)
+	}
+	left := s.left(l)
+	switch {
+	case st.State.Ended(), l.Running > 0, left && !spent && st.Stopping == 0 && (t.head.State == job.RunPaused || t.begins(s)):
+		return
+	case t.fresh(s):
+		// What its items have given can be read when it is recorded.
+		t.again = true
+		return
+	}
+	st = t.edit(s)
+	why := st.Error
+	switch {
+	case st.Stopping != 0:
+		t.end(s, st, st.Stopping, why)
+	case spent, s.undoes != nil && l.Failed > 0:
+		t.end(s, st, job.StepFailed, why)
+	case left:
+		t.end(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "it was stopped before all items were done"})
+	default:
+		t.end(s, st, job.StepCompleted, nil)
+	}
+}
+
+// spent reports whether more items have failed than may. What is to be undone is undone as far as it can be.
+func (s *step) spent(l *job.Loop) bool {
+	return s.undoes == nil && l.Failed > s.loop.tolerate.down(l.Total)
+}
+
+// left reports whether there are items that have not begun.
+func (s *step) left(l *job.Loop) bool {
+	if s.undoes != nil {
+		return l.Completed+l.Failed+l.Running < l.Total
+	}
+	return l.Next <= l.Total || l.Again > 0
+}
+
+// fresh reports whether items of a step have ended in this turn.
+func (t *turn) fresh(s *step) bool {
+	return slices.ContainsFunc(t.out.Items, func(it job.RunItem) bool { return it.Step == s.id })
+}
+
+// fillItems begins items while there is room.
+func (t *turn) fillItems(s *step, st *job.RunStep) {
+	l := st.Loop
+	source := cmp.Or(s.undoes, s)
+	limit := s.loop.limit
+	batch := int64(0)
+	if source.loop.agents != nil {
+		batch = max(source.loop.batch.up(t.stands[source.index].Loop.Total), 1)
+		limit = batch
+	}
+	if l.Running >= limit || !s.left(l) {
+		return
+	}
+	items, wrong := t.items(source, t.stands[source.index])
+	if wrong != nil {
+		st.Error = &job.RunError{Step: s.id, Kind: expressionKind, Message: wrong.text}
+		st.Stopping = job.StepFailed
+		return
+	}
+	if s.undoes != nil {
+		t.fillUndo(s, st, items, limit)
+		return
+	}
+	for l.Running < limit && !s.spent(l) && !t.full() {
+		n, again := t.next(s, l, batch)
+		if n == 0 {
+			return
+		}
+		if again {
+			if old := t.w.Item(s.id, n); old != nil && old.Child != 0 {
+				l.Running++
+				t.out.Reopen = append(t.out.Reopen, Reopen{Step: s.id, Item: n, Run: old.Child, Word: job.RunRetry})
+				t.spend(0)
+				continue
+			}
+		}
+		t.item(s, st, &scope{view: t.view, item: items.value(int(n - 1)), index: n - 1})
+	}
+}
+
+// next takes the next item to begin, zero for none: first those that have failed before and are done again.
+func (t *turn) next(s *step, l *job.Loop, batch int64) (n int64, again bool) {
+	if n = t.nextAgain(s, l); n > 0 {
+		return n, true
+	}
+	if l.Next > l.Total || batch > 0 && l.Running > 0 && (l.Next-1)%batch == 0 {
+		return 0, false
+	}
+	l.Next++
+	return l.Next - 1, false
+}
+
+// nextAgain takes the next item that has ended badly and is to be done again; zero is none.
+func (t *turn) nextAgain(s *step, l *job.Loop) (n int64) {
+	if l.Again == 0 {
+		return 0
+	}
+	if n = t.find(s.id, l.Again-1, false, job.StepFailed, job.StepCancelled); n == 0 {
+		l.Again = 0
+	} else {
+		l.Again = n + 1
+	}
+	return n
+}
+
+// chunk are numbers of items behind from, or before it, in that order.
+type chunk struct {
+	from int64
+	all  []int64
+}
+
+// find returns the next item of a step behind from that is in one of the states, or with down before from; zero is none.
+func (t *turn) find(id string, from int64, down bool, states ...job.RunStepState) int64 {
+	m := t.w.Memory()
+	if m == nil {
+		m = new(Memory)
+	}
+	if m.found == nil {
+		m.found = make(map[found]chunk)
+	}
+	key, sign := found{id, down}, int64(1)
+	if down {
+		sign = -1
+	}
+	next := func(c chunk) int64 {
+		i := slices.IndexFunc(c.all, func(n int64) bool { return sign*n > sign*from })
+		if i < 0 {
+			return 0
+		}
+		return c.all[i]
+	}
+	// A turn that was not recorded is made again, from further back.
+	if c, ok := m.found[key]; ok && sign*from >= sign*c.from {
+		if n := next(c); n != 0 {
+			return n
+		}
+	}
+	c, last := chunk{from: from}, int64(0) // behind last a list that was full may have others
+	for _, state := range states {
+		all := t.w.Items(id, state, from, int(sign)*foundMost)
+		if n := len(all); n >= foundMost && (last == 0 || sign*all[n-1] < sign*last) {
+			last = all[n-1]
+		}
+		c.all = append(c.all, all...)
+	}
+	slices.SortFunc(c.all, func(a, b int64) int { return int(sign * (a - b)) })
+	c.all = slices.DeleteFunc(c.all, func(n int64) bool { return last != 0 && sign*n > sign*last })
+	m.found[key] = c
+	return next(c)
+}
+
+// fillUndo undoes items, the last ones first.
+func (t *turn) fillUndo(s *step, st *job.RunStep, items *list, limit int64) {
+	l := st.Loop
+	undo := func(n int64) {
+		if done := t.w.Item(s.undoes.id, n); done != nil && n <= int64(len(items.at)) {
+			t.item(s, st, &scope{view: t.view, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
+		}
+	}
+	for l.Again > 0 && l.Running < limit {
+		if t.full() {
+			return
+		}
+		if n := t.nextAgain(s, l); n > 0 {
+			undo(n)
+		}
+	}
+	for l.Running < limit && !t.full() {
+		n := t.find(s.undoes.id, l.Next, true, job.StepCompleted)
+		if n == 0 { // there are no others
+			l.Total = l.Completed + l.Failed + l.Running
+			return
+		}
+		l.Next = n
+		undo(n)
+	}
+}
+
+// item begins one item. One that can't has failed.
+func (t *turn) item(s *step, st *job.RunStep, sc *scope) {
+	if wrong := s.do.begin(t, s, sc, st); wrong != nil {
+		why := &job.RunError{Step: s.id, Item: sc.number(), Kind: expressionKind, Message: wrong.text}
+		t.record(s, st, job.RunItem{State: job.StepFailed, Error: why}, sc.number())
+		t.spend(len(wrong.text))
+		return
+	}
+	st.Loop.Running++
+}
+
+// record writes down how an item has ended.
+func (t *turn) record(s *step, st *job.RunStep, it job.RunItem, n int64) {
+	it.StepRef = job.StepRef{Run: t.r.ID, Step: s.id, Item: n}
+	it.EndedAt, it.Error = t.clock, clipError(it.Error, maxText)
+	if it.Error != nil {
+		t.bytes -= len(it.Error.Message)
+	}
+	t.out.Items = append(t.out.Items, it)
+	if it.State == job.StepCompleted {
+		st.Loop.Completed++
+		return
+	}
+	st.Loop.Failed++
+	if st.Error == nil {
+		st.Error = it.Error
+	}
+}
+
+// itemEnded takes the end of an item.
+func (t *turn) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
+	key := job.StepRef{Run: t.r.ID, Step: s.id, Item: m.Item}
+	it := t.w.Item(s.id, m.Item)
+	if st.Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run || t.ended[key] {
+		return // it came twice, or late
+	}
+	if t.ended == nil {
+		t.ended = make(map[job.StepRef]bool)
+	}
+	t.ended[key] = true
+	st = t.edit(s)
+	st.Loop.Running--
+	if m.Error != nil && m.Error.Kind == undoneKind && t.begins(s) && st.Stopping == 0 {
+		if items, wrong := t.items(s, st); wrong == nil {
+			t.item(s, st, &scope{view: t.view, item: items.value(int(m.Item - 1)), index: m.Item - 1})
+			return
+		}
+	}
+	done := job.RunItem{State: m.State, Job: m.Job, Child: m.Run, Output: m.Payload, Error: m.Error}
+	switch {
+	case s.undoes != nil && m.State == job.StepCancelled && m.Run != 0:
+		done.State, done.Error = job.StepCompleted, nil // a run that has undone all ends as cancelled
+	case len(m.Payload) > job.MaxOutput:
+		done.State, done.Output, done.Error = job.StepFailed, nil, TooLarge(s.id)
+	case m.State == job.StepTimedOut:
+		done.State = job.StepFailed
+	case m.State == job.StepCompleted:
+		if wrong := t.unlike(s, m.Payload); wrong != "" {
+			done.State, done.Error = job.StepFailed, &job.RunError{Kind: "output", Message: wrong}
+		}
+	}
+	if done.State != job.StepCompleted {
+		if done.Error == nil {
+			done.Error = &job.RunError{Kind: "run", Message: "it ended as " + m.State.String()}
+		}
+		done.Error = new(*done.Error)
+		done.Error.Step, done.Error.Item = s.id, m.Item
+	}
+	t.record(s, st, done, m.Item)
+}

@@ -1,0 +1,141 @@
+package workflow
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+)
+
+// Planned is what can be said of a step before a run begins.
+type Planned struct {
+	ID string `json:"id"`
+	// Will is "run", "skip", "fail", or "maybe" when that depends on what other steps give.
+	Will string `json:"will"`
+	// Reason says why, for all but those that run.
+	Reason string `json:"reason,omitempty"`
+	// Items is for how many items it is done; zero is unknown, or one that has none.
+	Items int64 `json:"items,omitempty"`
+}
+
+// The verdicts, from the surest to the least.
+const (
+	willRun   = "run"
+	willSkip  = "skip"
+	willFail  = "fail"
+	willMaybe = "maybe"
+)
+
+// Plan says which steps a run with an input would do, if all of them succeed. The input must have been checked.
+// The result is incomplete if ctx is canceled.
+func (d *Definition) Plan(ctx context.Context, input job.JSON) []Planned {
+	defer budget.Submitted.Enter()()
+	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
+	p := planner{sc: &scope{view: viewOf(d, r, nil)}}
+	p.sc.total = budget.New(ctx, maxTransitionSteps)
+	p.list(&d.first, willRun, "")
+	p.list(&d.last, willRun, "")
+	return p.all
+}
+
+type planner struct {
+	sc  *scope
+	all []Planned
+}
+
+// list plans steps whose group has a verdict.
+func (p *planner) list(b *branch, will, why string) {
+	for _, s := range b.steps {
+		x := Planned{ID: s.id, Will: will, Reason: why}
+		if will == willRun || will == willMaybe {
+			if own, reason := p.holds(s.cond); own != willRun {
+				x.Will, x.Reason = own, reason
+			}
+		}
+		if s.loop != nil && s.loop.items != nil && x.Will == willRun && s.loop.items.early() {
+			if raw, wrong := s.loop.items.render(p.sc); wrong != nil {
+				x.Will, x.Reason = p.failure(wrong)
+			} else if l, ok := listOf(raw); ok {
+				x.Items = int64(len(l.at))
+			}
+		}
+		x.Reason = clipTo(x.Reason, 512) // it can quote the input, and every nested step repeats it
+		p.all = append(p.all, x)
+		p.within(s, x)
+	}
+}
+
+// within plans the steps of a step.
+func (p *planner) within(s *step, x Planned) {
+	if a, ok := s.do.(*steps); ok {
+		p.list(&a.body.first, x.Will, x.Reason)
+	}
+	a, ok := s.do.(*group)
+	left := x.Will == willRun || x.Will == willMaybe // a branch can still be chosen
+	for i := range s.lists {
+		will, why := x.Will, x.Reason
+		if ok && a.choose && (x.Will == willRun || x.Will == willMaybe) {
+			own, reason := p.holds(s.lists[i].cond)
+			switch {
+			case !left:
+				will, why = willSkip, "another branch is chosen"
+			case own == willRun:
+				left = false
+			default:
+				will, why = own, reason
+			}
+		}
+		p.list(&s.lists[i], will, why)
+		if will == willMaybe && x.Will == willRun && left {
+			x.Will, x.Reason = willMaybe, why // so do the branches behind it
+		}
+	}
+}
+
+// holds says what a condition comes to.
+func (p *planner) holds(e *expression) (will, why string) {
+	if e == nil {
+		return willRun, ""
+	}
+	if !e.early() {
+		return willMaybe, "it depends on " + e.short()
+	}
+	yes, wrong := e.yes(p.sc)
+	switch {
+	case wrong != nil:
+		return p.failure(wrong)
+	case !yes:
+		return willSkip, "its condition does not hold: " + e.short()
+	}
+	return willRun, ""
+}
+
+// failure returns the verdict for an expression that failed. A run has more budget than its plan.
+func (p *planner) failure(wrong *fault) (will, why string) {
+	if p.sc.total.Err() != nil {
+		return willMaybe, "the plan has reached its work limit"
+	}
+	return willFail, wrong.text
+}
+
+// early reports whether an expression only names the input.
+func (e *expression) early() bool {
+	if e.variable != nil {
+		return e.variable.root == inputRoot
+	}
+	for _, v := range e.code.vars {
+		if v.variable.root != inputRoot {
+			return false
+		}
+	}
+	return true
+}
+
+func (t *template) early() bool {
+	for _, p := range t.parts {
+		if p.e != nil && !p.e.early() {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,87 @@
+package workflow_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// TestSchema has the schema take what Parse takes, and refuse what is misspelt.
+func TestSchema(t *testing.T) {
+	s, faults := schema.New(workflow.Schema)
+	if len(faults) > 0 {
+		t.Fatal(faults)
+	}
+	files, err := filepath.Glob("../../examples/workflows/*.yaml")
+	if err != nil || len(files) == 0 {
+		t.Fatal("no examples", err)
+	}
+	for _, name := range files {
+		if strings.HasSuffix(name, ".test.yaml") {
+			continue
+		}
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range s.Check(toJSON(t, string(text))) {
+			t.Errorf("%s: %s %s", filepath.Base(name), f.Pointer, f.Detail)
+		}
+	}
+	for _, text := range []string{
+		"workflow: w\nsteps: []", "workflow: w\nstep: [{job: x}]", "workflow: w\nsteps: [{job: x, proirity: 3}]", "workflow: w\nsteps: [{id: a}]",
+		"workflow: w\nsteps: [{parallel: {a: [{jobb: x}]}}]", "workflow: w\nsteps: [{job: x, on_error: ignore}]",
+	} {
+		if len(s.Check(toJSON(t, text))) == 0 {
+			t.Errorf("the schema takes %q", text)
+		}
+		if d, _ := workflow.Parse([]byte(text), workflow.Options{}); d != nil {
+			t.Errorf("Parse takes %q", text)
+		}
+	}
+}
+
+// TestSchema_fields compares the fields of the schema with those that Parse knows.
+func TestSchema_fields(t *testing.T) {
+	var doc struct {
+		Properties map[string]any
+		Defs       map[string]struct{ Properties map[string]any } `json:"$defs"`
+	}
+	if err := json.Unmarshal(workflow.Schema, &doc); err != nil {
+		t.Fatal(err)
+	}
+	top, steps := workflow.Fields()
+	for _, name := range top {
+		if doc.Properties[name] == nil {
+			t.Errorf("the schema doesn't know %s", name)
+		}
+	}
+	if len(top) != len(doc.Properties) {
+		t.Errorf("a workflow has %d fields, and %d in the schema", len(top), len(doc.Properties))
+	}
+	for _, name := range steps {
+		if doc.Defs["step"].Properties[name] == nil {
+			t.Errorf("the schema doesn't know %s of a step", name)
+		}
+	}
+}
+
+func toJSON(t *testing.T, text string) []byte {
+	t.Helper()
+	var v any
+	if err := yaml.Unmarshal([]byte(text), &v); err != nil {
+		t.Fatal(err)
+	}
+	raw, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return raw
+}

@@ -1,0 +1,396 @@
+package workflow
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"cel.dev/cel-go/cel"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	expr "github.com/orrery-io/orrery/internal/expression"
+)
+
+func itoa(n int) string { return strconv.Itoa(n) }
+
+// view is a run as it stands in the middle of a turn, with what its expressions can see.
+type view struct {
+	d    *Definition
+	r    *job.Run
+	w    World
+	head *job.RunHead
+	// stands is how its steps do, by their index; nil has not begun.
+	stands []*job.RunStep
+	above  *view
+	// values are what expressions have named, for the turn.
+	values map[*variable]decoded
+	// valuesCost is the cost of decoding all of them, which also measures their memory.
+	valuesCost int
+	// inputFields has the fields of indexed, a large input.
+	inputFields map[string]job.JSON
+	indexed     job.JSON
+	// outputs is the last result of World.Outputs, which was for outputsOf.
+	outputs   job.JSON
+	outputsOf *step
+	// total is the budget of all expressions together. It is nil if only each has its limit.
+	total *budget.Budget
+	// shared is set if the view outlives a transition, and counts the data that it caches.
+	shared *Conditions
+}
+
+// decoded is the value of a variable and the cost of decoding it.
+type decoded struct {
+	value any
+	cost  int
+}
+
+// viewOf is a run as it was recorded.
+func viewOf(d *Definition, r *job.Run, w World) *view {
+	v := &view{d: d, r: r, w: w, head: &r.RunHead, stands: make([]*job.RunStep, len(d.steps)), total: inlineBudget(w)}
+	v.total.Spend(len(d.steps))
+	for i := range r.Steps {
+		if s := d.own(r.Steps[i].ID); s != nil {
+			v.stands[s.index] = &r.Steps[i]
+		}
+	}
+	return v
+}
+
+// outer is the run that this one is a part of; nil for the whole workflow.
+func (v *view) outer() *view {
+	if v.above == nil && v.d.owner != nil && v.w != nil {
+		if d, r, w := v.w.Parent(); d != nil && r != nil {
+			// d may come from another parse of the same source, whose steps v.d does not refer to.
+			if d = v.d.owner.scope; v.shared != nil {
+				v.above = v.shared.view(d, r, w)
+			} else {
+				v.above = viewOf(d, r, w)
+				v.above.total = v.total
+			}
+		}
+	}
+	return v.above
+}
+
+// given is the input that counts.
+func (v *view) given() job.JSON {
+	if v.head.Input != nil {
+		return v.head.Input
+	}
+	return v.r.RunSpec.Input
+}
+
+func (v *view) top() *view {
+	for o := v.outer(); o != nil; o = v.outer() {
+		v = o
+	}
+	return v
+}
+
+// scope is a view from one step, or one item of it.
+type scope struct {
+	*view
+	// item is the one at hand, and index its place from 0; nil is none, and that of the run counts.
+	item  job.JSON
+	index int64
+	// output is that of the step itself, cause the event or the body that has begun the run.
+	output job.JSON
+	cause  job.JSON
+	// triggerTotal replaces view.total in the scope of a trigger, which has no view, or of an event condition.
+	triggerTotal *budget.Budget
+	// budget is that of the condition or template being evaluated; see metered.
+	budget *budget.Budget
+	// decoded has the variables that it has paid for.
+	decoded map[*variable]any
+}
+
+// holder returns the view of the run that has an input or step variable, or nil if that run is gone.
+func (v *view) holder(of *variable) *view {
+	if of.root == inputRoot {
+		return v.top()
+	}
+	for v != nil && v.d != of.step.scope {
+		v = v.outer()
+	}
+	return v
+}
+
+// raw returns a variable as JSON.
+func (sc *scope) raw(v *variable) (job.JSON, *fault) {
+	switch v.root {
+	case inputRoot:
+		in := sc.top().given()
+		if v.name == "" {
+			if len(in) == 0 {
+				return job.JSON("{}"), nil
+			}
+			return in, nil
+		}
+		raw, ok := sc.top().inputField(v.name)
+		if !ok {
+			return nil, faultf("input.%s was not given; ask has(input.%[1]s) before", v.name)
+		}
+		return raw, nil
+	case stepRoot:
+		at := sc.holder(v)
+		if at == nil {
+			return nil, faultf("the run to which step %q belongs is gone", v.step.id)
+		}
+		raw, wrong := at.ofStep(v.step, v.field)
+		sc.budget.Spend(len(raw) / scannedBytesPerStep)
+		if wrong != nil || v.name == "" {
+			return raw, wrong
+		}
+		part, ok := fieldOf(raw, v.name)
+		if !ok {
+			return nil, faultf("step %q gave no %s; ask has(steps.%[1]s.output.%[2]s) before", v.step.id, v.name)
+		}
+		return part, nil
+	case itemRoot:
+		if sc.item != nil {
+			return sc.item, nil
+		}
+		for at := sc.view; at != nil; at = at.outer() {
+			if at.d.owner != nil && at.d.owner.loop != nil {
+				return orNull(at.given()), nil
+			}
+		}
+	case indexRoot:
+		if sc.item != nil {
+			return strconv.AppendInt(nil, sc.index, 10), nil
+		}
+		for at := sc.view; at != nil; at = at.outer() {
+			switch {
+			case at.d.owner == nil:
+			case at.d.owner.loop == nil: // it is told how often it was done before
+				return orNull(at.given()), nil
+			case at.r.Parent != nil:
+				return strconv.AppendInt(nil, max(at.r.Parent.Item-1, 0), 10), nil
+			}
+		}
+	case runRoot:
+		return sc.ofRun(v.name), nil
+	case outputRoot:
+		return orNull(sc.output), nil
+	case causeRoot:
+		return orNull(sc.cause), nil
+	}
+	return nil, faultf("there is no item here")
+}
+
+// inputField returns a field of the input without scanning a large input more than once.
+func (v *view) inputField(name string) (job.JSON, bool) {
+	const large = 2048
+	in := v.given()
+	if len(in) < large {
+		return fieldOf(in, name)
+	}
+	if v.inputFields == nil || &v.indexed[0] != &in[0] { // a retry may replace the input
+		if !v.total.Spend(len(in) / copiedBytesPerStep) {
+			return fieldOf(in, name)
+		}
+		v.indexed, v.inputFields = in, make(map[string]job.JSON)
+		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unquoted(name)] = value })
+		v.shared.retain(len(in)+inputFieldBytes*len(v.inputFields), 0)
+	}
+	raw, ok := v.inputFields[name]
+	return raw, ok
+}
+
+func orNull(raw job.JSON) job.JSON {
+	if len(raw) == 0 {
+		return job.JSON("null")
+	}
+	return raw
+}
+
+// native returns a variable as CEL wants it. What stays the same for a turn is read once.
+func (sc *scope) native(v *variable) (any, *fault) {
+	if x, ok := sc.decoded[v]; ok {
+		return x, nil
+	}
+	raw, wrong := sc.raw(v)
+	if wrong != nil {
+		return nil, wrong
+	}
+	if v.typ.Kind() == cel.TimestampType.Kind() {
+		return sc.top().r.StartedAt.Time(), nil
+	}
+	lasting := v.root == inputRoot || v.root == stepRoot && v.field == "output"
+	var x decoded
+	var at *view
+	if lasting {
+		at = sc.holder(v)
+		x = at.values[v]
+	}
+	if x.cost > 0 {
+		sc.budget.Discount(x.cost)
+	} else if x.cost = expr.DecodeCost(raw); sc.budget.Spend(x.cost) {
+		if lasting && (at.values == nil || at.valuesCost+x.cost > maxValueSteps) {
+			at.values, at.valuesCost = make(map[*variable]decoded), 0
+		}
+		if x.value = expr.Decode(raw, v.typ); lasting {
+			at.values[v], at.valuesCost = x, at.valuesCost+x.cost
+			at.shared.retain(0, x.cost)
+		}
+	}
+	if sc.decoded == nil {
+		sc.decoded = make(map[*variable]any)
+	}
+	sc.decoded[v] = x.value
+	return x.value, nil
+}
+
+// ofRun returns a field of the run as the user knows it: of the whole workflow, also within a step.
+func (sc *scope) ofRun(field string) job.JSON {
+	top := sc.top()
+	switch field {
+	case "id":
+		return strconv.AppendInt(nil, int64(top.r.ID), 10)
+	case "version":
+		return strconv.AppendInt(nil, int64(top.r.Version), 10)
+	case "workflow":
+		return quoted(nil, top.r.Workflow)
+	case "state":
+		state := top.head.Outcome
+		if state == 0 {
+			state = top.head.State
+		}
+		return quoted(nil, state.String())
+	case "started_at":
+		return quoted(nil, top.head.StartedAt.String())
+	}
+	return errorJSON(top.head.Error)
+}
+
+// errorJSON is an error for expressions. Its texts are empty when there is none, so that what is always said of
+// a run, or a step, can have them.
+func errorJSON(e *job.RunError) job.JSON {
+	if e == nil {
+		return job.JSON(`{"step":"","kind":"","message":""}`)
+	}
+	raw, err := json.Marshal(e)
+	if err != nil {
+		return job.JSON("null")
+	}
+	return raw
+}
+
+// ofStep returns a field of a step; "" is an object with those that there are.
+func (v *view) ofStep(s *step, field string) (job.JSON, *fault) {
+	st := v.stands[s.index]
+	state := v.stateOf(s)
+	switch {
+	case state == 0:
+		return nil, faultf("step %q has not begun", s.id)
+	case field == "state":
+		return quoted(nil, state.String()), nil
+	case field == "error":
+		if st == nil {
+			return errorJSON(nil), nil
+		}
+		return errorJSON(st.Error), nil
+	case field == "items":
+		if st == nil || st.Loop == nil {
+			return job.JSON(`{"total":0,"completed":0,"failed":0}`), nil
+		}
+		b := strconv.AppendInt([]byte(`{"total":`), st.Loop.Total, 10)
+		b = strconv.AppendInt(append(b, `,"completed":`...), st.Loop.Completed, 10)
+		b = strconv.AppendInt(append(b, `,"failed":`...), st.Loop.Failed, 10)
+		return append(b, '}'), nil
+	case field == "":
+		return v.known(s, state), nil
+	case state == job.StepSkipped:
+		return nil, faultf("step %q was skipped and gave nothing; ask has(steps.%[1]s.%s) before", s.id, field)
+	case field == "outputs" && st.Loop != nil:
+		if v.outputsOf != s {
+			raw, wrong := v.w.Outputs(s.id)
+			if wrong != nil {
+				return nil, faultf("%s", wrong.Message)
+			}
+			v.total.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
+			v.outputs, v.outputsOf = raw, s
+			v.shared.retain(len(raw), 0)
+		}
+		return v.outputs, nil
+	case state != job.StepCompleted:
+		return nil, faultf("step %q has not completed and gave nothing; its state is %s", s.id, state)
+	}
+	return orNull(v.outputOf(s, 0)), nil
+}
+
+// known is an object for has(): it has an output only when there is one.
+func (v *view) known(s *step, state job.RunStepState) job.JSON {
+	b := append(quoted([]byte(`{"state":`), state.String()), `,"error":`...)
+	st := v.stands[s.index]
+	if st != nil {
+		b = append(b, errorJSON(st.Error)...)
+	} else {
+		b = append(b, errorJSON(nil)...)
+	}
+	if state == job.StepCompleted || s.loop != nil && state != job.StepSkipped {
+		for _, field := range stepFields[:2] {
+			if (field == "outputs") == (s.loop != nil) {
+				b = append(append(b, `,"`+field+`":`...), "true"...) // only asked whether it is there
+			}
+		}
+	}
+	return append(b, '}')
+}
+
+// stateOf is where a step stands. One in a branch that was not chosen was skipped.
+func (v *view) stateOf(s *step) job.RunStepState {
+	if st := v.stands[s.index]; st != nil {
+		return st.State
+	}
+	for in := s; in.within != nil; in = in.within {
+		st := v.stands[in.within.index]
+		if st == nil {
+			continue
+		}
+		if st.State == job.StepSkipped || st.Branch > 0 && st.Branch != in.branch+1 || st.State.Ended() {
+			return job.StepSkipped
+		}
+		break
+	}
+	return 0
+}
+
+// outputOf is what a step has given: a group of steps gives what its last one did, and branches side by side an
+// object with what each gave.
+func (v *view) outputOf(s *step, depth int) job.JSON {
+	st := v.stands[s.index]
+	if st == nil || st.State != job.StepCompleted || len(s.lists) == 0 || depth > MaxNesting {
+		if st == nil {
+			return nil
+		}
+		return st.Output
+	}
+	if s.kind == "parallel" {
+		b := []byte{'{'}
+		for i := range s.lists {
+			if i > 0 {
+				b = append(b, ',')
+			}
+			b = append(append(quoted(b, s.lists[i].name), ':'), orNull(v.lastOf(s.lists[i].steps, depth))...)
+		}
+		return append(b, '}')
+	}
+	if st.Branch > 0 && st.Branch <= len(s.lists) {
+		return v.lastOf(s.lists[st.Branch-1].steps, depth)
+	}
+	return nil
+}
+
+// lastOf is what the last of some steps has given that was done.
+func (v *view) lastOf(steps []*step, depth int) job.JSON {
+	for _, s := range slices.Backward(steps) {
+		if st := v.stands[s.index]; st != nil && st.State == job.StepCompleted && (st.Output != nil || len(s.lists) > 0) {
+			if raw := v.outputOf(s, depth+1); raw != nil {
+				return raw
+			}
+		}
+	}
+	return nil
+}

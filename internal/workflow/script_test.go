@@ -1,0 +1,318 @@
+package workflow_test
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+var update = flag.Bool("update", false, "rewrite the scripts in testdata with what is said now")
+
+// TestScripts runs the scripts in testdata. A script has commands, each with what it says between ---- and an empty
+// line:
+//
+//	define            the lines below it, up to ----, are the definition of the workflow
+//	start INPUT       begins a run and makes its turns; all commands below do
+//	end STEP OUTPUT   a job, a call or a run has done a step, or an item of it: install[2]
+//	fail STEP TEXT    … has failed
+//	late STEP         the end of the job before this one comes now
+//	again             the last message comes once more
+//	after DURATION    time passes
+//	signal NAME PAYLOAD, approve STEP BY, reject STEP BY, event JSON, pause, resume, cancel, retry INPUT, undo
+//	explain           says why the run has not ended
+//	run               shows the run with its steps
+//
+// Jobs do nothing by themselves. A command for another run than the first begins with its number: 2 end a.
+func TestScripts(t *testing.T) {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatal("no scripts", err)
+	}
+	for _, name := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(name), ".txt"), func(t *testing.T) {
+			text, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := (&script{t: t}).play(string(text))
+			if got == string(text) {
+				return
+			}
+			if *update {
+				if err := os.WriteFile(name, []byte(got), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				return
+			}
+			t.Errorf("%s says something else now; go test ./internal/workflow -run Scripts -update rewrites it:\n%s", name, difference(string(text), got))
+		})
+	}
+}
+
+// difference shows the first lines that differ.
+func difference(want, got string) string {
+	a, b := strings.Split(want, "\n"), strings.Split(got, "\n")
+	for i := range min(len(a), len(b)) {
+		if a[i] != b[i] {
+			return fmt.Sprintf("line %d\n- %s\n+ %s", i+1, strings.Join(a[i:min(i+8, len(a))], "\n- "), strings.Join(b[i:min(i+8, len(b))], "\n+ "))
+		}
+	}
+	return "one is longer"
+}
+
+// script is one that is being run.
+type script struct {
+	t    *testing.T
+	d    *workflow.Definition
+	all  map[string]*workflow.Definition
+	m    *workflowtest.Machine
+	said strings.Builder
+	last struct {
+		run job.ID
+		msg job.RunMessage
+	}
+	// jobs are those that have done a step before the newest one.
+	jobs map[string][]job.ID
+}
+
+// play runs the commands and returns the script as it should be.
+func (s *script) play(text string) string {
+	var out strings.Builder
+	for text != "" {
+		command, rest, ok := strings.Cut(text, "\n----\n")
+		if !ok {
+			out.WriteString(text)
+			break
+		}
+		_, rest, _ = strings.Cut("\n"+rest, "\n\n")
+		s.said.Reset()
+		var code []string
+		for line := range strings.SplitSeq(command, "\n") {
+			if !strings.HasPrefix(line, "#") || len(code) > 0 {
+				code = append(code, line)
+			}
+		}
+		s.command(strings.Trim(strings.Join(code, "\n"), "\n"))
+		out.WriteString(command + "\n----\n" + s.said.String())
+		if text = rest; text != "" {
+			out.WriteString("\n")
+		}
+	}
+	return out.String()
+}
+
+func (s *script) say(format string, args ...any) { fmt.Fprintf(&s.said, format+"\n", args...) }
+
+func (s *script) command(text string) {
+	first, below, _ := strings.Cut(text, "\n")
+	words := strings.SplitN(first, " ", 3)
+	id := job.ID(1)
+	if n, err := strconv.Atoi(words[0]); err == nil {
+		id = job.ID(n)
+		words = strings.SplitN(first, " ", 4)[1:]
+	}
+	for len(words) < 3 {
+		words = append(words, "")
+	}
+	msg := job.RunMessage{By: words[2]}
+	switch words[0] {
+	case "define":
+		s.define(below)
+		return
+	case "start":
+		s.start(job.JSON(strings.TrimPrefix(first, "start")))
+		return
+	case "after":
+		d, err := job.ParseDuration(words[1])
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.m.Until(s.m.Now().Add(d))
+		return
+	case "explain":
+		for _, line := range s.m.Explain(id) {
+			s.say("%s", line)
+		}
+		return
+	case "run":
+		s.show(s.m.Run(id))
+		return
+	case "end", "fail", "late":
+		if msg = s.ended(id, words); msg.Word == 0 {
+			return
+		}
+	case "again":
+		id, msg = s.last.run, s.last.msg
+	case "signal":
+		msg = job.RunMessage{Word: job.RunSignal, Name: words[1], Payload: job.JSON(words[2])}
+	case "approve", "reject":
+		msg.Word, msg.Step, msg.Approve = job.RunVote, words[1], words[0] == "approve"
+	case "event":
+		s.m.Event(job.JSON(strings.TrimPrefix(first, "event ")))
+	case "pause":
+		msg.Word = job.RunPause
+	case "resume":
+		msg.Word = job.RunResume
+	case "cancel":
+		msg.Word = job.RunCancel
+	case "retry":
+		msg.Word, msg.By, msg.Payload = job.RunRetry, "", job.JSON(words[1])
+		if words[1] == "" {
+			msg.Payload = nil
+		}
+	case "undo":
+		msg.Word = job.RunUndo
+	default:
+		s.t.Fatalf("unknown command %q", first)
+	}
+	if msg.Word != 0 {
+		s.last.run, s.last.msg = id, msg
+		s.m.Tell(id, msg)
+	}
+	s.m.Until(s.m.Now())
+	if s.said.Len() == 0 {
+		s.say("nothing")
+	}
+}
+
+func (s *script) define(text string) {
+	d, problems := workflow.Parse([]byte(text), workflow.Options{})
+	for _, p := range problems {
+		s.say("%d:%d: %s", p.Line, p.Column, p.Message)
+	}
+	if d == nil {
+		return
+	}
+	if s.all == nil {
+		s.all = make(map[string]*workflow.Definition)
+	}
+	s.all[d.Name], s.d = d, d
+	s.say("ok")
+}
+
+func (s *script) start(input job.JSON) {
+	in, faults := s.d.Input(input)
+	for _, f := range faults {
+		s.say("%s", f.Error())
+	}
+	if len(faults) > 0 {
+		return
+	}
+	s.jobs = make(map[string][]job.ID)
+	s.m = &workflowtest.Machine{
+		Workflows: s.all, Turned: s.turned,
+		Play:   func(workflowtest.Work) workflowtest.Outcome { return workflowtest.Outcome{Hangs: true} },
+		Agents: func(string) []string { return []string{"a1", "a2", "a3", "a4"} },
+	}
+	s.m.Start(s.d, in)
+	s.m.Until(s.m.Now())
+}
+
+// ended makes the message of what did a step.
+func (s *script) ended(id job.ID, words []string) job.RunMessage {
+	name, item := words[1], int64(0)
+	if before, after, ok := strings.Cut(words[1], "["); ok {
+		name = before
+		item, _ = strconv.ParseInt(strings.TrimSuffix(after, "]"), 10, 64)
+	}
+	m := job.RunMessage{Word: job.RunStepEnded, Step: name, Item: item, State: job.StepCompleted, Payload: job.JSON(words[2])}
+	if words[2] == "" {
+		m.Payload = nil
+	}
+	if words[0] == "fail" {
+		m.State, m.Payload, m.Error = job.StepFailed, nil, &job.RunError{Kind: "error", Message: words[2]}
+	}
+	if it := s.m.Item(id, name, item); it != nil {
+		m.Job, m.Run = it.Job, it.Child
+	} else if st := s.m.Run(id).Step(name); st != nil {
+		m.Job, m.Run = st.Job, st.Run
+		if st.Job == 0 && st.Run == 0 {
+			m.Times = st.Times
+		}
+	} else {
+		s.say("there is no such step")
+		return job.RunMessage{}
+	}
+	key := fmt.Sprint(id, words[1])
+	if words[0] == "late" {
+		m.Job = s.jobs[key][0]
+	}
+	if jobs := s.jobs[key]; len(jobs) == 0 || jobs[len(jobs)-1] != m.Job {
+		s.jobs[key] = append(jobs, m.Job)
+	}
+	return m
+}
+
+// turned says what a turn has changed.
+func (s *script) turned(_ *workflow.Definition, before, after *job.Run, t *workflow.Turn) {
+	s.say("run %d %s%s%s", after.ID, after.State, errorText(after.Error), valueText(" ->", after.Output))
+	for i := range t.Steps {
+		s.step(&t.Steps[i])
+	}
+	for i := range t.Items {
+		s.say("  %s[%d] %s%s%s", t.Items[i].Step, t.Items[i].Item, t.Items[i].State, errorText(t.Items[i].Error), valueText(" ->", t.Items[i].Output))
+	}
+	for _, j := range t.Jobs {
+		requires := ""
+		if j.Template.Requires != "" {
+			requires = " on " + j.Template.Requires
+		}
+		s.say("  + job %s %s%s%s", workflowtest.Begun{Step: j.Step, Item: j.Item}, j.Template.Type, requires, valueText(" with", j.Template.Payload))
+	}
+	for _, c := range t.Runs {
+		s.say("  + run %s %s%s", workflowtest.Begun{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
+	}
+	for _, o := range t.Reopen {
+		s.say("  + run %d goes on for %s to %s", o.Run, workflowtest.Begun{Step: o.Step, Item: o.Item}, map[job.RunWord]string{job.RunUndo: "undo", job.RunRetry: "try again"}[o.Word])
+	}
+	for _, c := range t.Cancel {
+		s.say("  - stop %s: %s", workflowtest.Begun{Step: c.Step, Item: c.Item}, c.Reason)
+	}
+	if w := after.Wake; w > 0 && w != before.Wake {
+		s.say("  wake in %s", max(0, w.Sub(s.m.Now())))
+	}
+}
+
+func (s *script) step(st *job.RunStep) {
+	if st.Forgotten() {
+		s.say("  %s is forgotten", st.ID)
+		return
+	}
+	loop, reason := "", ""
+	if l := st.Loop; l != nil {
+		loop = fmt.Sprintf(" (%d running, %d completed, %d failed of %d)", l.Running, l.Completed, l.Failed, l.Total)
+	}
+	if st.Reason != "" {
+		reason = ", " + st.Reason
+	}
+	s.say("  %s %s%s%s%s%s", st.ID, st.State, loop, reason, errorText(st.Error), valueText(" ->", st.Output))
+}
+
+func (s *script) show(r *job.Run) {
+	s.say("%s%s%s", r.State, errorText(r.Error), valueText(" ->", r.Output))
+	for i := range r.Steps {
+		s.step(&r.Steps[i])
+	}
+}
+
+func errorText(e *job.RunError) string {
+	if e == nil {
+		return ""
+	}
+	return fmt.Sprintf(" (%s: %s)", e.Kind, e.Message)
+}
+
+func valueText(word string, raw job.JSON) string {
+	if raw == nil {
+		return ""
+	}
+	return word + " " + string(raw)
+}

@@ -1,0 +1,172 @@
+package workflow
+
+import (
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/spelling"
+)
+
+// Trigger begins runs by itself. Event or Webhook is set.
+type Trigger struct {
+	// Name is unique in the workflow.
+	Name    string
+	Event   *Event
+	Webhook *Webhook
+
+	input *template
+}
+
+// Webhook is a request from outside that begins a run.
+type Webhook struct {
+	// Name is that in the address.
+	Name string
+	// Secret names the secret with which requests are signed; "" means that they are not.
+	Secret string
+}
+
+// Event says which events are meant.
+type Event struct {
+	// Types are those of the feed, such as "job.completed".
+	Types []string
+
+	cond *expression
+	// of is the run that waits for the event, nil for a trigger.
+	of *view
+}
+
+// Matches reports whether an event, as the API shows it, is meant.
+// The condition spends its work from b, which may be nil. For a waiting step, only an exceeded work
+// limit is an error. Other errors, such as a field that this event lacks, mean that it does not match.
+func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
+	raw, _ := fieldOf(event, "type")
+	if typ, _ := textOf(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
+		return false, nil
+	}
+	if e.cond == nil {
+		return true, nil
+	}
+	yes, wrong := e.cond.yes(&scope{view: e.of, cause: event, triggerTotal: b})
+	if wrong != nil && (e.of == nil || wrong.overBudget) {
+		return false, &job.RunError{Kind: expressionKind, Message: wrong.text}
+	}
+	return yes, nil
+}
+
+// Input returns what a run is begun with because of an event or the body of a request. It has yet to be checked
+// by Definition.Input. The work is spent from b, which may be nil.
+func (t *Trigger) Input(cause job.JSON, b *budget.Budget) (job.JSON, *job.RunError) {
+	if t.input == nil {
+		return nil, nil
+	}
+	raw, wrong := t.input.render(&scope{cause: cause, triggerTotal: b})
+	if wrong != nil {
+		return nil, &job.RunError{Kind: expressionKind, Message: "the input of the trigger " + t.Name + ": " + wrong.text}
+	}
+	return raw, nil
+}
+
+func (p *parser) triggers(n *yaml.Node, path string) {
+	if n.Kind != yaml.SequenceNode {
+		p.bad(n, path, "triggers must be a list")
+		return
+	}
+	if len(n.Content) > maxTriggers && !p.o.Stored {
+		p.bad(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger", len(n.Content), maxTriggers)
+		return
+	}
+	names := make(map[string]bool)
+	for i, x := range n.Content {
+		at := path + "[" + itoa(i) + "]"
+		t := Trigger{Name: "trigger_" + itoa(i+1)}
+		cause := "event"
+		if lookup(x, "webhook") != nil {
+			cause = "body"
+		}
+		p.fields(x, at, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) bool {
+			switch name {
+			case "name":
+				t.Name = p.text(v, path)
+			case "event":
+				t.Event = p.event(v, place{}, path)
+				p.dropDeletions(t.Event, v, path)
+			case "webhook":
+				t.Webhook = p.webhook(v, path)
+			case "input":
+				t.input = p.template(v, place{cause: cause}, path)
+			}
+			return true
+		})
+		if (t.Event == nil) == (t.Webhook == nil) {
+			p.bad(x, at, "a trigger needs event or webhook, and not both")
+		}
+		if wrong := job.CheckName(t.Name); wrong != "" || names[t.Name] {
+			p.bad(x, at, "the name of the trigger %s", orWords(wrong, "is there twice"))
+		}
+		names[t.Name] = true
+		p.top.Triggers = append(p.top.Triggers, t)
+	}
+}
+
+// dropDeletions removes the events about deleted jobs and runs from a trigger, and rejects them in a
+// new definition. Such an event cannot be traced to its run chain, and retention emits it without
+// any client, so a cycle of triggers would escape the chain limits and never end.
+func (p *parser) dropDeletions(e *Event, n *yaml.Node, path string) {
+	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
+		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
+		if deletion && !p.o.Stored {
+			p.bad(n, path, "%s cannot trigger a workflow, because retention deletes the triggered runs too; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
+		}
+		return deletion
+	})
+}
+
+// event reads which events are meant, of a trigger or a step that waits.
+func (p *parser) event(n *yaml.Node, at place, path string) *Event {
+	at.cause = "event"
+	e := new(Event)
+	p.fields(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) bool {
+		if name == "if" {
+			e.cond = p.condition(v, at, path, "if", cel.BoolType)
+			return true
+		}
+		types := []*yaml.Node{v}
+		if v.Kind == yaml.SequenceNode {
+			types = v.Content
+		}
+		for _, x := range types {
+			typ := p.text(x, path)
+			if known := job.EventTypes(); !slices.Contains(known, typ) {
+				hint := spelling.DidYouMean(typ, known)
+				p.bad(x, path, "there is no event %q%s", typ, orWords(hint, "; there are "+strings.Join(known[:min(len(known), 8)], ", ")+" …"))
+			}
+			e.Types = append(e.Types, typ)
+		}
+		return true
+	})
+	if len(e.Types) == 0 && n.Kind == yaml.MappingNode {
+		p.bad(n, path, "say which events are meant, as in type: %s", job.JobCompleted)
+	}
+	return e
+}
+
+func (p *parser) webhook(n *yaml.Node, path string) *Webhook {
+	w := new(Webhook)
+	p.fields(n, path, "webhook", []string{"name", "secret"}, func(name string, v *yaml.Node, path string) bool {
+		if name == "name" {
+			w.Name = p.text(v, path)
+		} else {
+			w.Secret = p.text(v, path)
+		}
+		return true
+	})
+	if wrong := job.CheckName(w.Name); wrong != "" {
+		p.bad(n, path, "the name of the webhook %s", wrong)
+	}
+	return w
+}

@@ -1,0 +1,244 @@
+package admission
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/selector"
+)
+
+// Types looks up job types. *fsm.Machine implements it.
+type Types interface {
+	// Type returns nil if the type has no definition.
+	Type(key job.Key) *job.Type
+}
+
+// Admitter admits jobs, and caches compiled schemas, expressions and selectors. It is safe for
+// concurrent use.
+type Admitter struct {
+	types Types
+	*caches
+	// work is nil unless the Admitter was returned by Within.
+	work *budget.Budget
+}
+
+type caches struct {
+	schemas     schemaCache
+	expressions expression.Cache
+	selectors   selector.Cache
+}
+
+// New returns an Admitter for the given job types, with 96 MiB of caches.
+func New(types Types) *Admitter { return NewSized(types, 96<<20) }
+
+// NewSized is like New and limits the estimated total size of the caches to cacheBytes.
+func NewSized(types Types, cacheBytes int) *Admitter {
+	return &Admitter{types: types, caches: &caches{
+		schemas:     schemaCache{memory.NewCache[job.Key, readySchema](cacheBytes / 3 * 2)},
+		expressions: expression.Cache{MaxBytes: cacheBytes / 6},
+		selectors:   selector.Cache{MaxBytes: cacheBytes / 6},
+	}}
+}
+
+// Prune releases the compiled schemas that no job type has anymore.
+func (a *Admitter) Prune() {
+	a.schemas.ready.Prune(func(key job.Key) bool {
+		row, x := a.types.Type(key), a.schemas.ready.Peek(key)
+		return row == nil || x != nil && !sameText(x.text, row.Schema)
+	})
+}
+
+// MaxRequestSteps limits admitting all jobs or runs of one request, in the steps of package budget.
+const MaxRequestSteps = 30_000_000
+
+// Within returns an Admitter that shares a's caches and spends its work from b, which may be nil.
+// It rejects every job once b is exhausted, and is not safe for concurrent use.
+func (a *Admitter) Within(b *budget.Budget) *Admitter {
+	return &Admitter{types: a.types, caches: a.caches, work: b}
+}
+
+// Selector returns the compiled selector of an admitted job.
+func (a *Admitter) Selector(text string) (*selector.Selector, error) {
+	return a.selectors.ParseWithin(text, a.work)
+}
+
+// The values of Rejection.Code.
+const (
+	// CodeInvalidValue means that a field is invalid.
+	CodeInvalidValue = "invalid_value"
+	// CodeInvalidPayload means that the payload does not match the schema of the job's type.
+	CodeInvalidPayload = "invalid_payload"
+	// CodeKeyChanged means that an edit would change a job's uniqueness digest or a computed key.
+	CodeKeyChanged = "key_changed"
+)
+
+// Rejection explains why a job was not admitted. Retrying the same job does not help.
+type Rejection struct {
+	Code string
+	// Fields has at least one entry. Pointers are relative to the job.
+	Fields []job.FieldError
+}
+
+// Error describes the first invalid field.
+func (r *Rejection) Error() string {
+	text := strings.TrimPrefix(r.Fields[0].Pointer, "/") + " " + r.Fields[0].Detail
+	if n := len(r.Fields) - 1; n > 0 {
+		text += fmt.Sprintf(" (and %d more)", n)
+	}
+	return text
+}
+
+func reject(code string, fields []job.FieldError) *Rejection {
+	if len(fields) == 0 {
+		return nil
+	}
+	return &Rejection{Code: code, Fields: fields}
+}
+
+// Job admits the job that t describes and returns the command that submits it. It does not modify
+// t. The job's delay and deadline are checked against now.
+//
+// If the job is rejected only because of the current time or schema, Job returns the command as
+// well as the rejection. The request may be a repetition of one that was accepted earlier, and the
+// caller may propose the command to look up that result.
+func (a *Admitter) Job(namespace string, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
+	return a.admit(a.typeOf(namespace, t), t, now)
+}
+
+// SimpleJob is like Job, but never evaluates a schema, expression or selector, so the proposer may
+// call it. It returns nil if the job needs such an evaluation or would be rejected.
+func (a *Admitter) SimpleJob(namespace string, t *job.Template, now job.Time) *command.Submit {
+	typ := a.typeOf(namespace, t)
+	spec, fairness := withDefaults(typ, t)
+	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeysFrom(&spec, fairness) {
+		return nil
+	}
+	c, rejection := a.admit(typ, t, now)
+	if rejection != nil {
+		return nil
+	}
+	return c
+}
+
+// Template admits the job that t would create now. It stores the computed limit keys and the
+// uniqueness digest in t, so that apply can create the job without evaluating anything. Slices and
+// pointers in t are replaced, not modified, so t may be a shallow copy of a stored template.
+func (a *Admitter) Template(namespace string, t *job.Template, now job.Time) *Rejection {
+	typ := a.typeOf(namespace, t)
+	c, rejection := a.admit(typ, t, now)
+	if rejection != nil {
+		return rejection
+	}
+	storeKeys(t, typ, &c.Spec)
+	t.Unique = c.Spec.Unique
+	return nil
+}
+
+// Payload admits a payload on its own, as in a call. At most one of payload and raw may be set.
+func (a *Admitter) Payload(namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
+	_, rejection := a.Job(namespace, &job.Template{Spec: job.Spec{Type: jobType, Payload: payload, PayloadBytes: raw}}, 0)
+	return rejection
+}
+
+// CheckDefaults validates the expressions and the selector in a job type's defaults, which may be
+// nil. Pointers are relative to the defaults.
+func (a *Admitter) CheckDefaults(d *job.Defaults) (faults []job.FieldError) {
+	if d == nil {
+		return nil
+	}
+	s := job.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
+	for _, x := range keysFrom(&s, &d.FairnessKeyFrom) {
+		if f := a.expressions.Check(*x.text); f != nil {
+			faults = append(faults, job.FieldError{Pointer: x.at, Detail: f.Detail, Position: f.Position})
+		}
+	}
+	return append(faults, a.checkRequires(d.Requires)...)
+}
+
+// undefinedType stands in for a job type without a definition: no schema and no defaults.
+var undefinedType = new(job.Type)
+
+func (a *Admitter) typeOf(namespace string, t *job.Template) *job.Type {
+	if typ := a.types.Type(job.KeyOf(namespace, t.Type)); typ != nil {
+		return typ
+	}
+	return undefinedType
+}
+
+// withDefaults returns t's spec with the type's defaults applied, and the expression for its
+// fairness key. Key expressions are not evaluated yet.
+func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness string) {
+	spec = t.Filled(nil)
+	spec.Normalize()
+	typ.Defaults.Fill(&spec, t.Unsaid)
+	switch {
+	case t.Unsaid&job.FieldFairness == 0:
+		fairness = t.FairnessKeyFrom
+	case typ.Defaults != nil:
+		fairness = typ.Defaults.FairnessKeyFrom
+	}
+	return spec, fairness
+}
+
+// admit implements Job. Every exported method that admits something ends here.
+func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
+	if a.work.Err() != nil {
+		return nil, overBudget()
+	}
+	c := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
+	var fairness string
+	c.Spec, fairness = withDefaults(typ, t)
+	computed := slices.Concat(complete(&c.Spec), a.computeKeys(&c.Spec, fairness), a.checkRequires(c.Spec.Requires))
+
+	// The leader's clock determines the real times; now is an estimate of it.
+	spec := c.Spec
+	spec.Count(now, t.Delay, t.ExpiresIn)
+	faults := append(spec.Check(), computed...)
+	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
+		faults = append(faults, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})
+	}
+	var mismatches []job.FieldError
+	if len(faults) == 0 {
+		mismatches = a.checkPayload(typ, &c.Spec)
+	}
+	if a.work.Err() != nil {
+		return nil, overBudget()
+	}
+	if len(faults) == 0 {
+		return c, reject(CodeInvalidPayload, mismatches)
+	}
+	spec.RunAt, spec.ExpiresAt = 0, 0
+	if len(spec.Check())+len(computed) > 0 {
+		c = nil
+	}
+	return c, reject(CodeInvalidValue, faults)
+}
+
+func overBudget() *Rejection {
+	return reject(CodeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
+}
+
+func (a *Admitter) checkRequires(text string) []job.FieldError {
+	if text == "" {
+		return nil
+	}
+	if _, err := a.Selector(text); err != nil {
+		return []job.FieldError{{Pointer: "/requires", Detail: err.Error()}}
+	}
+	return nil
+}
+
+// clip shortens user input for an error message.
+func clip(s string) string {
+	const most = 64
+	if len(s) > most {
+		s = s[:most] + "…"
+	}
+	return strings.ToValidUTF8(s, "?")
+}

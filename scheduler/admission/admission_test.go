@@ -1,0 +1,187 @@
+package admission
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+)
+
+// oneType defines every job type in the same way.
+type oneType job.TypeSpec
+
+func (s oneType) Type(job.Key) *job.Type { return &job.Type{Name: "t", TypeSpec: job.TypeSpec(s)} }
+
+func TestSimpleJobEvaluatesNothing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		typ  oneType
+		want bool
+	}{
+		"plain defaults": {oneType{Defaults: &job.Defaults{Queue: "q"}}, true},
+		"schema":         {oneType{Schema: job.JSON(`{}`)}, false},
+		"selector":       {oneType{Defaults: &job.Defaults{Requires: "a=b"}}, false},
+		"limit key":      {oneType{Defaults: &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: "queue", Limit: 1}}}}, false},
+		"fairness key":   {oneType{Defaults: &job.Defaults{FairnessKeyFrom: "queue"}}, false},
+	} {
+		a, template := New(tt.typ), &job.Template{Spec: job.Spec{Type: "t"}, Unsaid: ^job.Fields(0)}
+		if _, rejection := a.Job("", template, 1); rejection != nil {
+			t.Errorf("%s: %v", name, rejection)
+		}
+		if got := a.SimpleJob("", template, 1) != nil; got != tt.want {
+			t.Errorf("%s: admitted is %t, want %t", name, got, tt.want)
+		}
+	}
+}
+
+// A job from a template must conflict with the same job submitted directly.
+func TestTemplateDigestIncludesDefaults(t *testing.T) {
+	a := New(oneType{Defaults: &job.Defaults{Queue: "mail"}})
+	spec := job.Spec{Type: "t", Unique: &job.Unique{By: []string{"queue"}}}
+	template := &job.Template{Spec: spec, Unsaid: job.FieldQueue}
+	if rejection := a.Template("", template, 1); rejection != nil {
+		t.Fatal(rejection)
+	}
+	spec.Queue = "mail"
+	c, rejection := a.Job("", &job.Template{Spec: spec}, 1)
+	if rejection != nil || c.Spec.Unique.Digest != template.Unique.Digest {
+		t.Errorf("digests %q and %q, %v", c.Spec.Unique.Digest, template.Unique.Digest, rejection)
+	}
+}
+
+func TestEditOfCollectedJob(t *testing.T) {
+	a := New(oneType{Schema: job.JSON(`{"type":"integer"}`)})
+	j := &job.Job{Spec: &job.Spec{Type: "t", Collect: &job.Collect{}}}
+	for payload, want := range map[string]string{`[1, 2]`: "", `[1, "x"]`: "/payload/1", `1`: "/payload"} {
+		got := ""
+		if rejection := a.Edit(&job.Change{Payload: job.JSON(payload)}).Admit(j); rejection != nil {
+			got = rejection.Fields[0].Pointer
+		}
+		if got != want {
+			t.Errorf("%s: rejected at %q, want %q", payload, got, want)
+		}
+	}
+}
+
+// Stored data is not validated again: only the new values of an edit are.
+func TestEditIgnoresStoredValues(t *testing.T) {
+	a := New(oneType{Schema: job.JSON(`false`)})
+	j := &job.Job{Spec: &job.Spec{Type: "t", Tags: []string{" b"}}}
+	if rejection := a.Edit(&job.Change{Queue: "q"}).Admit(j); rejection != nil {
+		t.Error(rejection)
+	}
+}
+
+func TestUnreadableSchemaRejects(t *testing.T) {
+	if New(oneType{Schema: job.JSON(`{"type":5}`)}).Payload("", "t", job.JSON(`1`), nil) == nil {
+		t.Error("a payload was admitted without being validated")
+	}
+}
+
+func TestJobsShareABudget(t *testing.T) {
+	key := func(text string) job.Spec {
+		return job.Spec{Concurrency: []job.Concurrency{{KeyFrom: text, Limit: 1}}}
+	}
+	list := job.JSON("[" + strings.Repeat("1,", 100) + "1]")
+	for name, tt := range map[string]struct {
+		typ  oneType
+		spec func(i string) job.Spec
+	}{
+		"compiling selectors": {spec: func(i string) job.Spec { return job.Spec{Requires: `(id == "` + i + `")`} }},
+		"compiling keys":      {spec: func(i string) job.Spec { return key(`"` + i + `"`) }},
+		"evaluating keys": {spec: func(string) job.Spec {
+			s := key(`string(payload.all(x, x > 0))`)
+			s.Payload = list
+			return s
+		}},
+		"checking payloads": {oneType{Schema: job.JSON(`{"items":{"type":"integer"}}`)}, func(string) job.Spec { return job.Spec{Payload: list} }},
+	} {
+		a := New(tt.typ)
+		limited := a.Within(budget.Of(20_000))
+		var rejection *Rejection
+		var template job.Template
+		admitted := 0
+		for ; admitted < 1000; admitted++ {
+			template.Spec = tt.spec(strconv.Itoa(admitted))
+			template.Type = "t"
+			if _, rejection = limited.Job("", &template, 1); rejection != nil {
+				break
+			}
+		}
+		if admitted == 0 || rejection == nil || !strings.Contains(rejection.Error(), "work limit") {
+			t.Errorf("%s: %d jobs were admitted, then: %v", name, admitted, rejection)
+		}
+		if _, rejection := a.Job("", &template, 1); rejection != nil {
+			t.Errorf("%s: the exhausted budget affects another request: %v", name, rejection)
+		}
+	}
+}
+
+// The largest batch of ordinary jobs, each with a selector of its own, must fit into a request.
+func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
+	a := New(oneType{Schema: job.JSON(`{"type":"object","required":["tenant"],"properties":{"tenant":{"type":"string"},
+		"lines":{"items":{"type":"object","properties":{"sku":{"type":"string","pattern":"^[a-z0-9-]+$"},"count":{"type":"integer"},"note":{"type":"string"}}}}}}`)})
+	line := `{"sku":"abc-123456","count":3,"note":"` + strings.Repeat("n", 30) + `"}`
+	payload := job.JSON(`{"tenant":"acme","lines":[` + strings.Repeat(line+",", 19) + line + `]}`)
+	const sample = 200
+	b := budget.Meter()
+	for i := range sample {
+		spec := job.Spec{
+			Type: "t", Payload: payload, Requires: `labels.host == "h` + strconv.Itoa(i) + `" && labels.env in ["dev", "test"]`,
+			Concurrency: []job.Concurrency{{KeyFrom: `"tenant:" + payload.tenant`, Limit: 1}},
+		}
+		if _, rejection := a.Within(b).Job("", &job.Template{Spec: spec}, 1); rejection != nil {
+			t.Fatal(rejection)
+		}
+	}
+	if total := b.Used() / sample * job.MaxBatch; total > MaxRequestSteps {
+		t.Errorf("a full batch takes %d steps; the limit is %d", total, MaxRequestSteps)
+	}
+}
+
+func TestEditCannotChangeKeys(t *testing.T) {
+	payload := func(text string) job.Change { return job.Change{Payload: job.JSON(text)} }
+	other, same := payload(`{"tenant":"b","n":1}`), payload(`{"tenant":"a","n":2}`)
+	byTenant := []job.Concurrency{{KeyFrom: "payload.tenant", Limit: 1}}
+	for name, tt := range map[string]struct {
+		template           job.Template
+		defaults           *job.Defaults
+		rejected, admitted job.Change
+	}{
+		"unique payload": {template: job.Template{Spec: job.Spec{Unique: &job.Unique{}}}, rejected: same, admitted: job.Change{Queue: "q"}},
+		"unique field":   {template: job.Template{Spec: job.Spec{Unique: &job.Unique{By: []string{"/tenant"}}}}, rejected: other, admitted: same},
+		"unique queue":   {template: job.Template{Spec: job.Spec{Unique: &job.Unique{By: []string{"queue"}}}}, rejected: job.Change{Queue: "q"}, admitted: other},
+		"concurrency":    {template: job.Template{Spec: job.Spec{Concurrency: byTenant}}, rejected: other, admitted: same},
+		"missing field":  {template: job.Template{Spec: job.Spec{Concurrency: byTenant}}, rejected: payload(`{}`), admitted: same},
+		"rate":           {template: job.Template{Spec: job.Spec{Rate: []job.Rate{{KeyFrom: "string(priority)"}}}}, rejected: job.Change{Priority: new(9)}, admitted: other},
+		"fairness":       {template: job.Template{FairnessKeyFrom: "payload.tenant"}, rejected: other, admitted: same},
+		"type default":   {template: job.Template{Unsaid: job.FieldConcurrency}, defaults: &job.Defaults{Concurrency: byTenant}, rejected: other, admitted: same},
+	} {
+		a, template := New(oneType{Defaults: tt.defaults}), &tt.template
+		template.Type, template.Payload = "t", job.JSON(`{"tenant":"a","n":1}`)
+		submit, rejection := a.Job("", template, 1)
+		if rejection != nil || a.Template("", template, 1) != nil {
+			t.Fatalf("%s: %v", name, rejection)
+		}
+		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": template.Job(1, tt.defaults)} {
+			j := &job.Job{Spec: &spec}
+			if r := a.Edit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
+				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)
+			}
+			if r := a.Edit(&tt.admitted).Admit(j); r != nil {
+				t.Errorf("%s, from a %s: %v", name, origin, r)
+			}
+		}
+	}
+}
+
+func TestKeysOfCollectedJobComeFromFirstPayload(t *testing.T) {
+	a := New(oneType{})
+	j := &job.Job{Spec: &job.Spec{Type: "t", Payload: job.JSON(`["a","b"]`), Collect: &job.Collect{}, KeyExpressions: []string{"payload"}}}
+	for payload, want := range map[string]bool{`["a"]`: true, `["b"]`: false} {
+		if r := a.Edit(&job.Change{Payload: job.JSON(payload)}).Admit(j); (r == nil) != want {
+			t.Errorf("%s: got %v, want admitted %t", payload, r, want)
+		}
+	}
+}

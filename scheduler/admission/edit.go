@@ -1,0 +1,118 @@
+package admission
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+)
+
+// Edit admits one change to any number of stored jobs. It validates only the new values, and
+// evaluates each job type's schema once. An Edit is not safe for concurrent use, and should be
+// short-lived because it does not notice changes to a type.
+type Edit struct {
+	admitter *Admitter
+	change   *job.Change
+	results  map[editTarget]*Rejection
+}
+
+// editTarget is the part of a job that determines whether a change is admitted.
+type editTarget struct {
+	jobType   job.Key
+	collected bool
+}
+
+// Edit returns an Edit for the change c. All its validation shares MaxRequestSteps.
+func (a *Admitter) Edit(c *job.Change) *Edit {
+	return &Edit{admitter: a.Within(budget.Of(MaxRequestSteps)), change: c, results: make(map[editTarget]*Rejection)}
+}
+
+// Admit returns nil if the change may be applied to j.
+func (e *Edit) Admit(j *job.Job) *Rejection {
+	target := editTarget{job.KeyOf(j.Namespace, j.Type), j.Collect != nil}
+	rejection, ok := e.results[target]
+	if !ok {
+		rejection = e.admit(j)
+		e.results[target] = rejection
+	}
+	if rejection != nil {
+		return rejection
+	}
+	return e.checkKeys(j.Spec)
+}
+
+// checkKeys rejects a change after which the job would have a different uniqueness digest or
+// computed key. The job keeps the stored ones, so it would bypass its uniqueness or a limit.
+func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
+	c := e.change
+	if !c.MayChangeKeys() || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
+		return nil
+	}
+	before, after, pointer := *stored, *stored, ""
+	if c.Priority != nil {
+		after.Priority, pointer = *c.Priority, "/priority"
+	}
+	if c.Queue != "" {
+		after.Queue, pointer = c.Queue, "/queue"
+	}
+	if c.SetsPayload() {
+		after.Payload, after.PayloadBytes, pointer = c.Payload, c.PayloadBytes, "/payload"
+	}
+	changes := func(what string) *Rejection {
+		return reject(CodeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + what + "; submit a new job instead"}})
+	}
+	if stored.Unique != nil {
+		old, _ := uniqueDigest(&before)
+		if digest, _ := uniqueDigest(&after); digest != old {
+			return changes("a value by which the job is unique")
+		}
+	}
+	if stored.Collect != nil { // its keys come from the first submission
+		before.Payload, _ = pointed(before.Payload, "/0")
+		after.Payload, _ = pointed(after.Payload, "/0")
+	}
+	if len(stored.KeyExpressions) == 0 {
+		return nil
+	}
+	defer budget.EnterValue(len(before.Payload) + len(after.Payload))()
+	oldVars, newVars := keyVars(&before), keyVars(&after)
+	for _, text := range stored.KeyExpressions {
+		// An expression that fails returns "", which is not a valid key.
+		old, _ := e.admitter.expressions.Text(text, oldVars, nil)
+		if key, _ := e.admitter.expressions.Text(text, newVars, nil); key != old {
+			return changes("the key " + strconv.Quote(clip(old)) + ", which is computed from " + clip(text))
+		}
+	}
+	return nil
+}
+
+func (e *Edit) admit(j *job.Job) *Rejection {
+	c := e.change
+	if faults := c.Check(); len(faults) > 0 || !c.SetsPayload() {
+		return reject(CodeInvalidValue, faults)
+	}
+	typ := e.admitter.types.Type(job.KeyOf(j.Namespace, j.Type))
+	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {
+		return e.admitter.Payload(j.Namespace, j.Type, c.Payload, c.PayloadBytes)
+	}
+	// The payload of a collecting job is an array of submitted payloads, and the schema describes one.
+	list := jsonscan.Trim(c.Payload)
+	if len(list) == 0 || list[0] != '[' {
+		return reject(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "must be an array of payloads, because the job was submitted with collect"}})
+	}
+	for i, item := range jsonscan.Elements(list) {
+		if i == job.MaxCollect {
+			return reject(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "has more than " + strconv.Itoa(job.MaxCollect) + " payloads, which is the limit for collect"}})
+		}
+		if rejection := e.admitter.Payload(j.Namespace, j.Type, item, nil); rejection != nil {
+			for k := range rejection.Fields {
+				f := &rejection.Fields[k]
+				f.Pointer = "/payload/" + strconv.Itoa(i) + strings.TrimPrefix(f.Pointer, "/payload")
+			}
+			return rejection
+		}
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package admission
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// entryPoints lists every function that builds a command or call carrying job input, and every
+// function in apply that creates a job. Each entry names the test that shows a schema violation
+// being rejected on that path, or explains why no admission is needed.
+//
+// If TestEntryPointsAreListed reports a new function, pass its input through an Admitter, add a
+// case to one of these tests, and then list it here.
+var entryPoints = map[string]string{
+	"admission.admit":            "TestAdmission",
+	"httpapi.recordAll":          "TestAdmission",
+	"httpapi.decodeBatch":        "TestAdmission",
+	"httpapi.setCommand":         "TestAdmission",
+	"httpapi.runScheduleCommand": "TestAdmission",
+	"httpapi.runSchedule":        "TestAdmission",
+	"httpapi.patchJob":           "TestAdmission",
+	"httpapi.redrive":            "TestAdmission",
+	"httpapi.readCall":           "TestAdmission",
+	"httpapi.answer":             "TestAdmission",
+	"httpapi.tryCall":            "TestAdmissionOfWorkflowCall",
+	"httpapi.startOperation":     "TestAdmissionOfBulkEdit",
+	"httpapi.changeMany":         "TestAdmissionOfBulkEdit",
+	"operations.change":          "TestAdmissionOfBulkEdit",
+	"ticks.decide":               "TestRejectedTickIsSkipped",
+	"ticks.giveWay":              "TestRejectedTickIsSkipped",
+	"runs.commands":              "TestRejectedStepFailsAlone",
+
+	"runs.abort":              "ends a run and submits no jobs",
+	"scheduler.ticksReported": "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
+	"fsm.live":                "submits a fixed job to a throwaway copy of a backup",
+	"fsm.operate":             "applies the change that operations.change admitted",
+	"fsm.add":                 "creates the job of an admitted Submit",
+	"fsm.newFrom":             "creates a job from an admitted template",
+	"fsm.newOf":               "uses the template admitted with the tick or the last edit",
+	"fsm.callBack":            "uses the template admitted with the batch",
+}
+
+// carriesJobInput reports whether a value of type t can hold a job, a template or a payload.
+func carriesJobInput(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice:
+		return carriesJobInput(t.Elem(), seen)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if f.Name == "Payload" || carriesJobInput(f.Type, seen) {
+				return true
+			}
+		}
+	default:
+	}
+	return false
+}
+
+// jobCarriers returns the qualified names of the types through which job input enters the cluster.
+func jobCarriers() map[string]bool {
+	// These commands take their input from a stored template or operation.
+	names := map[string]bool{"wire.Call": true, "command.Tick": true, "command.RunSchedule": true, "command.StepOperation": true}
+	for _, kind := range command.Kinds() {
+		if t := reflect.TypeOf(command.New(kind)).Elem(); carriesJobInput(t, map[reflect.Type]bool{}) {
+			names[t.String()] = true
+		}
+	}
+	// The payload of a signal is not a job payload.
+	delete(names, "command.SignalJob")
+	delete(names, "command.TellRun")
+	// These only embed an AdvanceRun, which is tracked itself.
+	delete(names, "command.Finish")
+	delete(names, "command.StartRun")
+	return names
+}
+
+// isEntryPoint reports whether fn constructs one of the carriers, or creates a job row.
+func isEntryPoint(fn *ast.FuncDecl, carriers map[string]bool) (found bool) {
+	isCarrier := func(e ast.Expr) bool {
+		s, ok := e.(*ast.SelectorExpr)
+		if !ok {
+			return false
+		}
+		pkg, ok := s.X.(*ast.Ident)
+		return ok && carriers[pkg.Name+"."+s.Sel.Name]
+	}
+	ast.Inspect(fn, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.CompositeLit:
+			list, ok := n.Type.(*ast.ArrayType)
+			found = found || isCarrier(n.Type) || ok && isCarrier(list.Elt)
+		case *ast.ValueSpec:
+			found = found || isCarrier(n.Type)
+		case *ast.CallExpr:
+			switch f := n.Fun.(type) {
+			case *ast.Ident:
+				found = found || f.Name == "new" && isCarrier(n.Args[0])
+			case *ast.SelectorExpr:
+				found = found || f.Sel.Name == "newJob" || f.Sel.Name == "newFrom"
+			}
+		}
+		return !found
+	})
+	return found
+}
+
+func TestEntryPointsAreListed(t *testing.T) {
+	files, err := filepath.Glob("../../*/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	carriers := jobCarriers()
+	found, tests := map[string]bool{}, map[string]bool{}
+	for _, name := range files {
+		pkg := filepath.Base(filepath.Dir(name))
+		// Clients, generated code and test suites do not propose commands for users.
+		if slices.Contains([]string{"agent", "chaos", "cli", "client", "command", "job", "simulation", "wire"}, pkg) {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, decl := range file.Decls {
+			switch fn, ok := decl.(*ast.FuncDecl); {
+			case !ok:
+			case strings.HasSuffix(name, "_test.go"):
+				tests[fn.Name.Name] = true
+			case isEntryPoint(fn, carriers):
+				found[pkg+"."+fn.Name.Name] = true
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		if entryPoints[name] == "" {
+			t.Errorf("%s creates or edits jobs but is not in entryPoints; admit its input and list it", name)
+		}
+	}
+	for name, evidence := range entryPoints {
+		if !found[name] {
+			t.Errorf("%s is no longer an entry point; remove it from entryPoints", name)
+		}
+		if strings.HasPrefix(evidence, "Test") && !tests[evidence] {
+			t.Errorf("%s refers to %s, which does not exist", name, evidence)
+		}
+	}
+}

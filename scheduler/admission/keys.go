@@ -1,0 +1,119 @@
+package admission
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/expression"
+)
+
+// Keys of limits can be given as expressions over the submission. The node that takes the
+// request computes them, so that all others see plain keys.
+
+// givenFrom is a key that is given as an expression.
+type givenFrom struct {
+	at   string // of the expression
+	text *string
+	key  *string
+}
+
+// keysFrom lists those of a spec, and the fairness key when that has one.
+func keysFrom(s *job.Spec, fairness *string) (list []givenFrom) {
+	for i := range s.Concurrency {
+		if c := &s.Concurrency[i]; c.KeyFrom != "" {
+			list = append(list, givenFrom{fmt.Sprintf("/concurrency/%d/key_from", i), &c.KeyFrom, &c.Key})
+		}
+	}
+	for i := range s.Rate {
+		if r := &s.Rate[i]; r.KeyFrom != "" {
+			list = append(list, givenFrom{fmt.Sprintf("/rate/%d/key_from", i), &r.KeyFrom, &r.Key})
+		}
+	}
+	if *fairness != "" {
+		list = append(list, givenFrom{"/fairness_key_from", fairness, &s.FairnessKey})
+	}
+	return list
+}
+
+// hasKeysFrom reports whether there are any.
+func hasKeysFrom(s *job.Spec, fairness string) bool {
+	return fairness != "" ||
+		slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) ||
+		slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" })
+}
+
+// computeKeys replaces the expressions of a submission by the keys that they give. Those that
+// give none stay, and are returned as faults.
+func (a *Admitter) computeKeys(s *job.Spec, fairness string) []job.FieldError {
+	if !hasKeysFrom(s, fairness) {
+		return nil
+	}
+	// They may be those of the type.
+	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
+	list := keysFrom(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
+	faults := a.evaluate(s, list)
+	if len(faults) == 0 {
+		for _, x := range list {
+			s.KeyExpressions, *x.text = append(s.KeyExpressions, *x.text), ""
+		}
+	}
+	return faults
+}
+
+// keyVars returns the variables that key expressions see for s.
+func keyVars(s *job.Spec) *expression.Vars {
+	vars := &expression.Vars{Type: s.Type, Queue: s.Queue, Priority: s.Priority, Payload: s.Payload, Tags: s.Tags}
+	for _, l := range s.Metadata {
+		if vars.Metadata == nil {
+			vars.Metadata = make(map[string]string, len(s.Metadata))
+		}
+		vars.Metadata[l.Key] = l.Value
+	}
+	return vars
+}
+
+// evaluate sets the keys that expressions over s give.
+func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldError) {
+	defer budget.EnterValue(len(s.Payload))()
+	vars := keyVars(s)
+	for _, x := range list {
+		key, fault := a.expressions.Text(*x.text, vars, a.work)
+		if fault == nil {
+			if wrong := job.CheckLimitKey(key); wrong != "" {
+				fault = &expression.Fault{Detail: fmt.Sprintf("gives %q, which %s", clip(key), wrong)}
+			}
+		}
+		if fault != nil {
+			// Who has submitted the job may not have written it: the type may say it.
+			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fault.Detail, clip(*x.text), s.Type)
+			faults = append(faults, job.FieldError{Pointer: x.at, Detail: detail, Position: fault.Position})
+			continue
+		}
+		*x.key = key
+	}
+	return faults
+}
+
+// storeKeys copies the keys that were computed for an admitted job into its template, next to the
+// expressions that produced them. Of the type's default limits, the template keeps only those with
+// an expression. See job.Template.
+func storeKeys(t *job.Template, typ *job.Type, admitted *job.Spec) {
+	spec, fairness := withDefaults(typ, t)
+	t.Concurrency, t.Rate = nil, nil
+	for i, c := range spec.Concurrency {
+		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.Unsaid&job.FieldConcurrency == 0 {
+			t.Concurrency = append(t.Concurrency, c)
+		}
+	}
+	for i, r := range spec.Rate {
+		if r.Key = admitted.Rate[i].Key; r.KeyFrom != "" || t.Unsaid&job.FieldRate == 0 {
+			t.Rate = append(t.Rate, r)
+		}
+	}
+	t.FairnessKeyFrom, t.FairnessKey = fairness, admitted.FairnessKey
+	if fairness == "" && t.Unsaid&job.FieldFairness != 0 {
+		t.FairnessKey = ""
+	}
+}

@@ -1,0 +1,81 @@
+package admission
+
+import (
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/schema"
+)
+
+// maxPayloadFaults bounds the schema violations that are reported for one payload.
+const maxPayloadFaults = 20
+
+// checkPayload validates a job's payload against the schema of its type. A missing payload is
+// validated as null.
+func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldError) {
+	if len(typ.Schema) == 0 {
+		return nil
+	}
+	if len(s.PayloadBytes) > 0 {
+		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "can't be used: the type " + typ.Name + " has a schema, which is for JSON in payload"}}
+	}
+	compiled := a.schemas.of(typ, a.work)
+	if compiled == nil {
+		return []job.FieldError{{Pointer: "/payload", Detail: "cannot be validated, because this version of Orrery cannot compile the schema of type " + typ.Name + "; update the type"}}
+	}
+	payload := s.Payload
+	if len(payload) == 0 {
+		payload = job.JSON("null")
+	}
+	for _, f := range compiled.CheckWithin(payload, a.work) {
+		if faults = append(faults, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(faults) == maxPayloadFaults {
+			break
+		}
+	}
+	return faults
+}
+
+// Estimates of the heap bytes of a compiled schema. A short regular expression can take far more
+// memory than its length suggests, so the work of compiling counts too.
+const (
+	schemaBytes        = 2 << 10
+	schemaBytesPerByte = 4
+	schemaBytesPerStep = 10
+)
+
+// schemaCache has the compiled schemas of job types. It is safe for concurrent use.
+type schemaCache struct {
+	ready *memory.Cache[job.Key, readySchema]
+}
+
+type readySchema struct {
+	text   job.JSON
+	once   sync.Once
+	schema *schema.Schema
+}
+
+// of returns the schema of a type that has one; nil for one that this version can't read,
+// which was recorded by another. Compilation is spent from b.
+func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
+	size := schemaBytes + schemaBytesPerByte*len(row.Schema)
+	x := c.ready.Get(row.Key())
+	if x == nil || !sameText(x.text, row.Schema) {
+		x = &readySchema{text: row.Schema}
+		c.ready.Put(row.Key(), x, size)
+	}
+	x.once.Do(func() {
+		defer budget.Stored.Enter()()
+		// The result is cached, so it must not depend on b's remaining steps.
+		work := budget.Meter()
+		x.schema, _ = schema.NewWithin(x.text, work)
+		b.Spend(work.Used())
+		c.ready.Put(row.Key(), x, size+schemaBytesPerStep*work.Used())
+	})
+	return x.schema
+}
+
+// sameText reports whether two rows share a text: versions of a row that was not given
+// another one do.
+func sameText(a, b job.JSON) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }

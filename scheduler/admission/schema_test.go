@@ -1,0 +1,37 @@
+package admission
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
+	a := NewSized(deletedTypes{}, 3<<20)
+	c := &a.schemas
+	const n = 100
+	for i := range n {
+		row := &job.Type{Name: fmt.Sprint("t", i)}
+		row.Schema = job.JSON(`{"pattern":"[a-z]{1000}[a-y]{1000}"}`)
+		if c.of(row, nil) == nil {
+			t.Fatal("the schema does not compile")
+		}
+	}
+	retained := 0
+	for i := range n {
+		if c.ready.Peek((&job.Type{Name: fmt.Sprint("t", i)}).Key()) != nil {
+			retained++
+		}
+	}
+	if retained == 0 || retained > n/2 {
+		t.Errorf("the cache holds %d large patterns", retained)
+	}
+	if a.Prune(); c.ready.Bytes() != 0 {
+		t.Errorf("the schemas of deleted types take %d bytes", c.ready.Bytes())
+	}
+}
+
+type deletedTypes struct{}
+
+func (deletedTypes) Type(job.Key) *job.Type { return nil }

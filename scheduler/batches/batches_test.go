@@ -1,0 +1,163 @@
+package batches
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+)
+
+func submission(batch job.ID) *command.Submit {
+	s := job.Spec{Type: "work", Priority: job.DefaultPriority, Batch: batch}
+	s.Normalize()
+	return &command.Submit{Spec: s}
+}
+
+// fill makes a batch with n jobs.
+func fill(l *fsmtest.Log, n int, parent job.ID) command.Result {
+	c := &command.CreateBatch{Open: n == 0, Spec: job.BatchSpec{Parent: parent}}
+	for range n {
+		c.Jobs = append(c.Jobs, *submission(0))
+	}
+	return l.Record(c)[0]
+}
+
+func state(t *testing.T, l *fsmtest.Log, id job.ID) *job.Batch {
+	t.Helper()
+	b, err := l.Machine.Batch(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func lead(l *fsmtest.Log) (stop func()) {
+	return l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+}
+
+func TestCancel(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		defer lead(l)()
+		const n = 2*pageSize + 10
+		r := fill(l, n, 0)
+		other := fill(l, 1, 0)
+		fence := job.Fence(l.Record(&command.Dispatch{Job: r.Jobs[5], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
+		l.Record(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
+		synctest.Wait()
+		b := state(t, l, r.Job)
+		if b.State != job.BatchCancelling || b.Jobs[job.Cancelled] != n-1 || b.Jobs[job.Dispatched] != 1 {
+			t.Fatalf("it is %s with %v", b.State, b.Jobs)
+		}
+		j, err := l.Machine.Job(t.Context(), r.Jobs[5])
+		if err != nil || !j.CancelRequested || j.CancelReason != "wrong file" {
+			t.Errorf("the running job is %+v, %v", j, err)
+		}
+		l.Record(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCancelled, Next: job.Cancelled})
+		if b := state(t, l, r.Job); b.State != job.BatchCancelled {
+			t.Errorf("it is %s", b.State)
+		}
+		if b := state(t, l, other.Job); b.State != job.BatchRunning {
+			t.Errorf("another one is %s", b.State)
+		}
+	})
+}
+
+// TestCancel_nested: what is in a batch is cancelled with it, but for its callbacks.
+func TestCancel_nested(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		defer lead(l)()
+		outer := fill(l, 0, 0).Job
+		clean := &job.Template{Spec: job.Spec{Type: "clean", Priority: job.DefaultPriority}}
+		clean.Normalize()
+		c := &command.CreateBatch{Spec: job.BatchSpec{Parent: outer, OnComplete: clean}, Jobs: []command.Submit{*submission(0), *submission(0)}}
+		inner := l.Record(c)[0].Job
+		l.Record(&command.CancelBatch{Batch: outer})
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		b := state(t, l, inner)
+		if b.State != job.BatchCancelled {
+			t.Fatalf("the inner one is %s with %v", b.State, b.Jobs)
+		}
+		j, err := l.Machine.Job(t.Context(), b.Callbacks.Complete)
+		if err != nil || j.State != job.Pending || j.Batch != outer {
+			t.Errorf("its callback is %+v, %v", j, err)
+		}
+		if b := state(t, l, outer); b.State != job.BatchCancelling {
+			t.Errorf("the outer one does not wait for the callback: it is %s", b.State)
+		}
+	})
+}
+
+// A job that is retried after the cancellation has passed it is cancelled by the next scan.
+func TestCancelFindsRetriedJobs(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		defer lead(l)()
+		r := fill(l, 2, 0)
+		l.Record(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+		l.Record(&command.CancelBatch{Batch: r.Job})
+		synctest.Wait()
+		l.Record(&command.Retry{Job: r.Jobs[1]})
+		if b := state(t, l, r.Job); b.Jobs[job.Pending] != 1 {
+			t.Fatalf("counts after the retry: %v", b.Jobs)
+		}
+		time.Sleep(againAfter + time.Second)
+		synctest.Wait()
+		if b := state(t, l, r.Job); b.Jobs[job.Cancelled] != 1 {
+			t.Errorf("counts after the next scan: %v", b.Jobs)
+		}
+	})
+}
+
+// TestCancel_later: a leader that fails leaves the rest to itself, or to the next one.
+func TestCancel_later(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		r := fill(l, pageSize+1, 0)
+		l.Record(&command.CancelBatch{Batch: r.Job})
+		fails := errors.New("the disk is on fire")
+		l.Refuse(func(items []command.Item) error {
+			if len(items) < pageSize {
+				return fails
+			}
+			return nil
+		})
+		stop := lead(l)
+		synctest.Wait()
+		if b := state(t, l, r.Job); b.Jobs[job.Cancelled] != pageSize {
+			t.Errorf("counts %v", b.Jobs)
+		}
+		stop()
+		l.Refuse(nil)
+		defer lead(l)()
+		synctest.Wait()
+		if b := state(t, l, r.Job); b.State != job.BatchCancelled {
+			t.Errorf("it is %s with %v", b.State, b.Jobs)
+		}
+	})
+}
+
+// A service that returns an error restarts all services of the leader; Lead fails the test then.
+func TestCancelOutlastsTheFeed(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		first, second := fill(l, 1, 0), fill(l, 1, 0)
+		defer lead(l)()
+		synctest.Wait()
+		l.Refuse(func(items []command.Item) error {
+			if _, ok := items[0].Command.(*command.Cancel); ok {
+				return job.Errorf(job.Overloaded, "busy", "not now")
+			}
+			return nil
+		})
+		l.Record(&command.CancelBatch{Batch: first.Job})
+		synctest.Wait()
+		l.Record(&command.TrimFeed{Through: l.Record(&command.CancelBatch{Batch: second.Job})[0].Index})
+		l.Refuse(nil)
+		time.Sleep(2 * againAfter)
+		if b := state(t, l, second.Job); b.State != job.BatchCancelled {
+			t.Errorf("second batch is %s", b.State)
+		}
+	})
+}

@@ -1,0 +1,185 @@
+package batches
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// Config says with whom a Service speaks.
+type Config struct {
+	// Machine is this node's state machine.
+	Machine *fsm.Machine
+	// Propose hands decisions to the log.
+	Propose leader.Propose
+	// Log is where to say what happens; nil is nowhere.
+	Log *slog.Logger
+	// Registerer is where the metrics go; nil is nowhere.
+	Registerer prometheus.Registerer
+}
+
+// Service cancels what has not ended of batches that were cancelled.
+type Service struct {
+	machine   *fsm.Machine
+	propose   leader.Propose
+	log       *slog.Logger
+	cancelled prometheus.Counter
+}
+
+// New returns a Service. It starts nothing.
+func New(cfg Config) *Service {
+	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	return &Service{
+		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), log: log,
+		cancelled: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
+			Name: "orrery_batches_cancelled_jobs_total", Help: "Jobs that were cancelled, or asked to stop, because their batch was cancelled.",
+		}),
+	}
+}
+
+// Lead works for one term, until ctx ends.
+func (s *Service) Lead(ctx context.Context, term uint64) error {
+	changes := s.machine.SubscribeTo(s.machine.LastEvent(), job.BatchCancelRequested)
+	return leader.Run(ctx, term, []leader.Service{
+		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.follow(ctx, changes) }},
+		{Name: "rest", Lead: s.goOn},
+	})
+}
+
+// follow cancels batches as they are asked for.
+func (s *Service) follow(ctx context.Context, changes *fsm.Subscription) error {
+	for {
+		events, err := changes.Next(ctx)
+		if fsm.IsTrimmed(err) {
+			// Canceling a large batch can outlast the feed. goOn finds the requests that were missed.
+			changes = s.machine.SubscribeTo(s.machine.LastEvent(), job.BatchCancelRequested)
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("feed: %w", err)
+		}
+		for i := range events {
+			s.try(ctx, events[i].Subject.ID)
+		}
+	}
+}
+
+// againAfter is how often the leader looks for batches that were left behind.
+const againAfter = 10 * time.Second
+
+// goOn cancels what a leader before has begun, and what could not be done when it was asked
+// for.
+func (s *Service) goOn(ctx context.Context, _ uint64) error {
+	for {
+		ids, err := s.machine.CancellingBatches(ctx)
+		if err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "batches that are being cancelled not read", obs.Err(err))
+		}
+		for _, id := range ids {
+			s.try(ctx, id)
+		}
+		if !leader.Sleep(ctx, againAfter) {
+			return nil
+		}
+	}
+}
+
+// try cancels a batch; what goes wrong is tried again later.
+func (s *Service) try(ctx context.Context, id job.ID) {
+	if err := s.cancel(ctx, id); err != nil && ctx.Err() == nil {
+		s.log.ErrorContext(ctx, "batch not cancelled", obs.BatchID(id), obs.Err(err))
+	}
+}
+
+// pageSize is how many rows are read at once, and commands proposed.
+const pageSize = 500
+
+// entryBytes limits the rows that one proposal rewrites.
+const entryBytes = 4 << 20
+
+// cancel cancels all that has not ended of a batch that is being cancelled. It takes no jobs
+// any more, so all of them are found once what was applied is flushed. The callbacks of batches
+// in it are left alone: they clean up.
+func (s *Service) cancel(ctx context.Context, id job.ID) error {
+	b, err := s.machine.Batch(ctx, id)
+	if job.KindOf(err) == job.NotFound || err == nil && b.State != job.BatchCancelling {
+		return nil // it has ended since
+	}
+	if err == nil {
+		err = s.machine.Flush(ctx)
+	}
+	if err == nil {
+		err = s.cancelNested(ctx, b)
+	}
+	filter := fsm.JobFilter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
+	for after := job.ID(0); err == nil; {
+		var jobs []*job.Job
+		if jobs, after, err = s.machine.Jobs(ctx, filter, after, pageSize); err != nil {
+			break
+		}
+		var items []command.Item
+		for _, j := range jobs {
+			if j.CallbackOf == 0 && !j.CancelRequested {
+				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: job.ShortReason(b.CancelReason)}})
+			}
+		}
+		n, e := s.record(ctx, items)
+		s.cancelled.Add(float64(n))
+		if err = e; after == 0 {
+			break
+		}
+	}
+	return err
+}
+
+// cancelNested cancels the batches in a batch.
+func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
+	filter := fsm.BatchFilter{Namespace: b.Namespace, Parent: b.ID, States: []job.BatchState{job.BatchOpen, job.BatchRunning}}
+	for after := job.ID(0); ; {
+		list, next, err := s.machine.Batches(ctx, filter, after, pageSize)
+		if err != nil {
+			return err
+		}
+		var items []command.Item
+		size := 0
+		for i, child := range list {
+			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: job.ShortReason(b.CancelReason)}})
+			size += child.Msgsize()
+			if size > entryBytes || i == len(list)-1 {
+				if _, err := s.record(ctx, items); err != nil {
+					return err
+				}
+				items, size = nil, 0
+			}
+		}
+		if next == 0 {
+			return nil
+		}
+		after = next
+	}
+}
+
+// record proposes commands, and returns how many were carried out. One that is refused has
+// come too late, which is as good.
+func (s *Service) record(ctx context.Context, items []command.Item) (n int, err error) {
+	if len(items) == 0 {
+		return 0, nil
+	}
+	results, err := s.propose(ctx, items...)
+	for i := range results {
+		if results[i].Err == nil {
+			n++
+		}
+	}
+	return n, err
+}

@@ -1,0 +1,191 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// Service is one of the leader's tasks.
+type Service struct {
+	// Name is said in errors.
+	Name string
+	// Lead does the task for one term, until ctx ends.
+	Lead func(ctx context.Context, term uint64) error
+}
+
+// errEnded is the cause when a service returns although its term goes on.
+var errEnded = errors.New("it ended before its term")
+
+// Run runs services for one term until ctx ends, and waits for all of them. When one
+// fails the others are stopped, and Run returns its error.
+func Run(ctx context.Context, term uint64, services []Service) error {
+	parent := ctx
+	ctx, cancel := context.WithCancelCause(parent)
+	defer cancel(nil)
+	var wg sync.WaitGroup
+	for _, s := range services {
+		wg.Go(func() {
+			err := s.Lead(ctx, term)
+			if err == nil {
+				err = errEnded
+			}
+			cancel(fmt.Errorf("%s: %w", s.Name, err)) // does nothing when the term is over
+		})
+	}
+	wg.Wait()
+	if parent.Err() != nil {
+		return nil //nolint:nilerr // the term is over
+	}
+	return context.Cause(ctx)
+}
+
+// Propose hands commands to the log and returns one result each, when they have been
+// applied on this node.
+type Propose func(ctx context.Context, items ...command.Item) ([]command.Result, error)
+
+// retryPause is how long to wait before something that was refused for a passing reason
+// is proposed again.
+const retryPause = 50 * time.Millisecond
+
+// Permanent reports whether err rejects a command that can never succeed as it is.
+func Permanent(err error) bool {
+	kind := job.KindOf(err)
+	return kind == job.Invalid || kind == job.TooLarge
+}
+
+// Retrying returns a Propose that retries while the log is unavailable or overloaded. If the log
+// rejects a call permanently, it is split and proposed in parts, so that a bad item fails alone:
+// its error is in its Result. An error for the whole call means that the outcome is unknown or
+// that ctx has ended.
+//
+// Items that are rejected for lack of disk space are retried with backoff until there is space, so
+// they may be applied after later items of the same call. A large call is split first, so that its
+// small items do not wait for space that only the large ones need.
+func Retrying(propose Propose, log *slog.Logger) Propose {
+	return retrier{propose, log}.waitForDisk
+}
+
+// RetryingExceptDisk is like Retrying, but reports a lack of disk space in the Result of each
+// affected item: see NoDiskSpace. It is for loops that also propose commands which free space.
+func RetryingExceptDisk(propose Propose, log *slog.Logger) Propose {
+	return retrier{propose, log}.propose
+}
+
+// NoDiskSpace reports whether err rejects a command until the cluster has more disk space.
+func NoDiskSpace(err error) bool { return errors.Is(err, command.ErrDiskFull) }
+
+// maxDiskPause is the longest wait between two proposals of a command that needs disk space.
+const maxDiskPause = time.Second
+
+func (r retrier) waitForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	results, err := r.propose(ctx, items...)
+	if err != nil {
+		return results, err
+	}
+	for pause := retryPause; ; pause = min(2*pause, maxDiskPause) {
+		var (
+			rejected []command.Item
+			indexes  []int
+		)
+		for i := range results {
+			if NoDiskSpace(results[i].Error()) {
+				rejected, indexes = append(rejected, items[i]), append(indexes, i)
+			}
+		}
+		if len(rejected) == 0 {
+			return results, nil
+		}
+		if !Sleep(ctx, pause) {
+			return nil, ctx.Err()
+		}
+		retried, err := r.propose(ctx, rejected...)
+		if err != nil {
+			return nil, err
+		}
+		for i, index := range indexes {
+			results[index] = retried[i]
+		}
+	}
+}
+
+type retrier struct {
+	next Propose
+	log  *slog.Logger
+}
+
+func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	for {
+		results, err := r.next(ctx, items...)
+		if err == nil || ctx.Err() != nil {
+			return results, err
+		}
+		if rejection, ok := errors.AsType[*job.Error](err); ok && NoDiskSpace(rejection) {
+			if len(items) > 1 && larger(items, minDiskSplit) {
+				return r.bisect(ctx, items) // a part may fit
+			}
+			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
+		}
+		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
+			if !Sleep(ctx, retryPause) {
+				return nil, err
+			}
+			continue
+		}
+		if Permanent(err) && len(items) > 1 {
+			return r.bisect(ctx, items)
+		}
+		r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
+		if rejection, ok := errors.AsType[*job.Error](err); ok && Permanent(err) {
+			return []command.Result{{Err: rejection}}, nil
+		}
+		return nil, err
+	}
+}
+
+// minDiskSplit is the size, in bytes, above which a call that is rejected for lack of disk space is split.
+const minDiskSplit = 64 << 10
+
+// larger reports whether the encoded size of items exceeds limit.
+func larger(items []command.Item, limit int) bool {
+	for i := range items {
+		if limit -= items[i].Size(); limit < 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// bisect proposes the two halves of items in order.
+func (r retrier) bisect(ctx context.Context, items []command.Item) ([]command.Result, error) {
+	half := len(items) / 2
+	first, err := r.propose(ctx, items[:half]...)
+	if err != nil {
+		return nil, err
+	}
+	second, err := r.propose(ctx, items[half:]...)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(first, second), nil
+}
+
+// Sleep waits for d, and reports false when ctx has ended before.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	tm := time.NewTimer(d)
+	defer tm.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-tm.C:
+		return true
+	}
+}

@@ -1,0 +1,329 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+)
+
+// play runs a test in a bubble, with a service that leads.
+func play(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
+	t.Helper()
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		t.Helper()
+		defer lead(l)()
+		f(t, l)
+	})
+}
+
+func lead(l *fsmtest.Log) (stop func()) {
+	return l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+}
+
+func submission(change func(*job.Spec)) *command.Submit {
+	s := job.Spec{Type: "work", Priority: job.DefaultPriority, MaxAttempts: 1}
+	if change != nil {
+		change(&s)
+	}
+	s.Normalize()
+	return &command.Submit{Spec: s}
+}
+
+// submit records n jobs.
+func submit(l *fsmtest.Log, n int, change func(*job.Spec)) (ids []job.ID) {
+	for len(ids) < n {
+		commands := make([]command.Command, min(1000, n-len(ids)))
+		for i := range commands {
+			commands[i] = submission(change)
+		}
+		for _, r := range l.Record(commands...) {
+			ids = append(ids, r.Job)
+		}
+	}
+	return ids
+}
+
+// die makes n dead letters.
+func die(l *fsmtest.Log, n int) []job.ID {
+	ids := submit(l, n, nil)
+	for part := range slices.Chunk(ids, 1000) {
+		commands := make([]command.Command, len(part))
+		for i, id := range part {
+			commands[i] = &command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}}
+		}
+		fence := job.Fence(l.Record(commands...)[0].Index)
+		for i, id := range part {
+			commands[i] = &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, Next: job.Failed, Error: &job.Failure{Kind: "exit", Message: "no"}}
+		}
+		l.Record(commands...)
+	}
+	return ids
+}
+
+// start begins an operation on all jobs that a filter selects.
+func start(t *testing.T, l *fsmtest.Log, c command.StartOperation, f job.Filter) job.ID {
+	t.Helper()
+	if err := c.Action.Narrow(&f); err != nil {
+		t.Fatal(err)
+	}
+	c.Filter = f.String()
+	return l.Record(&c)[0].Job
+}
+
+func get(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
+	t.Helper()
+	o, err := l.Machine.Operation(job.OperationKey("", id))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// ended waits for the end of an operation.
+func ended(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
+	t.Helper()
+	for range 10_000 {
+		if o := get(t, l, id); o.State != job.OperationRunning {
+			return o
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+	}
+	t.Fatalf("it does not end: %+v", get(t, l, id))
+	return nil
+}
+
+func counts(l *fsmtest.Log) [10]int64 { return l.Machine.Stats().Jobs }
+
+// TestRedriveLeavesNone redrives more failures than fit in any page or step.
+func TestRedriveLeavesNone(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		const n = 10_050
+		ids := die(l, n)
+		submit(l, 7, nil)
+		id := start(t, l, command.StartOperation{Action: job.BulkRedrive, Total: n}, job.Filter{})
+		later := die(l, 3) // it is not about them
+		o := ended(t, l, id)
+		if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
+			t.Errorf("it is %+v", o)
+		}
+		if c := counts(l); c[job.Failed] != 3 || c[job.Pending] != n+7 {
+			t.Errorf("there are %v jobs", c)
+		}
+		for _, id := range ids {
+			if j, err := l.Machine.Job(t.Context(), id); err != nil || j.State != job.Pending || j.Rev != 4 {
+				t.Fatalf("job %d is %+v, %v", id, j, err)
+			}
+		}
+		if j, _ := l.Machine.Job(t.Context(), later[0]); j.State != job.Failed {
+			t.Errorf("a later dead letter is %s", j.State)
+		}
+	})
+}
+
+// TestLeadersChange ends the leader again and again, and has the outcome of proposals be
+// unknown: recorded or not.
+func TestLeadersChange(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		const n = 3000
+		ids := submit(l, n, nil)
+		id := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Priority: new(9)}, Total: n}, job.Filter{})
+		var proposals atomic.Int32
+		for terms := 0; get(t, l, id).State == job.OperationRunning; terms++ {
+			if terms > 1000 {
+				t.Fatalf("it does not end: %+v", get(t, l, id))
+			}
+			end := proposals.Load() + 3
+			propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+				p := proposals.Add(1)
+				if p%3 == 0 {
+					return nil, job.ErrOutcomeUnknown // it was not recorded
+				}
+				results, err := l.Propose(ctx, items...)
+				if p%3 == 1 {
+					return nil, job.ErrOutcomeUnknown // it was
+				}
+				return results, err
+			}
+			stop := l.Lead(New(Config{Machine: l.Machine, Propose: propose}).Lead)
+			for proposals.Load() < end && get(t, l, id).State == job.OperationRunning {
+				time.Sleep(10 * time.Millisecond)
+				synctest.Wait()
+			}
+			stop()
+		}
+		if o := get(t, l, id); o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 {
+			t.Errorf("it is %+v", o)
+		}
+		for _, id := range ids {
+			if j, err := l.Machine.Job(t.Context(), id); err != nil || j.Priority != 9 || j.Rev != 2 {
+				t.Fatalf("job %d has priority %d in revision %d, %v", id, j.Priority, j.Rev, err)
+			}
+		}
+	})
+}
+
+// TestChangedMeanwhile has somebody else change jobs between each look and its step.
+func TestChangedMeanwhile(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		const n = 500
+		ids := submit(l, n, nil)
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel, Total: n}, job.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
+		turn := 0
+		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+			if c, ok := items[0].Command.(*command.StepOperation); ok {
+				for i, j := range c.Jobs {
+					switch turn++; {
+					case turn%5 == 0 && i < 50: // it still fits
+						l.Record(&command.SetJob{Job: j, Set: job.Change{Priority: new(turn % 10)}})
+					case turn%7 == 0: // it does not any more
+						l.Record(&command.SetJob{Job: j, Set: job.Change{Queue: "other"}})
+					}
+				}
+			}
+			return l.Propose(ctx, items...)
+		}
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
+		o := ended(t, l, id)
+		moved, cancelled := 0, 0
+		for _, id := range ids {
+			switch j, err := l.Machine.Job(t.Context(), id); {
+			case err == nil && j.Queue == "other" && j.State == job.Pending:
+				moved++
+			case err == nil && j.Queue == "default" && j.State == job.Cancelled:
+				cancelled++
+			default:
+				t.Errorf("job %d is %+v, %v", id, j, err)
+			}
+		}
+		if moved == 0 || int64(cancelled) != o.Done || o.State != job.OperationCompleted {
+			t.Errorf("%d jobs were moved and %d cancelled; it is %+v", moved, cancelled, o)
+		}
+	})
+}
+
+func TestCancelled(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		const n = 1000
+		submit(l, n, nil)
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, job.Filter{})
+		time.Sleep(3 * time.Second)
+		synctest.Wait()
+		l.Record(&command.EndOperation{Operation: id})
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		o := get(t, l, id)
+		if o.State != job.OperationCancelled || o.Done < 250 || o.Done > 350 || counts(l)[job.Cancelled] != o.Done {
+			t.Errorf("after three seconds at 100 a second it is %+v, with %d jobs cancelled", o, counts(l)[job.Cancelled])
+		}
+	})
+}
+
+func TestSeveralTakeTurns(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		submit(l, 20_000, nil)
+		submit(l, 10, func(s *job.Spec) { s.Type = "few" })
+		slow := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 10}, job.Filter{Types: []string{"work"}})
+		quick := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{Types: []string{"few"}})
+		if o := ended(t, l, quick); o.Done != 10 {
+			t.Errorf("it is %+v", o)
+		}
+		if o := get(t, l, slow); o.State != job.OperationRunning || o.Done > 1000 {
+			t.Errorf("it is %+v", o)
+		}
+	})
+}
+
+func TestAFilterThatNobodyKnows(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		submit(l, 3, nil)
+		id := l.Record(&command.StartOperation{Action: job.BulkCancel, Filter: "color=red"})[0].Job
+		if o := ended(t, l, id); o.State != job.OperationFailed || o.Done != 0 || o.Error == "" {
+			t.Errorf("it is %+v", o)
+		}
+	})
+}
+
+func TestErrorsHoldNothingUp(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		submit(l, 300, nil)
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		failures := 0
+		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+			if failures++; failures < 5 {
+				return nil, errors.New("the disk is on fire")
+			}
+			return l.Propose(ctx, items...)
+		}
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
+		if o := ended(t, l, id); o.Done != 300 {
+			t.Errorf("it is %+v", o)
+		}
+	})
+}
+
+func TestOldOnesAreForgotten(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		old := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		ended(t, l, old)
+		time.Sleep(6 * 24 * time.Hour)
+		fresh := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		time.Sleep(2 * 24 * time.Hour)
+		synctest.Wait()
+		var left []string
+		for _, o := range l.Machine.Operations() {
+			left = append(left, fmt.Sprint(o.ID))
+		}
+		if !slices.Equal(left, []string{fresh.String()}) {
+			t.Errorf("there are %v", left)
+		}
+	})
+}
+
+func TestPermanentErrorFailsTheOperation(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		submit(l, 3, nil)
+		l.Refuse(func(items []command.Item) error {
+			if _, ok := items[0].Command.(*command.StepOperation); ok {
+				return job.Errorf(job.TooLarge, "command_too_large", "too large")
+			}
+			return nil
+		})
+		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{})
+		if o := ended(t, l, id); o.State != job.OperationFailed || o.Error != "too large" {
+			t.Errorf("operation = %+v", o)
+		}
+	})
+}
+
+func TestPayloadEditWaitsForDiskSpace(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		var low atomic.Bool
+		low.Store(true)
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
+		submit(l, 3, nil)
+		submit(l, 2, func(s *job.Spec) { s.Type = "other" })
+		edit := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, job.Filter{Types: []string{"work"}})
+		cancel := start(t, l, command.StartOperation{Action: job.BulkCancel}, job.Filter{Types: []string{"other"}})
+		if o := ended(t, l, cancel); o.Done != 2 {
+			t.Errorf("cancellation = %+v", o)
+		}
+		time.Sleep(time.Minute)
+		if o := get(t, l, edit); o.State != job.OperationRunning || o.Done != 0 {
+			t.Errorf("edit on a low disk = %+v", o)
+		}
+		low.Store(false)
+		if o := ended(t, l, edit); o.Done != 3 {
+			t.Errorf("edit after recovery = %+v", o)
+		}
+	})
+}

@@ -1,0 +1,158 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// Machine is what a Service asks of this node's state machine; *fsm.Machine is one.
+type Machine interface {
+	admission.Types
+	Flush(ctx context.Context) error
+	Operations() []*job.Operation
+	Operation(key job.Key) (*job.Operation, error)
+	Job(ctx context.Context, id job.ID) (*job.Job, error)
+	AddWeight(w *fsm.Weight, ids ...job.ID)
+	SelectJobs(ctx context.Context, f job.Filter, after, through job.ID, limit int, most time.Duration) ([]fsm.Selected, job.ID, error)
+	LastEvent() job.EventID
+	SubscribeTo(after job.EventID, types ...job.EventType) *fsm.Subscription
+}
+
+// Config says with whom a Service speaks.
+type Config struct {
+	Machine Machine
+	// Admitter admits the changes that operations make to jobs. Nil creates one for Machine.
+	Admitter *admission.Admitter
+	// Propose hands decisions to the log.
+	Propose leader.Propose
+	// DiskLow reports whether the cluster is low on disk space. Nil means never.
+	DiskLow func() bool
+	// Log is where to say what happens; nil is nowhere.
+	Log *slog.Logger
+	// Registerer is where the metrics go; nil is nowhere.
+	Registerer prometheus.Registerer
+}
+
+// Service carries out operations.
+type Service struct {
+	machine  Machine
+	admitter *admission.Admitter
+	propose  leader.Propose
+	diskLow  func() bool
+	log      *slog.Logger
+	jobs     *prometheus.CounterVec
+}
+
+// New returns a Service. It starts nothing.
+func New(cfg Config) *Service {
+	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	f := promauto.With(cfg.Registerer)
+	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.RetryingExceptDisk(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
+	s.jobs = f.NewCounterVec(prometheus.CounterOpts{
+		Name: "orrery_scheduler_operation_jobs_total", Help: "Jobs that operations came to, by what became of them: done, skipped, failed.",
+	}, []string{"outcome"})
+	f.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "orrery_scheduler_operations", Help: "Operations under way, as this node knows.",
+	}, func() float64 { return float64(len(s.underWay())) })
+	return s
+}
+
+const (
+	// keepFor is how long an operation that has ended is kept, and keepMost how many are.
+	keepFor  = 7 * job.Day
+	keepMost = 1000
+	// forgetEvery is how often old ones are looked for.
+	forgetEvery = time.Minute
+)
+
+// Lead works for one term, until ctx ends.
+func (s *Service) Lead(ctx context.Context, term uint64) error {
+	return leader.Run(ctx, term, []leader.Service{{Name: "work", Lead: s.workLoop}, {Name: "forget", Lead: s.forgetLoop}})
+}
+
+// underWay lists the operations that are running, the oldest first.
+func (s *Service) underWay() (list []*job.Operation) {
+	for _, o := range slices.Backward(s.machine.Operations()) {
+		if o.State == job.OperationRunning {
+			list = append(list, o)
+		}
+	}
+	return list
+}
+
+// workLoop gives each operation a turn, again and again, and waits while there is none.
+func (s *Service) workLoop(ctx context.Context, _ uint64) error {
+	works := make(map[job.Key]*work)
+	started := s.machine.SubscribeTo(s.machine.LastEvent(), job.OperationStarted)
+	for ctx.Err() == nil {
+		list := s.underWay()
+		if len(list) == 0 {
+			clear(works)
+			if _, err := started.Next(ctx); err != nil && ctx.Err() == nil {
+				// The feed was cut before this had read it: what there is now is in the rows.
+				s.log.WarnContext(ctx, "feed of operations broke off", obs.Err(err))
+				started = s.machine.SubscribeTo(s.machine.LastEvent(), job.OperationStarted)
+			}
+			continue
+		}
+		for key := range works {
+			if o, err := s.machine.Operation(key); err != nil || o.State != job.OperationRunning {
+				delete(works, key)
+			}
+		}
+		rest := idle
+		for _, o := range list {
+			w := works[o.Key()]
+			if w == nil {
+				w = &work{s: s, key: o.Key()}
+				works[w.key] = w
+			}
+			rest = min(rest, w.turn(ctx))
+		}
+		leader.Sleep(ctx, rest)
+	}
+	return nil
+}
+
+// forgetLoop removes what has ended long ago.
+func (s *Service) forgetLoop(ctx context.Context, _ uint64) error {
+	for leader.Sleep(ctx, forgetEvery) {
+		before, kept := job.At(wallclock.Now()).Add(-keepFor), 0
+		var keys []string
+		for _, o := range s.machine.Operations() {
+			if o.State == job.OperationRunning {
+				continue
+			}
+			if kept++; kept > keepMost || o.FinishedAt <= before {
+				keys = append(keys, string(o.Key()))
+			}
+		}
+		if len(keys) == 0 {
+			continue
+		}
+		if _, err := s.propose(ctx, command.Item{Command: &command.ForgetOperations{Keys: keys}}); err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "operations not forgotten", obs.Err(err))
+		}
+	}
+	return nil
+}
+
+// errGone says that an operation is not under way any more.
+var errGone = errors.New("the operation has ended")
+
+// operation is the key of an operation, in log records.
+func operation(key job.Key) slog.Attr { return slog.String("operation", string(key)) }

@@ -1,0 +1,122 @@
+package pauses
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// sleepMost bounds how long the end of a pause is waited for at once: the wall clock may be
+// set.
+const sleepMost = 10 * time.Second
+
+// Config says with whom a Service speaks.
+type Config struct {
+	// Machine is this node's state machine.
+	Machine *fsm.Machine
+	// Propose hands decisions to the log.
+	Propose leader.Propose
+	// Log is where to say what happens; nil is nowhere.
+	Log *slog.Logger
+}
+
+// Service ends pauses.
+type Service struct {
+	machine *fsm.Machine
+	propose leader.Propose
+	log     *slog.Logger
+}
+
+// New returns a Service. It starts nothing.
+func New(cfg Config) *Service {
+	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	return &Service{machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), log: log}
+}
+
+// Lead ends the pauses of one term, until ctx ends.
+func (s *Service) Lead(ctx context.Context, term uint64) error {
+	changes := s.machine.SubscribeTo(s.machine.LastEvent(), job.QueuePaused, job.TypePaused, job.LimitPaused, job.AgentCordoned)
+	kick := make(chan struct{}, 1)
+	return leader.Run(ctx, term, []leader.Service{
+		{Name: "changes", Lead: func(ctx context.Context, _ uint64) error {
+			for {
+				if _, err := changes.Next(ctx); err != nil {
+					return fmt.Errorf("feed: %w", err)
+				}
+				select {
+				case kick <- struct{}{}:
+				default:
+				}
+			}
+		}},
+		{Name: "resume", Lead: func(ctx context.Context, _ uint64) error { return s.loop(ctx, kick) }},
+	})
+}
+
+// loop resumes what is over, and sleeps until the next end or the next pause.
+func (s *Service) loop(ctx context.Context, kick <-chan struct{}) error {
+	for {
+		now := job.At(wallclock.Now())
+		items, next := s.over(now)
+		if len(items) > 0 {
+			if _, err := s.propose(ctx, items...); err != nil && ctx.Err() == nil {
+				s.log.ErrorContext(ctx, "pauses not ended", obs.Count(len(items)), obs.Err(err))
+				next = now.Add(job.Second)
+			}
+		}
+		var timer <-chan time.Time
+		if next != 0 {
+			timer = time.After(min(next.Sub(now).Duration(), sleepMost))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-kick:
+		case <-timer:
+		}
+	}
+}
+
+// over returns the commands that end what is over by now, and when the next pause ends; zero
+// when none does.
+func (s *Service) over(now job.Time) (items []command.Item, next job.Time) {
+	look := func(until job.Time, namespace string, resume command.Command) {
+		switch {
+		case until == 0:
+		case until <= now:
+			items = append(items, command.Item{Namespace: namespace, Command: resume})
+		case next == 0 || until < next:
+			next = until
+		}
+	}
+	for _, q := range s.machine.Queues() {
+		if q.Paused {
+			look(q.PausedUntil, q.Namespace, &command.SetQueue{Queue: q.Name, Until: q.PausedUntil})
+		}
+	}
+	for _, t := range s.machine.Types() {
+		if t.Paused {
+			look(t.PausedUntil, t.Namespace, &command.PauseType{Name: t.Name, Until: t.PausedUntil})
+		}
+	}
+	for _, l := range s.machine.Limits() {
+		if l.Paused != nil {
+			look(l.Paused.Until, l.Namespace, &command.PauseLimit{Key: l.Key, Until: l.Paused.Until})
+		}
+	}
+	for _, x := range s.machine.Agents() {
+		if x.Cordoned != nil {
+			look(x.Cordoned.Until, x.Namespace, &command.CordonAgents{IDs: []string{string(x.Key())}, Until: x.Cordoned.Until})
+		}
+	}
+	return items, next
+}

@@ -1,0 +1,117 @@
+package pauses
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+)
+
+func in(d time.Duration) job.Time { return job.At(time.Now().Add(d)) }
+
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func paused(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
+	t.Helper()
+	q, err := l.Machine.Queue("mail")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return q.Paused, l.Machine.Type("email.send").Paused
+}
+
+func TestPausesEnd(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		stop := l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
+		l.Record(
+			&command.SetQueue{Queue: "mail", Paused: true, Until: in(time.Hour)},
+			&command.PauseType{Name: "email.send", Paused: true, Until: in(2 * time.Hour)},
+		)
+		pass(59 * time.Minute)
+		if q, typ := paused(t, l); !q || !typ {
+			t.Errorf("after 59 minutes the queue is paused: %t, the type: %t", q, typ)
+		}
+		pass(2 * time.Minute)
+		if q, typ := paused(t, l); q || !typ {
+			t.Errorf("after an hour the queue is paused: %t, the type: %t", q, typ)
+		}
+		// Whoever leads next knows it from the row, also when it is over already.
+		stop()
+		pass(2 * time.Hour)
+		if _, typ := paused(t, l); !typ {
+			t.Error("the type went on although nobody leads")
+		}
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		pass(time.Second)
+		if _, typ := paused(t, l); typ {
+			t.Error("the next leader does not end the pause")
+		}
+	})
+}
+
+func TestAPauseThatGotAnotherEndGoesOn(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		first, later := in(time.Hour), in(3*time.Hour)
+		l.Record(
+			&command.SetQueue{Queue: "mail", Paused: true, Until: first},
+			&command.PauseType{Name: "email.send", Paused: true, Until: first},
+			&command.SetQueue{Queue: "mail", Paused: true, Until: later},
+			&command.PauseType{Name: "email.send", Paused: true, Until: later},
+			// What the leader had decided before.
+			&command.SetQueue{Queue: "mail", Until: first},
+			&command.PauseType{Name: "email.send", Until: first},
+		)
+		if q, typ := paused(t, l); !q || !typ {
+			t.Errorf("it has ended: queue %t, type %t", !q, !typ)
+		}
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		pass(2 * time.Hour)
+		if q, typ := paused(t, l); !q || !typ {
+			t.Errorf("after two hours it has ended: queue %t, type %t", !q, !typ)
+		}
+		// A pause without an end has none.
+		l.Record(&command.SetQueue{Queue: "mail", Paused: true})
+		pass(48 * time.Hour)
+		if q, typ := paused(t, l); !q || typ {
+			t.Errorf("after two days the queue is paused: %t, the type: %t", q, typ)
+		}
+	})
+}
+
+func TestAPauseOfALimitEnds(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		l.Record(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: in(time.Hour)})
+		pass(59 * time.Minute)
+		if x, _ := l.Machine.Limit("tenant:a"); x == nil || x.Paused == nil {
+			t.Error("it has ended after 59 minutes")
+		}
+		pass(2 * time.Minute)
+		if x, _ := l.Machine.Limit("tenant:a"); x != nil {
+			t.Errorf("after an hour it is %+v", x)
+		}
+	})
+}
+
+func TestACordonEnds(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		defer l.Lead(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
+		l.Record(&command.SetAgent{Agent: job.Agent{ID: "a", Slots: 1, Session: "s", Status: job.AgentReady}})
+		l.Record(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Until: in(time.Hour)})
+		for _, tt := range []struct {
+			after    time.Duration
+			cordoned bool
+		}{{59 * time.Minute, true}, {2 * time.Minute, false}} {
+			pass(tt.after)
+			if x, err := l.Machine.Agent("a"); err != nil || (x.Cordoned != nil) != tt.cordoned {
+				t.Errorf("after another %s: %+v, %v", tt.after, x, err)
+			}
+		}
+	})
+}

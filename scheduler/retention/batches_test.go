@@ -1,0 +1,43 @@
+package retention
+
+import (
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+)
+
+func TestEndedBatches(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		set(l, "retention_completed", job.Hour)
+		set(l, "retention_cancelled", 3*job.Hour)
+		exists := func(id job.ID) bool {
+			_, err := l.Machine.Batch(t.Context(), id)
+			return err == nil
+		}
+		empty := l.Record(&command.CreateBatch{})[0].Job
+		open := l.Record(&command.CreateBatch{Open: true})[0].Job
+		r := l.Record(&command.CreateBatch{Jobs: []command.Submit{*submission(job.Spec{})}})[0]
+		l.Record(&command.Cancel{Job: r.Jobs[0]})
+		l.Record(&command.SetNamespace{Name: "a"})
+		results, err := l.Propose(t.Context(), command.Item{Namespace: "a", Command: &command.CreateBatch{Open: true}})
+		if err != nil || results[0].Err != nil {
+			t.Fatal(results, err)
+		}
+		l.Record(&command.DeleteNamespace{Name: "a"})
+		pass(50 * time.Minute)
+		if !exists(empty) || exists(results[0].Job) {
+			t.Error("before an hour only the one whose namespace is gone should be forgotten")
+		}
+		pass(20 * time.Minute)
+		if exists(empty) || !exists(r.Job) {
+			t.Error("after an hour the one with a cancelled job should be left")
+		}
+		pass(2 * time.Hour)
+		if exists(r.Job) || !exists(open) {
+			t.Error("after three hours the open one should be left")
+		}
+	})
+}

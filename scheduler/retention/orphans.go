@@ -1,0 +1,128 @@
+package retention
+
+import (
+	"context"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// deleteBytes limits the stored size of the runs that one entry deletes, because applying the
+// entry reads them. An entry can exceed it by one run.
+const deleteBytes = 4 << 20
+
+// orphanLoop deletes the descendants of deleted runs. It stores no progress: a run whose parent is
+// missing is the record of the remaining work, so deletion resumes after a restart or a restore.
+func (s *Service) orphanLoop(ctx context.Context, _ uint64) error {
+	for {
+		err := s.deleteOrphans(ctx)
+		if err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "failed to delete the child runs of a deleted run; retrying", obs.Err(err))
+		}
+		pause := time.Second
+		if err != nil {
+			pause = sweepEvery
+		}
+		if !leader.Sleep(ctx, pause) {
+			return nil
+		}
+	}
+}
+
+// deleteOrphans scans for orphans and then follows deletions in the feed. Deleting an orphan emits
+// an event too, which leads to the next level of the tree. It returns nil if a new scan is needed.
+func (s *Service) deleteOrphans(ctx context.Context) error {
+	deletions := s.machine.SubscribeTo(s.machine.LastEvent(), job.RunDeleted)
+	// An orphan that is still open cannot be deleted. A later scan finds it again.
+	follow, rescan := context.WithCancel(ctx)
+	defer rescan()
+	var timer *time.Timer
+	defer func() {
+		if timer != nil {
+			timer.Stop()
+		}
+	}()
+	deleteChildren := func(parents []job.ID) error {
+		skipped, err := s.deleteChildren(ctx, parents)
+		if skipped && timer == nil {
+			timer = time.AfterFunc(sweepEvery, rescan)
+		}
+		return err
+	}
+
+	if err := s.machine.Flush(ctx); err != nil {
+		return err
+	}
+	for after := job.ID(0); ; {
+		parents, next, err := s.machine.DeletedParents(ctx, after, sweepSlice)
+		if err == nil {
+			err = deleteChildren(parents)
+		}
+		if err != nil {
+			return err
+		}
+		if after = next; after == 0 || !leader.Sleep(ctx, sweepPause) {
+			break
+		}
+	}
+	for {
+		events, err := deletions.Next(follow)
+		if err != nil || !leader.Sleep(ctx, sweepPause) {
+			return nil //nolint:nilerr // a scan replaces events that were trimmed or hidden by a restore
+		}
+		parents := make([]job.ID, len(events))
+		for i := range events {
+			parents[i] = events[i].Subject.ID
+		}
+		// Children are listed from the database, which may not have the newest ones yet.
+		if err := s.machine.Flush(ctx); err != nil {
+			return err
+		}
+		if err := deleteChildren(parents); err != nil {
+			return err
+		}
+	}
+}
+
+// deleteChildren deletes the direct children of deleted runs in small entries, with a pause after
+// each. It reports whether the state machine skipped any of them.
+func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped bool, err error) {
+	var ids []job.ID
+	size := 0
+	propose := func() error {
+		if len(ids) == 0 {
+			return nil
+		}
+		results, err := s.propose(ctx, command.Item{Command: &command.DeleteRuns{Runs: ids, Anywhere: true}})
+		if err != nil {
+			return err
+		}
+		skipped = skipped || int(results[0].Count) < len(ids)
+		ids, size = nil, 0
+		leader.Sleep(ctx, sweepPause)
+		return ctx.Err()
+	}
+	for _, parent := range parents {
+		for after, more := job.ID(0), true; more; {
+			children, err := s.machine.ChildRuns(ctx, parent, after, deleteMax)
+			if err != nil {
+				return false, err
+			}
+			more = len(children) == deleteMax
+			for _, child := range children {
+				ids, size, after = append(ids, child.ID), size+child.Bytes, child.ID
+				if len(ids) < deleteMax && size < deleteBytes {
+					continue
+				}
+				if err := propose(); err != nil {
+					return false, err
+				}
+			}
+		}
+	}
+	err = propose()
+	return skipped, err
+}

@@ -1,0 +1,149 @@
+package retention
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+// startChildren starts one run for each parent. Parent 0 starts a root run.
+func startChildren(l *fsmtest.Log, parents ...job.ID) (ids []job.ID) {
+	var starts []command.Command
+	for _, parent := range parents {
+		spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1}
+		if parent != 0 {
+			spec.Parent = &job.StepRef{Run: parent, Step: "a"}
+		}
+		starts = append(starts, &command.StartRun{Spec: spec})
+	}
+	for _, r := range l.Record(starts...) {
+		ids = append(ids, r.Job)
+	}
+	return ids
+}
+
+func completeRuns(l *fsmtest.Log, ids ...job.ID) {
+	var ends []command.Command
+	for _, id := range ids {
+		head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
+		ends = append(ends, &command.AdvanceRun{Run: id, Change: job.RunTurn{Head: head, Ended: true}})
+	}
+	l.Record(ends...)
+}
+
+func wantStoredRuns(t *testing.T, l *fsmtest.Log, want int) {
+	t.Helper()
+	if err := l.Machine.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if list, err := l.Machine.AllRuns(t.Context(), 0, want+100); err != nil || len(list) != want {
+		t.Fatalf("%d runs are stored, want %d; error: %v", len(list), want, err)
+	}
+}
+
+func TestDeletingRunDeletesDescendants(t *testing.T) {
+	for _, mode := range []string{"while leading", "interrupted and restored"} {
+		t.Run(mode, func(t *testing.T) {
+			fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+				lead := New(Config{Machine: l.Machine, Propose: l.Propose, Heard: func() uint64 { return 0 }}).Lead
+				stop := l.Lead(lead)
+				defer func() { stop() }()
+				l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+				roots := startChildren(l, 0, 0)
+				completeRuns(l, append(startChildren(l, roots[1]), roots...)...)
+				parents := make([]job.ID, 300)
+				for i := range parents {
+					parents[i] = roots[0]
+				}
+				rounds := testenv.Size(2, 350)
+				for range rounds {
+					children := startChildren(l, parents...)
+					grandchildren := startChildren(l, children...)
+					completeRuns(l, append(grandchildren, children...)...)
+				}
+				l.Record(&command.DeleteRuns{Runs: roots[:1]})
+				if mode != "while leading" {
+					pass(sweepPause + time.Millisecond)
+					stop()
+					l.Restore(l.Backup())
+					stop = l.Lead(lead)
+				}
+				pass(time.Duration(rounds) * time.Second)
+				wantStoredRuns(t, l, 2)
+			})
+		})
+	}
+}
+
+func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		root := startChildren(l, 0)
+		child := startChildren(l, root...)
+		completeRuns(l, root...)
+		l.Record(&command.DeleteRuns{Runs: root})
+		pass(3 * time.Minute)
+		wantStoredRuns(t, l, 1)
+		completeRuns(l, child...)
+		pass(2 * time.Minute)
+		wantStoredRuns(t, l, 0)
+	})
+}
+
+func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		root := startChildren(l, 0)
+		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), deleteBytes/16)) + `"`)
+		for range 20 {
+			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Parent: &job.StepRef{Run: root[0], Step: "a"}}
+			completeRuns(l, l.Record(&command.StartRun{Spec: spec})[0].Job)
+		}
+		completeRuns(l, root...)
+		l.Record(&command.DeleteRuns{Runs: root})
+		wantStoredRuns(t, l, 20)
+		entries := 0
+		s := New(Config{Machine: l.Machine, Propose: func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+			entries++
+			return l.Propose(ctx, items...)
+		}})
+		if skipped, err := s.deleteChildren(t.Context(), root); err != nil || skipped || entries != 2 {
+			t.Errorf("%d entries, want 2; skipped: %v, error: %v", entries, skipped, err)
+		}
+		wantStoredRuns(t, l, 0)
+	})
+}
+
+func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		const n = 20
+		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), fsm.MaxSweepBytes/16)) + `"`)
+		var ids []job.ID
+		for range n {
+			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, Key: "k", Retention: job.Second}
+			ids = append(ids, l.Record(&command.StartRun{Spec: spec})[0].Job)
+		}
+		pending, err := l.Machine.PendingRuns(t.Context())
+		if err != nil || len(pending) != n || pending[0].Key != "k" || pending[0].Msgsize() > 1<<10 {
+			t.Fatalf("want %d summaries of pending runs, got %d; error: %v", n, len(pending), err)
+		}
+		if page, err := l.Machine.AllRuns(t.Context(), 0, n); err != nil || len(page) != 16 {
+			t.Fatalf("a page has %d runs, want 16; error: %v", len(page), err)
+		}
+		completeRuns(l, ids[16:]...) // only those beyond the first page
+		pass(10 * time.Minute)
+		for i, id := range ids {
+			if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (i < 16) {
+				t.Errorf("run %d: %v", id, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,164 @@
+package retention
+
+import (
+	"context"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+const (
+	// sweepEvery is the pause between two searches for what may be forgotten.
+	sweepEvery = time.Minute
+	// sweepSlice is how many ended jobs are looked at between two pauses, and
+	// deleteMax how many one command removes.
+	sweepSlice = 4000
+	deleteMax  = 500
+	// sweepPause leaves the database to others between two slices.
+	sweepPause = 50 * time.Millisecond
+	// A sweep that has removed a quarter of what it looked at, or more, is followed by
+	// the next one so many times sooner: jobs end faster than they are forgotten.
+	sweepSooner = 10
+	// trimEvery is how often the stored feed is cut to its size.
+	trimEvery = 5 * time.Second
+)
+
+// sweepLoop removes what has been kept for long enough: slowly, because nobody
+// waits for it.
+func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
+	wait, before := sweepEvery, new(looked)
+	runs, batches := s.runs(), s.batches()
+	for {
+		if !leader.Sleep(ctx, wait) {
+			return nil
+		}
+		wait = sweepEvery
+		read, removed, err := s.sweep(ctx, before)
+		if err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "ended jobs not swept", obs.Err(err))
+		}
+		if removed >= sweepSlice && removed >= read/4 {
+			wait /= sweepSooner
+		}
+		if err := s.forgetAgents(ctx); err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "agents not forgotten", obs.Err(err))
+		}
+		if err := runs.sweep(ctx, s); err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "runs not forgotten", obs.Err(err))
+		}
+		if err := s.forgetSticky(ctx); err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "sticky keys not forgotten", obs.Err(err))
+		}
+		if err := batches.sweep(ctx, s); err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "batches not forgotten", obs.Err(err))
+		}
+	}
+}
+
+// sweep goes once through all ended jobs, and says how many it looked at and how many
+// it removed.
+func (s *Service) sweep(ctx context.Context, before *looked) (read, removed int, err error) {
+	r, now := s.rules(), job.At(wallclock.Now())
+	before.begin(r, now)
+	q := fsm.EndedQuery{Limit: sweepSlice, Now: now, Keep: r.shortest(), Named: r.named(), Skip: before.skip}
+	for {
+		rows, next, err := s.machine.EndedJobs(ctx, q)
+		if err != nil {
+			return read, removed, err
+		}
+		n, err := s.remove(ctx, rows, before)
+		read, removed = read+len(rows), removed+n
+		if err != nil || next == 0 {
+			return read, removed, err
+		}
+		q.After = next
+		if !leader.Sleep(ctx, sweepPause) {
+			return read, removed, nil
+		}
+	}
+}
+
+// remove proposes to delete those of rows that have been kept for long enough, and
+// returns how many were.
+func (s *Service) remove(ctx context.Context, rows []fsm.Ended, sweep *looked) (removed int, err error) {
+	var ids []job.ID
+	for i := range rows {
+		until := sweep.rules.keepUntil(&rows[i])
+		sweep.note(&rows[i], until)
+		if rows[i].FinishedAt != 0 && until <= sweep.began {
+			ids = append(ids, rows[i].ID)
+		}
+	}
+	for len(ids) > 0 {
+		n := min(len(ids), deleteMax)
+		results, err := s.propose(ctx, command.Item{Command: &command.Delete{Jobs: ids[:n:n]}})
+		if err != nil {
+			return removed, err
+		}
+		s.deleted.Add(float64(results[0].Count))
+		removed += results[0].Count
+		ids = ids[n:]
+	}
+	return removed, nil
+}
+
+// forgetAgents removes the rows of agents that have been gone for long, and of all that are
+// gone when such rows take too much memory.
+func (s *Service) forgetAgents(ctx context.Context) error {
+	before := job.At(time.Now())
+	if !s.machine.Crowded() {
+		before = before.Add(-s.machine.Settings().Settings().AgentRetention)
+	}
+	var ids []string
+	for _, row := range s.machine.Agents() {
+		// What operators have said of an agent is to hold when it comes back.
+		gone := row.Status.Gone() && !row.Instructed()
+		if gone && row.DisconnectedAt <= before {
+			ids = append(ids, string(row.Key()))
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	_, err := s.propose(ctx, command.Item{Command: &command.ForgetAgents{IDs: ids}})
+	return err
+}
+
+// stickyFor is how long it is remembered which agent has a sticky key that is not used.
+const stickyFor = job.Day
+
+// forgetSticky removes sticky keys that were not used for long, and sooner when rows take too much
+// memory.
+func (s *Service) forgetSticky(ctx context.Context) error {
+	keep := stickyFor
+	if s.machine.Crowded() {
+		keep = 2 * job.Hour
+	}
+	before := job.At(wallclock.Now()).Add(-keep)
+	if !s.machine.HasStickyBefore(before) {
+		return nil
+	}
+	_, err := s.propose(ctx, command.Item{Command: &command.ForgetSticky{Before: before}})
+	return err
+}
+
+// trimLoop keeps the stored feed at its size.
+func (s *Service) trimLoop(ctx context.Context, _ uint64) error {
+	for leader.Sleep(ctx, trimEvery) {
+		through, ok := s.machine.FeedToTrim(s.waitsSeen())
+		// What the scheduler has not heard of yet is kept: without it the term would end.
+		through = min(through, max(s.heard(), 1)-1)
+		if !ok || through == 0 {
+			continue
+		}
+		if _, err := s.propose(ctx, command.Item{Command: &command.TrimFeed{Through: through}}); err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "feed not trimmed", obs.Err(err))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package retention
+
+import (
+	"cmp"
+	"maps"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+)
+
+// rules say how long jobs are kept after they ended. The most specific one that says
+// something counts: that of the job, of its type, of its queue, of its namespace, of the
+// cluster. They are asked when a job may be forgotten, so a change counts for what has ended
+// before.
+type rules struct {
+	cluster       [10]job.Duration // by state
+	keys          job.Duration     // how long an idempotency key is known at least
+	types, queues map[job.Key]job.Retention
+	namespaces    map[string]job.Retention
+}
+
+// rules are those that there are now.
+func (s *Service) rules() *rules {
+	settings := s.machine.Settings().Settings()
+	r := &rules{
+		cluster: settings.Retention, keys: settings.KeyLifetime,
+		types: map[job.Key]job.Retention{}, queues: map[job.Key]job.Retention{}, namespaces: map[string]job.Retention{},
+	}
+	for _, t := range s.machine.Types() {
+		if t.Retention != nil {
+			r.types[t.Key()] = *t.Retention
+		}
+	}
+	for _, q := range s.machine.Queues() {
+		if q.Retention != nil {
+			r.queues[q.Key()] = *q.Retention
+		}
+	}
+	for _, n := range s.machine.Namespaces() {
+		if n.Retention != nil {
+			r.namespaces[n.Name] = *n.Retention
+		}
+	}
+	return r
+}
+
+// named reports whether it matters of which queue and type a job is.
+func (r *rules) named() bool { return len(r.types)+len(r.queues)+len(r.namespaces) > 0 }
+
+func (r *rules) same(o *rules) bool {
+	return r.cluster == o.cluster && r.keys == o.keys &&
+		maps.Equal(r.types, o.types) && maps.Equal(r.queues, o.queues) && maps.Equal(r.namespaces, o.namespaces)
+}
+
+// shortest is the least time for which any rule has completed jobs kept.
+func (r *rules) shortest() job.Duration {
+	least := r.cluster[job.Completed]
+	look := func(x job.Retention) {
+		if x.Completed != 0 {
+			least = min(least, x.Completed)
+		}
+	}
+	for _, x := range r.types {
+		look(x)
+	}
+	for _, x := range r.queues {
+		look(x)
+	}
+	for _, x := range r.namespaces {
+		look(x)
+	}
+	return least
+}
+
+// keepUntil is when an ended job may be forgotten: after its retention, not before its
+// idempotency key, and not while it is in the way of others that are the same.
+func (r *rules) keepUntil(row *fsm.Ended) job.Time {
+	keep := row.Retention
+	if keep == 0 && r.named() {
+		keep = r.keptFor(row)
+	}
+	until := max(row.FinishedAt.Add(cmp.Or(keep, r.cluster[row.State])), row.HeldUntil)
+	if row.Keyed {
+		until = max(until, row.CreatedAt.Add(r.keys))
+	}
+	return until
+}
+
+// keptFor is what type, queue and namespace say of a job; zero is nothing.
+func (r *rules) keptFor(row *fsm.Ended) job.Duration {
+	namespace, _ := row.Queue.Split()
+	typ, queue, space := r.types[job.KeyOf(namespace, row.Type)], r.queues[row.Queue], r.namespaces[namespace]
+	return cmp.Or(typ.Of(row.State), queue.Of(row.State), space.Of(row.State))
+}

@@ -1,0 +1,132 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+)
+
+// end submits a job, and ends it.
+func end(l *fsmtest.Log, namespace string, spec job.Spec) job.ID {
+	c := submission(spec)
+	if spec.Type != "" {
+		c.Spec.Type = spec.Type
+	}
+	do := func(c command.Command) command.Result {
+		r, err := l.Propose(context.Background(), command.Item{Namespace: namespace, Command: c})
+		if err != nil || r[0].Err != nil {
+			panic(errors.Join(err, r[0].Error()))
+		}
+		return r[0]
+	}
+	id := do(c).Job
+	r := do(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+	do(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, Next: job.Completed})
+	return id
+}
+
+func keep(d job.Duration) *job.Retention { return &job.Retention{Completed: d} }
+
+// TestTheMostSpecificCounts ends jobs of which everybody says something, and looks in which
+// order they go.
+func TestTheMostSpecificCounts(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		set(l, "retention_completed", 5*job.Hour)
+		l.Record(&command.SetNamespace{Name: "team-a"})
+		within := func(c command.Command) {
+			if r, err := l.Propose(t.Context(), command.Item{Namespace: "team-a", Command: c}); err != nil || r[0].Err != nil {
+				t.Fatal(err, r)
+			}
+		}
+		within(&command.SetRetention{Retention: keep(4 * job.Hour)})
+		within(&command.SetRetention{Queue: "mail", Retention: keep(3 * job.Hour)})
+		within(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Retention: keep(2 * job.Hour)}})
+		ids := []job.ID{
+			end(l, "team-a", job.Spec{Queue: "mail", Type: "email.send", Retention: job.Hour}),
+			end(l, "team-a", job.Spec{Queue: "mail", Type: "email.send"}),
+			end(l, "team-a", job.Spec{Queue: "mail"}),
+			end(l, "team-a", job.Spec{}),
+			end(l, "", job.Spec{Queue: "mail", Type: "email.send"}),
+		}
+		exists := func(id job.ID) bool {
+			_, err := l.Machine.Job(t.Context(), id)
+			return err == nil
+		}
+		pass(30 * time.Minute)
+		for gone := 0; gone <= len(ids); gone++ {
+			for i, id := range ids {
+				if exists(id) != (i >= gone) {
+					t.Errorf("after %d hours and a half job %d exists: %t", gone, i+1, i < gone)
+				}
+			}
+			pass(time.Hour)
+		}
+		// A change counts for what has ended before.
+		id := end(l, "team-a", job.Spec{Queue: "mail"})
+		pass(10 * time.Minute)
+		within(&command.SetRetention{Queue: "mail", Retention: keep(job.Minute)})
+		pass(2 * time.Minute)
+		if exists(id) {
+			t.Error("a shorter retention of the queue has no effect")
+		}
+	})
+}
+
+// counting counts the jobs that are read.
+type counting struct {
+	*fsm.Machine
+	read *atomic.Int64
+}
+
+func (m counting) EndedJobs(ctx context.Context, q fsm.EndedQuery) ([]fsm.Ended, job.ID, error) {
+	rows, next, err := m.Machine.EndedJobs(ctx, q)
+	m.read.Add(int64(len(rows)))
+	return rows, next, err
+}
+
+// TestWhatIsKeptForLongIsNotReadAgain keeps jobs of one queue for longer than others: a sweep
+// must not read all of them every minute.
+func TestWhatIsKeptForLongIsNotReadAgain(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		var read atomic.Int64
+		defer l.Lead(New(Config{Machine: counting{l.Machine, &read}, Propose: l.Propose, Heard: func() uint64 { return 0 }}).Lead)()
+		l.Record(&command.SetRetention{Queue: "kept", Retention: keep(4 * job.Hour)})
+		set(l, "retention_completed", job.Minute)
+		const n = 3000 // enough for segments
+		submits, dispatches, ends := make([]command.Command, n), make([]command.Command, n), make([]command.Command, n)
+		for i := range submits {
+			submits[i] = submission(job.Spec{Queue: "kept"})
+		}
+		ids := l.Record(submits...)
+		for i, r := range ids {
+			dispatches[i] = &command.Dispatch{Job: r.Job, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}}
+		}
+		for i, r := range l.Record(dispatches...) {
+			ends[i] = &command.Finish{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, Next: job.Completed}
+		}
+		l.Record(ends...)
+		pass(10 * time.Minute)
+		read.Store(0)
+		pass(time.Hour)
+		if got := read.Load(); got > n/10 {
+			t.Errorf("in an hour %d jobs were read, of which there are %d and none is to be forgotten", got, n)
+		}
+		pass(3 * time.Hour)
+		if q, err := l.Machine.Queue("kept"); err != nil || q.Counts[job.Completed] != 0 {
+			t.Errorf("after four hours there are %+v, %v", q.Counts, err)
+		}
+		// Others of the same blocks are still found in time.
+		id := end(l, "", job.Spec{})
+		pass(3 * time.Minute)
+		if _, err := l.Machine.Job(t.Context(), id); !errors.Is(err, job.ErrJobNotFound) {
+			t.Errorf("a job that is kept for a minute is there after three: %v", err)
+		}
+	})
+}

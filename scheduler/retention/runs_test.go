@@ -1,0 +1,109 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+)
+
+func TestEndedRuns(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		set(l, "retention_completed", job.Hour)
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1}
+		begin := func(change func(*job.RunSpec)) job.ID {
+			own := spec
+			change(&own)
+			return l.Record(&command.StartRun{Spec: own})[0].Job
+		}
+		end := func(id job.ID) {
+			head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
+			l.Record(&command.AdvanceRun{Run: id, Change: job.RunTurn{Head: head, Ended: true}})
+		}
+		exists := func(id job.ID) bool {
+			_, err := l.Machine.WorkflowRun(t.Context(), id)
+			return err == nil
+		}
+		open := begin(func(*job.RunSpec) {})
+		child := begin(func(s *job.RunSpec) { s.Parent = &job.StepRef{Run: open, Step: "a"} })
+		short := begin(func(s *job.RunSpec) { s.Retention = 10 * job.Minute })
+		long := begin(func(*job.RunSpec) {})
+		for _, id := range []job.ID{child, short, long} {
+			end(id)
+		}
+		pass(20 * time.Minute)
+		if exists(short) || !exists(long) {
+			t.Error("after 20 minutes only the one that says so should be forgotten")
+		}
+		pass(time.Hour)
+		if exists(long) || !exists(child) || !exists(open) {
+			t.Error("after an hour the open one should be left, and the one that it has begun")
+		}
+	})
+}
+
+func TestRuns_areNotReadWithEverySweep(t *testing.T) {
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		const all = 2*deleteMax + 7
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		var starts []command.Command
+		for range all {
+			starts = append(starts, &command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}})
+		}
+		first := l.Record(starts...)[0].Job
+		s := New(Config{Machine: l.Machine, Propose: l.Propose})
+		runs, read := s.runs(), 0
+		runs.list = func(ctx context.Context, after job.ID, limit int) ([]*job.Run, error) {
+			rows, err := l.Machine.AllRuns(ctx, after, limit)
+			read += len(rows)
+			return rows, err
+		}
+		sweep := func(when string, want int) {
+			t.Helper()
+			read = 0
+			if err := errors.Join(l.Machine.Flush(t.Context()), runs.sweep(t.Context(), s)); err != nil || read != want {
+				t.Errorf("%s: %d runs were read, want %d; %v", when, read, want, err)
+			}
+		}
+		sweep("at first", all)
+		sweep("once more", 7)
+		set(l, "retention_completed", job.Hour)
+		sweep("by other rules", all)
+		head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
+		l.Record(&command.AdvanceRun{Run: first, Change: job.RunTurn{Head: head, Ended: true}})
+		pass(time.Hour)
+		sweep("when one that was open may be due", all)
+		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
+			t.Errorf("the run that has ended an hour ago: %v", err)
+		}
+		sweep("after a page has changed", deleteMax+7)
+		sweep("at last", 7)
+	})
+}
+
+func TestCausedRunsOutliveShortRetention(t *testing.T) {
+	play(t, func(t *testing.T, l *fsmtest.Log) {
+		set(l, "retention_completed", job.Minute)
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		ids := map[string]job.ID{}
+		for _, cause := range []string{"", "event", "run"} {
+			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Cause: job.RunCause{Kind: cause}}
+			ids[cause] = l.Record(&command.StartRun{Spec: spec})[0].Job
+			head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
+			l.Record(&command.AdvanceRun{Run: ids[cause], Change: job.RunTurn{Head: head, Ended: true}})
+		}
+		for _, early := range []bool{true, false} {
+			pass(8 * time.Minute)
+			for cause, id := range ids {
+				if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (early && cause != "") {
+					t.Errorf("cause %q, within ten minutes %t: got %v", cause, early, err)
+				}
+			}
+		}
+	})
+}

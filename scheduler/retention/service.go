@@ -1,0 +1,84 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// Machine is what a Service asks of this node's state machine; *fsm.Machine is one.
+type Machine interface {
+	AllBatches(ctx context.Context, after job.ID, limit int) ([]*job.Batch, error)
+	AllRuns(ctx context.Context, after job.ID, limit int) ([]*job.Run, error)
+	WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error)
+	DeletedParents(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error)
+	ChildRuns(ctx context.Context, parent, after job.ID, limit int) ([]fsm.ChildRun, error)
+	Flush(ctx context.Context) error
+	LastEvent() job.EventID
+	SubscribeTo(after job.EventID, types ...job.EventType) *fsm.Subscription
+	HasNamespace(name string) bool
+	EndedJobs(ctx context.Context, q fsm.EndedQuery) (rows []fsm.Ended, next job.ID, err error)
+	Agents() []*job.Agent
+	Crowded() bool
+	Settings() *job.SettingsRow
+	Types() []*job.Type
+	Queues() []fsm.QueueInfo
+	Namespaces() []fsm.Namespace
+	FeedToTrim(waitsSeen uint64) (through uint64, ok bool)
+	HasStickyBefore(at job.Time) bool
+}
+
+// Config says with whom a Service speaks.
+type Config struct {
+	Machine Machine
+	// Propose hands decisions to the log.
+	Propose leader.Propose
+	// Heard is the log index up to which the leader has followed the feed: what comes
+	// after it is not trimmed.
+	Heard func() uint64
+	// WaitsSeen returns the log index up to which workflow steps that wait for events have processed
+	// the feed. Nil means that no step waits.
+	WaitsSeen func() uint64
+	// Log is where to say what happens; nil is nowhere.
+	Log *slog.Logger
+	// Registerer is where the metrics go; nil is nowhere.
+	Registerer prometheus.Registerer
+}
+
+// Service forgets what has been kept for long enough.
+type Service struct {
+	machine   Machine
+	propose   leader.Propose
+	heard     func() uint64
+	waitsSeen func() uint64
+	log       *slog.Logger
+	deleted   prometheus.Counter
+}
+
+// New returns a Service. It starts nothing.
+func New(cfg Config) *Service {
+	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	if cfg.WaitsSeen == nil {
+		cfg.WaitsSeen = func() uint64 { return math.MaxUint64 }
+	}
+	return &Service{
+		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), heard: cfg.Heard, waitsSeen: cfg.WaitsSeen, log: log,
+		deleted: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
+			Name: "orrery_scheduler_deleted_jobs_total", Help: "Ended jobs removed at the end of their retention.",
+		}),
+	}
+}
+
+// Lead works for one term, until ctx ends.
+func (s *Service) Lead(ctx context.Context, term uint64) error {
+	return leader.Run(ctx, term, []leader.Service{
+		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimLoop}, {Name: "orphans", Lead: s.orphanLoop},
+	})
+}

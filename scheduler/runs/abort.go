@@ -1,0 +1,107 @@
+package runs
+
+import (
+	"context"
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+const codeUnreadable = "definition_unreadable"
+
+var (
+	errPanicked = errors.New("internal error while computing the run's next step; the leader's log has the details")
+	errTooLarge = job.Errorf(job.TooLarge, "transition_too_large",
+		"the run would record more than %d MiB in one transition; store large values elsewhere and pass references", maxTransitionBytes>>20)
+)
+
+// permanent reports whether computing a transition again would return the same error.
+func permanent(err error) bool {
+	return leader.Permanent(err) || definitionError(err)
+}
+
+// maxPanics is how many consecutive panics abort a run. A single one may depend on passing state.
+const maxPanics = 3
+
+// panicsRepeatedly records the outcome of computing a transition, and reports whether the run has
+// reached maxPanics.
+func (s *shard) panicsRepeatedly(id job.ID, err error) bool {
+	n := s.panics[id] + 1
+	delete(s.panics, id)
+	if !errors.Is(err, errPanicked) {
+		return false
+	}
+	if n < maxPanics {
+		s.panics[id] = n
+	}
+	return n >= maxPanics
+}
+
+// definitionError reports whether a run's definition or parent is missing or cannot be parsed.
+func definitionError(err error) bool {
+	e, ok := errors.AsType[*job.Error](err)
+	return ok && (e.Kind == job.NotFound || e.Code == codeUnreadable)
+}
+
+// abort returns a transition that fails a run after a permanent error and cancels its open steps.
+// It does not use the definition, so compensation and finally steps do not run. A run that has
+// ended fails again only if it was asked to resume, because its parent may be waiting for that.
+func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*turn, error) {
+	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}}
+	w := &world{term: t, ctx: ctx, run: r, now: t.wall()}
+	if h := &c.Change.Head; !h.State.Ended() || r.Told(job.RunUndo) || r.Told(job.RunRetry) {
+		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, abortError(cause)
+		h.Acts, h.Wake, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
+		c.Change.Ended = true
+		for i := range r.Steps {
+			if !r.Steps[i].State.Ended() {
+				t.abortStep(c, &r.Steps[i], w)
+			}
+		}
+	}
+	if w.fault != nil {
+		return nil, w.fault
+	}
+	return &turn{run: r, next: r.After(&c.Change), command: c, aborts: true}, nil
+}
+
+func abortError(cause error) *job.RunError {
+	e := &job.RunError{Kind: "internal", Message: cause.Error()}
+	switch {
+	case definitionError(cause):
+		e.Kind = "definition"
+	case job.KindOf(cause) == job.TooLarge:
+		e.Kind = "too_large"
+	}
+	return e
+}
+
+// abortStep adds the cancellation of an open step, and of its jobs and runs, to c.
+func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *world) {
+	const reason = "the run was aborted"
+	why := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
+	c.Change.Head.Ended++
+	step := job.RunStep{
+		ID: open.ID, State: job.StepCancelled, Job: open.Job, Run: open.Run, Times: open.Times, Branch: open.Branch,
+		StartedAt: open.StartedAt, EndedAt: w.now, Order: c.Change.Head.Ended, Error: why,
+	}
+	if open.Job != 0 || open.Run != 0 {
+		t.stop(c, &workflow.Stop{Job: open.Job, Run: open.Run, Reason: reason}, w)
+	}
+	if open.Loop != nil {
+		step.Loop = new(*open.Loop)
+		step.Loop.Failed, step.Loop.Running = open.Loop.Failed+open.Loop.Running, 0
+		for _, item := range w.running(open.ID) {
+			if item.Job != 0 || item.Child != 0 {
+				t.stop(c, &workflow.Stop{Job: item.Job, Run: item.Child, Reason: reason}, w)
+			}
+			cancelled := *item
+			cancelled.State, cancelled.EndedAt, cancelled.Error = job.StepCancelled, w.now, why
+			c.Change.Items = append(c.Change.Items, cancelled)
+		}
+	}
+	c.Change.Steps = append(c.Change.Steps, step)
+}

@@ -1,0 +1,148 @@
+package runs
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// trackLargest records the size of the largest transition that is proposed from now on.
+func (b *bundle) trackLargest() *int {
+	largest := new(int)
+	b.Refuse(func(items []command.Item) error {
+		for i := range items {
+			if _, ok := items[i].Command.(*command.AdvanceRun); ok {
+				*largest = max(*largest, items[i].Size())
+			}
+		}
+		return nil
+	})
+	return largest
+}
+
+func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
+	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(b *bundle) {
+		b.set("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
+		synctest.Wait()
+		largest := b.trackLargest()
+		id := b.start("{}")
+		b.wantEnd(id, job.RunCompleted, "")
+		if n := b.run(id).Step("each").Loop.Completed; n != 30 || *largest < preparedBytes || *largest > startBytes+64<<10 {
+			b.t.Errorf("%d items completed; the largest transition had %d bytes", n, *largest)
+		}
+	})
+}
+
+func TestLargeInboxIsConsumedInParts(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(b *bundle) {
+		id := b.start("{}")
+		synctest.Wait()
+		b.stop()
+		result := job.JSON(`"` + strings.Repeat("x", 200<<10) + `"`)
+		for item := range job.ID(30) {
+			end := b.dispatch(id + 1 + item)
+			end.Result = result
+			b.Record(end)
+		}
+		if size := b.run(id).Msgsize(); size > 10*len(result) {
+			b.t.Errorf("the run's row has %d bytes", size)
+		}
+		largest := b.trackLargest()
+		b.lead()
+		b.wantEnd(id, job.RunCompleted, "")
+		for item := range int64(30) {
+			row, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: b.run(id).Steps[0].ID, Item: item + 1})
+			if err != nil || len(row.Output) != len(result) {
+				b.t.Fatalf("item %d lost its output: %v", item+1, err)
+			}
+			if row, err := b.Machine.RunItem(b.t.Context(), job.SpillRef(id, item+1)); row != nil || err != nil {
+				b.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
+			}
+		}
+		if *largest > inboxBytes+job.MaxOutput {
+			b.t.Errorf("the largest transition had %d bytes", *largest)
+		}
+	})
+}
+
+func TestOversizedTransitionAbortsTheRun(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{delay: 1h}]}", false, func(b *bundle) {
+		r := b.run(b.start("{}"))
+		synctest.Wait()
+		r = new(*b.run(r.ID))
+		r.Inbox = []job.RunMessage{{Word: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
+		leader := b.service.term.Load()
+		_, err := leader.turnOf(b.t.Context(), r, &world{term: leader, ctx: b.t.Context(), run: r, now: leader.wall()})
+		if !permanent(err) || abortError(err).Kind != "too_large" {
+			b.t.Errorf("error = %v", err)
+		}
+	})
+}
+
+func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *bundle) {
+		b.stop()
+		// Enough runs that the bad one shares its shard and its proposal with others.
+		var ids []job.ID
+		for range 3 * shards {
+			ids = append(ids, b.start("{}"))
+		}
+		bad := ids[shards]
+		b.Refuse(func(items []command.Item) error {
+			for _, it := range items {
+				if c, ok := it.Command.(*command.AdvanceRun); ok && c.Run == bad && len(c.Jobs) > 0 {
+					return job.Errorf(job.TooLarge, "command_too_large", "too large")
+				}
+			}
+			return nil
+		})
+		b.lead()
+		for _, id := range ids {
+			if id == bad {
+				b.wantEnd(id, job.RunFailed, "too_large")
+			} else {
+				b.wantEnd(id, job.RunCompleted, "")
+			}
+		}
+	})
+}
+
+func TestAbortCancelsOpenStepsAndAllowsARetry(t *testing.T) {
+	const source = `
+workflow: w
+steps:
+  - {id: single, job: one}
+  - {id: each, needs: [], foreach: [1, 2], job: two, with: "${{ item }}"}
+  - {id: go, needs: [], wait: go}
+  - {agents: env=prod, job: three}
+`
+	playOnce(t, source, false, func(b *bundle) {
+		id := b.start("{}")
+		synctest.Wait()
+		agents := b.service.Agents
+		b.service.Agents = func(string, string) []string { panic("bug") }
+		signal := &command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunSignal, Name: "go"}}
+		b.Record(signal)
+		time.Sleep(maxPanics * lookAgain)
+		b.wantDone("[]")
+		b.wantEnd(id, job.RunFailed, "internal error")
+
+		b.service.Agents = agents
+		b.retry(id)
+		b.Record(signal)
+		b.wantDone("[one  two 1 two 2 three ]")
+		b.wantEnd(id, job.RunCompleted, "")
+	})
+}
+
+func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *bundle) {
+		b.set("w", "steps: [{unknown: 1}]")
+		id := b.Record(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
+		b.wantEnd(id, job.RunFailed, "can't read version 2")
+	})
+}

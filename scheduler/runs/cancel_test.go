@@ -1,0 +1,193 @@
+package runs
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/disk"
+)
+
+func (b *bundle) send(id job.ID, word job.RunWord, text string) {
+	b.t.Helper()
+	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: word, Text: text}})
+}
+
+func (b *bundle) item(id job.ID, step string, n int64) *job.RunItem {
+	b.t.Helper()
+	item, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: step, Item: n})
+	if err != nil || item == nil {
+		b.t.Fatalf("item %d of step %s in run %d: %v, %v", n, step, id, item, err)
+	}
+	return item
+}
+
+// finishWithLargeResults completes the pending jobs and returns their results, which are all different.
+func (b *bundle) finishWithLargeResults() map[job.ID]string {
+	b.t.Helper()
+	if err := b.Machine.Flush(b.t.Context()); err != nil {
+		b.t.Fatal(err)
+	}
+	jobs, _, err := b.Machine.Jobs(b.t.Context(), jobsThatWait, 0, 100)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	results := make(map[job.ID]string)
+	for _, j := range jobs {
+		end := b.dispatch(j.ID)
+		results[j.ID] = fmt.Sprintf(`"%d%s"`, j.ID, strings.Repeat("x", 200<<10))
+		end.Result = job.JSON(results[j.ID])
+		b.Record(end)
+	}
+	return results
+}
+
+func TestCancellationBehindLargeResults(t *testing.T) {
+	// The child's inbox exceeds inboxBytes, so its first transition does not reach the cancellation.
+	const source = `{workflow: w, steps: [{id: outer, foreach: [1], steps: [
+		{id: one, job: a}, {id: each, needs: [], foreach: "${{ range(50) }}", limit: 24, job: a}]}]}`
+	for _, level := range []disk.Level{disk.Low, disk.Critical} {
+		t.Run(fmt.Sprint(level), func(t *testing.T) {
+			playOnce(t, source, false, func(b *bundle) {
+				id := b.start("{}")
+				time.Sleep(time.Minute)
+				b.diskLevel.Store(int32(level))
+				results := b.finishWithLargeResults()
+				var written atomic.Int64
+				b.Refuse(func(items []command.Item) error {
+					for i := range items {
+						written.Add(int64(items[i].Size()))
+					}
+					return nil
+				})
+				b.send(id, job.RunCancel, "")
+				time.Sleep(time.Minute)
+				b.wantEnd(id, job.RunCancelled, "")
+				if n := written.Load(); n > 64<<10 {
+					b.t.Errorf("the cancellation wrote %d bytes", n)
+				}
+
+				child := b.run(b.item(id, "outer", 1).Child)
+				if s := child.Step("one"); s.State != job.StepCompleted || string(s.Output) != results[s.Job] {
+					b.t.Errorf("step one is %s with the output %.20s", s.State, s.Output)
+				}
+				if l := child.Step("each").Loop; l.Completed != 24 || l.Failed != 0 {
+					b.t.Fatalf("items = %+v, want 24 completed and no others started", l)
+				}
+				for n := range int64(24) {
+					if x := b.item(child.ID, "each", n+1); string(x.Output) != results[x.Job] {
+						b.t.Errorf("item %d of job %d has the output %.20s", x.Item, x.Job, x.Output)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestCancellationIsRecordedWhileFinallyWaitsForDisk(t *testing.T) {
+	play(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: tidy, with: 1}]}`, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		b.diskLevel.Store(int32(disk.Critical))
+		b.send(id, job.RunCancel, "")
+		time.Sleep(time.Minute)
+		b.wantDone("[]")
+		if r := b.run(id); r.State != job.RunFinishing || r.Outcome != job.RunCancelled {
+			b.t.Errorf("the run is %s with the outcome %s", r.State, r.Outcome)
+		}
+		b.diskLevel.Store(int32(disk.OK))
+		time.Sleep(time.Minute)
+		b.wantDone("[tidy 1]")
+		b.wantEnd(id, job.RunCancelled, "")
+	})
+}
+
+func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *bundle) {
+		id := b.start("{}")
+		synctest.Wait()
+		b.stop()
+		for _, word := range []job.RunWord{job.RunStepEnded, job.RunSignal} { // results do not count
+			messages := make([]command.Command, 1000)
+			for i := range messages {
+				messages[i] = &command.TellRun{Run: id, Message: job.RunMessage{Word: word}}
+			}
+			b.Record(messages...)
+		}
+		b.wantRejected(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunSignal}}, "run_busy")
+		for range 3 {
+			b.send(id, job.RunPause, "")
+			b.send(id, job.RunCancel, "")
+		}
+		if n := len(b.run(id).Inbox); n != 2002 {
+			b.t.Errorf("the inbox has %d messages, want 2002", n)
+		}
+		b.lead()
+		b.wantEnd(id, job.RunCancelled, "")
+	})
+}
+
+func TestPauseAfterResumeIsNotDeduplicated(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *bundle) {
+		id := b.start("{}")
+		synctest.Wait()
+		b.stop()
+		for _, word := range []job.RunWord{job.RunPause, job.RunResume, job.RunPause} {
+			b.send(id, word, "")
+		}
+		b.lead()
+		b.wantEnd(id, job.RunPaused, "")
+	})
+}
+
+const nestedLoops = `{workflow: w, steps: [{id: a, foreach: [1], steps: [{id: b, foreach: [1], steps: [{delay: 1h}]}]}]}`
+
+func TestDescendantsDoNotCopyTheReason(t *testing.T) {
+	playOnce(t, nestedLoops, false, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		child := b.item(id, "a", 1).Child
+		grandchild := b.item(child, "b", 1).Child
+		for _, tc := range []struct {
+			word job.RunWord
+			verb string
+		}{{job.RunPause, "paused"}, {job.RunCancel, "cancelled"}} {
+			b.send(id, tc.word, "user text")
+			time.Sleep(time.Minute)
+			if got := b.run(id).Reason; got != "user text" {
+				b.t.Errorf("reason of the root = %q", got)
+			}
+			for run, parent := range map[job.ID]job.ID{child: id, grandchild: child} {
+				if got, want := b.run(run).Reason, fmt.Sprintf("run %d was %s", parent, tc.verb); got != want {
+					b.t.Errorf("reason of run %d = %q, want %q", run, got, want)
+				}
+			}
+		}
+	})
+}
+
+func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
+	playOnce(t, nestedLoops, false, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		child := b.item(id, "a", 1).Child
+		grandchild := b.item(child, "b", 1).Child
+		b.send(id, job.RunCancel, "")
+		b.wantEnd(id, job.RunCancelled, "")
+
+		// The first retry is accepted, but the leader processes it only after the deletion.
+		b.stop()
+		b.retry(grandchild)
+		b.Record(&command.DeleteRuns{Runs: []job.ID{id}})
+		for _, run := range []job.ID{child, grandchild} {
+			b.wantRejected(&command.TellRun{Run: run, Message: job.RunMessage{Word: job.RunRetry}}, "parent_deleted")
+		}
+		b.lead()
+		b.wantEnd(grandchild, job.RunFailed, "was deleted")
+	})
+}

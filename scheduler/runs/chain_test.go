@@ -1,0 +1,157 @@
+package runs
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// allRuns returns all runs once the service is idle.
+func (b *bundle) allRuns() []*job.Run {
+	b.t.Helper()
+	synctest.Wait()
+	if err := b.Machine.Flush(b.t.Context()); err != nil {
+		b.t.Fatal(err)
+	}
+	list, err := b.Machine.AllRuns(b.t.Context(), 0, 10_000)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return list
+}
+
+// wantChain checks the number of runs, that all have ended, and that the limit was reported.
+func (b *bundle) wantChain(runs int, limit string) {
+	b.t.Helper()
+	list := b.allRuns()
+	if len(list) != runs {
+		b.t.Errorf("%d runs, want %d", len(list), runs)
+	}
+	var faults []string
+	for _, w := range b.Machine.Workflows() {
+		faults = append(faults, w.Fault)
+	}
+	reported := strings.Contains(fmt.Sprint(faults), limit)
+	for _, r := range list {
+		if !r.State.Ended() || r.Caused != nil && r.Caused.Open != 0 {
+			b.t.Fatalf("run %d is %s with totals %+v", r.ID, r.State, r.Caused)
+		}
+		reported = reported || r.Error != nil && r.Error.Kind == job.CodeChainLimit && strings.Contains(r.Error.Message, limit)
+	}
+	if !reported || b.service.term.Load().lastChainLimit.Load() == nil {
+		b.t.Errorf("the limit of %q was not reported", limit)
+	}
+}
+
+func TestChainDepthIsBounded(t *testing.T) {
+	for _, tt := range []struct{ name, w, other string }{
+		{"detached self-start", "steps: [{workflow: w, wait: false}]", "steps: [{log: x}]"},
+		{"triggers on each other's runs", "triggers: [{event: {type: run.ended}}], steps: [{log: x}]", "triggers: [{event: {type: run.ended}}], steps: [{log: x}]"},
+		{"triggers on each other's jobs", "triggers: [{event: {type: job.completed}}], steps: [{job: one}]", "triggers: [{event: {type: job.completed}}], steps: [{job: two}]"},
+		{"step and trigger", "triggers: [{event: {type: run.ended}}], steps: [{workflow: other, wait: false}]", "steps: [{log: x}]"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			playOnce(t, "{workflow: w, "+tt.w+"}", true, func(b *bundle) {
+				b.set("other", tt.other)
+				synctest.Wait()
+				b.start("{}")
+				b.work()
+				b.wantChain(1+job.MaxChainDepth, "in sequence; check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach")
+			})
+		})
+	}
+}
+
+func TestChainRecursionIsBounded(t *testing.T) {
+	for name, steps := range map[string]string{
+		"detached": "[{workflow: w, wait: false}, {workflow: w, wait: false, needs: []}]",
+		"nested":   "[{workflow: w}, {workflow: w, needs: []}]",
+		"foreach":  "[{workflow: w, foreach: [1, 2, 3]}]",
+	} {
+		t.Run(name, func(t *testing.T) {
+			playOnce(t, "{workflow: w, steps: "+steps+"}", false, func(b *bundle) {
+				b.start("{}")
+				b.wantChain(1+job.MaxChainRecursion, "recursive runs")
+			})
+		})
+	}
+}
+
+// The chain_limit error recommends repeat and foreach, so they must not hit the same limits.
+func TestLoopsExceedChainLimits(t *testing.T) {
+	for name, step := range map[string]string{
+		"repeat":  fmt.Sprintf(`{steps: [{job: page, with: "${{ index }}"}], repeat: {until: "${{ output >= %d }}", delay: 1s}}`, job.MaxChainDepth+1),
+		"foreach": fmt.Sprintf(`{steps: [{log: x}], foreach: "${{ range(%d) }}"}`, job.MaxChainRecursion+1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			playOnce(t, "{workflow: w, steps: ["+step+", {job: one}]}", false, func(b *bundle) {
+				b.start("{}")
+				var done []string
+				for range 2 * job.MaxChainDepth {
+					done = append(done, b.work()...)
+					time.Sleep(time.Second)
+				}
+				if len(done) == 0 || done[len(done)-1] != "one " {
+					b.t.Errorf("the loop did not finish: %v", done)
+				}
+			})
+		})
+	}
+}
+
+func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(b *bundle) {
+		root := b.start("{}")
+		time.Sleep(3500 * time.Millisecond)
+		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 0 || !b.run(root).State.Ended() {
+			b.t.Errorf("%d runs deleted; want the finished root to be kept", r.Count)
+		}
+		b.stop()
+		b.Restore(b.Backup())
+		b.lead()
+		time.Sleep(time.Minute)
+		b.wantChain(1+job.MaxChainRecursion, "recursive runs")
+		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 1 {
+			b.t.Error("the root of a finished chain was not deleted")
+		}
+	})
+}
+
+func TestWideRunIsNotRecursive(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(1001) }}", limit: 1000, workflow: other}]}`, false, func(b *bundle) {
+		b.set("other", "steps: [{log: x}]")
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		b.wantEnd(id, job.RunCompleted, "")
+	})
+}
+
+func TestSlowSelfRestartIsNotBounded(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{delay: 1m}, {workflow: w, wait: false}]}", false, func(b *bundle) {
+		b.start("{}")
+		const generations = job.MaxChainDepth + 5
+		time.Sleep(generations*time.Minute + time.Second)
+		if runs := b.Machine.Workflow("w").Runs; runs[job.RunCompleted] != generations || runs.Open() != 1 {
+			b.t.Errorf("runs = %v", runs)
+		}
+	})
+}
+
+func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
+	const onFault = "triggers: [{event: {type: workflow.untriggered}}], "
+	playOnce(t, "{workflow: w, triggers: [{event: {type: [queue.paused, run.ended]}, input: {unknown: 1}}], input: {a: {}}, steps: [{log: x}]}", false, func(b *bundle) {
+		b.set("alert", onFault+"steps: [{job: page}]")
+		b.set("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
+		b.set("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.wantDone("[page ]")
+		if b.Machine.Workflow("broken1").Fault == "" {
+			b.t.Error("the error of the second trigger was not recorded")
+		}
+	})
+}

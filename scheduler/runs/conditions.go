@@ -1,0 +1,74 @@
+package runs
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// loadedBytesPerStep converts the growth of the cache to the work of a matcher.
+const loadedBytesPerStep = 64
+
+// conditionCache has the definitions, rows and decoded values that the conditions of waits read.
+// Only the holder of watch.slot uses it.
+type conditionCache struct {
+	data   workflow.Conditions
+	byWait map[*wait]*workflow.Condition
+	// reads collects the read errors of all worlds in data.
+	reads world
+}
+
+func newConditionCache() *conditionCache {
+	return &conditionCache{byWait: make(map[*wait]*workflow.Condition)}
+}
+
+// evaluate compares an event with the condition of a wait. An error means that the run could not be
+// read, and that the comparison must be repeated.
+func (t *term) evaluate(ctx context.Context, m *matcher, x *wait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
+	c := t.watch.conditions
+	defer func() {
+		if c.data.Size() > t.ConditionBytes || c.reads.fault != nil {
+			t.watch.conditions = newConditionCache()
+		}
+	}()
+	size, decoded := c.data.Size(), c.data.DecodeSteps()
+	condition := c.byWait[x]
+	if condition == nil {
+		if condition, err = t.loadCondition(ctx, c, x); condition == nil {
+			return false, nil, unlessDeleted(err)
+		}
+		c.byWait[x] = condition
+	}
+	b := m.work.next(m.workflow, e)
+	matches, failed = condition.Matches(text, b)
+	// Other workflows cause evictions, so filling the cache uses up the matcher's slice but not its reserve.
+	m.work.refunded += c.data.DecodeSteps() - decoded
+	m.slice += compareSteps + b.Used() + min((c.data.Size()-size)/loadedBytesPerStep, sliceSteps)
+	switch {
+	case c.reads.fault != nil:
+		return false, nil, unlessDeleted(c.reads.fault)
+	case b.Err() != nil:
+		return false, &job.RunError{Kind: "expression", Message: waitWorkMessage}, nil //nolint:nilerr // only the step fails
+	}
+	return matches, failed, nil
+}
+
+func (t *term) loadCondition(ctx context.Context, c *conditionCache, x *wait) (*workflow.Condition, error) {
+	d, err := t.Definitions.Of(ctx, x.matcher.workflow, x.run.Version)
+	if err != nil {
+		return nil, err
+	}
+	return c.data.Add(d, x.step, func() (*job.Run, workflow.World, error) {
+		r, err := t.Machine.WorkflowRun(ctx, x.run.ID)
+		return r, &world{term: t, ctx: ctx, run: r, now: t.wall(), child: &c.reads}, err
+	})
+}
+
+// unlessDeleted drops the error for a deleted run or workflow, whose steps no longer wait.
+func unlessDeleted(err error) error {
+	if err != nil && job.KindOf(err) == job.NotFound {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,311 @@
+package runs
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// Definitions has the definitions of workflows as they were read, each once. Several goroutines may
+// use it.
+type Definitions struct {
+	machine *fsm.Machine
+	options workflow.Options
+	ready   *memory.Cache[versionKey, definition]
+}
+
+// definition is one that was read.
+type definition struct {
+	*workflow.Definition
+	// source is the text that was parsed. A restore, or deleting and recreating a workflow, reuses
+	// names and version numbers, so an entry is valid only while the stored source is the same.
+	source []byte
+	// named means that it may ask for the id of its run.
+	named bool
+	// err is set instead of Definition if the stored source is invalid, for example under newer limits.
+	err error
+}
+
+func (d *definition) bytes() int {
+	const entryBytes = 512
+	if d.Definition == nil {
+		return entryBytes + len(d.source)
+	}
+	return entryBytes + len(d.source) + d.Size()
+}
+
+// asksID finds expressions that may have the id of their run. What it finds besides does no harm.
+var asksID = regexp.MustCompile(`\brun\b\s*([^.\s\w]|\.\s*id\b)`)
+
+type versionKey struct {
+	workflow job.Key
+	version  int
+}
+
+// NewDefinitions returns the definitions that a state machine has. maxBytes limits the estimated
+// size of the cached definitions; zero means 64 MiB.
+func NewDefinitions(machine *fsm.Machine, options workflow.Options, maxBytes int) *Definitions {
+	return &Definitions{machine: machine, options: options, ready: memory.NewCache[versionKey, definition](cmp.Or(maxBytes, 64<<20))}
+}
+
+// Prune releases the cached definitions of deleted workflows.
+func (d *Definitions) Prune() {
+	d.ready.Prune(func(key versionKey) bool {
+		w := d.machine.Workflow(key.workflow)
+		return w == nil || !w.HasVersion(key.version)
+	})
+}
+
+// Parse reads a definition that need not be recorded.
+func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Definition, []workflow.Problem) {
+	defer budget.Submitted.Enter()()
+	if err := ctx.Err(); err != nil {
+		return nil, []workflow.Problem{{Message: err.Error()}}
+	}
+	return workflow.ParseContext(ctx, source, d.options)
+}
+
+// Of returns a version of a workflow.
+func (d *Definitions) Of(ctx context.Context, name job.Key, version int) (*workflow.Definition, error) {
+	x, err := d.load(ctx, name, version)
+	if err != nil {
+		return nil, err
+	}
+	return x.Definition, nil
+}
+
+// load is like Of and returns the cache entry. The version is not parsed again while the caller holds the entry.
+func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*definition, error) {
+	row, err := d.machine.Definition(ctx, name, version)
+	if err != nil {
+		return nil, err
+	}
+	if row == nil {
+		_, text := name.Split()
+		if w := d.machine.Workflow(name); w != nil && w.HasVersion(version) {
+			// Every version is kept, so the damage is local. It must not fail the run on all nodes.
+			return nil, job.Errorf(job.Unavailable, fsm.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text).
+				WithHint("run `orrery cluster verify`")
+		}
+		return nil, fsm.ErrNoWorkflow(text)
+	}
+	key := versionKey{name, version}
+	lookUp := func() *definition {
+		if known := d.ready.Get(key); known.isOf(row) {
+			return known
+		}
+		return nil
+	}
+	if known := lookUp(); known != nil {
+		return known, known.err
+	}
+	defer budget.Stored.Enter()()
+	if known := lookUp(); known != nil { // parsed while this caller waited
+		return known, known.err
+	}
+	options := d.options
+	options.Stored = true
+	read, problems := workflow.Parse(row.Source, options)
+	if read == nil {
+		err = job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
+	}
+	x := &definition{read, row.Source, asksID.Match(row.Source), err}
+	d.ready.Put(key, x, x.bytes())
+	return x, err
+}
+
+// isOf reports whether d is the parsed form of row. Both may be nil.
+func (d *definition) isOf(row *job.WorkflowVersion) bool {
+	return d != nil && row != nil && bytes.Equal(d.source, row.Source)
+}
+
+// cached returns the parsed form of a version if it is in memory, and nil otherwise.
+func (d *Definitions) cached(name job.Key, version int) *definition {
+	if known := d.ready.Peek(versionKey{name, version}); known.isOf(d.machine.DefinitionInMemory(name, version)) {
+		return known
+	}
+	return nil
+}
+
+// parsed reports whether Of would return a version without parsing it.
+func (d *Definitions) parsed(name job.Key, version int) bool { return d.cached(name, version) != nil }
+
+// named reports whether a definition may ask for the id of its run, or isn't known yet.
+func (d *Definitions) named(name job.Key, version int) bool {
+	known := d.cached(name, version)
+	return known == nil || known.named
+}
+
+// OfRun returns what a run does: a workflow, or what a step of it does again and again.
+func (d *Definitions) OfRun(ctx context.Context, r *job.Run) (*workflow.Definition, error) {
+	key := job.KeyOf(r.Namespace, r.Workflow)
+	if w := d.machine.Workflow(key); w != nil && !w.Has(r) {
+		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the workflow %q of the run was deleted, and there is another one with its name", r.Workflow)
+	}
+	whole, err := d.Of(ctx, key, r.Version)
+	if err != nil || r.Body == "" {
+		return whole, err
+	}
+	if body := whole.Body(r.Body); body != nil {
+		return body, nil
+	}
+	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no steps in step %s", r.Version, r.Workflow, r.Body)
+}
+
+// Begin returns what a run of a workflow is begun with, in its newest version when version is zero.
+// The input has been checked then, and has its defaults.
+func (d *Definitions) Begin(ctx context.Context, namespace, name string, version int, input job.JSON) (*job.RunSpec, error) {
+	return d.BeginWithin(ctx, namespace, name, version, input, nil)
+}
+
+// BeginWithin is like Begin and spends the work from b, which may be nil. The result is meaningless
+// if b.Err() is not nil afterwards.
+func (d *Definitions) BeginWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	key := job.KeyOf(namespace, name)
+	row := d.machine.Workflow(key)
+	if row == nil {
+		return nil, fsm.ErrNoWorkflow(name)
+	}
+	if version == 0 {
+		version = row.Version
+	}
+	if !row.HasVersion(version) {
+		return nil, fsm.ErrNoVersion(row, version)
+	}
+	def, err := d.Of(ctx, key, version)
+	if err != nil {
+		return nil, err
+	}
+	spec := &job.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
+	var faults []job.FieldError
+	if spec.Input, faults = def.InputWithin(input, b); len(faults) > 0 {
+		return nil, &InputError{faults}
+	}
+	var failed *job.RunError
+	if spec.Key, failed = def.Key(spec.Input, b); failed != nil {
+		return nil, job.Errorf(job.Invalid, "invalid_key", "the key of the run can't be computed: %s", failed.Message)
+	}
+	return spec, nil
+}
+
+// InputError says what is wrong with the input of a run. The pointers are those within the input.
+type InputError struct{ Fields []job.FieldError }
+
+// Error names the first fault.
+func (e *InputError) Error() string {
+	return "the input " + e.Fields[0].Pointer + " " + e.Fields[0].Detail
+}
+
+// Explain says in sentences why a run has not ended.
+func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error) {
+	def, err := d.OfRun(ctx, r)
+	if e, ok := errors.AsType[*job.Error](err); ok {
+		return []string{e.Message}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer budget.Submitted.Enter()()
+	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.At(wallclock.Now())}
+	reasons := workflow.Explain(def, r, w)
+	return reasons, w.fault
+}
+
+// Hears says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
+// the input of a retry.
+func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) error {
+	ended := r.State.Ended()
+	refused := func(why, hint string) error {
+		return job.Errorf(job.Conflict, "wrong_state", "run %d is %s, and %s", r.ID, r.State, why).WithHint("%s", hint)
+	}
+	switch m.Word { //nolint:exhaustive // others are not said by people
+	case job.RunRetry:
+		if !ended || r.State == job.RunCompleted {
+			return refused("goes on where it failed only once it has", "begin another run instead")
+		}
+		return d.checkRetry(ctx, r, m)
+	case job.RunPause:
+		if r.State != job.RunRunning && r.State != job.RunPaused {
+			return refused("can't be paused", "only one that is running can")
+		}
+	case job.RunVote:
+		if ended {
+			return refused("asks nobody any more", "GET /v1/runs/"+r.ID.String()+" has the answers that were given")
+		}
+		def, err := d.OfRun(ctx, r)
+		if err != nil {
+			return err
+		}
+		if why := def.Vote(r, m); why != nil {
+			return why
+		}
+	case job.RunResume:
+		if r.PausedAt == 0 {
+			return refused("not paused", "GET /v1/runs/"+r.ID.String()+"/explain says what it waits for")
+		}
+	default:
+		if ended {
+			return refused("hears nothing any more", "begin another run instead, or have this one retried")
+		}
+		full := len(r.Signals) >= job.MaxRunSignals || r.SignalBytes()+len(m.Payload) > job.MaxRunSignalBytes
+		if m.Word == job.RunSignal && full && !d.awaits(ctx, r, m.Name) {
+			return refused(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), r.SignalBytes()>>10),
+				"send the signal when a step waits for it")
+		}
+	}
+	return nil
+}
+
+// awaits reports whether a step of a run waits for a signal now.
+func (d *Definitions) awaits(ctx context.Context, r *job.Run, signal string) bool {
+	def, err := d.OfRun(ctx, r)
+	find := r.StepFinder(len(r.Steps))
+	return err == nil && slices.ContainsFunc(def.Graph(), func(n workflow.Node) bool {
+		s := find(n.ID)
+		return n.Signal == signal && s != nil && s.State == job.StepWaiting
+	})
+}
+
+// checkRetry returns why a run can't go on where it failed. Another input is checked like the first one.
+func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMessage) error {
+	def, err := d.OfRun(ctx, r)
+	if err != nil {
+		return err
+	}
+	if why := def.Retry(r); why != nil {
+		return why
+	}
+	if m.Payload == nil || r.Body != "" { // the input of an item has no schema
+		return nil
+	}
+	spec, err := d.Begin(ctx, r.Namespace, r.Workflow, r.Version, m.Payload)
+	if err != nil {
+		return err
+	}
+	if spec.Key != r.Key {
+		return job.Errorf(job.Conflict, "key_changed", "with this input run %d would have another key, %q instead of %q", r.ID, spec.Key, r.Key).
+			WithHint("begin another run instead")
+	}
+	for i := range r.Steps {
+		if s := &r.Steps[i]; s.State == job.StepCompleted && def.Approval(s.ID) != nil {
+			if spec.Input.Equal(r.Given()) {
+				break
+			}
+			return job.Errorf(job.Conflict, "input_approved", "step %s of run %d was approved for a different input", s.ID, r.ID).
+				WithHint("retry without changing the input, or start a new run")
+		}
+	}
+	m.Payload = spec.Input
+	return nil
+}

@@ -1,0 +1,35 @@
+package runs
+
+import (
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestLoopOfStepsInFinally(t *testing.T) {
+	const body = `steps: [{job: a, with: "${{ run.state }}"}]`
+	for name, tc := range map[string]struct{ step, want string }{
+		"foreach": {`foreach: [1, 2], ` + body, `[a "failed" a "failed"]`},
+		"repeat":  {`repeat: {until: "${{ true }}"}, ` + body, `[a "failed"]`},
+		"nested":  {`steps: [{foreach: [1], steps: [{foreach: [1], ` + body + `}]}]`, `[a "failed"]`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *bundle) {
+				id := b.start("{}")
+				time.Sleep(time.Minute)
+				b.wantDone(tc.want)
+				b.wantEnd(id, job.RunFailed, "planned")
+			})
+		})
+	}
+}
+
+func TestWaitInLoopInFinallyNeedsTimeout(t *testing.T) {
+	playOnce(t, three, false, func(b *bundle) {
+		const source = `{workflow: w, steps: [{log: x}], finally: [{foreach: [1], steps: [{wait: {signal: s}}]}]}`
+		if d, _ := b.defs.Parse(b.t.Context(), []byte(source)); d != nil {
+			b.t.Error("the definition was accepted")
+		}
+	})
+}

@@ -1,0 +1,65 @@
+package runs
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+func TestAcknowledgedSignalsAreKept(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{wait: {signal: first}}, {wait: {signal: last}}]}", false, func(b *bundle) {
+		id := b.start("{}")
+		synctest.Wait()
+		signal := func(name string) {
+			m := job.RunMessage{Word: job.RunSignal, Name: name}
+			if err := b.defs.Hears(b.t.Context(), b.run(id), &m); err != nil {
+				b.t.Fatal(err)
+			}
+			b.Record(&command.TellRun{Run: id, Message: m})
+		}
+		b.stop() // the signals collect in the inbox
+		for i := range job.MaxRunSignals {
+			signal("other" + strconv.Itoa(i))
+		}
+		signal("last")
+		b.lead()
+		synctest.Wait()
+		signal("first")
+		b.wantEnd(id, job.RunCompleted, "")
+	})
+}
+
+// leadWithStricterParser starts a leader that cannot parse definitions with job steps.
+func (b *bundle) leadWithStricterParser() {
+	b.stop()
+	b.defs = NewDefinitions(b.Machine, workflow.Options{Submission: func([]byte) (*job.Template, []job.FieldError) {
+		return nil, []job.FieldError{{Pointer: "/type", Detail: "is no longer valid"}}
+	}}, 0)
+	b.lead()
+	synctest.Wait()
+}
+
+func TestWaitingRunWithUnreadableDefinitionFailsAfterFailover(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}]}", false, func(b *bundle) {
+		id := b.start("{}")
+		synctest.Wait()
+		b.leadWithStricterParser()
+		if r := b.run(id); r.State != job.RunFailed || r.Error.Kind != "definition" {
+			b.t.Errorf("the run is %s with error %v, want a definition error", r.State, r.Error)
+		}
+	})
+}
+
+func TestUnreadableTriggersAreReportedOnTheWorkflow(t *testing.T) {
+	playOnce(t, "{workflow: w, triggers: [{event: {type: queue.paused}}], steps: [{job: one}]}", false, func(b *bundle) {
+		b.leadWithStricterParser()
+		if fault := b.Machine.Workflow(job.KeyOf("", "w")).Fault; !strings.Contains(fault, "can't read version 1") {
+			b.t.Errorf("fault = %q, want the parse error", fault)
+		}
+	})
+}

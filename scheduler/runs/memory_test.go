@@ -1,0 +1,240 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// inOwnProcess reports whether the test has the heap to itself. If not, it runs the test in a new process.
+func inOwnProcess(t *testing.T) bool {
+	t.Helper()
+	const variable = "RUNS_HEAP_TEST"
+	if os.Getenv(variable) != "" {
+		return true
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$") //nolint:gosec // the test binary
+	cmd.Env = append(os.Environ(), variable+"=1")
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil {
+		t.Error(err)
+	}
+	return false
+}
+
+func liveHeap() int {
+	runtime.GC()
+	runtime.GC() // empties sync.Pools
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc) //nolint:gosec // far below the limit
+}
+
+func TestWaitsRetainBoundedHeap(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
+	const step = `{wait: {event: {type: queue.paused, if: "${{ size(input.x) > 0 && event.subject.name == 'last' }}"}}}`
+	input := `{"x":[` + strings.Repeat(`{"a":1},`, 1999) + `{"a":1}]}` // about 700 KB when decoded
+	for _, c := range []struct {
+		steps       string
+		runs, limit int
+	}{
+		{`{foreach: "${{ range(100) }}", limit: 100, steps: [` + step + `]}`, 1, 8 << 20},
+		{step, 100, defaultCacheBytes + 8<<20},
+	} {
+		playOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(b *bundle) {
+			var ids []job.ID
+			for range c.runs {
+				ids = append(ids, b.start(input))
+			}
+			synctest.Wait()
+			before := liveHeap()
+			b.Record(&command.SetQueue{Queue: "q", Paused: true})
+			synctest.Wait()
+			grown := liveHeap() - before
+			t.Logf("%d runs: the heap grew by %d bytes", c.runs, grown)
+			if grown > c.limit {
+				t.Errorf("want at most %d bytes", c.limit)
+			}
+			b.Record(&command.SetQueue{Queue: "last", Paused: true})
+			for _, id := range ids {
+				b.wantWait(id, job.RunCompleted, "")
+			}
+		})
+	}
+}
+
+func TestSizeEstimatesCoverHeap(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
+	for _, step := range []string{
+		`{delay: %ds}`,
+		`{job: t, with: {a: "${{ run.id + %d }}"}}`,
+		`{job: t, if: "${{ [%d]` + strings.Repeat(".map(a,a+1)", 5) + `.size() > 0 }}"}`,
+		`{job: t, with: "%d` + strings.Repeat("a", 500) + `"}`,
+	} {
+		source := "workflow: w\nsteps:\n"
+		for i := range 100 {
+			source += "- " + fmt.Sprintf(step, i+1) + "\n"
+		}
+		parse := func() *workflow.Definition {
+			d, problems := workflow.Parse([]byte(source), workflow.Options{})
+			if d == nil {
+				t.Fatal(problems)
+			}
+			return d
+		}
+		parse() // initializes globals
+		before := liveHeap()
+		d := parse()
+		grown := liveHeap() - before
+		t.Logf("%.40s: %d bytes, estimated %d", step, grown, d.Size())
+		if grown > d.Size() {
+			t.Error("the estimate is too low")
+		}
+	}
+}
+
+func TestDefinitionCacheCountsBytes(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(b *bundle) {
+		const limit = 200 << 10
+		defs := NewDefinitions(b.Machine, workflow.Options{}, limit)
+		for i := range 20 {
+			name := fmt.Sprint("w", i)
+			b.set(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
+			if _, err := defs.Of(b.t.Context(), job.KeyOf("", name), 1); err != nil {
+				b.t.Fatal(err)
+			}
+		}
+		if n := defs.ready.Bytes(); n > limit || n < limit/2 {
+			b.t.Errorf("%d bytes are cached, want nearly %d", n, limit)
+		}
+		for i := range 20 {
+			b.Record(&command.DeleteWorkflow{Name: fmt.Sprint("w", i)})
+		}
+		if defs.Prune(); defs.ready.Bytes() != 0 {
+			b.t.Errorf("deleted workflows take %d bytes", defs.ready.Bytes())
+		}
+	})
+}
+
+func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
+	play(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *bundle) {
+		b.set("x", onPause+"steps: [{job: one}]")
+		d, err := b.defs.Of(b.t.Context(), "w", 1)
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		b.stop()
+		b.defs = NewDefinitions(b.Machine, workflow.Options{Submission: submission}, 1)
+		b.configure = func(c *Config) { c.TriggerBytes = d.Size() }
+		b.lead()
+		synctest.Wait()
+		runtime.GC()
+		if held, loaded := b.defs.ready.Get(versionKey{"w", 1}), b.defs.ready.Get(versionKey{"x", 1}); held == nil || loaded != nil {
+			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
+		}
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.wantDone("[one  one ]")
+	})
+}
+
+func TestStepPayloadsInFlightAreLimited(t *testing.T) {
+	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*freePayloadBytes) + "}]}"
+	play(t, source, func(b *bundle) {
+		pool, reply := memory.NewPool("", freePayloadBytes), make(chan struct{})
+		b.stop()
+		b.configure = func(c *Config) {
+			c.Payloads = pool
+			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
+				<-reply
+				return nil, nil
+			}
+		}
+		b.lead()
+		synctest.Wait()
+		first := b.start("{}")
+		synctest.Wait()
+		second := b.start("{}")
+		synctest.Wait()
+		close(reply)
+		b.wantEnd(first, job.RunCompleted, "")
+		b.wantEnd(second, job.RunFailed, "--memory")
+		if pool.Used() != 0 {
+			b.t.Errorf("%d bytes were not released", pool.Used())
+		}
+	})
+}
+
+func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
+	play(t, "{workflow: w, steps: [{call: t}]}", func(b *bundle) {
+		reply := make(chan struct{})
+		b.stop()
+		var calls atomic.Int32
+		b.configure = func(c *Config) {
+			c.MaxActs = 1
+			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
+				calls.Add(1)
+				<-reply
+				return nil, nil
+			}
+		}
+		b.lead()
+		synctest.Wait()
+		var ids []job.ID
+		for range 40 {
+			ids = append(ids, b.start("{}"))
+			synctest.Wait()
+		}
+		if calls.Load() != 1 {
+			b.t.Errorf("%d calls are in flight", calls.Load())
+		}
+		close(reply)
+		b.wantEnd(ids[0], job.RunCompleted, "")
+		b.wantEnd(ids[30], job.RunCompleted, "") // it has waited
+		b.wantEnd(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
+		b.wantEnd(b.start("{}"), job.RunCompleted, "")
+	})
+}
+
+func TestListCacheIsLimitedAndReleased(t *testing.T) {
+	const source = `{workflow: w, steps: [{job: t, foreach: "${{ range(2000) }}", limit: 1}]}`
+	playOnce(t, source, false, func(b *bundle) {
+		const limit = 40 << 10
+		b.stop()
+		b.configure = func(c *Config) { c.ListBytes = limit }
+		b.lead()
+		var ids []job.ID
+		for range 5 {
+			ids = append(ids, b.start("{}"))
+		}
+		b.round()
+		synctest.Wait()
+		lists := &b.service.term.Load().lists
+		if lists.bytes == 0 || lists.bytes > limit {
+			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.bytes, limit)
+		}
+		for _, id := range ids {
+			b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		}
+		b.work()
+		synctest.Wait()
+		if lists.bytes != 0 {
+			b.t.Errorf("finished runs take %d bytes", lists.bytes)
+		}
+	})
+}

@@ -1,0 +1,133 @@
+package runs
+
+import (
+	"context"
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// errLater says that a turn needs more than what is in memory.
+var errLater = errors.New("more than memory")
+
+// Prepare runs on the proposer's serial path, so all transitions of an entry share a small budget:
+// about 1 ms, and 20 µs per item. A transition that exceeds it is left to the run's shard.
+const (
+	prepareSteps        = 10_000
+	prepareStepsPerItem = 200
+)
+
+// prepared is a turn that is recorded together with what the run is told.
+type prepared struct {
+	item int
+	turn *turn
+}
+
+// Prepare is called by the proposer for an entry that is about to be encoded. With the end of a step,
+// and with the beginning of a run, it records what comes next for the run, which saves a round of fsync
+// for each step. What can't be decided from memory alone, or is out of date when the entry is
+// applied, is left to the next turn. The function that it returns must be called once with the entry's
+// outcome.
+func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
+	t := s.term.Load()
+	if t == nil {
+		return func([]command.Result, error) {}
+	}
+	var made []prepared
+	b := budget.Of(prepareSteps + prepareStepsPerItem*len(items))
+	size := 0
+	for i := range items {
+		var x *turn
+		switch c := items[i].Command.(type) {
+		case *command.StartRun:
+			if c.First = nil; size < preparedBytes {
+				x = t.first(items[i].Namespace, &c.Spec, b)
+			}
+			if x != nil {
+				c.First = x.command
+			}
+		case *command.Finish:
+			if c.Then = nil; size < preparedBytes {
+				x = t.then(c, made, b)
+			}
+			if x != nil {
+				c.Then = x.command
+			}
+		}
+		if x != nil {
+			made, size = append(made, prepared{i, x}), size+x.command.Msgsize()
+		}
+	}
+	return func(results []command.Result, err error) {
+		if err != nil {
+			return
+		}
+		for _, p := range made {
+			if x := p.turn; p.item < len(results) && results[p.item].Turned && (x.next.Wake != 0 || len(x.acts) > 0 || x.run.Acts) {
+				t.adopt(x.run.Namespace, results[p.item].Run)
+			}
+		}
+	}
+}
+
+// first is the first turn of a run that is begun, nil when that has to wait.
+func (t *term) first(namespace string, spec *job.RunSpec, b *budget.Budget) *turn {
+	if spec.Key != "" {
+		return nil
+	}
+	r := &job.Run{Namespace: namespace, RunSpec: *spec, RunHead: job.RunHead{State: job.RunRunning}}
+	if t.Definitions.named(job.KeyOf(namespace, spec.Workflow), spec.Version) {
+		return nil // nobody knows its id yet
+	}
+	return t.quickly(r, b)
+}
+
+// then is the turn that follows from the end of a job, nil when there is none, or when it has to wait.
+func (t *term) then(c *command.Finish, made []prepared, b *budget.Budget) *turn {
+	if !c.Next.Terminal() {
+		return nil
+	}
+	j := t.Machine.JobInMemory(c.Job)
+	if j == nil || j.Of == nil || j.Of.Item > 0 /* items are not in memory */ || j.Fence != c.Fence || j.CancelRequested {
+		return nil
+	}
+	for _, p := range made {
+		if p.turn.run.ID == j.Of.Run {
+			return nil // one at a time
+		}
+	}
+	row := t.Machine.RunInMemory(j.Of.Run)
+	if row == nil || len(row.Inbox) > 0 {
+		return nil
+	}
+	ended := new(*j)
+	ended.State, ended.Result, ended.ResultBytes, ended.Error = c.Next, c.Result, c.ResultBytes, c.Error
+	r := new(*row)
+	m := fsm.StepEnded(ended)
+	m.At = t.wall()
+	r.Inbox = []job.RunMessage{*m}
+	return t.quickly(r, b)
+}
+
+// quickly decides a turn from what is in memory, nil when that is not enough.
+func (t *term) quickly(r *job.Run, b *budget.Budget) *turn {
+	if b.Err() != nil || !t.Definitions.parsed(job.KeyOf(r.Namespace, r.Workflow), r.Version) {
+		return nil
+	}
+	ctx := context.Background()
+	x, err := t.turnOf(ctx, r, &world{term: t, ctx: ctx, run: r, now: t.wall(), quick: true, inline: b})
+	if err != nil || b.Err() != nil || x == nil || waitsForDisk(x, t.DiskLevel()) || len(x.command.StopJobs)+len(x.command.StopRuns) > stopsPerEntry {
+		return nil
+	}
+	return x
+}
+
+// compile-time proof that a world is one.
+var (
+	_ workflow.InlineWorld = (*world)(nil)
+	_ workflow.EventWorld  = (*world)(nil)
+)

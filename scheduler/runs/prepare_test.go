@@ -1,0 +1,30 @@
+package runs
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
+	for step, prepared := range map[string]bool{
+		`{set: "${{ 1 + 1 }}"}`:                       true,
+		`{set: "${{ range(20000).all(i, i >= 0) }}"}`: false,
+		`{job: j, agents: "env=prod"}`:                false,
+		`{workflow: other}`:                           false,
+	} {
+		playOnce(t, "workflow: w\nsteps: ["+step+"]", false, func(b *bundle) {
+			spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, nil)
+			if err != nil {
+				b.t.Fatal(err)
+			}
+			synctest.Wait()
+			start := &command.StartRun{Spec: *spec}
+			b.service.Prepare([]command.Item{{Command: start}})(nil, nil)
+			if (start.First != nil) != prepared {
+				b.t.Errorf("%s: prepared is %t", step, !prepared)
+			}
+		})
+	}
+}

@@ -1,0 +1,167 @@
+package runs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+const eachHost = `
+workflow: w
+input: {hosts: {}}
+steps:
+  - {id: each, foreach: "${{ %s }}", limit: 1, job: visit, with: "${{ item }}"}
+`
+
+func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
+	playOnce(t, fmt.Sprintf(eachHost, "input.hosts.filter(h, input.hosts[h])"), true, func(b *bundle) {
+		id := b.start(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
+		visited := []string{"visit " + string(b.round()[0].Payload)}
+		synctest.Wait()
+		b.stop()
+		b.Restore(b.Backup())
+		b.lead()
+		visited = append(visited, b.work()...)
+		slices.Sort(visited)
+		if got, want := strings.Join(visited, ""), `visit "a"visit "b"visit "c"visit "d"visit "e"visit "f"`; got != want {
+			b.t.Errorf("got %s, want %s", got, want)
+		}
+		b.wantEnd(id, job.RunCompleted, "")
+	})
+}
+
+func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
+	play(t, fmt.Sprintf(eachHost, "input.hosts"), func(b *bundle) {
+		id := b.start(`{"hosts":[1,2,3]}`)
+		b.round()
+		b.fails["visit"] = true
+		b.wantEnd(id, job.RunFailed, "")
+		b.fails["visit"] = false
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
+		b.wantDone("[visit 2 visit 3]")
+	})
+}
+
+func TestForeachWritesItsItemsOnce(t *testing.T) {
+	playOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *bundle) {
+		lists := 0
+		b.Refuse(func(items []command.Item) error {
+			if c, ok := items[0].Command.(*command.AdvanceRun); ok {
+				lists += len(c.Change.Lists)
+			}
+			return nil
+		})
+		b.wantEnd(b.start(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
+		if lists != 1 {
+			b.t.Errorf("the list was written %d times", lists)
+		}
+	})
+}
+
+// dropFirstList stores the first foreach step without its list, as earlier versions did. It returns
+// the number of lists that are written after that.
+func (b *bundle) dropFirstList() *atomic.Int64 {
+	var written atomic.Int64
+	dropped := false
+	b.Refuse(func(items []command.Item) error {
+		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Change.Lists) > 0 {
+			if !dropped {
+				c.Change.Lists, dropped = nil, true
+			}
+			written.Add(int64(len(c.Change.Lists)))
+		}
+		return nil
+	})
+	return &written
+}
+
+func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
+	// With a limit of 3, all items start at once and only compensation needs the list again.
+	for _, limit := range []string{"limit: 1", "limit: 3"} {
+		t.Run(limit, func(t *testing.T) {
+			playOnce(t, strings.Replace(three, "limit: 2", limit, 1), false, func(b *bundle) {
+				written := b.dropFirstList()
+				b.fails["three"] = true
+				b.start("{}")
+				b.wantDone(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
+				if n := written.Load(); n != 1 {
+					b.t.Errorf("the list was written %d times", n)
+				}
+			})
+		})
+	}
+}
+
+func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
+	playOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *bundle) {
+		written := b.dropFirstList()
+		b.fails["visit"] = true
+		id := b.start(`{"hosts":[1,2,3]}`)
+		b.wantEnd(id, job.RunFailed, "")
+		b.fails["visit"] = false
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
+		b.wantDone("[]")
+		if r := b.run(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
+			b.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
+		}
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
+		b.wantDone("[visit 1 visit 2 visit 3]")
+	})
+}
+
+func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(b *bundle) {
+		synctest.Wait()
+		// The first lookup is large enough to be cached, and its transition is lost.
+		agents := []string{strings.Repeat("x", minListBytes)}
+		b.service.Agents = func(string, string) []string { return agents }
+		b.Refuse(func(items []command.Item) error {
+			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {
+				agents = []string{"a"}
+				return job.ErrOutcomeUnknown
+			}
+			return nil
+		})
+		b.start("{}")
+		time.Sleep(2 * time.Second)
+		b.wantDone(`[visit "a"]`)
+	})
+}
+
+func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
+	playOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(b *bundle) {
+		b.fails["deploy"] = true
+		id := b.start(`{"a":1,"b":2}`)
+		synctest.Wait()
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunVote, Approve: true}})
+		b.wantEnd(id, job.RunFailed, "")
+		retry := func(input string) error {
+			return b.defs.Hears(b.t.Context(), b.run(id), &job.RunMessage{Word: job.RunRetry, Payload: job.JSON(input)})
+		}
+		if err := retry(`{"b": 2, "a": 1}`); err != nil {
+			b.t.Errorf("retry with the same input: %v", err)
+		}
+		if err := retry(`{"a":1,"b":3}`); job.KindOf(err) != job.Conflict {
+			b.t.Errorf("retry with another input: %v", err)
+		}
+	})
+}
+
+func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
+	d, problems := workflow.Parse([]byte(`{workflow: w, input: {a: {}}, steps: [{id: ask, call: x, with: "${{ input.a }}"}]}`), workflow.Options{})
+	if d == nil {
+		t.Fatal(problems)
+	}
+	r := &job.Run{RunHead: job.RunHead{State: job.RunRunning}, Steps: []job.RunStep{{ID: "ask", State: job.StepRunning}}}
+	if acts := d.Acts(r, &world{run: r}); len(acts) != 1 || acts[0].Failed == nil {
+		t.Errorf("acts = %+v", acts)
+	}
+}

@@ -1,0 +1,398 @@
+package runs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// bundle is a log with a leader that has runs go on, and agents that do what it begins.
+type bundle struct {
+	// configure changes the configuration of the next leader. It may be nil.
+	configure func(*Config)
+	*fsmtest.Log
+	t    *testing.T
+	defs *Definitions
+	stop func()
+	// service is the leader's.
+	service *Service
+	// prepared means that turns are recorded with what a run is told.
+	prepared bool
+	// fails has jobs of a type fail.
+	fails map[string]bool
+	// away means that the one agent is not connected.
+	away atomic.Bool
+	// diskLevel holds a disk.Level.
+	diskLevel atomic.Int32
+	// ahead is the time.Duration by which the leader's clock is wrong.
+	ahead atomic.Int64
+}
+
+func submission(raw []byte) (*job.Template, []job.FieldError) {
+	_, typ, _ := strings.Cut(string(raw), `"type":"`)
+	typ, _, _ = strings.Cut(typ, `"`)
+	t := &job.Template{Spec: job.Spec{Type: typ, Priority: job.DefaultPriority}}
+	if _, after, ok := strings.Cut(string(raw), `"payload":`); ok {
+		t.Payload = job.JSON(strings.TrimSuffix(after, "}"))
+	}
+	t.Normalize()
+	return t, nil
+}
+
+// play runs a test twice: with turns that are recorded together with what a run is told, and without.
+func play(t *testing.T, source string, f func(b *bundle)) {
+	t.Helper()
+	t.Run("alone", func(t *testing.T) { playOnce(t, source, false, f) })
+	t.Run("prepared", func(t *testing.T) { playOnce(t, source, true, f) })
+}
+
+func playOnce(t *testing.T, source string, prepared bool, f func(b *bundle)) {
+	t.Helper()
+	fsmtest.Play(t, func(t *testing.T, l *fsmtest.Log) {
+		b := &bundle{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{Submission: submission}, 0)}
+		d, problems := b.defs.Parse(t.Context(), []byte(source))
+		if d == nil {
+			t.Fatal(problems)
+		}
+		l.Record(&command.SetWorkflow{Name: "w", Source: []byte(source), Triggered: len(d.Triggers) > 0})
+		b.lead()
+		defer func() { b.stop() }()
+		f(b)
+	})
+}
+
+func (b *bundle) lead() {
+	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, Agents: func(string, string) []string {
+		if b.away.Load() {
+			return nil
+		}
+		return []string{"a"}
+	}})
+	if b.configure != nil {
+		b.configure(&s.Config)
+	}
+	s.DiskLevel = func() disk.Level { return disk.Level(b.diskLevel.Load()) }
+	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }
+	if b.prepared {
+		b.Prepare(s.Prepare)
+	}
+	b.service, b.stop = s, b.Lead(s.Lead)
+}
+
+func (b *bundle) start(input string) job.ID {
+	b.t.Helper()
+	spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON(input))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return b.Record(&command.StartRun{Spec: *spec})[0].Job
+}
+
+func (b *bundle) run(id job.ID) *job.Run {
+	b.t.Helper()
+	r, err := b.Machine.WorkflowRun(b.t.Context(), id)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return r
+}
+
+// work does all jobs that wait, one round after the other, until there are none.
+func (b *bundle) work() (done []string) {
+	b.t.Helper()
+	for {
+		jobs := b.round()
+		if len(jobs) == 0 {
+			return done
+		}
+		for _, j := range jobs {
+			done = append(done, fmt.Sprintf("%s %s", j.Type, j.Payload))
+		}
+	}
+}
+
+// round does the jobs that wait now, and returns them.
+func (b *bundle) round() []*job.Job {
+	b.t.Helper()
+	synctest.Wait()
+	if err := b.Machine.Flush(b.t.Context()); err != nil {
+		b.t.Fatal(err)
+	}
+	jobs, _, err := b.Machine.Jobs(b.t.Context(), jobsThatWait, 0, 100)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	slices.Reverse(jobs)
+	for _, j := range jobs {
+		end := b.dispatch(j.ID)
+		end.Result = j.Payload
+		if b.fails[j.Type] {
+			end.Outcome, end.Next, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: "error", Message: "no"}
+		}
+		b.Record(end)
+	}
+	return jobs
+}
+
+// dispatch gives a job to an agent, and returns how that completes it.
+func (b *bundle) dispatch(id job.ID) *command.Finish {
+	b.t.Helper()
+	fence := job.Fence(b.Record(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed}
+}
+
+const three = `
+workflow: w
+on_failure: compensate
+steps:
+  - {id: a, job: one, with: 1, compensate: {job: undo, with: a}}
+  - id: b
+    foreach: "${{ [10, 20, 30] }}"
+    limit: 2
+    job: two
+    with: "${{ item }}"
+    compensate: {job: undo, with: "${{ item }}"}
+  - {id: c, job: three, with: "${{ steps.b.outputs }}"}
+`
+
+func TestRun(t *testing.T) {
+	play(t, three, func(b *bundle) {
+		t := b.t
+		id := b.start("{}")
+		if got, want := fmt.Sprint(b.work()), "[one 1 two 10 two 20 two 30 three [10,20,30]]"; got != want {
+			t.Errorf("done %s, want %s", got, want)
+		}
+		if r := b.run(id); r.State != job.RunCompleted || string(r.Output) != "[10,20,30]" || len(r.Inbox) != 0 {
+			t.Errorf("run %+v", r)
+		}
+		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 1 || w.Runs.Open() != 0 {
+			t.Errorf("counts %v", w.Runs)
+		}
+		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{id}})[0]; r.Count != 1 {
+			t.Errorf("%d deleted", r.Count)
+		}
+		if err := b.Machine.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if items, _, err := b.Machine.RunItems(t.Context(), id, "b", nil, 0, false, 10); len(items) > 0 || err != nil {
+			t.Errorf("%d items are left, %v", len(items), err)
+		}
+	})
+}
+
+func TestRun_undone(t *testing.T) {
+	play(t, three, func(b *bundle) {
+		t := b.t
+		b.fails["three"] = true
+		id := b.start("{}")
+		if got, want := fmt.Sprint(b.work()[4:]), `[three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`; got != want {
+			t.Errorf("done %s, want %s", got, want)
+		}
+		if r := b.run(id); r.State != job.RunFailed || r.Error == nil || r.Error.Step != "c" {
+			t.Errorf("run %s, %+v", r.State, r.Error)
+		}
+	})
+}
+
+// TestLeaders: whatever a run was told while nobody led, the next leader hears.
+func TestLeaders(t *testing.T) {
+	play(t, three, func(b *bundle) {
+		t := b.t
+		id := b.start("{}")
+		synctest.Wait()
+		for range 10 {
+			b.stop()
+			jobs, _, err := b.Machine.Jobs(t.Context(), jobsThatWait, 0, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, j := range jobs {
+				fence := job.Fence(b.Record(&command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+				b.Record(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed, Result: j.Payload})
+			}
+			b.lead()
+			time.Sleep(time.Second)
+			synctest.Wait()
+		}
+		if r := b.run(id); r.State != job.RunCompleted {
+			t.Errorf("run %+v", r)
+		}
+	})
+}
+
+// TestKeys: runs that share a key take turns.
+func TestKeys(t *testing.T) {
+	for _, tt := range []struct{ full, want string }{
+		{"queue", "running pending pending / completed completed completed"},
+		{"keep_newest", "running cancelled pending / completed cancelled completed"},
+		{"drop", "running cancelled cancelled / completed cancelled cancelled"},
+		{"cancel_oldest", "stopping cancelled pending / cancelled cancelled completed"},
+	} {
+		t.Run(tt.full, func(t *testing.T) {
+			source := "workflow: w\nconcurrency: {key: \"${{ input.k }}\", limit: 1, when_full: " + tt.full + "}\ninput: {k: {type: string}}\nsteps: [{id: a, job: one}]\n"
+			play(t, source, func(b *bundle) {
+				t := b.t
+				var ids []job.ID
+				states := func() string {
+					var list []string
+					for _, id := range ids {
+						list = append(list, b.run(id).State.String())
+					}
+					return strings.Join(list, " ")
+				}
+				for range 3 {
+					ids = append(ids, b.start(`{"k":"x"}`))
+					synctest.Wait()
+					if err := b.Machine.Flush(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+					if len(ids) == 1 { // it has an agent, which is asked to stop and does so late
+						j, _, err := b.Machine.Jobs(t.Context(), jobsThatWait, 0, 1)
+						if err != nil || len(j) != 1 {
+							t.Fatal(j, err)
+						}
+						b.Record(&command.Dispatch{Job: j[0].ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})
+					}
+				}
+				got := states()
+				first := b.run(ids[0]).Steps[0].Job
+				j, err := b.Machine.Job(t.Context(), first)
+				if err != nil {
+					t.Fatal(err)
+				}
+				end := &command.Finish{Job: first, Fence: j.Fence, Outcome: job.OutcomeCompleted, Next: job.Completed}
+				if j.CancelRequested {
+					end.Outcome, end.Next = job.OutcomeCancelled, job.Cancelled
+				}
+				b.Record(end)
+				b.work()
+				if got += " / " + states(); got != tt.want {
+					t.Errorf("got %s, want %s", got, tt.want)
+				}
+			})
+		})
+	}
+}
+
+// TestWaits: a run that waits for an event hears of it, also when the leader has changed since.
+func TestWaits(t *testing.T) {
+	play(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(b *bundle) {
+		t := b.t
+		one, two := b.start("{}"), b.start("{}")
+		synctest.Wait()
+		b.Record(&command.SetQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
+		if _, err := b.Propose(t.Context(), command.Item{Namespace: "elsewhere", Command: &command.SetQueue{Queue: "q", Paused: true}}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if r := b.run(one); r.State != job.RunRunning || r.Steps[0].State != job.StepWaiting {
+			t.Fatalf("run %+v", r)
+		}
+		b.stop()
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.lead()
+		synctest.Wait()
+		if a, c := b.run(one), b.run(two); a.State != job.RunCompleted || c.State != job.RunCompleted {
+			t.Errorf("runs %s and %s", a.State, c.State)
+		}
+		three := b.start("{}")
+		time.Sleep(2 * time.Hour)
+		synctest.Wait()
+		if r := b.run(three); r.State != job.RunFailed {
+			t.Errorf("the third one is %s", r.State)
+		}
+	})
+}
+
+var jobsThatWait = fsm.JobFilter{States: []job.State{job.Pending}}
+
+// TestTriggers: each event begins one run, whoever leads.
+func TestTriggers(t *testing.T) {
+	source := `
+workflow: w
+input: {queue: {type: string}}
+triggers:
+  - name: paused
+    event: {type: queue.paused, if: "${{ event.subject.name != 'quiet' }}"}
+    input: {queue: "${{ event.subject.name }}"}
+  - name: wrong
+    event: {type: queue.resumed}
+    input: {nothing: 1}
+steps: [{id: a, job: one, with: "${{ input.queue }}"}]
+`
+	play(t, source, func(b *bundle) {
+		t := b.t
+		synctest.Wait()
+		b.Record(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
+		synctest.Wait()
+		b.stop()
+		b.Record(&command.SetQueue{Queue: "late", Paused: true})
+		b.lead()
+		synctest.Wait()
+		b.stop()
+		b.lead()
+		if got, want := fmt.Sprint(b.work()), `[one "loud" one "late"]`; got != want {
+			t.Errorf("done %s, want %s", got, want)
+		}
+		b.Record(&command.SetQueue{Queue: "late"})
+		synctest.Wait()
+		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 2 || !strings.Contains(w.Fault, "trigger wrong") {
+			t.Errorf("workflow %+v", w)
+		}
+	})
+}
+
+// TestKeys_retry: a run that goes on where it failed takes its turn like one that begins.
+func TestKeys_retry(t *testing.T) {
+	play(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(b *bundle) {
+		b.fails["one"] = true
+		first := b.start("{}")
+		b.work()
+		b.fails["one"] = false
+		second := b.start("{}")
+		synctest.Wait()
+		b.Record(&command.TellRun{Run: first, Message: job.RunMessage{Word: job.RunRetry}})
+		synctest.Wait()
+		if r, s := b.run(first), b.run(second); r.State != job.RunFailed || s.State != job.RunRunning {
+			b.t.Errorf("while the second one runs the first is %s, the second %s", r.State, s.State)
+		}
+		b.work()
+		if r, s := b.run(first), b.run(second); r.State != job.RunCompleted || s.State != job.RunCompleted {
+			b.t.Errorf("at the end they are %s and %s", r.State, s.State)
+		}
+	})
+}
+
+func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
+	t.Parallel()
+	play(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *bundle) {
+		id := b.start("")
+		signal := func(name string) error {
+			m := job.RunMessage{Word: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
+			err := b.defs.Hears(b.t.Context(), b.run(id), &m)
+			if err == nil {
+				b.Record(&command.TellRun{Run: id, Message: m})
+				synctest.Wait()
+			}
+			return err
+		}
+		accepted := 0
+		for accepted < job.MaxRunSignals && signal("other") == nil {
+			accepted++
+		}
+		if err := signal("wanted"); accepted != 4 || err != nil || b.run(id).State != job.RunCompleted {
+			b.t.Errorf("%d unwanted signals were accepted, the wanted one returned %v, and the run is %s", accepted, err, b.run(id).State)
+		}
+	})
+}

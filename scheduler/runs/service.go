@@ -1,0 +1,175 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Config says with whom a Service speaks. Machine, Propose and Definitions are needed.
+type Config struct {
+	// Machine is this node's state machine.
+	Machine *fsm.Machine
+	// Propose hands decisions to the log.
+	Propose leader.Propose
+	// Definitions are those of Machine.
+	Definitions *Definitions
+	// Admitter admits the jobs of steps. Nil creates one for Machine.
+	Admitter *admission.Admitter
+	// Agents returns the ids of the connected agents that a selector names, in a stable order. Nil
+	// names none.
+	Agents func(namespace, selector string) []string
+	// Call has an agent answer a call. Nil refuses all.
+	Call func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
+	// Notify sends a request. Nil refuses all.
+	Notify func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
+	// DiskLevel returns the disk level of the cluster. Nil means always disk.OK.
+	DiskLevel func() disk.Level
+	// TriggerBytes limits the parsed definitions that are held for their event triggers, ConditionBytes
+	// the cache for the conditions of waiting steps, and ListBytes the cache for the lists of loops.
+	// The default of each is 32 MiB.
+	TriggerBytes, ConditionBytes, ListBytes int
+	// Payloads limits the payloads of call and notify steps in flight. Nil means no limit.
+	Payloads *memory.Pool
+	// MaxActs limits the number of those steps, 16,384 by default. Further steps wait.
+	MaxActs int
+	// Log is where to say what happens; nil is nowhere.
+	Log *slog.Logger
+	// Registerer is where the metrics go; nil is nowhere.
+	Registerer prometheus.Registerer
+}
+
+const defaultCacheBytes = 32 << 20
+
+// Service has runs go on.
+type Service struct {
+	Config
+	metrics *metrics
+	// clock is the wall clock, which may be set at any moment.
+	clock func() time.Time
+	// term is nil on a node that does not lead.
+	term atomic.Pointer[term]
+}
+
+// New returns a Service. It starts nothing.
+func New(cfg Config) *Service {
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
+	cfg.TriggerBytes = cmp.Or(cfg.TriggerBytes, defaultCacheBytes)
+	cfg.ConditionBytes = cmp.Or(cfg.ConditionBytes, defaultCacheBytes)
+	cfg.ListBytes = cmp.Or(cfg.ListBytes, defaultCacheBytes)
+	cfg.MaxActs = cmp.Or(cfg.MaxActs, 1<<14)
+	if cfg.DiskLevel == nil {
+		cfg.DiskLevel = func() disk.Level { return disk.OK }
+	}
+	cfg.Propose = leader.Retrying(cfg.Propose, cfg.Log)
+	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), clock: wallclock.Now}
+}
+
+// term is what the service knows in one term of leadership.
+type term struct {
+	*Service
+	log    *slog.Logger
+	shards [shards]*shard
+	due    *due
+	keys   *keys
+	acts   *acts
+	watch  *watch
+	lists  listCache
+	// lastOther is the job.Time of the last turn for which steps with many items make way.
+	lastOther atomic.Int64
+	// lastChainLimit is the last message that chainLimited logged.
+	lastChainLimit atomic.Pointer[string]
+}
+
+// shards is how many goroutines look at runs: while one waits for its entry to be recorded, others
+// decide.
+const shards = 4
+
+// Lead has runs go on for one term, until ctx ends.
+func (s *Service) Lead(ctx context.Context, number uint64) error {
+	t := &term{Service: s, log: s.Log.With(obs.Term(number)), due: newDue(), keys: newKeys(), acts: newActs(), watch: newWatch(s.Machine.LastEvent())}
+	// First the place in the feed, so that nothing falls between it and the rows.
+	told := s.Machine.SubscribeTo(s.Machine.LastEvent(), job.RunSubmitted, job.RunTold, job.RunEnded)
+	for i := range t.shards {
+		t.shards[i] = newShard()
+	}
+	if err := t.resume(ctx); err != nil {
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // it leads no more
+		}
+		return err
+	}
+	services := []leader.Service{
+		{Name: "told", Lead: func(ctx context.Context, _ uint64) error { return t.follow(ctx, told) }},
+		{Name: "due", Lead: t.lookAhead},
+		{Name: "timer", Lead: t.wait},
+		{Name: "keys", Lead: t.admit},
+		{Name: "acts", Lead: t.act},
+		{Name: "events", Lead: t.listen},
+		{Name: "waits", Lead: t.runMatchers},
+		{Name: "triggers", Lead: t.trigger},
+		{Name: "parked", Lead: t.resumeParked},
+	}
+	for i := range t.shards {
+		services = append(services, leader.Service{Name: "turns", Lead: func(ctx context.Context, _ uint64) error { return t.turns(ctx, t.shards[i]) }})
+	}
+	s.term.Store(t)
+	defer s.term.CompareAndSwap(t, nil)
+	return leader.Run(ctx, number, services)
+}
+
+// follow has runs looked at that were told something.
+func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
+	for {
+		events, err := told.Next(ctx)
+		if err != nil {
+			return fmt.Errorf("feed: %w", err)
+		}
+		for i := range events {
+			if events[i].Type != job.RunEnded {
+				t.lookIn(events[i].Subject.Namespace, events[i].Subject.ID)
+			} else {
+				t.lists.take(events[i].Subject.ID) // releases them
+			}
+			if events[i].Type != job.RunTold {
+				t.changed(ctx, events[i].Subject.ID)
+			}
+		}
+	}
+}
+
+// look has a run looked at soon.
+func (t *term) look(id job.ID) {
+	namespace := ""
+	if r := t.Machine.RunInMemory(id); r != nil {
+		namespace = r.Namespace
+	}
+	t.lookIn(namespace, id)
+}
+
+// lookIn is like look for a caller that knows the run's namespace.
+func (t *term) lookIn(namespace string, id job.ID) {
+	t.shardOf(id).add(namespace, id)
+}
+
+func (t *term) shardOf(id job.ID) *shard {
+	return t.shards[uint64(id)%shards] //nolint:gosec // ids are positive
+}
+
+// wall is the wall clock in the words of the log.
+func (s *Service) wall() job.Time { return job.At(s.clock()) }

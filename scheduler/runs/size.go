@@ -1,0 +1,177 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// Size limits of transitions, in encoded bytes.
+const (
+	// maxTransitionBytes is the hard limit. A run whose transition cannot be split to fit is aborted.
+	maxTransitionBytes = 32 << 20
+	// startBytes limits the jobs and runs that one transition starts, and inboxBytes the messages
+	// that it consumes. The rest is left to the next transition.
+	startBytes = 4 << 20
+	inboxBytes = 4 << 20
+	// preparedBytes limits the transitions that Prepare adds to an entry that has already been sized.
+	preparedBytes = 1 << 20
+	// batchBytes is the size at which a shard proposes the transitions that it has computed.
+	batchBytes = 1 << 20
+	// batchRunBytes limits the runs of those transitions. Each run stays in memory until its
+	// transition is applied, and is rewritten however small the transition is.
+	batchRunBytes = 4 << 20
+)
+
+// One log entry stops at most stopsPerEntry jobs and runs, or any number of up to stoppedBytes in total.
+const (
+	stopsPerEntry = 16
+	stoppedBytes  = 8 << 20
+)
+
+// messageOverhead estimates what consuming a message adds to a transition, apart from its payload.
+const messageOverhead = 512
+
+// admissionSteps is the work on schemas, keys and selectors after which a transition is split.
+const admissionSteps = 1_000_000
+
+// sizeLimit tracks the size of one transition.
+type sizeLimit struct {
+	total   int // limit of the whole command
+	left    int // bytes left for jobs and runs
+	started int
+	// work measures the admission of jobs and runs, which may take up to maxWork steps.
+	work    *budget.Budget
+	maxWork int
+}
+
+func sizeLimitFor(w *world, starts int) sizeLimit {
+	limit := sizeLimit{total: maxTransitionBytes, left: startBytes, work: budget.Meter(), maxWork: admissionSteps}
+	switch {
+	case w.quick:
+		limit.total, limit.left = preparedBytes, preparedBytes
+	case starts <= 1: // it cannot be split further
+		limit.left, limit.maxWork = maxTransitionBytes, math.MaxInt
+	}
+	return limit
+}
+
+// spend accounts for one job or run.
+func (b *sizeLimit) spend(size int) error {
+	if b.left -= size; b.left < 0 {
+		return &overBudget{fit: b.started}
+	}
+	b.started++
+	return nil
+}
+
+// checkWork returns an error if the first n jobs and runs have left no work for another.
+func (b *sizeLimit) checkWork(n int) error {
+	if b.work.Used() > b.maxWork {
+		return &overBudget{fit: n}
+	}
+	return nil
+}
+
+// overBudget reports that a transition exceeded its budget after fit jobs and runs.
+type overBudget struct{ fit int }
+
+// Error implements error.
+func (*overBudget) Error() string { return "the transition exceeds its size budget" }
+
+// startsFor returns the number of jobs and runs that the next transition of r may start. In a chain
+// that is at its limit, one failed start ends a loop, so there is no need to store a thousand.
+func (t *term) startsFor(r *job.Run) int {
+	if r.Chain != nil && r.Chain.Root != 0 {
+		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.Caused != nil &&
+			(root.Caused.Open >= job.MaxChainOpen || root.Caused.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
+			return 1
+		}
+	}
+	return workflow.MaxStarts
+}
+
+// withInboxPrefix returns r with only the messages that fit into one transition, and with their
+// spilled payloads loaded. A run that waits for admission keeps all of its messages, because the
+// last one may admit it.
+func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error) {
+	keepAll := r.State == job.RunPending || r.State.Ended()
+	prefix, size := *r, 0
+	prefix.Inbox = slices.Clone(r.Inbox)
+	for i := range prefix.Inbox {
+		if size > inboxBytes && !keepAll {
+			prefix.Inbox = prefix.Inbox[:i]
+			break
+		}
+		m := &prefix.Inbox[i]
+		if m.Spilled != 0 {
+			row, err := t.Machine.RunItem(ctx, job.SpillRef(r.ID, m.Spilled))
+			if err != nil {
+				return nil, err
+			}
+			if row == nil { // an earlier leader's transition has consumed the message since r was read
+				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", m.Step)
+			}
+			m.Payload, m.Spilled = row.Output, 0
+		}
+		size += len(m.Payload) + messageOverhead
+	}
+	return &prefix, nil
+}
+
+// stopsTooMuch reports whether the jobs and runs that c stops are too large to be rewritten by one
+// log entry.
+func (t *term) stopsTooMuch(ctx context.Context, c *command.AdvanceRun) bool {
+	if len(c.StopJobs)+len(c.StopRuns) <= stopsPerEntry {
+		return false
+	}
+	size := 0
+	for i := 0; i < len(c.StopJobs) && size <= stoppedBytes; i++ {
+		if j, err := t.Machine.Job(ctx, c.StopJobs[i]); err == nil {
+			size += j.Msgsize()
+		}
+	}
+	for i := 0; i < len(c.StopRuns) && size <= stoppedBytes; i++ {
+		if r, err := t.Machine.WorkflowRun(ctx, c.StopRuns[i].Run); err == nil {
+			size += r.Msgsize()
+		}
+	}
+	return size > stoppedBytes
+}
+
+// stopInParts removes the cancellations and other messages from a transition that stops too much,
+// and proposes them ahead of it in small entries. If leadership changes before the transition is
+// committed, the next leader sees its cause followed by the cancellations. The result is false if
+// the outcome of a proposal is unknown.
+func (t *term) stopInParts(ctx context.Context, x *turn) bool {
+	c := x.command
+	if !t.stopsTooMuch(ctx, c) {
+		return true
+	}
+	var items []command.Item
+	add := func(c command.Command) { items = append(items, command.Item{Namespace: x.run.Namespace, Command: c}) }
+	for _, id := range c.StopJobs {
+		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)})
+	}
+	c.StopJobs = nil
+	c.StopRuns = slices.DeleteFunc(c.StopRuns, func(s command.RunStop) bool {
+		if s.Of == nil { // others become the child of a step, atomically with the transition
+			add(&command.TellRun{Run: s.Run, Message: job.RunMessage{Word: s.Word, Text: s.Text}})
+		}
+		return s.Of == nil
+	})
+	for part := range slices.Chunk(items, stopsPerEntry) {
+		results, err := t.Propose(ctx, part...)
+		// Other errors mean that the job or run has already ended.
+		if err != nil || slices.ContainsFunc(results, func(r command.Result) bool { return r.Err != nil && r.Err.Kind == job.Overloaded }) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,202 @@
+package runs
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/disk"
+)
+
+func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
+	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 20<<10) + `"}]}`
+	play(t, source, func(b *bundle) {
+		b.diskLevel.Store(int32(disk.Low))
+		waiting, cancelled := b.start("{}"), b.start("{}")
+		time.Sleep(time.Minute)
+		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
+			b.t.Fatalf("%d jobs were created while disk space was low", n)
+		}
+		b.Record(&command.TellRun{Run: cancelled, Message: job.RunMessage{Word: job.RunCancel}})
+		b.wantEnd(cancelled, job.RunCancelled, "")
+
+		b.diskLevel.Store(int32(disk.OK))
+		time.Sleep(time.Minute)
+		b.work()
+		b.wantEnd(waiting, job.RunCompleted, "")
+	})
+}
+
+func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
+	const size = 200 << 10
+	playOnce(t, `{workflow: w, input: {a: {default: `+strings.Repeat("x", size)+`}}, steps: [{delay: 1h}]}`, false, func(b *bundle) {
+		b.stop()
+		spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON("{}"))
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		shard := newShard()
+		for range batchRunBytes/size + 5 {
+			shard.add("", b.Record(&command.StartRun{Spec: *spec})[0].Job)
+		}
+		leading := &term{Service: b.service, log: b.service.Log}
+		if batch, _ := leading.nextBatch(b.t.Context(), shard, nil); len(batch) != batchRunBytes/size+1 {
+			b.t.Errorf("the batch has %d transitions, want %d", len(batch), batchRunBytes/size+1)
+		}
+	})
+}
+
+func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
+	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(b *bundle) {
+		b.diskLevel.Store(int32(disk.Critical))
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		if r := b.run(id); r.Turn > 1 {
+			b.t.Fatalf("the run is %s after %d transitions", r.State, r.Turn)
+		}
+		b.diskLevel.Store(int32(disk.Low))
+		time.Sleep(time.Minute)
+		b.wantEnd(id, job.RunCompleted, "")
+	})
+}
+
+func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
+	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(500) }}", limit: 500, job: a}]}`, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		b.diskLevel.Store(int32(disk.Critical))
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.wantEnd(id, job.RunCancelled, "")
+	})
+}
+
+func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
+	play(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		b.diskLevel.Store(int32(disk.Low))
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		time.Sleep(time.Minute)
+		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
+			b.t.Errorf("%d jobs were created while disk space was low", n)
+		}
+	})
+}
+
+func TestManyJobsAreCancelledInParts(t *testing.T) {
+	play(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		b.Refuse(func(items []command.Item) error {
+			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > stopsPerEntry || ok && len(c.StopJobs) > stopsPerEntry {
+				b.t.Errorf("too many jobs are cancelled in one entry")
+			}
+			return nil
+		})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.wantEnd(id, job.RunCancelled, "")
+		if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
+			b.t.Errorf("%d jobs were cancelled, want 100", n)
+		}
+	})
+}
+
+func TestPrepareLimitsTheWholeEntry(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{job: a, with: "`+strings.Repeat("x", 400<<10)+`"}]}`, true, func(b *bundle) {
+		spec, err := b.defs.Begin(b.t.Context(), "", "w", 0, job.JSON("{}"))
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		synctest.Wait()
+		items := make([]command.Item, 20)
+		for i := range items {
+			items[i].Command = &command.StartRun{Spec: *spec}
+		}
+		b.service.Prepare(items)
+		size := 0
+		for i := range items {
+			size += items[i].Size()
+		}
+		if size < 400<<10 || size > 2*preparedBytes {
+			b.t.Errorf("the prepared entry has %d bytes", size)
+		}
+	})
+}
+
+func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(200) }}", limit: 200, steps: [{foreach: "${{ range(2) }}", steps: [{delay: 1h}]}]}]}`, false, func(b *bundle) {
+		id := b.start("{}")
+		time.Sleep(time.Minute)
+		if open := b.run(id).Caused.Open; open != 600 {
+			b.t.Errorf("the chain has %d open runs, want 600", open)
+		}
+		if steps := b.run(id).Caused.OpenSteps; steps != 600 {
+			b.t.Errorf("the chain has %d steps in open runs, want 600", steps)
+		}
+		b.diskLevel.Store(int32(disk.Critical))
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.wantEnd(id, job.RunCancelled, "")
+		if totals := b.run(id).Caused; totals.Open != 0 || totals.OpenSteps != 0 {
+			b.t.Errorf("the chain still has open runs: %+v", totals)
+		}
+	})
+}
+
+// The cancellations of a large timeout are committed ahead of its transition. A leader that takes
+// over in between must still report the timeout.
+func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
+	loop := `foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 100<<10) + `"`
+	for _, tc := range []struct {
+		name, source string
+		state        job.RunState
+	}{
+		{"run", `{workflow: w, timeout: 1h, steps: [{id: each, ` + loop + `}]}`, job.RunTimedOut},
+		{"step", `{workflow: w, steps: [{id: group, timeout: 1h, steps: [{id: each, ` + loop + `}]}]}`, job.RunFailed},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			playOnce(t, tc.source, false, func(b *bundle) {
+				id := b.start("{}")
+				time.Sleep(time.Minute)
+				b.Refuse(func(items []command.Item) error {
+					if _, ok := items[0].Command.(*command.AdvanceRun); ok {
+						return errors.New("leadership lost")
+					}
+					return nil
+				})
+				time.Sleep(time.Hour)
+				b.stop()
+				if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
+					b.t.Fatalf("%d jobs were cancelled ahead of the transition, want 100", n)
+				}
+				b.Refuse(nil)
+				b.lead()
+				b.wantEnd(id, tc.state, "took longer than 1h")
+			})
+		})
+	}
+}
+
+func TestLargeItemsAreListedInSmallPages(t *testing.T) {
+	const n = 30
+	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", limit: 30, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}, {delay: 1h}]}`
+	playOnce(t, source, false, func(b *bundle) {
+		id := b.start("{}")
+		b.work()
+		pages, after := 0, int64(0)
+		for more := true; more; pages++ {
+			var items []*job.RunItem
+			var err error
+			if items, more, err = b.Machine.RunItems(b.t.Context(), id, "each", nil, after, false, 1000); err != nil {
+				b.t.Fatal(err)
+			}
+			after += int64(len(items))
+		}
+		if pages != 2 || after != n {
+			b.t.Errorf("%d items in %d pages, want %d in 2", after, pages, n)
+		}
+	})
+}

@@ -1,0 +1,148 @@
+package runs
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// set records a version of a workflow.
+func (b *bundle) set(name, fields string) {
+	b.t.Helper()
+	source := "{workflow: " + name + ", " + fields + "}"
+	b.Record(&command.SetWorkflow{Name: name, Source: []byte(source), Triggered: strings.Contains(fields, "triggers")})
+}
+
+func (b *bundle) retry(id job.ID) {
+	b.t.Helper()
+	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry}})
+}
+
+func (b *bundle) wantDone(want string) {
+	b.t.Helper()
+	if got := fmt.Sprint(b.work()); got != want {
+		b.t.Errorf("done %s, want %s", got, want)
+	}
+}
+
+// wantEnd does all jobs, and checks the state of a run and a part of its error.
+func (b *bundle) wantEnd(id job.ID, state job.RunState, message string) {
+	b.t.Helper()
+	b.work()
+	if r := b.run(id); r.State != state || !strings.Contains(fmt.Sprint(r.Error), message) {
+		b.t.Fatalf("run %d is %s with %+v, want %s with %q", id, r.State, r.Error, state, message)
+	}
+}
+
+func TestStepThatCannotBeginFails(t *testing.T) {
+	for name, fields := range map[string]string{"plain": "id: a", "items": "foreach: [1, 2]", "without waiting": "wait: false"} {
+		t.Run(name, func(t *testing.T) {
+			play(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *bundle) {
+				synctest.Wait()
+				id := b.start("{}")
+				b.wantEnd(id, job.RunFailed, `no workflow "other"`)
+				b.set("other", "steps: [{job: one}]")
+				b.retry(id)
+				if len(b.work()) == 0 {
+					b.t.Error("the retry has done nothing")
+				}
+				b.wantEnd(id, job.RunCompleted, "")
+			})
+		})
+	}
+}
+
+func TestItemThatFailsInTheFirstTurnIsKept(t *testing.T) {
+	play(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *bundle) {
+		synctest.Wait()
+		id := b.start("{}")
+		b.wantEnd(id, job.RunFailed, "item.x")
+		b.retry(id)
+		b.wantEnd(id, job.RunFailed, "item.x")
+	})
+}
+
+func TestRetryAfterTheChildWasRetried(t *testing.T) {
+	play(t, "{workflow: w, steps: [{workflow: other}]}", func(b *bundle) {
+		b.set("other", "steps: [{job: one}]")
+		b.fails["one"] = true
+		id := b.start("{}")
+		b.wantEnd(id, job.RunFailed, "")
+		b.fails["one"] = false
+		child := b.run(id).Steps[0].Run
+		b.retry(child)
+		b.wantEnd(child, job.RunCompleted, "")
+		b.retry(id)
+		b.wantEnd(id, job.RunCompleted, "")
+	})
+}
+
+func TestUndoOfADeletedWorkflowFails(t *testing.T) {
+	play(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(b *bundle) {
+		b.set("other", "steps: [{job: one, compensate: {job: undo}}]")
+		b.fails["two"] = true
+		id := b.start("{}")
+		b.round()
+		synctest.Wait()
+		b.Record(&command.DeleteWorkflow{Name: "other"})
+		b.wantEnd(id, job.RunFailed, "could not be undone")
+	})
+}
+
+func TestComputedOutputIsBounded(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{set: "${{ range(60000) }}"}]}`, false, func(b *bundle) {
+		b.wantEnd(b.start("{}"), job.RunFailed, "256 KiB")
+	})
+}
+
+// TestHears: what a run would ignore, or can't use, is refused and not acknowledged.
+func TestHears(t *testing.T) {
+	source := `
+workflow: w
+input: {k: {type: string, default: x}, n: {type: integer, default: 1}}
+concurrency: {key: "${{ input.k }}"}
+steps: [{id: a, job: one, compensate: {job: undo}}]`
+	in := func(state job.RunState) job.Run { return job.Run{RunHead: job.RunHead{State: state}} }
+	retry := func(input string) job.RunMessage { return job.RunMessage{Word: job.RunRetry, Payload: job.JSON(input)} }
+	undone, full := in(job.RunFailed), in(job.RunRunning)
+	undone.Steps = []job.RunStep{{ID: "~a", State: job.StepCompleted}}
+	full.Signals = make([]job.Signal, job.MaxRunSignals)
+	playOnce(t, source, false, func(b *bundle) {
+		for _, tt := range []struct {
+			name    string
+			run     job.Run
+			message job.RunMessage
+			want    string // a part of the error, or of the payload without one
+		}{
+			{"retry of what was undone", undone, retry("{}"), "was undone"},
+			{"retry with a wrong input", in(job.RunFailed), retry(`{"n":"one"}`), "the input /n"},
+			{"retry with another key", in(job.RunFailed), retry(`{"k":"y"}`), "another key"},
+			{"retry gets the defaults", in(job.RunFailed), retry(`{}`), `"n":1`},
+			{"pause before the start", in(job.RunPending), job.RunMessage{Word: job.RunPause}, "can't be paused"},
+			{"one signal too many", full, job.RunMessage{Word: job.RunSignal, Name: "s"}, "100 signals"},
+		} {
+			tt.run.RunSpec = job.RunSpec{Workflow: "w", Version: 1, Key: "x"}
+			err := b.defs.Hears(b.t.Context(), &tt.run, &tt.message)
+			if got := fmt.Sprintf("%v %s", err, tt.message.Payload); !strings.Contains(got, tt.want) {
+				b.t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+			}
+		}
+	})
+}
+
+func TestJobOfAStepIsNotRetriedByItself(t *testing.T) {
+	playOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *bundle) {
+		b.fails["one"] = true
+		b.start("{}")
+		id := b.round()[0].ID
+		results, err := b.Propose(b.t.Context(), command.Item{Command: &command.Retry{Job: id}}, command.Item{Command: &command.Redrive{Jobs: []job.ID{id}}})
+		if err != nil || results[0].Err == nil || results[0].Err.Code != "step_of_run" {
+			b.t.Errorf("results %+v, %v", results, err)
+		}
+		b.wantDone("[]")
+	})
+}

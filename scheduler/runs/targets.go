@@ -1,0 +1,71 @@
+package runs
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// targetsEvery is how often the leader checks that the agents of a step are still there.
+const targetsEvery = 5 * time.Second
+
+// watchTargets cancels the jobs of a step that wait for an agent which stays away, until ctx ends. No other
+// agent may do them, so the step would never end. A new leader counts the absence from zero.
+func (t *term) watchTargets(ctx context.Context, a *act) {
+	var agents []string
+	if err := json.Unmarshal(a.what.Targets.Agents, &agents); err != nil {
+		t.log.ErrorContext(ctx, "agents of a step not read", obs.RunID(a.run.ID), obs.Err(err))
+		return
+	}
+	after := a.what.Targets.UnreachableAfter
+	awaySince := make([]time.Time, len(agents))
+	for leader.Sleep(ctx, targetsEvery) {
+		w := &world{term: t, ctx: ctx, run: a.run}
+		ready := make(map[string]bool)
+		for _, id := range w.Agents("") {
+			ready[id] = true
+		}
+		var items []command.Item
+		for i, id := range agents {
+			switch {
+			case ready[id]:
+				awaySince[i] = time.Time{}
+			case awaySince[i].IsZero():
+				awaySince[i] = time.Now()
+			case time.Since(awaySince[i]) >= after.Duration():
+				if j := w.waitingJob(a.what.Step, int64(i+1)); j != 0 {
+					reason := fmt.Sprintf("agent %s has been unreachable for %s", id, after)
+					items = append(items, command.Item{Namespace: a.run.Namespace, Command: &command.Cancel{Job: j, Reason: reason}})
+				}
+			}
+		}
+		if len(items) > 0 {
+			_, err := t.Propose(ctx, items...)
+			w.failed(err)
+		}
+		if w.fault != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "jobs of unreachable agents not cancelled", obs.RunID(a.run.ID), obs.Err(w.fault))
+		}
+	}
+}
+
+// waitingJob returns the job of an item if it waits for its agent, else zero. One that the agent has is left to
+// its lease.
+func (w *world) waitingJob(step string, item int64) job.ID {
+	x := w.Item(step, item)
+	if x == nil || x.State != job.StepRunning || x.Job == 0 {
+		return 0
+	}
+	j, err := w.Machine.Job(w.ctx, x.Job)
+	w.failed(err)
+	if err != nil || j.State != job.Pending {
+		return 0
+	}
+	return j.ID
+}

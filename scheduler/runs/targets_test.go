@@ -1,0 +1,46 @@
+package runs
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// An agent does one step and vanishes: the next step and the compensation give it up, through a change of leaders.
+func TestUnreachableAgent(t *testing.T) {
+	source := `
+workflow: w
+on_failure: compensate
+steps:
+  - {id: a, agents: {unreachable_after: 1m}, job: one, compensate: {job: undo}}
+  - {id: b, agents: {unreachable_after: 1m}, job: two}`
+	play(t, source, func(b *bundle) {
+		after := func(d time.Duration, id job.ID, want job.RunState) {
+			time.Sleep(d)
+			synctest.Wait()
+			if r := b.run(id); r.State != want {
+				b.t.Fatalf("the run is %s, want %s", r.State, want)
+			}
+		}
+		id := b.start("{}")
+		b.round()
+		after(2*time.Minute, id, job.RunRunning) // it is there, and busy
+		b.away.Store(true)
+		b.stop()
+		b.lead()
+		after(50*time.Second, id, job.RunRunning)
+		after(30*time.Second, id, job.RunCompensating)
+		after(time.Minute, id, job.RunFailed)
+		if e := b.run(id).Error; !strings.Contains(e.Message, "a could not be undone: agent a has been unreachable for 1m") {
+			b.t.Errorf("error %+v", e)
+		}
+		b.away.Store(false)
+		b.retry(id)
+		if jobs := b.round(); len(jobs) != 1 || jobs[0].Type != "undo" || jobs[0].Requires != `id="a"` {
+			b.t.Errorf("when it is back it gets %+v", jobs)
+		}
+	})
+}

@@ -1,0 +1,322 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// A trigger begins a run for each event that it names, once: the run has an idempotency key with the id of the
+// event. How far the feed was looked at is recorded now and then, and a new leader begins there.
+
+const (
+	// seenEvery is how often that is recorded while there are triggers.
+	seenEvery = 10 * time.Second
+	// triggersAgain is how long to wait after something could not be recorded.
+	triggersAgain = time.Second
+	// leastRetention is for how long a run that a trigger has begun is kept, whatever its definition says. Its
+	// idempotency key goes with it, and the signed time of a webhook is good for up to ten minutes.
+	leastRetention = 10 * job.Minute
+)
+
+// trigger is one that listens to events.
+type trigger struct {
+	workflow  job.Key
+	namespace string
+	since     uint64
+	version   int
+	name      string
+	types     []job.EventType
+	// held is the parsed definition. It is nil beyond Config.TriggerBytes, for example on a leader with
+	// less memory than the one that accepted the workflow. The definition is then loaded for each event.
+	held *definition
+}
+
+// changesTriggers are the events after which there may be others.
+var changesTriggers = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
+
+// triggers returns the event triggers, the log index from which they need the feed, and their event
+// types. It records a fault on each workflow whose definition cannot be loaded.
+func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types []job.EventType) {
+	types = slices.Clone(changesTriggers)
+	from, _ = t.Machine.Applied()
+	heldBytes := 0
+	for _, w := range t.Machine.Workflows() {
+		if !w.Triggered {
+			continue
+		}
+		d, err := t.Definitions.load(ctx, w.Key(), w.Version)
+		if err != nil {
+			t.log.ErrorContext(ctx, "triggers of a workflow not read", obs.Workflow(w.Name), obs.Err(err))
+			// The fault is quiet because it recurs whenever any workflow changes.
+			fault := command.TriggerFault{Workflow: w.Key(), Text: fmt.Sprintf("its triggers skip all events: %.1000s", err), Quiet: true}
+			t.record(ctx, command.Item{Command: &command.SeenEvents{Faults: []command.TriggerFault{fault}}})
+			continue
+		}
+		var held *definition
+		if n := heldBytes + d.TriggerBytes(); n <= t.TriggerBytes {
+			held, heldBytes = d, n
+		}
+		for i := range d.Triggers {
+			of := &d.Triggers[i]
+			if of.Event == nil {
+				continue
+			}
+			x := trigger{
+				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: t.since(ctx, w, of),
+				version: w.Version, name: strings.Clone(of.Name), held: held,
+			}
+			for _, name := range of.Event.Types {
+				typ, err := job.ParseEventType(name)
+				if err != nil {
+					continue
+				}
+				if x.types = append(x.types, typ); !slices.Contains(types, typ) {
+					types = append(types, typ)
+				}
+			}
+			list, from = append(list, x), min(from, x.since)
+		}
+	}
+	return list, from, types
+}
+
+// since returns the index of the log behind which a trigger listens. One that the newest version has added does
+// not see what happened before that.
+func (t *term) since(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
+	if w.Seen >= w.Rev {
+		return w.Seen
+	}
+	before, err := t.Definitions.Of(ctx, w.Key(), w.VersionBefore(w.Version))
+	if err == nil && slices.ContainsFunc(before.Triggers, func(x workflow.Trigger) bool { return x.Name == of.Name && x.Event != nil }) {
+		return w.Seen
+	}
+	return w.Rev
+}
+
+// trigger begins runs because of events.
+func (t *term) trigger(ctx context.Context, _ uint64) error {
+	for ctx.Err() == nil {
+		if err := t.followTriggers(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// followTriggers serves the triggers that there are, and returns when there may be others.
+func (t *term) followTriggers(ctx context.Context) error {
+	list, from, types := t.triggers(ctx)
+	feed := t.Machine.SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
+	out := &triggerOutput{term: t, limits: make(map[job.Key]string)}
+	byNamespace := make(map[string][]trigger)
+	for _, x := range list {
+		byNamespace[x.namespace] = append(byNamespace[x.namespace], x)
+	}
+	var work triggerWork
+	for recorded := time.Now(); ; {
+		// The position must also advance while no event matches: it holds back trimming.
+		wait, cancel := context.WithTimeout(ctx, seenEvery)
+		events, err := feed.Next(wait)
+		timedOut := wait.Err() != nil
+		cancel()
+		switch {
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // the term is over
+		case fsm.IsTrimmed(err):
+			first := t.Machine.FirstEvent()
+			out.gap(ctx, list, feed.Cursor(), first)
+			feed = t.Machine.SubscribeStored(first, types...)
+		case err != nil && !timedOut:
+			return err
+		}
+		through, changed := feed.Cursor().Index, false
+		for i := range events {
+			e := &events[i]
+			if changed && e.ID.Index > through {
+				break // the rest is for the new triggers
+			}
+			if !changed && slices.Contains(changesTriggers, e.Type) {
+				through, changed = e.ID.Index, true
+			}
+			t.triggered(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
+		}
+		if out.dirty || (changed || time.Since(recorded) >= seenEvery) && t.Machine.TriggersSeen() < through {
+			if !out.flush(ctx, through) {
+				return nil
+			}
+			recorded = time.Now()
+		}
+		if changed {
+			return nil
+		}
+	}
+}
+
+// record proposes idempotent items until each is applied or rejected for a lasting reason. It
+// returns false if ctx ends first.
+func (t *term) record(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
+	transient := func(r command.Result) bool {
+		return r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
+	}
+	for len(items) > 0 {
+		if results, err := t.Propose(ctx, items...); err == nil && !slices.ContainsFunc(results, transient) {
+			return results, true
+		}
+		if !leader.Sleep(ctx, triggersAgain) {
+			return nil, false
+		}
+	}
+	return nil, true
+}
+
+// originOf returns the run that an event is about, or whose job it is about. It returns nil if there
+// is none.
+func (t *term) originOf(ctx context.Context, e *job.Event) *job.Run {
+	var of *job.StepRef
+	switch {
+	case e.Subject.Kind == job.KindRun:
+		of = &job.StepRef{Run: e.Subject.ID}
+	case e.Row != nil:
+		of = e.Row.Of
+	case e.Job != 0:
+		if j, err := t.Machine.Job(ctx, e.Job); err == nil {
+			of = j.Of
+		}
+	}
+	return t.runOf(ctx, of)
+}
+
+// runOf returns the run of a step, or nil if of is nil or the run cannot be read.
+func (t *term) runOf(ctx context.Context, of *job.StepRef) *job.Run {
+	if of == nil {
+		return nil
+	}
+	r, err := t.Machine.WorkflowRun(ctx, of.Run)
+	if err != nil {
+		return nil
+	}
+	return r
+}
+
+// causedBy reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
+// about a fault of its triggers. A trigger that saw those would go on for ever.
+func (t *term) causedBy(ctx context.Context, e *job.Event, origin *job.Run, name string) bool {
+	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowUntriggered) {
+		return true
+	}
+	for r := origin; r != nil; r = t.runOf(ctx, r.Parent) {
+		if r.Workflow == name {
+			return true
+		}
+	}
+	return false
+}
+
+// ofItem reports whether an event is about a run that does the steps of one item. It has the name of the whole
+// workflow, and is not what somebody means who waits for that.
+func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
+	if e.Subject.Kind != job.KindRun {
+		return false
+	}
+	r, err := t.Machine.WorkflowRun(ctx, e.Subject.ID)
+	return err == nil && r.Body != ""
+}
+
+// triggered adds the runs that an event starts to out, or the reasons why they cannot start.
+// list has the triggers of the event's namespace.
+func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work *triggerWork, out *triggerOutput) {
+	var text job.JSON
+	var origin *job.Run
+	for _, x := range list {
+		_, name := x.workflow.Split()
+		if e.ID.Index <= x.since || !slices.Contains(x.types, e.Type) {
+			continue
+		}
+		if text == nil {
+			if t.ofItem(ctx, e) {
+				return
+			}
+			origin = t.originOf(ctx, e)
+			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
+		}
+		if t.causedBy(ctx, e, origin, name) {
+			continue
+		}
+		f := firing{workflow: x.workflow, trigger: x.name, event: e.ID, afterFault: e.Type == job.WorkflowUntriggered}
+		if origin != nil {
+			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterFault
+		}
+		b := work.budget(x.workflow, e)
+		if b.Err() != nil {
+			continue // an earlier trigger of the workflow has reported it
+		}
+		switch spec, err := t.because(ctx, &x, text, b); {
+		case b.Err() != nil:
+			out.fail(f, errTriggerWork)
+		case err != nil:
+			out.fail(f, err)
+		case spec != nil:
+			work.refund(spec)
+			spec.Cause = job.RunCause{Kind: "event", Name: x.name, ID: e.ID.String()}
+			out.start(f, &command.StartRun{
+				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), Origin: f.origin, AfterFault: f.afterFault,
+			})
+		}
+		if out.size > batchBytes && !out.flush(ctx, 0) {
+			return
+		}
+	}
+}
+
+// because returns what a trigger begins because of an event, nil when it doesn't want it.
+func (t *term) because(ctx context.Context, x *trigger, event job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	d := x.held
+	if d == nil {
+		var err error
+		if d, err = t.Definitions.load(ctx, x.workflow, x.version); err != nil {
+			return nil, err
+		}
+	}
+	i := slices.IndexFunc(d.Triggers, func(of workflow.Trigger) bool { return of.Name == x.name && of.Event != nil })
+	if i < 0 {
+		return nil, nil //nolint:nilnil // the workflow was deleted and created again without the trigger
+	}
+	of := &d.Triggers[i]
+	fits, failed := of.Event.Matches(event, b)
+	if failed != nil {
+		return nil, errors.New(failed.Message)
+	}
+	if !fits {
+		return nil, nil //nolint:nilnil // it wants others
+	}
+	namespace, name := x.workflow.Split()
+	return t.Definitions.Because(ctx, namespace, name, of, event, b)
+}
+
+// Because returns what a trigger begins a run with, because of an event or the body of a request.
+// The work is spent from b, which may be nil.
+func (d *Definitions) Because(ctx context.Context, namespace, name string, of *workflow.Trigger, cause job.JSON, b *budget.Budget) (*job.RunSpec, error) {
+	input, failed := of.Input(cause, b)
+	if failed != nil {
+		return nil, errors.New(failed.Message)
+	}
+	spec, err := d.BeginWithin(ctx, namespace, name, 0, input, b)
+	if err == nil && spec.Retention > 0 {
+		spec.Retention = max(spec.Retention, leastRetention)
+	}
+	return spec, err
+}

@@ -1,0 +1,222 @@
+package runs
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+const onPause = "triggers: [{name: paused, event: {type: queue.paused}}], "
+
+func TestTriggerIgnoresThePast(t *testing.T) {
+	play(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *bundle) {
+		b.Record(&command.SetQueue{Queue: "before", Paused: true})
+		b.set("w", onPause+"steps: [{job: one}]")
+		b.Record(&command.SetQueue{Queue: "after", Paused: true})
+		b.wantDone("[one ]")
+	})
+}
+
+func TestTriggerOutlivesAVersion(t *testing.T) {
+	play(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *bundle) {
+		b.stop()
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.set("w", onPause+"steps: [{job: two}]")
+		b.lead()
+		b.wantDone("[two ]")
+	})
+}
+
+// A new workflow and its first event are read from the feed together.
+func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
+	play(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", func(b *bundle) {
+		synctest.Wait()
+		b.Refuse(func(items []command.Item) error {
+			if _, ok := items[0].Command.(*command.StartRun); ok {
+				if len(items) > 1 {
+					b.t.Error("the place in the feed is proposed with a run that may be refused")
+				}
+				return job.Errorf(job.Overloaded, "busy", "not now")
+			}
+			return nil
+		})
+		b.Record(&command.SetQueue{Queue: "first", Paused: true})
+		synctest.Wait()
+		b.set("other", onPause+"steps: [{job: two}]")
+		b.Record(&command.SetQueue{Queue: "second", Paused: true})
+		b.Refuse(nil)
+		time.Sleep(time.Minute)
+		b.wantDone("[two ]")
+	})
+}
+
+func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
+	play(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(b *bundle) {
+		b.set("other", "steps: [{job: one}]")
+		b.start("{}")
+		b.round()
+		if jobs := b.round(); len(jobs) > 0 {
+			b.t.Error("the workflow has triggered itself")
+		}
+	})
+}
+
+func TestRunWithItemsEndsOnce(t *testing.T) {
+	play(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(b *bundle) {
+		b.set("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
+		synctest.Wait()
+		b.start("{}")
+		b.wantDone("[after ]")
+	})
+}
+
+func TestTriggerBacklogSurvivesARestore(t *testing.T) {
+	playOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", true, func(b *bundle) {
+		b.set("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
+		waiter := b.Record(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
+		b.Record(&command.SetQueue{Queue: "processed", Paused: true})
+		b.wantDone("[one ]")
+		b.stop()
+		b.Record(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
+
+		// The second backup is made before any leader has seen the first restore.
+		b.Restore(b.Backup())
+		b.Restore(b.Backup())
+		if _, err := b.Machine.Subscribe(job.EventID{}).Next(b.t.Context()); !fsm.IsTrimmed(err) {
+			b.t.Errorf("a client reads events from before the restore: %v", err)
+		}
+		b.lead()
+		b.wantDone("[one  one ]")
+		b.wantEnd(waiter, job.RunCompleted, "")
+
+		b.stop()
+		b.lead()
+		b.wantDone("[]")
+		if fault := b.Machine.Workflow("w").Fault; fault != "" {
+			b.t.Errorf("trigger error: %s", fault)
+		}
+	})
+}
+
+// growFeed stores about the given number of bytes of events that no trigger matches.
+func (b *bundle) growFeed(size int64) {
+	b.t.Helper()
+	for target, n := b.Machine.Stats().FeedBytes+size, 0; b.Machine.Stats().FeedBytes < target; {
+		commands := make([]command.Command, 500)
+		for i := range commands {
+			n++
+			commands[i] = &command.SetNamespace{Name: "filler", Description: fmt.Sprintf("%0250d", n)}
+		}
+		b.Record(commands...)
+		if err := b.Machine.Flush(b.t.Context()); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}
+
+// trimFeed trims the feed as the retention service does, and returns the feed's size.
+func (b *bundle) trimFeed(waitsSeen uint64) int64 {
+	b.t.Helper()
+	if through, ok := b.Machine.FeedToTrim(waitsSeen); ok {
+		b.Record(&command.TrimFeed{Through: through})
+	}
+	if err := b.Machine.Flush(b.t.Context()); err != nil {
+		b.t.Fatal(err)
+	}
+	return b.Machine.Stats().FeedBytes
+}
+
+func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
+	const limit = 1 << 20
+	lagging := func(t *testing.T, f func(b *bundle)) {
+		playOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", false, func(b *bundle) {
+			b.stop()
+			b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
+			f(b)
+		})
+	}
+	for _, restore := range []bool{false, true} {
+		t.Run(fmt.Sprintf("within the backlog limit, restore %t", restore), func(t *testing.T) {
+			lagging(t, func(b *bundle) {
+				b.growFeed(limit + 1)
+				if restore {
+					b.Restore(b.Backup())
+				}
+				b.trimFeed(math.MaxUint64)
+				b.lead()
+				b.wantDone("[one ]")
+
+				b.growFeed(1)
+				time.Sleep(2 * seenEvery)
+				if size := b.trimFeed(math.MaxUint64); size > limit {
+					b.t.Errorf("the feed still has %d bytes after the trigger caught up", size)
+				}
+			})
+		})
+	}
+	t.Run("beyond the backlog limit", func(t *testing.T) {
+		lagging(t, func(b *bundle) {
+			b.growFeed(4*limit + 1)
+			b.Restore(b.Backup()) // empties the in-memory feed
+			b.growFeed(1)
+			b.growFeed(1) // the newest entry is never trimmed
+			if size := b.trimFeed(math.MaxUint64); size > 4*limit {
+				b.t.Errorf("the feed has %d bytes", size)
+			}
+			b.lead()
+			b.wantDone("[]")
+			if fault := b.Machine.Workflow("w").Fault; !strings.Contains(fault, "missed events") {
+				b.t.Errorf("trigger error = %q", fault)
+			}
+		})
+	})
+}
+
+func TestFeedIsKeptForWaitSteps(t *testing.T) {
+	const limit = 1 << 20
+	source := "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}, {wait: {event: {type: queue.resumed}}}]}"
+	playOnce(t, source, false, func(b *bundle) {
+		b.Record(&command.SetSettings{Set: []job.SettingValue{{Name: "event_feed_size", Value: limit}}})
+		b.start("{}")
+		synctest.Wait()
+		b.stop()
+		b.Record(&command.SetQueue{Queue: "q", Paused: true})
+		b.growFeed(limit + 1)
+		b.Restore(b.Backup()) // empties the in-memory feed
+		b.trimFeed(b.service.WaitsSeen())
+		b.lead()
+		b.wantDone("[one ]")
+
+		// A step that has processed the feed does not hold it back, however long it waits.
+		b.growFeed(limit + 1)
+		b.growFeed(1) // the entry at the position is kept
+		synctest.Wait()
+		if size := b.trimFeed(b.service.WaitsSeen()); size > limit {
+			b.t.Errorf("the feed still has %d bytes after the step caught up", size)
+		}
+	})
+}
+
+func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
+	source := func(triggers int) string {
+		return "workflow: w\nsteps: [{log: x}]\ntriggers:\n" + strings.Repeat("- event: {type: queue.paused}\n", triggers)
+	}
+	playOnce(t, source(20), false, func(b *bundle) {
+		tooMany := []byte(source(21))
+		b.Record(&command.SetWorkflow{Name: "w", Source: tooMany, Triggered: true})
+		if d, err := b.defs.Of(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
+			b.t.Errorf("the stored definition did not load with all its triggers: %v", err)
+		}
+		_, problems := b.defs.Parse(b.t.Context(), tooMany)
+		if len(problems) != 1 || !strings.Contains(problems[0].Message, "21 triggers, and the limit is 20") {
+			b.t.Errorf("problems = %v", problems)
+		}
+	})
+}

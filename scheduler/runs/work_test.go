@@ -1,0 +1,101 @@
+package runs
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// costlyText is a schema, and costlyValue a valid value that takes over 10,000 steps to check.
+const costlyText = `{type: string, pattern: "^b|a{1000}"}`
+
+var costlyValue = strings.Repeat("b", 100)
+
+func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
+	playOnce(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", false, func(b *bundle) {
+		// The condition is charged about 15,000 steps and is never true.
+		condition := `"${{ range(70).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
+		b.set("costly", "triggers: ["+strings.Repeat("{event: {type: queue.paused, if: "+condition+"}}, ", 19)+"{event: {type: queue.paused}}], steps: [{log: x}]")
+		runs := map[string]*atomic.Int64{"w": {}, "costly": {}}
+		b.Refuse(func(items []command.Item) error {
+			for _, item := range items {
+				if c, ok := item.Command.(*command.StartRun); ok {
+					runs[c.Spec.Workflow].Add(1)
+				}
+			}
+			return nil
+		})
+		pause := func(times int) {
+			for range times {
+				b.Record(&command.SetQueue{Queue: "q", Paused: true}, &command.SetQueue{Queue: "q"})
+			}
+			synctest.Wait()
+		}
+		const events = 30
+		pause(events)
+		started, fault := runs["costly"].Load(), b.Machine.Workflow("costly").Fault
+		if runs["w"].Load() != events || started == 0 || started == events || !strings.Contains(fault, "triggers exceed their work limit") {
+			b.t.Errorf("%d and %d runs for %d events; trigger error: %s", runs["w"].Load(), started, events, fault)
+		}
+		time.Sleep(reservePeriod.Duration())
+		if pause(1); runs["costly"].Load() != started+1 {
+			b.t.Error("the reserve was not renewed")
+		}
+	})
+}
+
+// largestTransition returns a function that reports the maximum of size over all transitions.
+func (b *bundle) largestTransition(size func(*command.AdvanceRun) int) func() int64 {
+	var largest atomic.Int64
+	b.Refuse(func(items []command.Item) error {
+		for _, item := range items {
+			if c, ok := item.Command.(*command.AdvanceRun); ok && c.Run == 1 {
+				largest.Store(max(largest.Load(), int64(size(c))))
+			}
+		}
+		return nil
+	})
+	return largest.Load
+}
+
+func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, job: one, returns: {a: `+costlyText+`}}]}`, false, func(b *bundle) {
+		id := b.start("{}")
+		synctest.Wait()
+		b.stop()
+		if err := b.Machine.Flush(b.t.Context()); err != nil {
+			b.t.Fatal(err)
+		}
+		jobs, _, err := b.Machine.Jobs(b.t.Context(), jobsThatWait, 0, 100)
+		if err != nil || len(jobs) != 100 {
+			b.t.Fatal(len(jobs), err)
+		}
+		for _, j := range jobs {
+			end := b.dispatch(j.ID)
+			end.Result = job.JSON(`{"a":"` + costlyValue + `"}`)
+			b.Record(end)
+		}
+		largest := b.largestTransition(func(c *command.AdvanceRun) int { return c.Change.Seen })
+		b.lead()
+		b.wantEnd(id, job.RunCompleted, "")
+		if n := largest(); n == 0 || n == 100 {
+			b.t.Errorf("one transition checked %d outputs", n)
+		}
+	})
+}
+
+func TestCostlyAdmissionIsSpreadOverTransitions(t *testing.T) {
+	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, workflow: other, with: {a: `+costlyValue+`}}]}`, false, func(b *bundle) {
+		b.set("other", "input: {a: "+costlyText+"}, steps: [{log: x}]")
+		largest := b.largestTransition(func(c *command.AdvanceRun) int { return len(c.Runs) })
+		b.wantEnd(b.start("{}"), job.RunCompleted, "")
+		if n := largest(); n == 0 || n == 100 {
+			b.t.Errorf("one transition started %d runs", n)
+		}
+	})
+}

@@ -1,0 +1,92 @@
+package schedules
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/due"
+)
+
+// planMany returns a term with schedules that fire every minute from start on. It decides
+// about them when the benchmark says so.
+func planMany(b *testing.B, n int) (t *term, start job.Time) {
+	b.Helper()
+	l, stop := fsmtest.Open(b, b.TempDir())
+	b.Cleanup(stop)
+	start = job.At(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+	payload := job.JSON(fmt.Sprintf(`{"text":"%0190d"}`, 1))
+	commands := make([]command.Command, 0, 1000)
+	for i := range n {
+		s := job.ScheduleSpec{
+			Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin",
+			Template: job.Template{Spec: normal(job.Spec{Payload: payload})},
+		}
+		s.Normalize()
+		commands = append(commands, &command.SetSchedule{
+			Name: fmt.Sprint("schedule-", i), Spec: s, Anchor: start, Cursor: start, Next: start.Add(job.Minute),
+		})
+		if len(commands) == cap(commands) || i == n-1 {
+			l.Record(commands...)
+			commands = commands[:0]
+		}
+	}
+	return New(Config{Machine: l.Machine, Propose: l.Propose}).newTerm(1), start
+}
+
+// BenchmarkTicks is a minute in which all schedules fire at once: decided, recorded,
+// applied, without Raft and its disk.
+func BenchmarkTicks(b *testing.B) {
+	const n = 10_000
+	t, at := planMany(b, n)
+	t.loadPlans()
+	for b.Loop() {
+		at = at.Add(job.Minute)
+		for {
+			r, _ := t.nextRound(b.Context(), at)
+			if len(r.plans) == 0 {
+				break
+			}
+			t.commit(b.Context(), r)
+		}
+	}
+	b.ReportMetric(float64(b.N*n)/b.Elapsed().Seconds(), "ticks/s")
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/tick")
+	if got := t.machine.Stats().Jobs[job.Pending]; got != int64(b.N*n) {
+		b.Fatalf("%d jobs, want %d", got, b.N*n)
+	}
+}
+
+// BenchmarkLoadPlans is what 100 000 schedules add to the beginning of a term.
+func BenchmarkLoadPlans(b *testing.B) {
+	const n = 100_000
+	loaded, _ := planMany(b, n)
+	for b.Loop() {
+		t := loaded.newTerm(1)
+		t.loadPlans()
+		if t.plans.count() != n {
+			b.Fatal("plans are missing")
+		}
+	}
+}
+
+// BenchmarkDecide is one schedule's decision that a tick fires.
+func BenchmarkDecide(b *testing.B) {
+	row := &job.Schedule{Name: "s", Rev: 1, ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin"}}
+	row.Normalize()
+	rule, err := due.Rule(row)
+	if err != nil {
+		b.Fatal(err)
+	}
+	row.Cursor = job.At(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+	b.ReportAllocs()
+	for b.Loop() {
+		d := deciding{row: row, rule: rule, now: row.Cursor.Add(job.Minute)}
+		if len(d.decide()) != 1 {
+			b.Fatal("it doesn't fire")
+		}
+	}
+}

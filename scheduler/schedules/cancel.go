@@ -1,0 +1,94 @@
+package schedules
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// cancelPage is the number of jobs or runs that one proposal cancels.
+const cancelPage = 200
+
+// cancelReason is stored in the jobs and runs that a tick of the schedule replaces.
+func cancelReason(row *job.Schedule) string {
+	return "the next tick of schedule " + row.Name + " has come"
+}
+
+// cancelBacklogs completes the policy cancel_running for schedules with more open jobs than their
+// row lists, for example after a backfill. A tick cancels only the listed ones, because finding the
+// others takes queries that must not delay other schedules. queued receives the queued ticks.
+func (t *term) cancelBacklogs(ctx context.Context, queued *fsm.Subscription) error {
+	for _, row := range t.machine.Schedules() {
+		t.cancelBacklog(ctx, row.Key())
+	}
+	for {
+		events, err := queued.Next(ctx)
+		if err != nil {
+			return fmt.Errorf("feed: %w", err)
+		}
+		for i := range events {
+			t.cancelBacklog(ctx, events[i].Subject.Key())
+		}
+	}
+}
+
+// cancelBacklog cancels all open jobs and runs of a schedule whose queued tick waits for them. After
+// an error, the next tick tries again.
+func (t *term) cancelBacklog(ctx context.Context, key job.Key) {
+	row, err := t.machine.Schedule(key)
+	if err != nil || row.Overlap != job.OverlapCancelRunning || row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) {
+		return
+	}
+	err = t.machine.Flush(ctx)
+	for _, list := range []func(context.Context, *job.Schedule, job.ID) ([]command.Command, job.ID, error){t.jobsToCancel, t.runsToCancel} {
+		for after, more := job.ID(0), true; more && err == nil; more = after != 0 {
+			var cancels []command.Command
+			if cancels, after, err = list(ctx, row, after); err != nil || len(cancels) == 0 {
+				continue
+			}
+			// If the tick has fired meanwhile, the page may contain its job.
+			if now, gone := t.machine.Schedule(key); gone != nil || now.Rev != row.Rev || now.Ticks.Fired != row.Ticks.Fired {
+				return
+			}
+			items := make([]command.Item, len(cancels))
+			for i, c := range cancels {
+				items[i] = command.Item{Namespace: row.Namespace, Command: c}
+			}
+			_, err = t.propose(ctx, items...)
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		t.log.WarnContext(ctx, "failed to cancel the open jobs of a schedule", obs.Schedule(string(key)), obs.Err(err))
+	}
+}
+
+// jobsToCancel returns the cancellations for one page of a schedule's open jobs, and the cursor of
+// the next page, which is zero at the end. IDs below the schedule's own belong to a deleted
+// schedule with the same name.
+func (t *term) jobsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
+	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
+	jobs, next, err := t.machine.Jobs(ctx, job.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPage)
+	for _, j := range jobs {
+		if j.ID > row.ID && !j.CancelRequested {
+			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: cancelReason(row)})
+		}
+	}
+	return cancels, next, err
+}
+
+// runsToCancel is like jobsToCancel for runs. It does not filter by workflow, because an edit may
+// have changed it.
+func (t *term) runsToCancel(ctx context.Context, row *job.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
+	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
+	runs, next, err := t.machine.Runs(ctx, fsm.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPage)
+	for _, r := range runs {
+		if r.ID > row.ID && r.Cause.Kind == fsm.CauseSchedule && r.Cause.Name == row.Name {
+			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Word: job.RunCancel, Text: cancelReason(row)}})
+		}
+	}
+	return cancels, next, err
+}

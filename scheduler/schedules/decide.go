@@ -1,0 +1,105 @@
+package schedules
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/due"
+)
+
+// deciding decides about one schedule at one moment. It is a function of its fields.
+type deciding struct {
+	row  *job.Schedule
+	rule *cron.Rule
+	now  job.Time
+	// cancelling reports whether a job was asked to stop already.
+	cancelling func(job.ID) bool
+
+	commands []command.Command
+	// cursor is the schedule's cursor after the commands so far, or zero before the first tick.
+	cursor job.Time
+}
+
+// decide returns what is to be recorded, in order; nothing when nothing is due. Not
+// all that is due need be decided at once: the schedule is looked at again.
+func (d *deciding) decide() []command.Command {
+	row := d.row
+	if row.Paused {
+		if row.PausedUntil != 0 && row.PausedUntil <= d.now {
+			d.add(&command.PauseSchedule{Name: row.Name, Rev: row.Rev})
+		}
+		return d.commands
+	}
+	if row.Agent != "" {
+		return nil // its agent decides
+	}
+	for _, t := range due.Ticks(row, d.rule, d.now) {
+		exclusive := t.Action.Fires() && row.Overlap != job.OverlapAllow
+		if exclusive && row.Open > 0 {
+			d.giveWay(t.Planned)
+		} else {
+			d.tick(&command.Tick{Planned: t.Planned, Through: t.Through, Count: t.Count, AtLeast: t.AtLeast, Action: t.Action, Reason: t.Reason})
+		}
+		if exclusive {
+			break // what follows depends on what this one does
+		}
+	}
+	return d.commands
+}
+
+// giveWay decides a tick by the overlap policy, while jobs of the schedule have not ended.
+func (d *deciding) giveWay(planned job.Time) {
+	row := d.row
+	switch {
+	case row.Overlap == job.OverlapSkip:
+		d.tick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: d.openReason() + " not ended"})
+	case row.Overlap == job.OverlapQueueOne && row.Queued != 0:
+		d.tick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: "the tick of " + row.Queued.String() + " waits already"})
+	case row.Overlap == job.OverlapCancelRunning:
+		// First the tick, so that it is there when the last job ends.
+		d.tick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended, and cancelling was asked for"})
+		for _, id := range row.OpenJobs {
+			if !d.cancelling(id) {
+				d.add(&command.Cancel{Job: id, Reason: cancelReason(row)})
+			}
+		}
+	default:
+		d.tick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended"})
+	}
+}
+
+// openReason names the open jobs, up to the verb: "job 4 has", "jobs 4, 5 have".
+func (d *deciding) openReason() string {
+	row := d.row
+	const most = 3
+	names := make([]string, 0, most)
+	for _, id := range row.OpenJobs[max(0, len(row.OpenJobs)-most):] {
+		names = append(names, id.String())
+	}
+	text := strings.Join(names, ", ")
+	noun := "job"
+	if row.Workflow != "" {
+		noun = "run"
+	}
+	if n := row.Open - int64(len(names)); len(names) == 0 {
+		return fmt.Sprintf("%d older %ss have", n, noun)
+	} else if n > 0 {
+		return fmt.Sprintf("%ss %s and %d more have", noun, text, n)
+	} else if len(names) == 1 {
+		return noun + " " + text + " has"
+	}
+	return noun + "s " + text + " have"
+}
+
+// tick fills in the fields that all ticks have, and adds c to the commands.
+func (d *deciding) tick(c *command.Tick) {
+	c.Schedule, c.Rev, c.Count = d.row.Name, d.row.Rev, max(1, c.Count)
+	c.After, d.cursor = d.cursor, max(c.Planned, c.Through)
+	c.Next = due.Next(d.rule, d.cursor)
+	d.add(c)
+}
+
+func (d *deciding) add(c command.Command) { d.commands = append(d.commands, c) }

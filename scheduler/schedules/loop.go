@@ -1,0 +1,317 @@
+package schedules
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+const (
+	// A round ends when it has maxSchedules schedules, maxItems commands or maxRoundBytes, which
+	// include the rows that apply creates from templates. The memory and disk limits are checked
+	// for each round.
+	maxSchedules  = 1000
+	maxItems      = 2000
+	maxRoundBytes = 4 << 20
+	// maxQueuedInput is the largest input, in bytes, of a run that is queued in its schedule's row
+	// while the memory for such rows is full.
+	maxQueuedInput = 4 << 10
+	// maxCachedParts limits the expressions and exclusions of a rule that stays in memory between
+	// ticks. A parsed rule is much larger than its row, and only the row counts toward the memory budget.
+	maxCachedParts = 4
+	// sleepMost bounds how long a loop sleeps: the wall clock may be set.
+	sleepMost = time.Second
+	// pause is how long to wait after decisions were not recorded.
+	pause = 50 * time.Millisecond
+	// diskPause is how long schedules wait after a rejection for lack of disk space.
+	diskPause = time.Second
+)
+
+// loadPlans takes in all schedules. Their rules are made when they are needed.
+func (t *term) loadPlans() {
+	for _, row := range t.machine.Schedules() {
+		t.plans.load(row)
+	}
+	t.plans.init()
+}
+
+// loop decides ticks as they come due, one round at a time.
+func (t *term) loop(ctx context.Context, _ uint64) error {
+	tm := time.NewTimer(sleepMost)
+	defer tm.Stop()
+	for ctx.Err() == nil {
+		r, wait := t.nextRound(ctx, wall())
+		if len(r.plans) > 0 {
+			t.commit(ctx, r)
+			continue
+		}
+		tm.Reset(min(wait, sleepMost))
+		select {
+		case <-ctx.Done():
+		case <-tm.C:
+		case <-t.plans.kick:
+		}
+	}
+	return nil
+}
+
+// round holds the commands of one proposal.
+type round struct {
+	plans   []*plan
+	items   []command.Item
+	sources []source // one for each item
+	bytes   int
+}
+
+// source describes where a command of a round came from.
+type source struct {
+	plan *plan
+	// at is when the tick should have fired, or zero if the command is not a punctual tick.
+	at job.Time
+}
+
+func (r *round) full() bool {
+	return len(r.items) >= maxItems || r.bytes >= maxRoundBytes
+}
+
+// nextRound decides due schedules until the round is full. If none is due, it returns an empty
+// round and how long to wait.
+func (t *term) nextRound(ctx context.Context, now job.Time) (*round, time.Duration) {
+	r := new(round)
+	for len(r.plans) < maxSchedules && !r.full() {
+		x, wait := t.plans.take(now)
+		if x == nil {
+			return r, wait
+		}
+		r.plans = append(r.plans, x)
+		t.decide(ctx, x, now, r)
+	}
+	return r, 0
+}
+
+// commit proposes a round, waits until it is applied, and puts its schedules back.
+func (t *term) commit(ctx context.Context, r *round) {
+	t.plans.wake() // the other loop takes the schedules that are due meanwhile
+	if len(r.items) > 0 {
+		results, err := t.propose(ctx, r.items...)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			// The outcome is unknown, so the schedules are decided again from their rows.
+			t.log.WarnContext(ctx, "ticks not recorded", obs.Count(len(r.items)), obs.Err(err))
+			leader.Sleep(ctx, pause)
+		case t.ticked(ctx, r, results):
+			leader.Sleep(ctx, pause)
+		}
+	}
+	for _, x := range r.plans {
+		t.replan(x)
+	}
+	t.plans.give(r.plans)
+}
+
+// decide adds the commands of one schedule to r, as far as they fit.
+func (t *term) decide(ctx context.Context, x *plan, now job.Time, r *round) {
+	row, err := t.machine.Schedule(x.key)
+	if err != nil {
+		return // replan sees it, too
+	}
+	rule, err := x.ruleOf(row)
+	if err != nil {
+		// It was checked when it was recorded, by this version or another.
+		t.log.ErrorContext(ctx, "schedule can't be read, it doesn't fire", obs.Schedule(string(x.key)), obs.Err(err))
+		return
+	}
+	d := deciding{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
+	var admitted *target // shared by all ticks of this pass
+	for _, c := range d.decide() {
+		at := job.Time(0)
+		switch v := c.(type) {
+		case *command.Cancel: // never separated from the tick before it
+			if admitted != nil && admitted.problem != "" {
+				continue // the tick was skipped, so nothing replaces the open jobs
+			}
+			c = t.cancelCommand(ctx, v)
+		case *command.Tick:
+			if r.full() {
+				return // the schedule is still due, so its next turn continues
+			}
+			if v.Action.Fires() || v.Action == job.TickQueued {
+				if admitted == nil {
+					admitted = t.admit(ctx, row, now, v.Action == job.TickQueued)
+				}
+				admitted.addTo(v)
+			}
+			if v.Action == job.TickFired {
+				at = due.FireAt(row, v.Planned)
+			}
+		}
+		item := command.Item{Namespace: row.Namespace, Command: c}
+		r.items, r.sources = append(r.items, item), append(r.sources, source{x, at})
+		r.bytes += item.Size() + t.machine.Expansion(&item)
+	}
+}
+
+// cancelling reports whether an open job or run of a schedule is already being canceled. After an
+// edit a schedule can have both, so its current definition does not determine which one id is.
+func (t *term) cancelling(ctx context.Context, id job.ID) bool {
+	if j, err := t.machine.Job(ctx, id); err == nil {
+		return j.CancelRequested
+	}
+	r, err := t.machine.WorkflowRun(ctx, id)
+	return err == nil && r.State == job.RunStopping
+}
+
+// cancelCommand returns c, or the equivalent command for a run if c names one.
+func (t *term) cancelCommand(ctx context.Context, c *command.Cancel) command.Command {
+	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
+		return c
+	}
+	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Word: job.RunCancel, Text: c.Reason}}
+}
+
+// target is the result of admitting the job or run that a schedule starts.
+type target struct {
+	run  *job.RunSpec
+	keys *command.TemplateKeys
+	// problem is why the job or run was not admitted. It is empty if it was.
+	problem string
+}
+
+// addTo completes a tick that fires or is queued, or turns it into a skipped one.
+func (x *target) addTo(c *command.Tick) {
+	if x.problem != "" {
+		c.Action, c.Reason = job.TickSkipped, x.problem
+		return
+	}
+	c.Run, c.Keys = x.run, x.keys
+}
+
+// admit admits a schedule's job or run. Its type or workflow may have changed since the schedule
+// was saved. A queued run is stored in the schedule's row, which always stays in memory.
+func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *target {
+	x := new(target)
+	if row.Workflow == "" {
+		template := row.Template
+		if rejection := t.admitter.Template(row.Namespace, &template, now); rejection != nil {
+			x.problem = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
+		}
+		x.keys = command.ChangedKeys(&row.Template, &template)
+	} else {
+		err := errNoWorkflows
+		if t.begin != nil {
+			x.run, err = t.begin(ctx, row.Namespace, row.Workflow, row.Input)
+		}
+		if err != nil {
+			x.problem = "workflow " + row.Workflow + " can't run: " + err.Error()
+		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInput && t.machine.Crowded() {
+			x.problem = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
+		}
+	}
+	if x.problem != "" {
+		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(x.problem))
+	}
+	return x
+}
+
+var errNoWorkflows = errors.New("this node knows no workflows")
+
+// ticked processes the results of a round. It reports whether a tick was rejected because the
+// cluster is overloaded.
+func (t *term) ticked(ctx context.Context, r *round, results []command.Result) (overloaded bool) {
+	now := wall()
+	for i, item := range r.items {
+		from := r.sources[i]
+		if leader.NoDiskSpace(results[i].Error()) {
+			from.plan.noSpace = true
+			continue
+		}
+		c, ok := item.Command.(*command.Tick)
+		if !ok {
+			continue
+		}
+		if err := results[i].Err; err != nil {
+			t.metrics.refused.Inc()
+			if leader.Permanent(err) {
+				t.skipRejected(ctx, item.Namespace, c, err)
+				continue
+			}
+			// The schedule or its jobs changed meanwhile: it is decided again.
+			overloaded = overloaded || err.Kind == job.Overloaded
+			t.log.DebugContext(ctx, "tick decided anew", obs.Schedule(c.Schedule), obs.Err(err))
+			continue
+		}
+		t.metrics.ticks[c.Action].Add(float64(c.Count))
+		if c.Action == job.TickMissed {
+			t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(from.plan.key)), obs.Count(c.Count), obs.Reason(c.Reason))
+		}
+		if from.at != 0 {
+			t.metrics.lag.Observe(max(0, now.Sub(from.at).Duration().Seconds()))
+		}
+	}
+	return overloaded
+}
+
+// skipRejected records a permanently rejected tick as skipped. Otherwise it would stay due and be
+// proposed again in a tight loop.
+func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Tick, why *job.Error) {
+	skip := *c
+	skip.Action, skip.Reason, skip.Run = job.TickSkipped, why.Message, nil
+	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(why))
+	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
+		leader.Sleep(ctx, pause)
+		return
+	}
+	t.metrics.ticks[job.TickSkipped].Add(float64(c.Count))
+}
+
+// replan says when to look at a schedule next.
+func (t *term) replan(x *plan) {
+	row, err := t.machine.Schedule(x.key)
+	if err != nil {
+		x.gone = true
+		return
+	}
+	if row.Paused || row.Agent != "" {
+		x.due = rowDue(row)
+		return
+	}
+	rule, err := x.ruleOf(row)
+	if err != nil {
+		x.due = noMoment // decide has said so
+		return
+	}
+	next := due.Next(rule, max(row.Cursor, row.PausedThrough))
+	switch {
+	case row.PausedThrough > row.Cursor && due.Next(rule, row.Cursor) != next:
+		x.due = 0 // what fell into the pause is to be recorded
+	case next == 0:
+		x.due = noMoment
+	default:
+		x.due = due.FireAt(row, next)
+	}
+}
+
+// ruleOf returns the rule of a row.
+func (x *plan) ruleOf(row *job.Schedule) (*cron.Rule, error) {
+	if x.rule != nil && x.rev == row.Rev {
+		return x.rule, nil
+	}
+	rule, err := due.Rule(row)
+	if err != nil {
+		return nil, err
+	}
+	x.rule, x.rev = nil, row.Rev
+	if len(row.Expressions)+len(row.Exclude) <= maxCachedParts {
+		x.rule = rule
+	}
+	return rule, nil
+}

@@ -1,0 +1,21 @@
+package schedules
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestOnlySmallRulesStayInMemory(t *testing.T) {
+	t.Parallel()
+	var x plan
+	for rev, exclusions := range []int{1, job.MaxExclusions} {
+		row := &job.Schedule{Rev: uint64(rev), ScheduleSpec: job.ScheduleSpec{
+			Expressions: []string{"* * * * *"}, Exclude: slices.Repeat([]string{"2030-01-01"}, exclusions),
+		}}
+		if rule, err := x.ruleOf(row); rule == nil || (x.rule != nil) != (exclusions == 1) {
+			t.Errorf("%d exclusions: cached %t, error %v", exclusions, x.rule != nil, err)
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+
+	"github.com/nats-io/nats.go"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"golang.org/x/sync/errgroup"
+)
+
+// answerCalls connects agents to a cluster, each with a connection of its own.
+func answerCalls(ctx context.Context, log *slog.Logger, urls []string, agents int, ready func()) error {
+	group, ctx := errgroup.WithContext(ctx)
+	connected := make(chan struct{}, agents)
+	for i := range agents {
+		a, err := agent.New(agent.Config{
+			ID: agentName(i), Addrs: []string{urls[i%len(urls)]}, Slots: 1, Log: log, DrainTimeout: -1,
+			Hooks: agent.Hooks{Connected: func(string) { connected <- struct{}{} }},
+		})
+		if err != nil {
+			return err
+		}
+		agent.Handle(a, jobType, func(_ context.Context, j *agent.Job[job.JSON]) (job.JSON, error) { return j.Args, nil })
+		group.Go(func() error { return a.Run(ctx) })
+	}
+	for range agents {
+		select {
+		case <-connected:
+		case <-ctx.Done():
+			return group.Wait()
+		}
+	}
+	ready()
+	return group.Wait()
+}
+
+func agentName(i int) string { return fmt.Sprintf("agent-%d", i) }
+
+func (o *orrery) Answer(ctx context.Context, agents int, ready func()) error {
+	return answerCalls(ctx, o.log, o.urls, agents, ready)
+}
+
+// Ask shares one connection to each node among the callers, as the client of NATS does.
+func (o *orrery) Ask(ctx context.Context, agent int) error {
+	line := o.lines[o.turn.Add(1)%uint64(len(o.lines))]
+	answer, err := line.Ask(ctx, agentName(agent), jobType, json.RawMessage(payload), 0)
+	if err == nil && answer.Error != nil {
+		err = fmt.Errorf("%s: %s", answer.Agent, answer.Error.Message)
+	}
+	return err
+}
+
+func (o *orreryHTTP) Answer(ctx context.Context, agents int, ready func()) error {
+	return answerCalls(ctx, slog.New(slog.DiscardHandler), o.urls, agents, ready)
+}
+
+func (o *orreryHTTP) Ask(ctx context.Context, agent int) error {
+	url := o.urls[o.turn.Add(1)%uint64(len(o.urls))] + "/v1/agents/" + agentName(agent) + "/call/" + jobType
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(payload))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return exchange(o.http, req, http.StatusOK)
+}
+
+// Answer subscribes each agent to a subject of its own, over a connection of its own.
+func (n *natsQueue) Answer(ctx context.Context, agents int, ready func()) error {
+	for i := range agents {
+		c, err := nats.Connect(n.conns[i%len(n.conns)].ConnectedUrl())
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		if _, err := c.Subscribe(agentName(i), func(m *nats.Msg) {
+			if err := m.Respond(m.Data); err != nil {
+				n.log.Warn("respond", "error", err)
+			}
+		}); err != nil {
+			return err
+		}
+		if err := c.FlushWithContext(ctx); err != nil {
+			return err
+		}
+	}
+	ready()
+	<-ctx.Done()
+	return nil
+}
+
+func (n *natsQueue) Ask(ctx context.Context, agent int) error {
+	_, err := n.conns[n.turn.Add(1)%uint64(len(n.conns))].RequestWithContext(ctx, agentName(agent), payload)
+	return err
+}

@@ -1,0 +1,202 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+const jobType = "bench.noop"
+
+// orrerySystem is Orrery with the settings that it has without flags.
+func orrerySystem(name, title string, nodes int, connect func(*slog.Logger, []string) (queue, error)) system {
+	durability := "on disk"
+	if nodes > 1 {
+		durability = "on the disks of a majority"
+	}
+	return system{
+		name: name, title: title, nodes: nodes, ours: true, durability: durability, synced: true,
+		version: func(ctx context.Context, b *bench) (string, error) {
+			if _, err := b.programs.find("orrery"); err != nil || b.revision != "" {
+				return b.revision, err
+			}
+			return b.programs.version(ctx, "orrery", "--version")
+		},
+		start: func(ctx context.Context, s *servers) (queue, error) {
+			urls, err := startNodes(ctx, s, nodes)
+			if err != nil {
+				return nil, err
+			}
+			return connect(s.log, urls)
+		},
+	}
+}
+
+// startNodes starts a new cluster and returns where its nodes answer.
+func startNodes(ctx context.Context, s *servers, n int) ([]string, error) {
+	ports, err := freePorts(2 * n)
+	if err != nil {
+		return nil, err
+	}
+	key := filepath.Join(s.dir, "cluster.key")
+	var urls, members []string
+	for i := range n {
+		urls = append(urls, "http://127.0.0.1:"+ports[i])
+		members = append(members, "127.0.0.1:"+ports[n+i])
+	}
+	if n > 1 {
+		if err := s.once(ctx, command{program: "orrery", args: []string{"cluster", "key", "--out", key}}); err != nil {
+			return nil, err
+		}
+	}
+	for i := range n {
+		args := []string{"server", "--data", filepath.Join(s.dir, "node"+strconv.Itoa(i+1)), "--http", "127.0.0.1:" + ports[i], "--log-level", "warn"}
+		if n > 1 {
+			args = append(args, "--cluster", members[i], "--cluster-key-file", key,
+				"--bootstrap-expect", strconv.Itoa(n), "--join", strings.Join(members, ","))
+		}
+		if err := s.start(command{program: "orrery", args: args}); err != nil {
+			return nil, err
+		}
+	}
+	for _, url := range urls {
+		if err := s.until(ctx, func(ctx context.Context) error { return ready(ctx, url) }); err != nil {
+			return nil, err
+		}
+	}
+	return urls, nil
+}
+
+// ready asks a node whether it can be given work.
+func ready(ctx context.Context, url string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/readyz", nil)
+	if err != nil {
+		return err
+	}
+	return exchange(http.DefaultClient, req, http.StatusOK)
+}
+
+// exchange sends a request and reads the answer to its end, so that the connection can be
+// used again.
+func exchange(c *http.Client, req *http.Request, want int) error {
+	resp, err := c.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != want {
+		err = fmt.Errorf("%s %s: %s: %s", req.Method, req.URL, resp.Status, bytes.TrimSpace(body))
+	}
+	return err
+}
+
+// orrery speaks with a cluster by the SDKs.
+type orrery struct {
+	log  *slog.Logger
+	urls []string
+	// clients are one for each node, as the programs of a company would be spread.
+	clients []*client.Client
+	lines   []*client.CallLine
+	turn    atomic.Uint64
+}
+
+func startOrrery(log *slog.Logger, urls []string) (queue, error) {
+	o := &orrery{log: log, urls: urls}
+	for _, url := range urls {
+		c, err := client.New(client.Config{Addr: url})
+		if err != nil {
+			return nil, err
+		}
+		o.clients, o.lines = append(o.clients, c), append(o.lines, c.CallLine())
+	}
+	return o, nil
+}
+
+func (o *orrery) client() *client.Client {
+	return o.clients[o.turn.Add(1)%uint64(len(o.clients))]
+}
+
+func (o *orrery) Submit(ctx context.Context) error {
+	_, err := client.Submit(ctx, o.client(), jobType, json.RawMessage(payload))
+	return err
+}
+
+func (o *orrery) SubmitBatch(ctx context.Context, jobs int) error {
+	batch := make([]client.Submission, jobs)
+	for i := range batch {
+		batch[i] = client.Submission{Type: jobType, Payload: json.RawMessage(payload)}
+	}
+	result, err := o.client().SubmitBatch(ctx, batch, client.BatchOptions{})
+	if err != nil {
+		return err
+	}
+	if result.Refused > 0 {
+		return fmt.Errorf("%d of %d jobs were refused", result.Refused, jobs)
+	}
+	return nil
+}
+
+func (o *orrery) Work(ctx context.Context, slots int, done func()) error {
+	a, err := agent.New(agent.Config{
+		Addrs: o.urls, Slots: slots, Log: o.log,
+		DrainTimeout: -1, // the cluster is thrown away
+		Hooks: agent.Hooks{
+			Recorded: func(*agent.RawJob, bool) { done() },
+			Dropped:  func(*agent.RawJob) { done() },
+		},
+	})
+	if err != nil {
+		return err
+	}
+	agent.Handle(a, jobType, func(context.Context, *agent.Job[job.JSON]) (job.JSON, error) { return nil, nil })
+	return a.Run(ctx)
+}
+
+func (o *orrery) Close() {
+	for _, line := range o.lines {
+		line.Close()
+	}
+}
+
+// orreryHTTP submits as a program without the SDK would: a request for each job.
+type orreryHTTP struct {
+	urls []string
+	http *http.Client
+	body []byte
+	turn atomic.Uint64
+}
+
+func startOrreryHTTP(_ *slog.Logger, urls []string) (queue, error) {
+	body, err := json.Marshal(client.Submission{Type: jobType, Payload: json.RawMessage(payload)})
+	if err != nil {
+		return nil, err
+	}
+	// As many idle connections as there are callers, lest they be made anew all the time.
+	transport := &http.Transport{MaxIdleConns: callers * len(urls), MaxIdleConnsPerHost: callers}
+	return &orreryHTTP{urls: urls, http: &http.Client{Transport: transport}, body: body}, nil
+}
+
+func (o *orreryHTTP) Submit(ctx context.Context) error {
+	url := o.urls[o.turn.Add(1)%uint64(len(o.urls))]
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v1/jobs", bytes.NewReader(o.body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return exchange(o.http, req, http.StatusCreated)
+}
+
+func (o *orreryHTTP) Close() { o.http.CloseIdleConnections() }

@@ -1,0 +1,343 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/logqueue"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/local"
+)
+
+// stopGrace is how long handlers have to return after they were told to stop
+// because the agent ends.
+const stopGrace = 10 * time.Second
+
+// goodbyeTimeout bounds how long the agent sends results and its goodbye when all handlers
+// have stopped.
+const goodbyeTimeout = 2 * time.Second
+
+// Agent executes jobs. Make one with New, give it handlers with Handle, and call
+// Run once.
+type Agent struct {
+	cfg      Config
+	log      *slog.Logger
+	exec     *executor
+	calls    calls
+	inbox    inbox
+	twin     twin
+	nodes    *nodes
+	logQueue *logqueue.Queue
+	tokens   *tokenSource
+	// local is nil without Config.Outbox.
+	local *local.Runner
+	// claimed pins the lock file of Config.Outbox.
+	claimed atomicfs.Pins
+	// dial and leaderless are replaced by tests.
+	dial       func(ctx context.Context, addr string) (conn, error)
+	leaderless func(ctx context.Context) bool
+	link       atomic.Pointer[session]
+	// saidGoodbye is set when the goodbye has been sent.
+	saidGoodbye atomic.Bool
+	// woken has room for one token; it has the next tick of runHeartbeats come at once.
+	woken chan struct{}
+
+	// closing is closed by Close, leaving when a node wants the agent to go, and
+	// done when Run has returned.
+	closing, leaving, done chan struct{}
+	// anew is set before leaving is closed.
+	anew                 bool
+	closeOnce, leaveOnce sync.Once
+
+	setup        sync.Mutex
+	begun        bool
+	handlers     map[string]HandlerFunc
+	middleware   []Middleware
+	capabilities []job.Capability
+}
+
+// New checks the configuration and makes an agent. It starts nothing. The error
+// joins everything that is wrong.
+func New(cfg Config) (*Agent, error) {
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	log, queue := logqueue.Wrap(cfg.Log)
+	a := &Agent{
+		cfg:      cfg,
+		log:      log.With("agent", cfg.ID),
+		logQueue: queue,
+		tokens:   newTokenSource(cfg.Token, cfg.TokenFile),
+		nodes:    newNodes(cfg.Addrs),
+		woken:    make(chan struct{}, 1),
+		closing:  make(chan struct{}),
+		leaving:  make(chan struct{}),
+		done:     make(chan struct{}),
+		handlers: make(map[string]HandlerFunc),
+	}
+	a.dial, a.leaderless = a.dialWebSocket, a.askNodes
+	a.exec = &executor{
+		slots: cfg.Slots, out: newOutgoing(), now: newClock(suspended).now, wake: a.wake, log: a.log,
+		hooks: cfg.Hooks, held: make(map[job.ID]*attempt),
+	}
+	a.calls.exec = a.exec
+	a.twin.out, a.twin.news, a.twin.welcomed = a.exec.out, make(chan struct{}, 1), make(chan struct{}, 1)
+	return a, nil
+}
+
+// ID returns the agent's id, as configured or derived.
+func (a *Agent) ID() string { return a.cfg.ID }
+
+// Namespace returns the one whose jobs the agent executes, "" for the default one.
+func (a *Agent) Namespace() string { return a.cfg.Namespace }
+
+// Addrs returns the addresses of the nodes, as configured.
+func (a *Agent) Addrs() []string { return slices.Clone(a.cfg.Addrs) }
+
+// Use adds middleware around every handler; the first one added is the outermost.
+// It panics after Run has begun.
+func (a *Agent) Use(mw ...Middleware) {
+	a.setup.Lock()
+	defer a.setup.Unlock()
+	if a.begun {
+		panic("agent: Use after Run")
+	}
+	a.middleware = append(a.middleware, mw...)
+}
+
+// Run connects and executes jobs until ctx ends or a node tells the agent to
+// leave. It then takes nothing new, hands back what has not begun, waits up to
+// Config.DrainTimeout for the handlers to return and their results to be
+// acknowledged, tells those that are left to stop, and says goodbye. Run returns
+// nil then, or ErrRestart. Close ends the waiting.
+//
+// While there is no connection Run tries to get one, for ever, at one node after
+// the other. It returns a *RefusedError when a node says that trying again cannot
+// help, and another error when it is called a second time.
+func (a *Agent) Run(ctx context.Context) error {
+	if err := a.begin(); err != nil {
+		return err
+	}
+	defer close(a.done)
+	defer a.logQueue.Flush()
+	if err := a.prepare(ctx); err != nil {
+		return err
+	}
+	if a.cfg.Outbox != "" {
+		claim, err := a.openFolder()
+		if err != nil {
+			return fmt.Errorf("agent: folder %s: %w", a.cfg.Outbox, err)
+		}
+		defer claim.Close()
+	}
+	// Handlers and the connection outlive ctx by the time that draining takes.
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	var running, storing sync.WaitGroup
+	defer a.finishStoring(&storing)
+	defer running.Wait()
+	defer end()
+	running.Go(func() { a.runHeartbeats(life) })
+	if a.twin.apply != nil {
+		running.Go(func() { a.runTwin(life) })
+	}
+	lost := make(chan error, 1)
+	if a.local != nil {
+		storing.Go(func() { lost <- a.watchFolder(life) })
+		storing.Go(func() { a.local.Run(life) })
+		storing.Go(func() { a.exec.runShelf(life) })
+	}
+	refused := make(chan error, 1)
+	running.Go(func() { refused <- a.stayConnected(life) })
+
+	var err, reason error // reason is returned after a successful drain
+	select {
+	case err = <-refused:
+	case <-a.closing:
+	case <-a.leaving:
+		if err = a.drain(refused); a.anew {
+			reason = ErrRestart
+		}
+	case reason = <-lost:
+		a.log.Error("draining", "reason", reason)
+		err = a.drain(refused)
+	case <-ctx.Done():
+		a.log.Info("draining", "reason", context.Cause(ctx))
+		err = a.drain(refused)
+	}
+	a.stopAll(err == nil)
+	return cmp.Or(err, reason)
+}
+
+// finishStoring waits for the goroutines that write to Config.Outbox, and then brings the stored
+// results up to date. It gives up after stopGrace.
+func (a *Agent) finishStoring(storing *sync.WaitGroup) {
+	if a.local == nil {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		storing.Wait()
+		a.exec.shelve()
+		a.exec.removeObsolete()
+	}()
+	select {
+	case <-done:
+	case <-time.After(stopGrace):
+		a.log.Warn("the outbox directory is not responding; undelivered results may be lost", "path", a.cfg.Outbox)
+	}
+}
+
+// begin ends the time in which handlers can be added.
+func (a *Agent) begin() error {
+	a.setup.Lock()
+	defer a.setup.Unlock()
+	if a.begun {
+		return errors.New("agent: Run was called a second time, or after Close")
+	}
+	a.begun = true
+	return nil
+}
+
+// prepare fixes the handlers.
+func (a *Agent) prepare(ctx context.Context) error {
+	handlers := make(map[string]HandlerFunc, len(a.handlers))
+	for typ, h := range a.handlers {
+		for _, mw := range slices.Backward(a.middleware) {
+			h = mw(h)
+		}
+		handlers[typ] = h
+		a.capabilities = append(a.capabilities, job.Capability{Type: typ, Version: a.cfg.Versions[typ]})
+	}
+	for typ := range a.cfg.Versions {
+		if _, ok := handlers[typ]; !ok {
+			return fmt.Errorf("agent: Versions names %q, for which there is no handler", typ)
+		}
+	}
+	slices.SortFunc(a.capabilities, func(x, y job.Capability) int { return strings.Compare(x.Type, y.Type) })
+	a.exec.handlers = handlers
+	a.exec.base = context.WithoutCancel(ctx)
+	return nil
+}
+
+// drain waits until nothing is held any more, but not longer than it may.
+func (a *Agent) drain(refused <-chan error) error {
+	a.exec.drain("the agent is stopping")
+	timeout := time.NewTimer(a.cfg.DrainTimeout) // fires at once when negative
+	defer timeout.Stop()
+	awaited := append(a.calls.returned(), a.exec.empty())
+	if a.local != nil {
+		go a.local.Drain() // it may be waiting for the disk
+		awaited = append(awaited, a.local.Idle())
+	}
+	for _, done := range awaited {
+		select {
+		case <-done:
+		case <-timeout.C:
+			return nil
+		case <-a.closing:
+			return nil
+		case err := <-refused:
+			return err
+		}
+	}
+	return nil
+}
+
+// stopHandlers tells all handlers to stop, and waits a little for them.
+func (a *Agent) stopHandlers() {
+	a.exec.drain("the agent is stopping")
+	a.exec.abort()
+	a.calls.abort()
+	grace := time.NewTimer(stopGrace)
+	defer grace.Stop()
+	awaited := append(a.calls.returned(), a.exec.idle())
+	if a.local != nil {
+		go a.local.Abort(&stopCause{why: ErrStopped}) // it may be waiting for the disk
+		awaited = append(awaited, a.local.Idle())
+	}
+	for _, idle := range awaited {
+		select {
+		case <-idle:
+		case <-grace.C:
+			runs, _ := a.exec.unfinished()
+			a.log.Warn("handlers don't return and are left behind", "count", runs+len(a.calls.returned()))
+			return
+		}
+	}
+}
+
+// stopAll stops the handlers and says goodbye.
+func (a *Agent) stopAll(polite bool) {
+	a.stopHandlers()
+	if !polite {
+		return
+	}
+	// What ended well at the last moment should still be recorded, and the leader
+	// should learn by the last heartbeat what has stopped, to give it to others.
+	last := time.NewTimer(goodbyeTimeout)
+	defer last.Stop()
+	select {
+	case <-a.exec.delivered():
+	case <-last.C:
+	}
+	s := a.link.Load()
+	if s == nil {
+		return
+	}
+	a.exec.heartbeat(nil)
+	a.exec.out.send(wire.Message{Bye: &wire.Bye{Reason: "the agent is stopping"}})
+	select {
+	case <-a.exec.out.flushed():
+		a.saidGoodbye.Store(true)
+		s.conn.leave()
+	case <-last.C:
+	}
+	if _, results := a.exec.unfinished(); results > 0 {
+		a.log.Warn("results were not acknowledged", "count", results)
+	}
+}
+
+// Close ends Run without waiting for the handlers to finish their work: they are
+// told to stop, and have 10 s to return. It waits until Run has returned, and may
+// be called at any time and more than once. An agent that was closed can't run.
+func (a *Agent) Close() error {
+	a.closeOnce.Do(func() {
+		close(a.closing)
+		a.setup.Lock()
+		defer a.setup.Unlock()
+		if !a.begun {
+			a.begun = true
+			close(a.done)
+		}
+	})
+	<-a.done
+	return nil
+}
+
+// ErrRestart is what Run returns when the agent was told to begin anew. It has finished and said
+// goodbye; the process is to end, and to be started again.
+var ErrRestart = errors.New("the agent was told to restart")
+
+// finishAndLeave is what a node asked for.
+func (a *Agent) finishAndLeave(d *wire.Drain) {
+	a.leaveOnce.Do(func() {
+		a.log.Info("draining, as the node asks", "reason", d.Reason, "restart", d.Restart)
+		a.anew = d.Restart
+		close(a.leaving)
+	})
+}
+
+// wake has the next tick of runHeartbeats come at once.
+func (a *Agent) wake() { kick(a.woken) }

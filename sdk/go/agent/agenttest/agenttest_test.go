@@ -1,0 +1,234 @@
+package agenttest_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
+)
+
+type email struct{ To string }
+
+func send(_ context.Context, j *agent.Job[email]) (string, error) {
+	j.Logf("to %s, attempt %d", j.Args.To, j.Attempt)
+	switch j.Args.To {
+	case "":
+		return "", agent.Permanent(&agent.Error{Kind: "smtp", Message: "no address"})
+	case "nobody":
+		return "", agent.RetryAfter(errors.New("try later"), time.Minute)
+	case "later":
+		return "", agent.Snooze(5 * time.Minute)
+	case "boom":
+		panic("boom")
+	}
+	j.Progress(50, "connected")
+	return "sent", nil
+}
+
+func TestRun(t *testing.T) {
+	tests := []struct {
+		name    string
+		payload any
+		state   string
+		failure agenttest.Failure
+	}{
+		{"completes", email{"ada"}, "completed", agenttest.Failure{}},
+		{"fails for good", email{}, "failed", agenttest.Failure{Kind: "smtp", Message: "no address", Permanent: true}},
+		{"asks for a delay", email{"nobody"}, "failed", agenttest.Failure{Kind: "error", Message: "try later", RetryAfter: time.Minute}},
+		{"puts itself off", email{"later"}, "snoozed", agenttest.Failure{Kind: "snoozed", Message: "put off for 5m0s"}},
+		{"panics", email{"boom"}, "failed", agenttest.Failure{Kind: "panic", Message: "boom"}},
+		{"gets what does not fit", 7, "failed", agenttest.Failure{
+			Kind: "bad_payload", Message: "the payload has a number where the handler wants an object", Permanent: true,
+		}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			got := agenttest.Run(t, send, agenttest.Job{Payload: tt.payload, Attempt: 2})
+			var f agenttest.Failure
+			if got.Failure != nil {
+				f = *got.Failure
+				f.Stack = ""
+			}
+			if got.State != tt.state || f != tt.failure {
+				t.Fatalf("got %+v with %+v", got, f)
+			}
+			if tt.state != "completed" {
+				if _, err := agenttest.Result[string](got); err == nil {
+					t.Error("a result of what failed")
+				}
+				return
+			}
+			if r, err := agenttest.Result[string](got); r != "sent" || err != nil {
+				t.Errorf("the result is %q, %v", r, err)
+			}
+			if len(got.Logs) != 1 || got.Logs[0].Text != "to ada, attempt 2" || len(got.Progress) != 1 || got.Progress[0].Percent != 50 {
+				t.Errorf("told %+v", got)
+			}
+		})
+	}
+}
+
+func TestRun_checkpoint(t *testing.T) {
+	count := func(ctx context.Context, j *agent.Job[struct{}]) (int, error) {
+		for n := len(j.Saved) + 1; n <= 3; n++ {
+			if err := j.Checkpoint(ctx, bytes.Repeat([]byte{'x'}, n)); err != nil {
+				return 0, err
+			}
+			if n == 2 {
+				return 0, errors.New("broken off")
+			}
+		}
+		return len(j.Saved), j.Checkpoint(ctx, make([]byte, job.MaxCheckpoint+1))
+	}
+	first := agenttest.Run(t, count, agenttest.Job{})
+	if first.State != "failed" || string(first.Checkpoint) != "xx" {
+		t.Fatalf("%+v", first)
+	}
+	second := agenttest.Run(t, count, agenttest.Job{Attempt: 2, Saved: first.Checkpoint})
+	if string(second.Checkpoint) != "xxx" || second.Failure == nil || !strings.Contains(second.Failure.Message, "the limit is 262144") {
+		t.Errorf("%+v, %+v", second, second.Failure)
+	}
+}
+
+// TestEnds tells a handler to stop in every way there is.
+func TestEnds(t *testing.T) {
+	tests := []struct {
+		name  string
+		job   agenttest.Job
+		stop  func(*agenttest.Attempt)
+		cause error
+		state string
+		after time.Duration
+	}{
+		{"timeout", agenttest.Job{Timeout: time.Hour}, func(*agenttest.Attempt) {}, agent.ErrTimeout, "timed_out", time.Hour},
+		{"cancel", agenttest.Job{}, func(at *agenttest.Attempt) { at.Cancel("not needed") }, agent.ErrCancelled, "cancelled", 0},
+		{"drop", agenttest.Job{}, (*agenttest.Attempt).Drop, agent.ErrDropped, "", 0},
+		{"stop", agenttest.Job{}, (*agenttest.Attempt).Stop, agent.ErrStopped, "", 0},
+		{"lease", agenttest.Job{Lease: time.Minute}, func(at *agenttest.Attempt) {
+			<-at.Begun()
+			synctest.Wait() // what it logged is on its way
+			at.LoseLease()
+			time.Sleep(50 * time.Second) // a bubble's; Wait would connect again
+		}, agent.ErrLeaseLost, "", 48 * time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				var cause error
+				var after time.Duration
+				at := agenttest.Start(t, func(ctx context.Context, j *agent.Job[email]) (string, error) {
+					j.Logf("begun")
+					<-ctx.Done()
+					cause, after = context.Cause(ctx), time.Since(began)
+					return "", ctx.Err()
+				}, tt.job)
+				tt.stop(at)
+				got := at.Wait()
+				if !errors.Is(cause, tt.cause) || got.State != tt.state {
+					t.Fatalf("the handler ended with %v; recorded is %+v", cause, got)
+				}
+				if len(got.Logs) != 1 {
+					t.Errorf("the log is %+v", got.Logs)
+				}
+				if after < tt.after || after > tt.after+time.Second {
+					t.Errorf("ended after %v, want %v", after, tt.after)
+				}
+			})
+		})
+	}
+}
+
+// TestCalled has handlers answer calls: what they send comes in order, and hanging up ends them.
+func TestCalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		count := func(ctx context.Context, j *agent.Job[int]) (string, error) {
+			j.Logf("counting")
+			j.Progress(10, "begun")
+			for i := range j.Args {
+				if err := j.Send(i); err != nil {
+					return "", err
+				}
+			}
+			if j.Args == 0 {
+				<-ctx.Done()
+				return "", context.Cause(ctx)
+			}
+			return "done", j.Send([]byte{1, 2})
+		}
+		const many = 10_000 // more than there is credit at first
+		got := agenttest.Run(t, count, agenttest.Job{Called: true, Payload: many})
+		if r, err := agenttest.Result[string](got); r != "done" || err != nil {
+			t.Errorf("got %q, %v", r, err)
+		}
+		if len(got.Parts) != many+1 || string(got.Parts[many-1].Data) != "9999" || !bytes.Equal(got.Parts[many].Bytes, []byte{1, 2}) {
+			t.Errorf("%d parts", len(got.Parts))
+		}
+		if len(got.Logs) != 1 || len(got.Progress) != 1 {
+			t.Errorf("%d lines, %d reports", len(got.Logs), len(got.Progress))
+		}
+		at := agenttest.Start(t, count, agenttest.Job{Called: true, Payload: 0})
+		at.Cancel("the caller has gone")
+		if got := at.Wait(); got.State != "cancelled" {
+			t.Errorf("got %+v", got)
+		}
+		if got := agenttest.Run(t, count, agenttest.Job{Called: true, Payload: 0, Timeout: time.Hour}); got.State != "timed_out" {
+			t.Errorf("got %+v", got)
+		}
+		// An agent that stops tells the caller; one that is cut off can't.
+		for want, end := range map[string]func(*agenttest.Attempt){"cancelled": (*agenttest.Attempt).Stop, "": (*agenttest.Attempt).LoseLease} {
+			at = agenttest.Start(t, count, agenttest.Job{Called: true, Payload: 0})
+			end(at)
+			if got := at.Wait(); got.State != want {
+				t.Errorf("got %+v", got)
+			}
+		}
+	})
+}
+
+// TestStartAgent runs middleware, and forgets no attempt when the test ends early.
+func TestStartAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begin := func(a *agent.Agent) {
+			a.Use(func(next agent.HandlerFunc) agent.HandlerFunc {
+				return func(ctx context.Context, j *agent.RawJob) (any, error) {
+					out, err := next(ctx, j)
+					return fmt.Sprint(out, "!"), err
+				}
+			})
+			agent.Handle(a, "mail", send)
+		}
+		got := agenttest.StartAgent(t, agent.Config{}, begin, agenttest.Job{Type: "mail", Payload: email{"ada"}}).Wait()
+		if r, err := agenttest.Result[string](got); r != "sent!" || err != nil {
+			t.Errorf("got %q, %v", r, err)
+		}
+		agenttest.Start(t, func(ctx context.Context, _ *agent.Job[email]) (any, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}, agenttest.Job{})
+	})
+}
+
+// []byte takes raw bytes, or the JSON as it came, as client.Result does.
+func TestResult_bytes(t *testing.T) {
+	for _, o := range []agenttest.Outcome{
+		{State: "completed", Result: job.JSON(`{"a":1}`)},
+		{State: "completed", ResultBytes: []byte(`{"a":1}`)},
+	} {
+		if got, err := agenttest.Result[[]byte](o); err != nil || string(got) != `{"a":1}` {
+			t.Errorf("%+v: got %q, %v", o, got, err)
+		}
+	}
+	raw := agenttest.Outcome{State: "completed", ResultBytes: []byte{1}}
+	if got, err := agenttest.Result[string](raw); err == nil {
+		t.Errorf("raw bytes as a string: %q, without an error", got)
+	}
+}

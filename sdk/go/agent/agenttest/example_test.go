@@ -1,0 +1,90 @@
+package agenttest_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
+)
+
+// Order is the payload of the handler under test, Receipt its result.
+type (
+	Order   struct{ Item string }
+	Receipt struct{ Number string }
+)
+
+// ship is the handler under test.
+func ship(ctx context.Context, j *agent.Job[Order]) (Receipt, error) {
+	j.Logf("shipping %s", j.Args.Item)
+	if j.Args.Item == "" {
+		return Receipt{}, agent.Permanent(&agent.Error{Kind: "order", Message: "nothing was ordered"})
+	}
+	if j.Args.Item == "piano" {
+		<-ctx.Done() // it takes for ever
+		return Receipt{}, context.Cause(ctx)
+	}
+	return Receipt{Number: fmt.Sprintf("%s-%d", j.Args.Item, j.Attempt)}, nil
+}
+
+// A handler is executed once, and what it gave is compared.
+func ExampleRun() {
+	t, end := exampleT() // func TestShip(t *testing.T)
+	defer end()
+
+	got := agenttest.Run(t, ship, agenttest.Job{Payload: Order{Item: "lamp"}, Attempt: 2})
+	receipt, err := agenttest.Result[Receipt](got)
+	fmt.Println(got.State, receipt.Number, err)
+	fmt.Println(got.Logs[0].Level, got.Logs[0].Text)
+
+	got = agenttest.Run(t, ship, agenttest.Job{Payload: Order{}})
+	fmt.Println(got.State, got.Failure.Kind, got.Failure.Message, got.Failure.Permanent)
+	// Output:
+	// completed lamp-2 <nil>
+	// info shipping lamp
+	// failed order nothing was ordered true
+}
+
+// Start returns while the handler runs, so that a test can have something happen to it.
+func ExampleStart() {
+	t, end := exampleT() // func TestShip_cancelled(t *testing.T)
+	defer end()
+
+	at := agenttest.Start(t, ship, agenttest.Job{Payload: Order{Item: "piano"}, Timeout: time.Hour})
+	at.Cancel("the customer has moved")
+	got := at.Wait()
+	_, err := agenttest.Result[Receipt](got)
+	fmt.Println(got.State)
+	fmt.Println(err)
+	// Output:
+	// cancelled
+	// the attempt is cancelled: the job was cancelled: the customer has moved
+}
+
+// exampleT stands for the *testing.T of a test, which an example does not have.
+func exampleT() (t testing.TB, end func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	e := &exampleTB{ctx: ctx}
+	return e, func() {
+		cancel()
+		for _, f := range e.cleanups {
+			f()
+		}
+	}
+}
+
+type exampleTB struct {
+	testing.TB
+	ctx      context.Context //nolint:containedctx // it is that of the test
+	cleanups []func()
+}
+
+func (e *exampleTB) Helper()                  {}
+func (e *exampleTB) Context() context.Context { return e.ctx }
+func (e *exampleTB) Cleanup(f func())         { e.cleanups = append(e.cleanups, f) }
+func (e *exampleTB) Fatalf(format string, args ...any) {
+	panic(fmt.Sprintf(format, args...))
+}
+func (e *exampleTB) Errorf(format string, args ...any) { e.Fatalf(format, args...) }

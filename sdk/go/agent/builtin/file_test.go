@@ -1,0 +1,166 @@
+package builtin
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// files runs an agent with a folder in which links lead outside, and returns what is beside it.
+func files(t *testing.T) (n *node, jail, outside string) {
+	t.Helper()
+	top := t.TempDir()
+	jail, outside = filepath.Join(top, "jail"), filepath.Join(top, "outside")
+	for _, dir := range []string{jail, outside} {
+		if err := os.Mkdir(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, to := range map[string]string{"up": "..", "abs": outside, "file": filepath.Join(outside, "secret")} {
+		if err := os.Symlink(to, filepath.Join(jail, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(outside, "secret"), []byte("orr_secret"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	n = setupWith(t, func(a *agent.Agent) {
+		if err := RegisterFile(a, FileConfig{Dir: jail}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	return n, jail, outside
+}
+
+func TestNothingLeadsOutOfTheFolder(t *testing.T) {
+	t.Parallel()
+	n, jail, outside := files(t)
+	for _, name := range []string{"../outside/secret", "/etc/passwd", "abs/secret", "up/outside/secret", "file", "a/../../outside/secret", "..", "a\x00b", `..\outside`} {
+		for _, typ := range []string{"file.get", "file.put", "file.list", "file.delete", "file.info"} {
+			o := n.run(typ, fmt.Sprintf(`{"path":%q%s}`, strings.ReplaceAll(name, "\x00", "\\u0000"), map[bool]string{true: `,"data":"x"`}[typ == "file.put"]))
+			if strings.Contains(string(o.Result.Result)+string(o.ResultBytes), "orr_secret") {
+				t.Errorf("%s of %q got out", typ, name)
+			}
+		}
+	}
+	// What took the place of a link, or removed one, did it in the folder.
+	if b, err := os.ReadFile(filepath.Join(outside, "secret")); err != nil || string(b) != "orr_secret" {
+		t.Errorf("outside is %q, %v", b, err)
+	}
+	if left, _ := filepath.Glob(filepath.Join(outside, "*")); len(left) != 1 {
+		t.Errorf("outside are %s", left)
+	}
+	if _, err := os.Stat(jail); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestFileInParts(t *testing.T) {
+	t.Parallel()
+	n, jail, _ := files(t)
+	data := strings.Repeat("0123456789", 10)
+	sum := sha256.Sum256([]byte(data))
+	part := func(offset int, text string) string {
+		return fmt.Sprintf(`{"path":"a/b","size":100,"sha256":"%x","offset":%d,"mode":"750","data":{"base64":%q}}`, sum, offset, base64.StdEncoding.EncodeToString([]byte(text)))
+	}
+	for _, step := range []struct{ name, payload, want string }{
+		{"nothing is there", part(0, ""), `"received":0,"done":false`},
+		{"the first", part(0, data[:40]), `"received":40,"done":false`},
+		{"one with a gap before it is not taken", part(60, data[60:]), `"received":40,"done":false`},
+		{"after an interruption", part(0, ""), `"received":40,"done":false`},
+		{"one that overlaps", part(30, data[30:70]), `"received":70,"done":false`},
+		{"the last", part(70, data[70:]), `"received":100,"done":true,"sha256":"` + hex.EncodeToString(sum[:])},
+	} {
+		if _, err := os.Stat(filepath.Join(jail, "a", "b")); err == nil {
+			t.Errorf("%s: the file is there before all of it is", step.name)
+		}
+		if o := n.run("file.put", step.payload); o.Error != nil || !strings.Contains(string(o.Result.Result), step.want) {
+			t.Errorf("%s: got %s %+v", step.name, o.Result.Result, o.Error)
+		}
+	}
+	info, err := os.Stat(filepath.Join(jail, "a", "b"))
+	if err != nil || info.Size() != 100 || info.Mode().Perm() != 0o750 {
+		t.Errorf("got %+v, %v", info, err)
+	}
+	refused(t, n.run("file.put", strings.Replace(part(0, strings.Repeat("x", 100)), "a/b", "a/c", 1)), "checksum", "has to be sent again")
+	if all, _ := os.ReadDir(filepath.Join(jail, "a")); len(all) != 1 {
+		t.Errorf("something is left: %v", all)
+	}
+	refused(t, n.run("file.put", part(90, data)), "bad_payload", "outside of the file's size")
+	refused(t, n.run("file.put", `{"path":"x","offset":5,"data":"y"}`), "bad_payload", "must be those of the whole")
+	refused(t, n.run("file.put", `{"path":"x","data":"y","data_sha256":"00"}`), "checksum", "data_sha256")
+	refused(t, n.run("file.put", `{"path":"x","data":"y","mode":"u+s"}`), "bad_payload", "644")
+}
+
+func TestFileListGoesOn(t *testing.T) {
+	t.Parallel()
+	n, jail, _ := files(t)
+	want := 0
+	for _, dir := range []string{"a", "a-b", "a/c"} {
+		if err := os.Mkdir(filepath.Join(jail, dir), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		want++
+		for i := range 450 {
+			if err := os.WriteFile(filepath.Join(jail, dir, fmt.Sprint("f", i)), nil, 0o644); err != nil {
+				t.Fatal(err)
+			}
+			want++
+		}
+	}
+	seen, after := map[string]bool{}, ""
+	for range 3 {
+		o := n.run("file.list", fmt.Sprintf(`{"recursive":true,"after":%q}`, after))
+		if o.Error != nil {
+			t.Fatal(o.Error)
+		}
+		l := decoded[FileList](t, o)
+		for _, f := range l.Files {
+			if seen[f.Path] {
+				t.Errorf("%s comes twice", f.Path)
+			}
+			seen[f.Path] = true
+		}
+		if after = l.Next; after == "" {
+			break
+		}
+	}
+	if len(seen) != want+3 || after != "" {
+		t.Errorf("got %d, want %d and 3 links; next is %q", len(seen), want, after)
+	}
+}
+
+func TestFilePutSyncsNewDirectories(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	var synced []string
+	f := &jail{root: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
+	for _, tt := range []struct {
+		put  put
+		want string
+	}{
+		{put{Path: "a/b/file"}, "[. a a/b]"},
+		{put{Path: "a/b/other"}, "[a/b]"},
+		{put{Path: "a/c/d", Folder: true}, "[a a/c]"},
+	} {
+		synced = nil
+		mode, err := tt.put.check()
+		if err == nil {
+			_, err = f.add(t.Context(), &tt.put, mode)
+		}
+		if slices.Sort(synced); err != nil || fmt.Sprint(synced) != tt.want {
+			t.Errorf("%s: synced %v, want %s; error %v", tt.put.Path, synced, tt.want, err)
+		}
+	}
+}

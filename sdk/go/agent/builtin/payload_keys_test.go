@@ -1,0 +1,26 @@
+package builtin
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestDecodeRejectsAmbiguousKeys(t *testing.T) {
+	var v struct {
+		Argv   []string           `json:"argv"`
+		Limits *Limits            `json:"limits"`
+		Files  map[string]content `json:"files"`
+	}
+	for payload, want := range map[string]string{
+		`{"argv":["false"],"ARGV":["echo"]}`: "only in case",
+		`{"argv":["false"],"argv":["echo"]}`: "twice",
+		`{"limits":{"MEMORY":"1GiB"}}`:       "only in case",
+		`{"files":{"a":{"BASE64":"AA=="}}}`:  "base64",
+	} {
+		if err := decode(job.JSON(payload), &v); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", payload, err)
+		}
+	}
+}

@@ -1,0 +1,205 @@
+//go:build unix
+
+package builtin
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/godbus/dbus/v5"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// systemd plays the bus and systemd on it, for the library that speaks with the real ones.
+type systemd struct {
+	mu    sync.Mutex
+	conns []*dbus.Conn
+	state map[string]string // of units
+}
+
+// newSystemd listens where the library looks for the system's bus.
+func newSystemd(t *testing.T) *systemd {
+	t.Helper()
+	s := &systemd{state: map[string]string{"nginx.service": "inactive", "broken.service": "inactive", "ssh.service": "active"}}
+	path := filepath.Join(t.TempDir(), "bus")
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", "unix:path="+path)
+	t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go s.serve(t, c)
+		}
+	}()
+	return s
+}
+
+// serve connects the library with objects that answer it. Both ends log in as clients do, so
+// what is between them plays the other part for each.
+func (s *systemd) serve(t *testing.T, c net.Conn) {
+	ours, theirs := net.Pipe()
+	conn, err := dbus.NewConn(ours)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	go func() {
+		a, b := admit(c), admit(theirs)
+		go func() {
+			_, _ = io.Copy(c, b)
+			_ = c.Close()
+		}()
+		_, _ = io.Copy(theirs, a)
+		_ = theirs.Close()
+	}()
+	for _, e := range []struct {
+		path, name string
+	}{{"/org/freedesktop/DBus", "org.freedesktop.DBus"}, {"/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager"}} {
+		if err := conn.Export(s, dbus.ObjectPath(e.path), e.name); err != nil {
+			t.Error(err)
+		}
+	}
+	if err := conn.ExportSubtree(s, "/org/freedesktop/systemd1/unit", "org.freedesktop.DBus.Properties"); err != nil {
+		t.Error(err)
+	}
+	s.mu.Lock()
+	s.conns = append(s.conns, conn)
+	s.mu.Unlock()
+	if err := conn.Auth([]dbus.Auth{dbus.AuthExternal("0")}); err != nil {
+		t.Error(err)
+	}
+}
+
+// admit lets a client in (the authentication protocol of D-Bus), and returns what it says then.
+func admit(c net.Conn) io.Reader {
+	in := bufio.NewReader(c)
+	_, _ = in.ReadByte()
+	for {
+		line, err := in.ReadString('\n')
+		if err != nil {
+			return in
+		}
+		answer := "ERROR"
+		switch word := strings.Fields(line); {
+		case word[0] == "BEGIN":
+			return in
+		case len(word) == 1 && word[0] == "AUTH":
+			answer = "REJECTED EXTERNAL"
+		case word[0] == "AUTH", word[0] == "DATA":
+			answer = "OK 00112233445566778899aabbccddeeff"
+		}
+		if _, err := io.WriteString(c, answer+"\r\n"); err != nil {
+			return in
+		}
+	}
+}
+
+// Hello is the first call of a client.
+func (s *systemd) Hello() (string, *dbus.Error) { return ":1.1", nil }
+
+// AddMatch asks for signals; it gets all.
+func (s *systemd) AddMatch(string) *dbus.Error { return nil }
+
+// StartUnit begins a job, and ends it at once.
+func (s *systemd) StartUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
+	return s.job(unit, "active")
+}
+
+// StopUnit does so.
+func (s *systemd) StopUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
+	return s.job(unit, "inactive")
+}
+
+// ReloadUnit is what this user may not do.
+func (s *systemd) ReloadUnit(string, string) (dbus.ObjectPath, *dbus.Error) {
+	return "", dbus.NewError("org.freedesktop.DBus.Error.InteractiveAuthorizationRequired", nil)
+}
+
+func (s *systemd) job(unit, state string) (dbus.ObjectPath, *dbus.Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.state[unit] == "" {
+		return "", dbus.NewError("org.freedesktop.systemd1.NoSuchUnit", nil)
+	}
+	result := "done"
+	if unit == "broken.service" {
+		state, result = "failed", "failed"
+	}
+	s.state[unit] = state
+	const job = dbus.ObjectPath("/org/freedesktop/systemd1/job/7")
+	for _, c := range s.conns {
+		_ = c.Emit("/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager.JobRemoved", uint32(7), job, unit, result)
+	}
+	return job, nil
+}
+
+// GetAll returns the properties of a unit.
+func (s *systemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Variant, *dbus.Error) {
+	path, _ := m.Headers[dbus.FieldPath].Value().(dbus.ObjectPath)
+	unit := strings.NewReplacer("_2e", ".", "_2d", "-").Replace(filepath.Base(string(path)))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := s.state[unit]
+	if strings.HasSuffix(kind, ".Service") {
+		return map[string]dbus.Variant{"MainPID": dbus.MakeVariant(uint32(42)), "Result": dbus.MakeVariant("exit-code")}, nil
+	}
+	load := "loaded"
+	if state == "" {
+		load = "not-found"
+	}
+	return map[string]dbus.Variant{"LoadState": dbus.MakeVariant(load), "ActiveState": dbus.MakeVariant(state), "StateChangeTimestamp": dbus.MakeVariant(uint64(1e15))}, nil
+}
+
+func TestService(t *testing.T) {
+	newSystemd(t)
+	n := setupWith(t, func(a *agent.Agent) {
+		if err := RegisterService(a, ServiceConfig{Units: []string{"nginx", "b*", "app-*.timer"}}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	for _, step := range []struct{ typ, state string }{{"status", "inactive"}, {"start", "active"}, {"status", "active"}, {"stop", "inactive"}} {
+		if s := decoded[ServiceStatus](t, n.run("service."+step.typ, `{"unit":"nginx"}`)); s.Active != step.state || s.Unit != "nginx.service" || s.PID != 42 || s.Since.Year() != 2001 {
+			t.Errorf("%s: got %+v", step.typ, s)
+		}
+	}
+	for _, tt := range []struct{ typ, unit, kind, words string }{
+		{"start", "broken", "service", `has ended as "failed"; the unit is failed (exit-code)`},
+		{"reload", "nginx", "not_allowed", "polkit"},
+		{"start", "bad", "not_found", "there is no unit bad.service"},
+		{"status", "bad", "not_found", "there is no unit bad.service"},
+		{"stop", "ssh", "not_allowed", "this agent works with the units nginx.service, b*.service, app-*.timer, not with ssh.service"},
+		{"stop", "b.target", "not_allowed", "not with b.target"},
+		{"stop", "b*", "bad_payload", "must name a unit"},
+		{"stop", "", "bad_payload", "must name a unit"},
+	} {
+		t.Run(tt.typ+" "+tt.unit, func(t *testing.T) {
+			n.t = t
+			refused(t, n.run("service."+tt.typ, `{"unit":"`+tt.unit+`"}`), tt.kind, tt.words)
+		})
+	}
+}
+
+func TestServiceWithoutSystemd(t *testing.T) {
+	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", "unix:path="+filepath.Join(t.TempDir(), "none"))
+	n := setupWith(t, func(a *agent.Agent) {
+		if err := RegisterService(a, ServiceConfig{Units: []string{"b*"}}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	// As root the library also asks systemd itself, which may be there.
+	o := n.run("service.start", `{"unit":"b-no-such-unit"}`)
+	if o.Error == nil || o.Error.Kind != "no_systemd" && o.Error.Kind != "not_found" || !o.Error.Permanent {
+		t.Errorf("got %+v", o.Error)
+	}
+}

@@ -1,0 +1,213 @@
+package builtin
+
+import (
+	"context"
+	"math"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/shirou/gopsutil/v4/cpu"
+	"github.com/shirou/gopsutil/v4/disk"
+	"github.com/shirou/gopsutil/v4/host"
+	"github.com/shirou/gopsutil/v4/load"
+	"github.com/shirou/gopsutil/v4/mem"
+)
+
+// RegisterSystem gives a the handlers system.info, system.metrics and system.ping, which tell about
+// its machine. They take no payload.
+func RegisterSystem(a *agent.Agent) {
+	agent.Handle(a, "system.info", systemInfo)
+	agent.Handle(a, "system.metrics", systemMetrics)
+	agent.Handle(a, "system.ping", ping)
+}
+
+// SystemInfo is what a machine is. What the system doesn't tell is absent.
+type SystemInfo struct {
+	Hostname string `json:"hostname"`
+	// OS is linux, darwin or windows; Platform is its name and version for people.
+	OS       string    `json:"os"`
+	Platform string    `json:"platform,omitempty"`
+	Kernel   string    `json:"kernel,omitempty"`
+	Arch     string    `json:"arch"`
+	Booted   time.Time `json:"booted,omitzero"`
+	CPU      string    `json:"cpu,omitempty"`
+	CPUs     int       `json:"cpus"`
+	Memory   uint64    `json:"memory,omitempty"`
+	Swap     uint64    `json:"swap,omitempty"`
+	Disks    []Disk    `json:"disks"`
+	// Addresses are those of the network interfaces, without loopback and link-local ones.
+	Addresses map[string][]string `json:"addresses"`
+}
+
+// Disk is a file system that something can be written to, sizes in bytes.
+type Disk struct {
+	Path   string `json:"path"`
+	Device string `json:"device"`
+	Type   string `json:"type"`
+	Size   uint64 `json:"size"`
+	Free   uint64 `json:"free"`
+}
+
+func noPayload(j *agent.Job[job.JSON]) error { return object(j, new(struct{}), "{}") }
+
+func systemInfo(ctx context.Context, j *agent.Job[job.JSON]) (*SystemInfo, error) {
+	if err := noPayload(j); err != nil {
+		return nil, err
+	}
+	i := &SystemInfo{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Addresses: addresses()}
+	i.Hostname, _ = os.Hostname()
+	if h, err := host.InfoWithContext(ctx); err == nil {
+		i.Platform, i.Kernel, i.Booted = strings.TrimSpace(h.Platform+" "+h.PlatformVersion), h.KernelVersion, time.Unix(int64(h.BootTime), 0).UTC()
+	}
+	if c, err := cpu.InfoWithContext(ctx); err == nil && len(c) > 0 {
+		i.CPU = c[0].ModelName
+	}
+	if m, err := mem.VirtualMemoryWithContext(ctx); err == nil {
+		i.Memory = m.Total
+	}
+	if m, err := mem.SwapMemoryWithContext(ctx); err == nil {
+		i.Swap = m.Total
+	}
+	i.Disks = disks(ctx)
+	return i, ctx.Err()
+}
+
+// disks are the file systems on devices, each once.
+func disks(ctx context.Context) []Disk {
+	all := []Disk{}
+	parts, err := disk.PartitionsWithContext(ctx, false)
+	if err != nil {
+		return all
+	}
+	for _, p := range parts {
+		if slices.ContainsFunc(all, func(d Disk) bool { return d.Device == p.Device }) {
+			continue
+		}
+		if u, err := disk.UsageWithContext(ctx, p.Mountpoint); err == nil && u.Total > 0 {
+			all = append(all, Disk{Path: p.Mountpoint, Device: p.Device, Type: p.Fstype, Size: u.Total, Free: u.Free})
+		}
+	}
+	return all
+}
+
+// addresses are those by which others may reach this machine, by interface.
+func addresses() map[string][]string {
+	all := make(map[string][]string)
+	interfaces, err := net.Interfaces()
+	if err != nil {
+		return all
+	}
+	for _, i := range interfaces {
+		list, err := i.Addrs()
+		if err != nil {
+			continue
+		}
+		for _, a := range list {
+			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+				all[i.Name] = append(all[i.Name], n.IP.String())
+			}
+		}
+	}
+	return all
+}
+
+// SystemMetrics is how busy a machine is. Sizes are in bytes.
+type SystemMetrics struct {
+	// CPU is the part of all processors that was busy in the last moment, 0 to 1.
+	CPU float64 `json:"cpu"`
+	// Load is the load average of 1, 5 and 15 minutes.
+	Load            []float64 `json:"load,omitempty"`
+	MemoryUsed      uint64    `json:"memory_used"`
+	MemoryAvailable uint64    `json:"memory_available"`
+	SwapUsed        uint64    `json:"swap_used"`
+	Disks           []Disk    `json:"disks"`
+	UptimeSeconds   uint64    `json:"uptime_seconds"`
+}
+
+// sampleTime is how long the processors are looked at for system.metrics.
+const sampleTime = 250 * time.Millisecond
+
+func systemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMetrics, error) {
+	if err := noPayload(j); err != nil {
+		return nil, err
+	}
+	var busy busyness
+	busy.since()
+	select {
+	case <-time.After(sampleTime):
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	m := &SystemMetrics{CPU: busy.since(), Disks: disks(ctx)}
+	if l, err := load.AvgWithContext(ctx); err == nil {
+		m.Load = []float64{l.Load1, l.Load5, l.Load15}
+	}
+	if v, err := mem.VirtualMemoryWithContext(ctx); err == nil {
+		m.MemoryUsed, m.MemoryAvailable = v.Total-v.Available, v.Available
+	}
+	if s, err := mem.SwapMemoryWithContext(ctx); err == nil {
+		m.SwapUsed = s.Used
+	}
+	m.UptimeSeconds, _ = host.UptimeWithContext(ctx)
+	return m, ctx.Err()
+}
+
+// pong is the result of system.ping.
+type pong struct {
+	Hostname string    `json:"hostname"`
+	Time     time.Time `json:"time"`
+}
+
+func ping(_ context.Context, j *agent.Job[job.JSON]) (pong, error) {
+	name, _ := os.Hostname()
+	return pong{name, time.Now().UTC()}, noPayload(j)
+}
+
+// busyness measures how busy the processors are between two looks.
+type busyness struct{ total, idle float64 }
+
+// since returns the part of the time since the last call in which they were busy, 0 to 1.
+func (b *busyness) since() float64 {
+	times, err := cpu.Times(false)
+	if err != nil || len(times) == 0 {
+		return 0
+	}
+	t := times[0]
+	idle := t.Idle + t.Iowait
+	total := t.User + t.System + t.Nice + t.Irq + t.Softirq + t.Steal + idle
+	spent, rested := total-b.total, idle-b.idle
+	b.total, b.idle = total, idle
+	if spent <= 0 {
+		return 0
+	}
+	return hundredths(min(max(1-rested/spent, 0), 1))
+}
+
+func hundredths(f float64) float64 { return math.Round(f*100) / 100 }
+
+// Gauges returns a function for agent.Config.Gauges that reports how busy the machine is: "cpu" and
+// "memory" as the part that is in use, 0 to 1, and "load", the load average of a minute.
+func Gauges() func() map[string]float64 {
+	var mu sync.Mutex
+	var busy busyness
+	busy.since()
+	return func() map[string]float64 {
+		mu.Lock()
+		defer mu.Unlock()
+		g := map[string]float64{"cpu": busy.since()}
+		if m, err := mem.VirtualMemory(); err == nil && m.Total > 0 {
+			g["memory"] = hundredths(float64(m.Total-m.Available) / float64(m.Total))
+		}
+		if l, err := load.Avg(); err == nil {
+			g["load"] = l.Load1
+		}
+		return g
+	}
+}

@@ -1,0 +1,97 @@
+package builtin
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+func TestUpdate(t *testing.T) {
+	t.Parallel()
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name, sig := strings.CutSuffix(strings.TrimPrefix(r.URL.Path, "/"), ".sig")
+		switch {
+		case sig && name == "forged":
+			_, _ = w.Write(make([]byte, ed25519.SignatureSize))
+		case sig && name != "unsigned":
+			_, _ = w.Write(ed25519.Sign(private, []byte(name)))
+		case sig:
+			http.NotFound(w, r)
+		default:
+			_, _ = w.Write([]byte(name))
+		}
+	}))
+	defer server.Close()
+	path := filepath.Join(t.TempDir(), "orrery")
+	for file, text := range map[string]string{path: "v1", path + ".refused": "v0"} {
+		if err := os.WriteFile(file, []byte(text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restarts := 0
+	n := setupWith(t, func(a *agent.Agent) {
+		if err := RegisterUpdate(a, UpdateConfig{
+			Key: public, Path: path, Restart: func() error { restarts++; return nil },
+			Allow: []string{strings.TrimPrefix(server.URL, "http://")},
+			Older: func(_ context.Context, path string) error {
+				if b, err := os.ReadFile(path); err != nil || string(b) != "v0.5" {
+					return err
+				}
+				return errors.New("version 0.5 is older than 1")
+			},
+		}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	update := func(name string) outcome { return n.run("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
+	refused(t, update("forged"), "signature", "not by the key")
+	refused(t, update("unsigned"), "status", "404")
+	refused(t, update("v0"), "rolled_back", "did not connect in time")
+	refused(t, n.run("agent.update", `{}`), "bad_payload", "where the new version is")
+	refused(t, n.run("agent.update", `{"url":"http://127.0.0.1:1/x"}`), "not_allowed", "public")
+	if !decoded[updated](t, update("v1")).Running {
+		t.Error("what runs is not known")
+	}
+	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
+		t.Errorf("something was installed; %d restarts", restarts)
+	}
+	refused(t, update("v0.5"), "older", "is older than 1")
+	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
+		t.Errorf("an older version was installed; %d restarts", restarts)
+	}
+	if o := n.run("agent.update", `{"url":"`+server.URL+`/v0.5","older":true}`); o.Outcome != "snoozed" || restarts != 1 {
+		t.Errorf("asked for, it is not installed: %s %+v", o.Outcome, o.Error)
+	}
+	restarts = 0
+	if o := update("v2"); o.Outcome != "snoozed" || restarts != 1 {
+		t.Errorf("got %s %+v; %d restarts", o.Outcome, o.Error, restarts)
+	}
+	if b, err := os.ReadFile(path + ".next"); string(b) != "v2" {
+		t.Errorf("the next version is %q, %v", b, err)
+	}
+
+	der, err := x509.MarshalPKIXPublicKey(public)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if key, err := ParseUpdateKey(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})); err != nil || !key.Equal(public) {
+		t.Errorf("got %x, %v", key, err)
+	}
+	if _, err := ParseUpdateKey([]byte("key")); err == nil {
+		t.Error("a text is no key")
+	}
+}

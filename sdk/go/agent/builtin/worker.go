@@ -1,0 +1,223 @@
+package builtin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// WorkerConfig says which program RegisterWorker runs.
+type WorkerConfig struct {
+	// Argv is the program and its arguments.
+	Argv []string
+	// Processes is how many of them there may be; each has one job at a time. Zero means one for
+	// each processor.
+	Processes int
+	// Grace is how long the program has to answer after it was told to stop a job, before it is
+	// killed. Zero means 5 s.
+	Grace time.Duration
+	// Log is told what the program says while it has no job. Nil means slog.Default().
+	Log *slog.Logger
+}
+
+// helloWithin bounds how long a worker may take to say what it handles.
+const helloWithin = 30 * time.Second
+
+// shortLife is that of a process that ends because something is wrong with it.
+const shortLife = 10 * time.Second
+
+// Worker is a program in any language that handles jobs: it reads them from its standard input and
+// writes what becomes of them to its standard output, one line of JSON each. docs/workers.md
+// describes the lines.
+type Worker struct {
+	cfg   WorkerConfig
+	env   []string
+	pool  supervise.Pool
+	slots chan struct{} // one for each process that has a job; full when all have
+
+	mu     sync.Mutex
+	idle   []*workerProcess
+	closed bool
+	// crashes counts processes in a row that have ended without having done anything; the next
+	// one starts at notBefore.
+	crashes   int
+	notBefore time.Time
+}
+
+// RegisterWorker starts a program, and gives a a handler for each type of jobs that it says it
+// handles. A program that ends is started again, after a pause that grows when it ends at once. Close ends
+// it; so does the end of this process. It panics when main has not called Main.
+func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
+	if !supervise.Ready() {
+		panic("builtin: RegisterWorker without a call of builtin.Main at the beginning of main")
+	}
+	cfg.Processes, cfg.Grace = cmp.Or(cfg.Processes, runtime.NumCPU()), cmp.Or(cfg.Grace, 5*time.Second)
+	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
+	w = &Worker{cfg: cfg, env: whereabouts(a), slots: make(chan struct{}, cfg.Processes)}
+	claim(a, &w.pool, cfg.Log)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), helloWithin, errNoHello)
+	defer cancel()
+	p, err := w.start(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w.put(p)
+	defer func() {
+		if v := recover(); v != nil { // a type that another handler has
+			w.Close()
+			w, err = nil, fmt.Errorf("%v", v)
+		}
+	}()
+	for _, typ := range p.types {
+		if detail := job.CheckName(typ); detail != "" {
+			w.Close()
+			return nil, fmt.Errorf("it handles the type %q, which %s", typ, detail)
+		}
+		agent.Handle(a, typ, w.run)
+	}
+	return w, nil
+}
+
+// Close ends the program's processes that have no job; the others end with theirs.
+func (w *Worker) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
+	for _, p := range w.idle {
+		p.end()
+	}
+	w.idle = nil
+}
+
+// run has a process do the job.
+func (w *Worker) run(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
+	select {
+	case w.slots <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	defer func() { <-w.slots }()
+	p, err := w.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer w.put(p)
+	return p.do(ctx, j.RawJob)
+}
+
+// take returns a process without a job.
+func (w *Worker) take(ctx context.Context) (*workerProcess, error) {
+	w.mu.Lock()
+	for n := len(w.idle); n > 0; n = len(w.idle) {
+		p := w.idle[n-1]
+		w.idle = w.idle[:n-1]
+		if p.alive() {
+			w.mu.Unlock()
+			return p, nil
+		}
+	}
+	wait := time.Until(w.notBefore)
+	w.mu.Unlock()
+	if wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, helloWithin, errNoHello)
+	defer cancel()
+	p, err := w.start(ctx)
+	if err != nil {
+		w.crashed(true)
+		return nil, failure("worker", "%s", err)
+	}
+	return p, nil
+}
+
+// put takes a process back. For one that has ended another is started.
+func (w *Worker) put(p *workerProcess) {
+	w.mu.Lock()
+	switch {
+	case w.closed:
+		p.end()
+	case p.alive():
+		w.crashes = 0
+		w.idle = append(w.idle, p)
+	default:
+		defer func() { time.AfterFunc(w.crashed(time.Since(p.began) < shortLife), w.warm) }()
+	}
+	w.mu.Unlock()
+}
+
+// lost forgets a process that has ended while it had no job, and starts another when it was the last.
+func (w *Worker) lost(p *workerProcess) {
+	w.mu.Lock()
+	last := false
+	for i, x := range w.idle {
+		if x == p {
+			w.idle = append(w.idle[:i], w.idle[i+1:]...)
+			last = len(w.idle) == 0
+			break
+		}
+	}
+	closed := w.closed
+	w.mu.Unlock()
+	if closed || !last {
+		return
+	}
+	wait := w.crashed(time.Since(p.began) < shortLife)
+	w.cfg.Log.Warn("the worker has ended and is started again", "exit", ending(p.exit), "wait", wait, "stderr", p.stderr.last())
+	time.AfterFunc(wait, w.warm)
+}
+
+// warm starts a process when there is none.
+func (w *Worker) warm() {
+	select {
+	case w.slots <- struct{}{}:
+	default:
+		return // all of them have jobs
+	}
+	defer func() { <-w.slots }()
+	w.mu.Lock()
+	enough := w.closed || len(w.idle) > 0
+	w.mu.Unlock()
+	if enough {
+		return
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), helloWithin, errNoHello)
+	defer cancel()
+	p, err := w.start(ctx)
+	if err != nil {
+		wait := w.crashed(true)
+		w.cfg.Log.Error("the worker cannot be started", "error", err, "wait", wait)
+		time.AfterFunc(wait, w.warm)
+		return
+	}
+	w.put(p)
+}
+
+// crashed returns how long the next start has to wait: up to half a minute when processes end at once.
+func (w *Worker) crashed(atOnce bool) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !atOnce {
+		w.crashes = 0
+	}
+	wait := min(250*time.Millisecond<<min(w.crashes, 10), 30*time.Second)
+	w.crashes++
+	w.notBefore = time.Now().Add(wait)
+	return wait
+}
+
+var errNoHello = errors.New(`the worker has not said what it handles; its first line must be as in {"types":["thumbnail"]}`)

@@ -1,0 +1,157 @@
+//go:build unix
+
+package builtin
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// playWorker does what its payload says.
+func playWorker() {
+	fmt.Println(`{"types":["play"]}`)
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		var in struct {
+			Job *struct {
+				Payload []string `json:"payload"`
+			} `json:"job"`
+		}
+		_ = json.Unmarshal(lines.Bytes(), &in)
+		if in.Job == nil {
+			continue // it is deaf to cancel
+		}
+		for _, line := range in.Job.Payload {
+			switch line {
+			case "exit":
+				fmt.Fprintln(os.Stderr, "out of luck")
+				os.Exit(3)
+			case "pid":
+				fmt.Printf("{\"result\":%d}\n", os.Getpid())
+			default:
+				fmt.Println(line)
+			}
+		}
+	}
+}
+
+// worker runs an agent with a worker.
+func worker(t *testing.T, argv ...string) *node {
+	t.Helper()
+	return setupWith(t, func(a *agent.Agent) {
+		w, err := RegisterWorker(a, WorkerConfig{Argv: argv, Processes: 1, Grace: 300 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(w.Close)
+	})
+}
+
+func says(lines ...string) string {
+	b, _ := json.Marshal(lines)
+	return string(b)
+}
+
+func TestWorker(t *testing.T) {
+	t.Parallel()
+	n := worker(t, os.Args[0], "play", "worker")
+	pid := decoded[int](t, n.run("play", says("pid")))
+	t.Run("says what it does, and the result", func(t *testing.T) {
+		n.t = t
+		o := n.run("play", says(`{"log":"careful","level":"warn"}`, "printed for people", `{"progress":50,"message":"half"}`, `{"result":{"a":[1]}}`))
+		if o.Error != nil || string(o.Result.Result) != `{"a":[1]}` || len(o.lines) != 2 || o.lines[0].Level != "warn" || o.lines[1].Text != "printed for people" || o.lines[1].Level != "stdout" {
+			t.Errorf("got %s %+v, lines %+v", o.Result.Result, o.Error, o.lines)
+		}
+	})
+	t.Run("fails", func(t *testing.T) {
+		n.t = t
+		o := n.run("play", says(`{"error":"no disk","kind":"disk","permanent":true}`))
+		refused(t, o, "disk", "no disk")
+		if !o.Error.Permanent {
+			t.Error("it is tried again")
+		}
+		if o := n.run("play", says(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfter != 7000 {
+			t.Errorf("got %+v", o.Error)
+		}
+	})
+	if again := decoded[int](t, n.run("play", says("pid"))); again != pid {
+		t.Errorf("process %d has become %d", pid, again)
+	}
+	t.Run("crashes, and is started again", func(t *testing.T) {
+		n.t = t
+		refused(t, n.run("play", says("exit")), "worker", "out of luck\nthe worker has ended: exit status 3")
+		if again := decoded[int](t, n.run("play", says("pid"))); again == pid {
+			t.Errorf("it is still process %d", pid)
+		}
+	})
+	t.Run("is killed when it doesn't stop", func(t *testing.T) {
+		n.t = t
+		id := n.submit("play", says(`{"log":"begun"}`))
+		o := n.wait(func(m wire.Message) {
+			if m.Log != nil {
+				n.cancel(id)
+			}
+		})
+		if o.Outcome != "cancelled" {
+			t.Errorf("got %s %+v", o.Outcome, o.Error)
+		}
+		decoded[int](t, n.run("play", says("pid")))
+	})
+	t.Run("two answers don't count for two jobs", func(t *testing.T) {
+		n.t = t
+		if o := n.run("play", says(`{"result":"mine"}`, `{"result":"too much","fence":999999}`)); string(o.Result.Result) != `"mine"` {
+			t.Errorf("got %s", o.Result.Result)
+		}
+		if o := n.run("play", says(`{"result":"next"}`)); o.Error == nil && string(o.Result.Result) != `"next"` {
+			t.Errorf("got %s", o.Result.Result)
+		}
+	})
+}
+
+func TestWorkerThatIsNone(t *testing.T) {
+	t.Parallel()
+	a, err := agent.New(agent.Config{Addrs: []string{"http://127.0.0.1:1"}, ID: "none", Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	Register(a)
+	for program, want := range map[string]string{
+		"echo no": "has ended before it said what it handles", "no-such-program": "not found",
+		`echo {"types":["a_b","a b"]}`: `it handles the type`, `echo {"types":["echo"]}`: "two handlers",
+	} {
+		if _, err := RegisterWorker(a, WorkerConfig{Argv: strings.SplitN(program, " ", 2), Log: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v", program, err)
+		}
+	}
+}
+
+func TestExampleWorkers(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ program, file, typ, payload, want, bad string }{
+		{"python3", "worker.py", "words", `{"text":"to be or not to be"}`, `{"to":2,"be":2,"or":1,"not":1}`, `{}`},
+		{"node", "worker.js", "dns.lookup", `{"name":"127.0.0.1"}`, `["127.0.0.1"]`, `{"name":"none.invalid"}`},
+	} {
+		t.Run(tt.file, func(t *testing.T) {
+			if _, err := exec.LookPath(tt.program); err != nil {
+				t.Skip(err)
+			}
+			n := worker(t, tt.program, filepath.Join("..", "..", "examples", "workers", tt.file))
+			if o := n.run(tt.typ, tt.payload); o.Error != nil || strings.ReplaceAll(string(o.Result.Result), " ", "") != tt.want {
+				t.Errorf("got %s %+v", o.Result.Result, o.Error)
+			}
+			if o := n.run(tt.typ, tt.bad); o.Error == nil {
+				t.Errorf("got %s", o.Result.Result)
+			}
+		})
+	}
+}

@@ -1,0 +1,80 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// saveAgain is after how long without an answer a checkpoint is sent again: it may have been
+// lost with a connection or a leader.
+const saveAgain = time.Second
+
+// checkpoints are those of an attempt: one is under way at a time.
+type checkpoints struct {
+	saving sync.Mutex
+
+	mu      sync.Mutex // guards the fields below
+	seq     int64
+	answers chan *wire.CheckpointAck
+}
+
+// Checkpoint stores data, at most 256 KiB, for the job's next attempt, which has it in Saved
+// however this one ends: also when this process dies. It returns when the cluster has recorded
+// it. A checkpoint replaces the one before, and is forgotten when the job has completed.
+//
+// An error means that the next attempt may get an older one; when ctx or the attempt has ended
+// it is the cause of that.
+func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
+	if len(data) > job.MaxCheckpoint {
+		return fmt.Errorf("agent: the checkpoint has %d bytes; the limit is %d", len(data), job.MaxCheckpoint)
+	}
+	if at := j.local(); at != nil {
+		return at.Checkpoint(data)
+	}
+	if !j.executes() {
+		return nil
+	}
+	at := j.attempt
+	c := &at.saved
+	c.saving.Lock()
+	defer c.saving.Unlock()
+	answers := make(chan *wire.CheckpointAck, 1)
+	c.mu.Lock()
+	c.seq++
+	c.answers = answers
+	m := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: c.seq, Data: data}}
+	c.mu.Unlock()
+	again := time.NewTicker(saveAgain)
+	defer again.Stop()
+	for {
+		at.out.send(m)
+		select {
+		case ack := <-answers:
+			if ack.Reason != "" {
+				return errors.New("agent: the checkpoint was refused: " + ack.Reason)
+			}
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-at.ctx.Done():
+			return context.Cause(at.ctx)
+		case <-again.C:
+		}
+	}
+}
+
+// answered takes the answer to a checkpoint.
+func (c *checkpoints) answered(ack *wire.CheckpointAck) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.answers != nil && ack.Seq == c.seq {
+		c.answers <- ack
+		c.answers = nil
+	}
+}

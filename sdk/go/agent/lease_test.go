@@ -1,0 +1,332 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+func TestLease(t *testing.T) {
+	t.Run("heartbeats list what is held", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			n := start(t, Config{Slots: 1, Gauges: func() map[string]float64 { return map[string]float64{"cpu": 0.5} }}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			time.Sleep(testHeartbeat - time.Second)
+			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
+			time.Sleep(time.Second + time.Millisecond)
+			hb := l.lastHeartbeat()
+			expect(t, "held", len(hb.Held), 2)
+			for _, held := range hb.Held {
+				expect(t, "waiting", held.Waiting, held.Job == 2)
+			}
+			time.Sleep(9 * testHeartbeat)
+			expect(t, "gauge", hb.Gauges["cpu"], 0.5)
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if got := len(l.heartbeats); got < 9 || got > 11 {
+				t.Errorf("%d heartbeats in ten times their distance", got)
+			}
+		})
+	})
+	t.Run("a handler knows how long it lasts, and when that changes", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			var raw *RawJob
+			n := start(t, Config{Slots: 1}, func(a *Agent) {
+				Handle(a, "hold", h.run)
+				a.Use(func(next HandlerFunc) HandlerFunc {
+					return func(ctx context.Context, j *RawJob) (any, error) {
+						raw = j
+						return next(ctx, j)
+					}
+				})
+			})
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "hold"))
+			expectAll(t, "begun", h.jobs(), 1)
+			for range 3 {
+				left, changed := raw.Lease()
+				if left <= 0 || left > testLease-testMargin {
+					t.Errorf("left %s", left)
+				}
+				<-changed // by the answer to a heartbeat
+			}
+			l.silence(true)
+			left, _ := raw.Lease()
+			time.Sleep(left - time.Millisecond)
+			again, _ := raw.Lease()
+			expect(t, "left at the end", again, time.Millisecond)
+			time.Sleep(time.Millisecond)
+			// Whatever the context has ended for, a cancellation perhaps.
+			over, _ := raw.Lease()
+			expect(t, "left after the end", over, 0)
+			expectCause(t, h, ErrLeaseLost)
+		})
+	})
+	t.Run("it is over for what was dropped, also when it had been told to stop before", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			stopped := make(chan error)
+			n := start(t, Config{Slots: 1}, func(a *Agent) {
+				Handle(a, "hold", func(ctx context.Context, j *Job[any]) (any, error) {
+					<-ctx.Done() // cancelled
+					left, changed := j.Lease()
+					if left == 0 {
+						t.Error("there is no grace after a cancellation")
+					}
+					for left > 0 {
+						<-changed
+						left, changed = j.Lease()
+					}
+					stopped <- context.Cause(ctx)
+					return nil, context.Cause(ctx)
+				})
+			})
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "hold"))
+			synctest.Wait()
+			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10}})
+			synctest.Wait()
+			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Drop: true}})
+			expect(t, "cause", errors.Is(<-stopped, ErrCancelled), true)
+		})
+	})
+	t.Run("a handler that says it was over reports nothing", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := start(t, Config{Slots: 1}, func(a *Agent) {
+				Handle(a, "late", func(context.Context, *Job[any]) (any, error) { return nil, fmt.Errorf("too late: %w", ErrLeaseLost) })
+			})
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "late"))
+			time.Sleep(testHeartbeat)
+			expect(t, "held", len(l.lastHeartbeat().Held), 0)
+			expect(t, "messages", strings.Contains(strings.Join(l.kinds(), " "), "result"), false)
+		})
+	})
+	t.Run("what was dropped is listed until its handler has returned, for the margin at most", func(t *testing.T) {
+		for _, deaf := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				returns := make(chan struct{})
+				n := start(t, Config{Slots: 1}, func(a *Agent) {
+					Handle(a, "slow", func(ctx context.Context, _ *Job[any]) (any, error) {
+						<-ctx.Done()
+						<-returns
+						return nil, nil
+					})
+				})
+				l := n.welcomed()
+				l.send(dispatch(1, 10, "slow"))
+				time.Sleep(testHeartbeat)
+				l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Drop: true}})
+				b := n.agent.exec
+				listed := func() int {
+					synctest.Wait()
+					b.mu.Lock()
+					defer b.mu.Unlock()
+					held, _ := b.holdings()
+					return len(held)
+				}
+				expect(t, "held while the handler ends", listed(), 1)
+				if deaf {
+					time.Sleep(testMargin)
+					expect(t, "held after the margin", listed(), 0)
+					close(returns)
+					return
+				}
+				close(returns)
+				expect(t, "held after the handler's end", listed(), 0)
+				time.Sleep(soonPace + tickEvery) // the cluster hears of it before the next heartbeat is due
+				expect(t, "held as the cluster knows it", len(l.lastHeartbeat().Held), 0)
+			})
+		}
+	})
+	t.Run("without an answer, work is told to stop before the lease ends", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			welcomed := time.Now()
+			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
+			expectAll(t, "begun", h.jobs(), 1)
+			l.cut()
+			n.answerWith(errors.New("no route"))
+			cause := <-h.ends
+			if !errors.Is(cause, ErrLeaseLost) {
+				t.Fatalf("cause: %v", cause)
+			}
+			if after := time.Since(welcomed); after < testLease-testMargin || after > testLease-testMargin+tickEvery {
+				t.Errorf("told after %s", after)
+			}
+			expect(t, "what waited has begun", len(h.jobs()), 0)
+			n.answerWith(nil)
+
+			// The one that was stopped is gone; the other is still there and begins
+			// once the node has said that it is ours.
+			l2, hello := n.next()
+			expect(t, "held", fmt.Sprint(hello.Held), "[{2 11 true}]")
+			expect(t, "begun before the welcome", len(h.jobs()), 0)
+			l2.send(wire.Message{Welcome: welcome()})
+			expectAll(t, "begun after it", h.jobs(), 2)
+		})
+	})
+	t.Run("work that ends in spite of a lost lease is reported, for the fence to decide", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			h.deaf = true
+			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "hold"))
+			synctest.Wait()
+			n.answerWith(errors.New("no route"))
+			l.cut()
+			time.Sleep(2 * testLease)
+			n.answerWith(nil)
+			l2, hello := n.next()
+			expect(t, "held while it runs", len(hello.Held), 1)
+			l2.send(wire.Message{Welcome: welcome()})
+			h.free <- nil
+			expect(t, "outcome", l2.result().Outcome, "completed")
+		})
+	})
+	t.Run("an answer renews from when the heartbeat was sent", func(t *testing.T) {
+		var l lease
+		t0 := time.Now()
+		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
+		expect(t, "valid before a welcome", l.valid(0, t0), false)
+		l.renew(testLease, testMargin, testHeartbeat, t0)
+		expect(t, "valid", l.valid(0, at(11)), true)
+		expect(t, "valid at the end", l.valid(0, at(12)), false)
+		first := l.send(at(5))
+		second := l.send(at(10))
+		l.answered(first)
+		expect(t, "end after the first answer", l.until(0), at(17))
+		l.answered(first - 100)
+		expect(t, "end after a wrong answer", l.until(0), at(17))
+		l.answered(second)
+		expect(t, "end after the second answer", l.until(0), at(22))
+		expect(t, "end of a longer lease", l.until(time.Minute), at(10+57))
+		expect(t, "end of a shorter lease", l.until(time.Second), at(22))
+		late := l.send(at(15))
+		l.again(testLease, testMargin, testHeartbeat)
+		l.answered(late)
+		expect(t, "end after an old leader's answer", l.until(0), at(22))
+		l.renew(testLease, testMargin, testHeartbeat, at(1))
+		expect(t, "end after an older hello", l.until(0), at(22))
+	})
+	t.Run("a shorter lease counts from the next answer on", func(t *testing.T) {
+		var l lease
+		t0 := time.Now()
+		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
+		l.renew(15*time.Second, 3*time.Second, 5*time.Second, t0)
+		l.again(3*time.Second, 600*time.Millisecond, time.Second)
+		expect(t, "valid after four seconds", l.valid(0, at(4)), true)
+		expect(t, "end as it was granted", l.until(0), at(12))
+		expect(t, "end of a longer one of a job", l.until(time.Minute), at(60).Add(-600*time.Millisecond))
+		l.answered(l.send(at(4)))
+		expect(t, "end after the answer", l.until(0), at(12))
+		l.answered(l.send(at(11)))
+		expect(t, "end by the new one", l.until(0), at(14).Add(-600*time.Millisecond))
+		l.again(15*time.Second, 3*time.Second, 5*time.Second)
+		expect(t, "end of a longer one", l.until(0), at(23))
+	})
+	t.Run("a shorter lease in the same session ends no work", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "hold"))
+			time.Sleep(testHeartbeat - time.Second)
+			shorter := welcome()
+			shorter.Lease, shorter.Margin, shorter.Heartbeat = 3000, 600, 1000
+			l.send(wire.Message{Welcome: shorter})
+			time.Sleep(time.Minute)
+			h.free <- nil
+			expect(t, "outcome", l.result().Outcome, "completed")
+		})
+	})
+	t.Run("a job's longer lease is honoured", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			n := start(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			began := time.Now()
+			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold", func(d *wire.Dispatch) { d.Lease = time.Minute.Milliseconds() }))
+			synctest.Wait()
+			n.answerWith(errors.New("no route"))
+			l.cut()
+			<-h.ends
+			if after := time.Since(began); after > testLease {
+				t.Errorf("the ordinary one was told after %s", after)
+			}
+			<-h.ends
+			if after := time.Since(began); after < 50*time.Second || after > time.Minute {
+				t.Errorf("the one with the longer lease was told after %s", after)
+			}
+		})
+	})
+	t.Run("after a pause of the process nothing begins before the leader has answered", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"), dispatch(3, 12, "hold"))
+			expectAll(t, "begun", h.jobs(), 1)
+			l.silence(true)
+
+			// The clock jumps; then the handler, the queue and the reader are all
+			// free to go on.
+			b := n.agent.exec
+			b.mu.Lock()
+			b.now = func() time.Time { return time.Now().Add(time.Minute) }
+			b.mu.Unlock()
+			l.send(dispatch(4, 13, "hold"))
+			h.free <- nil
+			expect(t, "begun with a lease that has ended", len(h.jobs()), 0)
+
+			time.Sleep(tickEvery)
+			hb := l.lastHeartbeat()
+			l.send(wire.Message{Beat: &wire.Beat{Seq: hb.Seq, Drop: []wire.Held{{Job: 2, Fence: 11}}}})
+			expectAll(t, "begun after the answer", h.jobs(), 3)
+		})
+	})
+	t.Run("after a pause of the process running work is told to stop", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "hold"))
+			synctest.Wait()
+			l.silence(true)
+			b := n.agent.exec
+			b.mu.Lock()
+			b.now = func() time.Time { return time.Now().Add(time.Minute) }
+			b.mu.Unlock()
+			time.Sleep(tickEvery)
+			expectCause(t, h, ErrLeaseLost)
+			for _, m := range l.all() {
+				if m.Result != nil {
+					t.Errorf("it was reported: %+v", m.Result)
+				}
+			}
+		})
+	})
+	t.Run("a beat drops what another agent has", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHold()
+			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.welcomed()
+			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
+			synctest.Wait()
+			l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.Held{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
+			expectCause(t, h, ErrDropped)
+			expectAll(t, "messages", l.kinds(), "ack", "ack")
+			expectAll(t, "begun", h.jobs(), 1, 2)
+		})
+	})
+}

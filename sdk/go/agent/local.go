@@ -1,0 +1,138 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/local"
+)
+
+// maxLocalLog bounds the log of an attempt of a local schedule, in bytes.
+const maxLocalLog = 64 << 10
+
+// openFolder claims the folder of Config.Outbox until the result is closed, and reads the results
+// and the local schedules in it.
+func (a *Agent) openFolder() (io.Closer, error) {
+	dir := a.cfg.Outbox
+	claim, err := atomicfs.Claim(dir, cmp.Or(a.cfg.Namespace, job.DefaultNamespace)+"/"+a.cfg.ID)
+	if err != nil {
+		return nil, err
+	}
+	a.claimed.Set("lock", atomicfs.LockPath(dir))
+	if err = a.exec.open(dir); err == nil {
+		a.local, err = local.Open(local.Config{
+			Dir: dir, Size: a.cfg.OutboxSize, Slots: a.cfg.Slots, Execute: a.executeLocal, Send: a.exec.out.send, Log: a.log,
+			Superseded: &stopCause{why: ErrCancelled, reason: "the next tick of its schedule has come"},
+		})
+	}
+	if err != nil {
+		_ = claim.Close()
+		return nil, err
+	}
+	return claim, nil
+}
+
+// watchFolder returns an error when the directory of Config.Outbox is no longer the one that the
+// agent has claimed, or nil when ctx is cancelled.
+func (a *Agent) watchFolder(ctx context.Context) error {
+	if err := a.claimed.Watch(ctx); err != nil {
+		return fmt.Errorf("agent: the outbox can no longer keep results and local schedules: %w; put the directory back if it still exists, and start the agent again", err)
+	}
+	return nil
+}
+
+// toLocal passes a message on to the local schedules, if the agent has a folder for them.
+func (a *Agent) toLocal(m *wire.Message) {
+	if a.local != nil {
+		a.local.Receive(m)
+	}
+}
+
+// localAttempt is an attempt of a local schedule. What its handler logs is reported with its end.
+type localAttempt struct {
+	*local.Attempt
+	log lineBuffer
+}
+
+// localKey marks the context of a localAttempt.
+type localKey struct{}
+
+// executeLocal calls the handler of a tick's job.
+func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
+	at, spec := &localAttempt{Attempt: of}, of.Spec
+	raw := &RawJob{
+		Type: spec.Type, Queue: spec.Queue, Attempt: of.Number, MaxAttempts: spec.MaxAttempts, Snoozed: of.Snoozed, Priority: spec.Priority,
+		Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, Saved: of.Saved, CreatedAt: of.Planned.Time(), Timeout: spec.Timeout.Duration(),
+		Metadata: spec.Metadata.Map(), Tags: spec.Tags, CorrelationID: spec.CorrelationID, Traceparent: spec.Traceparent,
+		Schedule: of.Schedule, Tick: of.Planned.Time(), told: at,
+	}
+	if raw.Timeout > 0 {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeoutCause(ctx, raw.Timeout, ErrTimeout)
+		defer stop()
+	}
+	var (
+		out      any
+		err      error
+		returned bool
+	)
+	defer func() {
+		if !returned {
+			err = unreturned(recover())
+		}
+		of.End(conclude(out, err, context.Cause(ctx)), at.log.unrecorded())
+	}()
+	if h := a.exec.handlers[spec.Type]; h != nil {
+		out, err = h(context.WithValue(ctx, localKey{}, true), raw)
+	} else {
+		err = Permanent(&Error{Kind: "no_handler", Message: fmt.Sprintf("the agent has no handler for the type %q", spec.Type)})
+	}
+	returned = true
+}
+
+// line implements told.
+func (at *localAttempt) line(now time.Time, level, text string) {
+	for one := range splitLines(text) {
+		at.text(now, level, one, false)
+	}
+}
+
+// text implements told. Of too many lines the first and the newest are kept.
+func (at *localAttempt) text(now time.Time, level, text string, more bool) {
+	b := &at.log
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for piece, rest := range pieces(text) {
+		b.seq++
+		l := wire.LogLine{Seq: b.seq, Time: int64(job.At(now)), Level: level, Text: piece, More: rest || more}
+		b.lines = append(b.lines, l)
+		if b.bytes += costOf(&l); b.bytes > maxLocalLog {
+			_, freed := b.leaveOut(0, len(b.lines), b.bytes-maxLocalLog/4*3)
+			b.bytes -= freed
+		}
+	}
+}
+
+// progress implements told. Nobody can follow a job that is not recorded yet.
+func (*localAttempt) progress(wire.Progress) {}
+
+// send implements told, likewise.
+func (*localAttempt) send(*wire.Chunk) error { return nil }
+
+// Local reports whether the job is that of a local schedule, which the agent has made itself. ID
+// and Fence are zero then, because the job is recorded after its end; Schedule and Tick name it.
+func (j *RawJob) Local() bool { return j.local() != nil }
+
+func (j *RawJob) local() *localAttempt {
+	if j == nil {
+		return nil
+	}
+	at, _ := j.told.(*localAttempt)
+	return at
+}

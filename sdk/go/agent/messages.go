@@ -1,0 +1,113 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// maxInbox bounds the messages that wait for the function of OnMessage, in bytes.
+const maxInbox = 4 << 20
+
+// ErrNotConnected means that a message was not sent, because the agent has no connection.
+var ErrNotConnected = errors.New("agent: not connected")
+
+// Message is one that somebody has sent to the agent.
+type Message struct {
+	// Topic says what it is about; it may be empty.
+	Topic string
+	// Data is JSON, Bytes raw bytes; one of them is there.
+	Data  job.JSON
+	Bytes []byte
+}
+
+// OnMessage has do called for each message that somebody sends to the agent, one after the other.
+// ctx ends with the agent. Nobody answers, and nobody hears what becomes of it: what has to be done
+// is a job, and what has to be answered a call. More than 4 MiB that wait are dropped, and logged.
+// It panics after Run has begun.
+func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
+	a.setup.Lock()
+	defer a.setup.Unlock()
+	if a.begun {
+		panic("agent: OnMessage after Run")
+	}
+	a.inbox.do = do
+}
+
+// Publish sends a message to whoever listens to the agent at the moment: part is JSON or raw bytes as
+// Send takes them, of at most 1 MiB. It does not wait. Nobody may be there, and nothing is kept. The error
+// is ErrNotConnected, or that part cannot be encoded.
+func (a *Agent) Publish(topic string, part any) error {
+	var r wire.Result
+	if err := encodeSafely(&r, part); err != nil {
+		return err
+	}
+	if detail := job.CheckName(topic); topic != "" && detail != "" {
+		return fmt.Errorf("agent: the topic %q %s", topic, detail)
+	}
+	if a.exec.out.offline() {
+		return ErrNotConnected
+	}
+	a.exec.out.send(wire.Message{Post: &wire.Post{Topic: topic, Data: r.Result, Bytes: r.ResultBytes}})
+	return nil
+}
+
+// inbox has the messages that wait for the function of OnMessage. One goroutine calls it while there
+// are some.
+type inbox struct {
+	do func(ctx context.Context, m Message)
+
+	mu      sync.Mutex
+	posts   []*wire.Post
+	size    int
+	calling bool
+}
+
+func (a *Agent) posted(p *wire.Post) {
+	b := &a.inbox
+	if b.do == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	size := len(p.Data) + len(p.Bytes) + wire.ChunkCost
+	if b.size > 0 && b.size+size > maxInbox {
+		a.log.Warn("message dropped, as too many wait", "topic", p.Topic)
+		return
+	}
+	b.posts, b.size = append(b.posts, p), b.size+size
+	if !b.calling {
+		b.calling = true
+		go a.readInbox()
+	}
+}
+
+func (a *Agent) readInbox() {
+	b := &a.inbox
+	ctx, cancel := context.WithCancel(a.exec.base)
+	defer cancel()
+	go func() {
+		select {
+		case <-a.done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	for {
+		b.mu.Lock()
+		if len(b.posts) == 0 || ctx.Err() != nil {
+			b.posts, b.size, b.calling = nil, 0, false
+			b.mu.Unlock()
+			return
+		}
+		p := b.posts[0]
+		b.posts = b.posts[1:]
+		b.size -= len(p.Data) + len(p.Bytes) + wire.ChunkCost
+		b.mu.Unlock()
+		b.do(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
+	}
+}

@@ -1,0 +1,278 @@
+package agent
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// ErrNoSignal means that none came in the time that WaitUpTo has given, or that somebody has run
+// the job without waiting for it any longer.
+var ErrNoSignal = errors.New("the signal did not come")
+
+// shortSleep is the longest that Sleep keeps the slot for.
+const shortSleep = time.Second
+
+// steps are those of an attempt. The zero value has none.
+type steps struct {
+	dispatched []wire.DoneStep // what came with the dispatch
+
+	mu   sync.Mutex // guards the fields below
+	done map[string]job.JSON
+	// answers are awaited by those who have a step recorded.
+	answers map[string]chan *wire.StepAck
+	// last is the step that was called last, and counts how often each other kind of wait was.
+	last   string
+	counts map[string]int
+	// suspended is set when the handler is to return: the job waits.
+	suspended *suspension
+}
+
+// suspension is the error with which a handler returns whose job waits.
+type suspension struct {
+	wait wire.Wait
+	time time.Duration // zero is without an end
+}
+
+func (s *suspension) Error() string {
+	if s.wait.Signal != "" {
+		return "the job waits for the signal " + s.wait.Signal
+	}
+	return "the job sleeps for " + s.time.String()
+}
+
+// attemptContext is the context of a handler, by which Step finds its attempt.
+type attemptContext struct {
+	context.Context //nolint:containedctx // it is one
+	at              *attempt
+}
+
+type attemptKeyOfContext struct{}
+
+// Value implements context.Context.
+func (c *attemptContext) Value(key any) any {
+	if key == (attemptKeyOfContext{}) {
+		return c.at
+	}
+	return c.Context.Value(key)
+}
+
+// attemptOf is the one that a handler's context belongs to, nil in a test or a call.
+func attemptOf(ctx context.Context) *attempt {
+	at, _ := ctx.Value(attemptKeyOfContext{}).(*attempt)
+	return at
+}
+
+// Step does a part of a job once. It calls fn and returns what that returned, when the cluster has
+// recorded it; every later attempt, on whatever agent, gets the same without calling fn. So a job
+// whose agent dies goes on behind its last step.
+//
+// A step is known by its name, which no other of the job may have: add a number in a loop. What it
+// returns is encoded by encoding/json; all steps of a job return 256 KiB at most. An error is not
+// recorded: returned by the handler it fails the attempt, and the next one calls fn again. So it
+// does when the agent dies while fn works, or before its result is recorded; whatever fn does
+// elsewhere should be able to happen twice there, such as by a key made of the job's id and the
+// name of the step.
+//
+// ctx must come from the handler's. Steps may be done by several goroutines.
+func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error)) (T, error) {
+	var out T
+	at := attemptOf(ctx)
+	if at == nil {
+		if ctx.Value(localKey{}) != nil {
+			return out, Permanent(errors.New("agent: the job of a local schedule has no steps; use Checkpoint"))
+		}
+		return fn(ctx)
+	}
+	if wrong := job.CheckStep(name); wrong != "" {
+		return out, Permanent(errors.New("agent: the name of a step " + wrong))
+	}
+	result, done, err := at.steps.begin(name)
+	if err != nil {
+		return out, err
+	}
+	if done {
+		if len(result) == 0 { // the JSON format decodes null as absent
+			return out, nil
+		}
+		if err := json.Unmarshal(result, &out); err != nil {
+			return out, Permanent(fmt.Errorf("agent: the result of step %s is of another type: %w", name, err))
+		}
+		return out, nil
+	}
+	if out, err = fn(ctx); err != nil {
+		return out, err
+	}
+	if result, err = json.Marshal(out); err != nil {
+		return out, Permanent(fmt.Errorf("agent: encode the result of step %s: %w", name, err))
+	}
+	// A node disconnects an agent that sends a result beyond these limits.
+	if len(result) > job.MaxStepsSize {
+		return out, Permanent(fmt.Errorf("agent: the result of step %s has %d bytes, and the limit is %d; store it elsewhere and return a reference", name, len(result), job.MaxStepsSize))
+	}
+	if !result.Valid() || result.Depth() > job.MaxDepth {
+		return out, Permanent(fmt.Errorf("agent: the result of step %s must be valid UTF-8 and nested at most %d levels deep", name, job.MaxDepth))
+	}
+	return out, at.saveStep(ctx, name, result)
+}
+
+// Sleep has the job wait without an agent. It returns an error with which the handler must return,
+// too: that ends the attempt, frees the slot, and is no failure. The job goes on in a new attempt
+// after d, in which steps are skipped that are done, and Sleep returns nil. A job may sleep for
+// years; what takes a second at most is slept in the agent.
+//
+// A sleep is known by the step before it, and by its number behind that.
+func Sleep(ctx context.Context, d time.Duration) error {
+	at := attemptOf(ctx)
+	if at == nil || d <= shortSleep {
+		select {
+		case <-time.After(d):
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	_, err := at.steps.wait("sleep", "", d)
+	return err
+}
+
+// WaitFor has the job wait without an agent until it gets a signal, and returns what was sent with
+// it (POST /v1/jobs/{id}/signals/{name}). One that came before is taken at once. Each signal is
+// returned once, to the first that waits for its name. Errors are as with Sleep.
+func WaitFor(ctx context.Context, signal string) (job.JSON, error) {
+	return WaitUpTo(ctx, signal, 0)
+}
+
+// WaitUpTo is WaitFor that returns ErrNoSignal when none has come after d. Zero waits for ever.
+func WaitUpTo(ctx context.Context, signal string, d time.Duration) (job.JSON, error) {
+	at := attemptOf(ctx)
+	if at == nil {
+		return nil, errors.New("agent: only the handler of a job can wait for a signal")
+	}
+	if wrong := job.CheckName(signal); wrong != "" {
+		return nil, Permanent(errors.New("agent: the name of a signal " + wrong))
+	}
+	payload, err := at.steps.wait("signal "+signal, signal, d)
+	if err == nil && payload == nil {
+		err = ErrNoSignal
+	}
+	return payload, err
+}
+
+// load takes what earlier attempts have done; s.mu is held.
+func (s *steps) load() {
+	if s.done != nil {
+		return
+	}
+	s.done, s.counts = make(map[string]job.JSON, len(s.dispatched)), make(map[string]int)
+	for _, d := range s.dispatched {
+		s.done[d.Name] = d.Result
+	}
+}
+
+// begin returns the result of a step that is done. The error is that of a handler that should have
+// returned.
+func (s *steps) begin(name string) (result job.JSON, ended bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.load()
+	if s.suspended != nil {
+		return nil, false, s.suspended
+	}
+	s.last = name
+	result, ended = s.done[name]
+	return result, ended, nil
+}
+
+// wait returns what a wait has given that is over, and else the error that ends the attempt.
+func (s *steps) wait(what, signal string, d time.Duration) (job.JSON, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.load()
+	if s.suspended != nil {
+		return nil, s.suspended
+	}
+	if signal == "" && s.last != "" {
+		what += " after " + s.last
+	}
+	s.counts[what]++
+	name := waitName(what, s.counts[what])
+	if result, ended := s.done[name]; ended {
+		return result, nil
+	}
+	s.suspended = &suspension{wait: wire.Wait{Step: name, Signal: signal}, time: d}
+	return nil, s.suspended
+}
+
+// waitName is the name of the step in which a job waits. One that is too long ends with a digest:
+// another wait must never have the same.
+func waitName(what string, n int) string {
+	name := fmt.Sprintf("%s %d", what, n)
+	if len(name) <= job.MaxName {
+		return name
+	}
+	const digest = 16
+	sum := sha256.Sum256([]byte(name))
+	return strings.ToValidUTF8(name[:job.MaxName-digest-1], "") + " " + hex.EncodeToString(sum[:digest/2])
+}
+
+// saveStep has a result recorded.
+func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) error {
+	s := &at.steps
+	answers := make(chan *wire.StepAck, 1)
+	again := time.NewTicker(saveAgain)
+	defer again.Stop()
+	for {
+		s.mu.Lock()
+		if s.answers == nil {
+			s.answers = make(map[string]chan *wire.StepAck)
+		}
+		s.answers[name] = answers // also after a step of the same name has taken its place
+		s.mu.Unlock()
+		at.out.send(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
+		select {
+		case ack := <-answers:
+			if ack.Reason != "" {
+				return Permanent(fmt.Errorf("agent: step %s was not recorded: %s", name, ack.Reason))
+			}
+			s.mu.Lock()
+			s.done[name] = result
+			s.mu.Unlock()
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-at.ctx.Done():
+			return context.Cause(at.ctx)
+		case <-again.C:
+		}
+	}
+}
+
+// answered takes the answer to a step.
+func (s *steps) answered(ack *wire.StepAck) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if answers := s.answers[ack.Name]; answers != nil {
+		select {
+		case answers <- ack:
+		default: // it has one
+		}
+		delete(s.answers, ack.Name)
+	}
+}
+
+// left is why the handler had to return, nil when it had not.
+func (s *steps) left() *suspension {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.suspended
+}

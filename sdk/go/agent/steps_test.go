@@ -1,0 +1,64 @@
+package agent
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// TestWaits_have_names_of_their_own, however long the name of the step before them is: a job would
+// not wait for a second one that has the name of the first.
+func TestWaits_have_names_of_their_own(t *testing.T) {
+	for _, before := range []string{"charge", strings.Repeat("é", job.MaxName/2)} {
+		var done []wire.DoneStep
+		for n := range 3 {
+			s := &steps{dispatched: done}
+			if _, _, err := s.begin(before); err != nil {
+				t.Fatal(err)
+			}
+			for range n {
+				if _, err := s.wait("sleep", "", time.Hour); err != nil {
+					t.Fatalf("a wait that is over begins again: %v", err)
+				}
+			}
+			if _, err := s.wait("sleep", "", time.Hour); err == nil {
+				t.Fatalf("wait %d after %.20s does not begin", n+1, before)
+			}
+			name := s.left().wait.Step
+			if wrong := job.CheckStep(name); wrong != "" {
+				t.Errorf("%q %s", name, wrong)
+			}
+			done = append(done, wire.DoneStep{Name: name})
+		}
+	}
+}
+
+// TestStepReplaysNullResult covers a completed step that returned null, which the JSON format
+// delivers without a result.
+func TestStepReplaysNullResult(t *testing.T) {
+	at := new(attempt)
+	at.steps.dispatched = []wire.DoneStep{{Name: "send"}}
+	ctx := context.WithValue(t.Context(), attemptKeyOfContext{}, at)
+	out, err := Step(ctx, "send", func(context.Context) (*int, error) { return new(1), nil })
+	if out != nil || err != nil {
+		t.Errorf("got %v, %v; want the recorded null", out, err)
+	}
+}
+
+func TestStepRejectsResultThatNodeWouldReject(t *testing.T) {
+	for want, result := range map[string]string{
+		"the limit is": `"` + strings.Repeat("x", job.MaxStepsSize) + `"`,
+		"levels deep":  strings.Repeat("[", job.MaxDepth+1) + strings.Repeat("]", job.MaxDepth+1),
+		"UTF-8":        "\"\xff\"",
+	} {
+		ctx := context.WithValue(t.Context(), attemptKeyOfContext{}, new(attempt))
+		_, err := Step(ctx, "fetch", func(context.Context) (job.JSON, error) { return job.JSON(result), nil })
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+}

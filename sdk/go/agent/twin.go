@@ -1,0 +1,212 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Pauses before a desired state is tried again that the agent could not take on.
+const (
+	minTwinPause = time.Second
+	maxTwinPause = time.Minute
+)
+
+// twin is what the agent should be, and the way of what it says that it is.
+type twin struct {
+	out *outgoing
+	// apply is the agent's handler, nil for none. It is fixed before Run.
+	apply func(ctx context.Context, desired job.JSON) (any, error)
+	// news has room for one token: there is another desired state. So has welcomed: what was
+	// sent before may have been lost.
+	news, welcomed chan struct{}
+
+	reporting sync.Mutex // one report is under way at a time
+
+	mu      sync.Mutex // guards the fields below
+	version uint64
+	desired job.JSON
+	seq     uint64
+	answers chan *wire.TwinAck
+}
+
+// Twin registers what makes the agent as it should be. fn gets all of the desired state, by
+// encoding/json: after each change, also one that was made while the agent was away, and once
+// when this process has connected for the first time. What it returns is reported as a merge
+// patch: fields that it leaves out stay as they were reported before. An error is reported, too,
+// and fn is called again after a pause that grows up to a minute.
+//
+// fn is called by one goroutine. What is changed while it works comes as one change after it,
+// and ctx ends with the agent.
+//
+// Like Handle it panics when there is such a function already, and after Run has begun.
+func Twin[Desired, Reported any](a *Agent, fn func(ctx context.Context, desired Desired) (Reported, error)) {
+	a.setup.Lock()
+	defer a.setup.Unlock()
+	switch {
+	case fn == nil:
+		panic("agent: Twin without a function")
+	case a.begun:
+		panic("agent: Twin after Run")
+	case a.twin.apply != nil:
+		panic("agent: two functions for the twin")
+	}
+	a.twin.apply = func(ctx context.Context, state job.JSON) (any, error) {
+		var desired Desired
+		if err := json.Unmarshal(state, &desired); err != nil {
+			return nil, fmt.Errorf("the desired state %w", explainJSON(err))
+		}
+		return fn(ctx, desired)
+	}
+}
+
+// Report says what the agent is, in its twin. The fields are encoded by encoding/json to an
+// object, and change only what they name; null takes one away. Report returns when the cluster
+// has recorded them, and waits for that while the agent has no connection.
+//
+// An error says that they were refused or, when ctx has ended, why; then they may be recorded
+// all the same. Only a running agent reports.
+func (a *Agent) Report(ctx context.Context, fields any) error {
+	m := wire.Twin{}
+	var err error
+	if m.Reported, err = encodeTwin(fields); err != nil {
+		return err
+	}
+	return a.twin.report(ctx, a.done, m)
+}
+
+func encodeTwin(fields any) (job.JSON, error) {
+	state, err := json.Marshal(fields)
+	if err != nil {
+		return nil, fmt.Errorf("agent: encode what the twin reports: %w", err)
+	}
+	if wrong := job.CheckTwinState(state); wrong != "" {
+		return nil, errors.New("agent: what the twin reports " + wrong)
+	}
+	return state, nil
+}
+
+// report sends a report until it is answered for.
+func (t *twin) report(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
+	t.reporting.Lock()
+	defer t.reporting.Unlock()
+	answers := make(chan *wire.TwinAck, 1)
+	t.mu.Lock()
+	t.seq++
+	t.answers, m.Seq = answers, t.seq
+	t.mu.Unlock()
+	again := time.NewTicker(saveAgain)
+	defer again.Stop()
+	for {
+		t.out.send(wire.Message{Twin: &m})
+		select {
+		case ack := <-answers:
+			if ack.Reason != "" {
+				return errors.New("agent: the report was refused: " + ack.Reason)
+			}
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-done:
+			return ErrStopped
+		case <-again.C:
+		case <-t.welcomed:
+		}
+	}
+}
+
+// answered takes the answer to a report.
+func (t *twin) answered(ack *wire.TwinAck) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.answers != nil && ack.Seq == t.seq {
+		t.answers <- ack
+		t.answers = nil
+	}
+}
+
+// take keeps a desired state, and tells the node so.
+func (t *twin) take(m *wire.Twin) {
+	if t.apply == nil {
+		return
+	}
+	t.mu.Lock()
+	t.version, t.desired = m.Version, m.Desired
+	t.mu.Unlock()
+	t.out.send(wire.Message{TwinAck: &wire.TwinAck{Version: m.Version}})
+	kick(t.news)
+}
+
+// kick puts a token into a channel that has room for one.
+func kick(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// seen is what the hello says; nil for an agent that does not care.
+func (t *twin) seen() *wire.TwinSeen {
+	if t.apply == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return &wire.TwinSeen{Version: t.version}
+}
+
+// runTwin has the agent become what it should be, until ctx ends.
+func (a *Agent) runTwin(ctx context.Context) {
+	t := &a.twin
+	pause, retry := minTwinPause, (<-chan time.Time)(nil)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.news:
+			pause = minTwinPause
+		case <-retry:
+		}
+		retry = nil
+		t.mu.Lock()
+		version, desired := t.version, t.desired
+		t.mu.Unlock()
+		if version == 0 {
+			continue // nothing is desired any more, so the agent stays as it is
+		}
+		m := wire.Twin{Version: version}
+		fields, err := t.become(ctx, desired)
+		if err == nil {
+			m.Reported, err = encodeTwin(fields)
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			a.log.Warn("the agent could not become as desired", "version", version, "error", err, "next_try", pause)
+			m.Error = clip(err.Error(), job.MaxTwinError/2)
+			retry = time.After(pause)
+			pause = min(2*pause, maxTwinPause)
+		}
+		if err := t.report(ctx, nil, m); err != nil && ctx.Err() == nil {
+			a.log.Error("report of the twin not recorded", "version", version, "error", err)
+		}
+	}
+}
+
+// become calls the handler; a panic is an error.
+func (t *twin) become(ctx context.Context, desired job.JSON) (fields any, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = &panicError{value: p, stack: debug.Stack()}
+		}
+	}()
+	return t.apply(ctx, desired)
+}

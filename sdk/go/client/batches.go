@@ -1,0 +1,218 @@
+package client
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// BatchDefinition is what a user says of a batch: jobs that are counted together, and jobs
+// that are made when all of them have ended. The zero value is an empty batch, which ends at
+// once.
+type BatchDefinition struct {
+	Description string            `json:"description,omitempty"`
+	Tags        []string          `json:"tags,omitempty"`
+	Metadata    map[string]string `json:"metadata,omitempty"`
+	// Parent is a batch that shall not end before this one; zero is none.
+	Parent job.ID `json:"parent,omitempty"`
+	// Open means that AddToBatch will add more jobs: it does not end before CloseBatch.
+	Open bool `json:"open,omitempty"`
+	// Jobs are its first ones, up to job.MaxBatch and 4 MiB: all are recorded with the
+	// batch, or nothing is.
+	Jobs []Submission `json:"jobs,omitempty"`
+	// The callbacks are jobs that are made when the batch has ended, each once at most:
+	// OnComplete however it ended, OnFailure when not every job has completed, OnSuccess
+	// when every job has, if need be later, after some were retried. Delay and ExpiresIn
+	// count from then; RunAt, IdempotencyKey and Batch are not set. Nil is none.
+	OnSuccess  *Submission `json:"on_success,omitempty"`
+	OnFailure  *Submission `json:"on_failure,omitempty"`
+	OnComplete *Submission `json:"on_complete,omitempty"`
+	// From is the attempt that makes the batch; a closed parent takes it from a running job
+	// of its own only.
+	From Attempt `json:"-"`
+}
+
+// Attempt names an attempt of a job: in a handler, its ID and Fence. The zero Attempt is
+// none.
+type Attempt struct {
+	Job   job.ID
+	Fence job.Fence
+}
+
+func (a Attempt) set(q url.Values) {
+	if a.Job != 0 {
+		q.Set("from", a.Job.String())
+	}
+	if a.Fence != 0 {
+		q.Set("fence", strconv.FormatUint(uint64(a.Fence), 10))
+	}
+}
+
+// Batch is a batch with how far it is.
+type Batch struct {
+	job.Batch
+	Progress BatchProgress `json:"progress"`
+}
+
+// BatchProgress is how far a batch is.
+type BatchProgress struct {
+	// Total is how many jobs it has, Ended how many of them have ended, well or badly.
+	Total   int64   `json:"total"`
+	Ended   int64   `json:"ended"`
+	Percent float64 `json:"percent"`
+}
+
+// CreatedBatch is a batch that was just made.
+type CreatedBatch struct {
+	Batch
+	// JobIDs are those of its first jobs, in their order.
+	JobIDs []job.ID `json:"job_ids"`
+}
+
+func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
+
+// CreateBatch makes a batch with its first jobs. When it returns without an error all of it
+// is durable.
+func (c *Client) CreateBatch(ctx context.Context, d BatchDefinition) (*CreatedBatch, error) {
+	b := new(CreatedBatch)
+	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, repeat: true}
+	d.From.set(r.query)
+	if err := c.call(ctx, r, b); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// AddOptions says how jobs are added to a batch.
+type AddOptions struct {
+	// Atomic adds all jobs or, when one is refused, none.
+	Atomic bool
+	// From is the attempt that adds them. A handler that says so may add to the batch of its
+	// own job after that was closed: it does not end before the handler has.
+	From Attempt
+}
+
+// AddToBatch adds up to job.MaxBatch jobs to a batch. The error is about all of them; a job
+// that was refused on its own has a Problem in its item.
+func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []Submission, opts AddOptions) (*BatchResult, error) {
+	if len(jobs) == 0 {
+		return &BatchResult{}, nil
+	}
+	body, err := encodeSubmissions(jobs)
+	if err != nil {
+		return nil, err
+	}
+	r := request{method: http.MethodPost, path: batchPath(id) + "/jobs", query: url.Values{}, body: body, repeat: true}
+	opts.From.set(r.query)
+	if opts.Atomic {
+		r.query.Set("atomic", "true")
+	}
+	return c.submitBatch(ctx, len(jobs), r)
+}
+
+// CloseBatch has an open batch end with the last of its jobs.
+func (c *Client) CloseBatch(ctx context.Context, id job.ID) (*Batch, error) {
+	return c.batch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/close", repeat: true})
+}
+
+// CancelBatch cancels what has not ended of a batch, nested batches included, which may take
+// a while: look at its State. The reason is kept and may be empty.
+func (c *Client) CancelBatch(ctx context.Context, id job.ID, reason string) (*Batch, error) {
+	return c.batch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: reasonBody{reason}, repeat: true})
+}
+
+// DeleteBatch forgets a batch that has ended. Its jobs stay.
+func (c *Client) DeleteBatch(ctx context.Context, id job.ID) error {
+	return c.call(ctx, request{method: http.MethodDelete, path: batchPath(id), repeat: true}, nil)
+}
+
+// Batch returns a batch as it is now.
+func (c *Client) Batch(ctx context.Context, id job.ID) (*Batch, error) {
+	return c.batch(ctx, request{method: http.MethodGet, path: batchPath(id)})
+}
+
+func (c *Client) batch(ctx context.Context, r request) (*Batch, error) {
+	b := new(Batch)
+	if err := c.call(ctx, r, b); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// WaitBatch returns the batch once it has ended, well or badly; look at its State. It goes on
+// through the restart of a node as Wait does, and returns what that would.
+func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*Batch, error) {
+	return waitFor(ctx, func(poll time.Duration) (*Batch, error) {
+		return c.batch(ctx, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
+	}, func(b *Batch) bool { return b.State.Ended() })
+}
+
+// BatchExplanation says why a batch has not ended, or how it has.
+type BatchExplanation struct {
+	Batch job.ID         `json:"batch"`
+	State job.BatchState `json:"state"`
+	// Stuck means that it does not end until somebody acts.
+	Stuck bool `json:"stuck"`
+	// Reasons and Next are sentences: why it has not ended, and what can be done over HTTP.
+	Reasons []string `json:"reasons"`
+	Next    []string `json:"next"`
+}
+
+// ExplainBatch says why a batch has not ended.
+func (c *Client) ExplainBatch(ctx context.Context, id job.ID) (*BatchExplanation, error) {
+	x := new(BatchExplanation)
+	if err := c.call(ctx, request{method: http.MethodGet, path: batchPath(id) + "/explain"}, x); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// BatchListOptions says which batches to list. The zero value lists all.
+type BatchListOptions struct {
+	// States are alternatives. Tags must all be there, and Text occurs in the description.
+	States []job.BatchState
+	Parent job.ID
+	Tags   []string
+	Text   string
+	// Limit ends the list after so many batches; zero lists all.
+	Limit int
+	// PageSize is how many are fetched at once; zero means 100.
+	PageSize int
+	// Linearizable makes the list contain everything that was acknowledged before
+	// the call, at a cost; otherwise it may be a fraction of a second old.
+	Linearizable bool
+}
+
+// Batches yields batches newest first, fetching page after page. It ends after the first
+// error.
+func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*Batch, error] {
+	type page struct {
+		Batches    []*Batch `json:"batches"`
+		NextCursor string   `json:"next_cursor"`
+	}
+	q := url.Values{}
+	for key, value := range map[string]string{
+		"state": strings.Join(texts(opts.States), ","), "tag": strings.Join(opts.Tags, ","), "text": opts.Text,
+	} {
+		if value != "" {
+			q.Set(key, value)
+		}
+	}
+	if opts.Parent != 0 {
+		q.Set("parent", opts.Parent.String())
+	}
+	if opts.Linearizable {
+		q.Set("consistency", "linearizable")
+	}
+	return paged(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Batch, string, error) {
+		var p page
+		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &p)
+		return p.Batches, p.NextCursor, err
+	})
+}

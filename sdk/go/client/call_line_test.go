@@ -1,0 +1,83 @@
+package client_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// TestCallLine shares a connection between many callers, of which one leaves, and loses it.
+func TestCallLine(t *testing.T) {
+	hungUp := make(chan uint64, 1)
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rc := http.NewResponseController(w)
+		_ = rc.EnableFullDuplex()
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		_ = rc.Flush()
+		var never uint64
+		for lines := bufio.NewScanner(r.Body); lines.Scan(); {
+			var c struct {
+				ID      uint64
+				Agent   string
+				Type    string
+				Payload json.RawMessage
+				Hangup  bool
+			}
+			if err := json.Unmarshal(lines.Bytes(), &c); err != nil {
+				t.Error(err)
+			}
+			switch {
+			case c.Hangup && c.ID == never:
+				hungUp <- c.ID
+			case c.Type == "never":
+				never = c.ID
+			case c.Type == "lose":
+				return
+			default:
+				fmt.Fprintf(w, "\n"+`{"id":%d,"agent":%q,"outcome":"completed","result":%s}`+"\n", c.ID, c.Agent, c.Payload)
+				_ = rc.Flush()
+			}
+		}
+	}))
+	defer srv.Close()
+	c, err := client.New(client.Config{Addr: srv.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := c.CallLine()
+	defer line.Close()
+	var all sync.WaitGroup
+	for i := range 50 {
+		all.Go(func() {
+			a, err := line.Ask(t.Context(), fmt.Sprint("a", i), "echo", i, 0)
+			if err != nil || a.Agent != fmt.Sprint("a", i) || string(a.Result) != fmt.Sprint(i) {
+				t.Errorf("call %d: %+v, %v", i, a, err)
+			}
+		})
+	}
+	all.Wait()
+	enough := errors.New("enough")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	go func() {
+		_, _ = line.Ask(t.Context(), "a", "echo", 1, 0) // the other call is there then, or about to be
+		cancel(enough)
+	}()
+	if _, err := line.Ask(ctx, "a", "never", nil, 0); !errors.Is(err, enough) {
+		t.Errorf("who left got %v", err)
+	}
+	<-hungUp
+	if _, err := line.Ask(t.Context(), "a", "lose", nil, 0); err == nil {
+		t.Error("a call whose connection is lost has an answer")
+	}
+	if a, err := line.Ask(t.Context(), "a", "echo", 7, 0); err != nil || string(a.Result) != "7" {
+		t.Errorf("over a new connection: %+v, %v", a, err)
+	}
+}

@@ -1,0 +1,72 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"iter"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Stream makes a call as Client.Call does, and yields the parts that the handler sends, decoded;
+// as []byte they are raw. It ends with a *CallError when the handler fails, or does not come to its
+// end in time.
+func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) iter.Seq2[P, error] {
+	return func(yield func(P, error) bool) {
+		for p, err := range c.Call(ctx, typ, args, opts) {
+			var part P
+			switch {
+			case err != nil:
+			case p.Answer != nil && p.Answer.Outcome != job.Completed.String():
+				err = &CallError{Answer: p.Answer}
+			case p.End != nil && p.End.Expired():
+				err = &CallError{End: p.End}
+			case len(p.Data)+len(p.DataBytes) > 0:
+				err = decodeAnswer(&CallAnswer{Agent: p.Agent, Result: p.Data, ResultBytes: p.DataBytes}, &part)
+			default:
+				continue
+			}
+			if !yield(part, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// Expired reports whether the call's time has run out, or that of its stall timer.
+func (e *CallEnd) Expired() bool { return e.Reason == "timeout" || e.Reason == "stalled" }
+
+// Answers are what has come of a Broadcast. Each agent that was asked is in one of Results,
+// Failures and Silent, by its id.
+type Answers[R any] struct {
+	Results map[string]R
+	// Failures are each a *CallError, or say why a result can't be decoded.
+	Failures map[string]error
+	CallEnd
+}
+
+// Broadcast calls all agents that fit, or as many as opts.Target says, and decodes what they
+// return. The error is about the call itself; what had come before it is returned too.
+func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (Answers[R], error) {
+	opts.Target = cmp.Or(opts.Target, "all")
+	all := Answers[R]{Results: map[string]R{}, Failures: map[string]error{}}
+	for p, err := range c.Call(ctx, typ, args, opts) {
+		switch {
+		case err != nil:
+			return all, err
+		case p.End != nil:
+			all.CallEnd = *p.End
+		case p.Answer == nil:
+		case p.Answer.Outcome != job.Completed.String():
+			all.Failures[p.Agent] = &CallError{Answer: p.Answer}
+		default:
+			var r R
+			if err := decodeAnswer(p.Answer, &r); err != nil {
+				all.Failures[p.Agent] = err
+			} else {
+				all.Results[p.Agent] = r
+			}
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,315 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode/utf16"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// CallOptions say who answers a call, and for how long it is waited for. The zero value asks
+// one agent that handles the type, and gives it 30 s.
+type CallOptions struct {
+	// Agent is the id of the one that is asked; Selector and Target are not looked at then.
+	Agent string
+	// Selector chooses agents: "env=prod,group!=web,gpu_utilization<50", or an expression in CEL.
+	Selector string
+	// Target is how many of them are asked, taken at random: "3", "20%" or "all".
+	Target string
+	// Enough ends the call when so many have answered; zero waits for all.
+	Enough int
+	// Sentinel ends the call when an agent sends or returns this value; empty is none.
+	Sentinel job.JSON
+	// Timeout is how long the handlers have; Stall ends the call when nobody has said anything
+	// for so long. Zero is 30 s, and never.
+	Timeout, Stall time.Duration
+	// Forget returns as soon as the agents have the call.
+	Forget bool
+	// Input is what the handlers read while they run (agent.RawJob.Input), at the pace of the
+	// slowest: raw bytes, or JSON values when it comes from Values. Without a Timeout they have
+	// a day then. A Read may still be under way when the call has ended.
+	Input io.Reader
+}
+
+// Values returns the JSON of each value, a line each, as input for a call.
+func Values[T any](all iter.Seq[T]) io.Reader {
+	next, stop := iter.Pull(all)
+	return &values{next: func() (any, bool) { return next() }, stop: stop}
+}
+
+// values encodes what next returns.
+type values struct {
+	next func() (any, bool)
+	stop func()
+	rest []byte
+}
+
+// Read implements io.Reader.
+func (v *values) Read(p []byte) (int, error) {
+	if len(v.rest) == 0 {
+		one, ok := v.next()
+		if !ok {
+			return 0, io.EOF
+		}
+		b, err := encode(one)
+		if err != nil {
+			v.stop()
+			return 0, err
+		}
+		v.rest = append(b, '\n')
+	}
+	n := copy(p, v.rest)
+	v.rest = v.rest[n:]
+	return n, nil
+}
+
+// unread is an input that was not read yet, so that a request can be sent once more.
+type unread struct {
+	io.Reader
+	begun atomic.Bool
+}
+
+// Read implements io.Reader.
+func (u *unread) Read(p []byte) (int, error) {
+	u.begun.Store(true)
+	return u.Reader.Read(p)
+}
+
+// CallAnswer is what an agent has answered.
+type CallAnswer struct {
+	Agent string `json:"agent"`
+	// Outcome is completed, failed, timed_out or cancelled.
+	Outcome string `json:"outcome"`
+	// Result is JSON, ResultBytes are raw bytes.
+	Result      job.JSON     `json:"result,omitempty"`
+	ResultBytes []byte       `json:"result_bytes,omitempty"`
+	Error       *job.Failure `json:"error,omitempty"`
+	TookMS      int64        `json:"took_ms"`
+}
+
+// CallEnd says how a call has ended.
+type CallEnd struct {
+	// Reason is answered, enough, sentinel, timeout or stalled.
+	Reason string `json:"ended"`
+	Asked  int    `json:"asked"`
+	// Silent are the agents that have not answered.
+	Silent []string `json:"silent,omitempty"`
+}
+
+// CallPart is one thing that comes while a call is answered; besides Agent one field is set.
+type CallPart struct {
+	Agent    string        `json:"agent,omitempty"`
+	Line     *job.LogLine  `json:"line,omitempty"`
+	Progress *job.Progress `json:"progress,omitempty"`
+	// Data is a part of the answer in JSON, DataBytes in raw bytes.
+	Data      job.JSON    `json:"data,omitempty"`
+	DataBytes []byte      `json:"data_bytes,omitempty"`
+	Answer    *CallAnswer `json:"answer,omitempty"`
+	End       *CallEnd    `json:"end,omitempty"`
+}
+
+// Call has agents answer at once, with their handlers for jobs of a type, and yields what comes
+// of it; the last part is the end. No job is made. args is encoded with encoding/json, raw bytes
+// as []byte are sent as they are, and nil is no payload. Who stops reading, or whose ctx ends,
+// ends the handlers.
+func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOptions) iter.Seq2[CallPart, error] {
+	return func(yield func(CallPart, error) bool) {
+		r, err := callRequest(typ, args, opts)
+		if err != nil {
+			yield(CallPart{}, err)
+			return
+		}
+		r.stream = true
+		r.header.Set("Accept", "application/x-ndjson")
+		resp, err := c.do(ctx, r)
+		if err != nil {
+			yield(CallPart{}, err)
+			return
+		}
+		defer resp.Body.Close()
+		dec := json.NewDecoder(resp.Body)
+		for {
+			var p CallPart
+			switch err := dec.Decode(&p); {
+			case err == nil:
+			case ctx.Err() != nil:
+				yield(CallPart{}, context.Cause(ctx))
+				return
+			case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+				yield(CallPart{}, &Error{Code: CodeNoAnswer, Detail: "the call broke off", Hint: "the node's log may say why"})
+				return
+			default:
+				yield(CallPart{}, badStream(err))
+				return
+			}
+			if !yield(p, nil) || p.End != nil {
+				return
+			}
+		}
+	}
+}
+
+// callRequest is a call as a request.
+func callRequest(typ string, args any, opts CallOptions) (request, error) {
+	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), query: url.Values{}, header: http.Header{}, wait: opts.Timeout}
+	if opts.Agent != "" {
+		r.path = "/v1/agents/" + url.PathEscape(opts.Agent) + "/call/" + url.PathEscape(typ)
+	}
+	set := func(name, value string, given bool) {
+		if given {
+			r.query.Set(name, value)
+		}
+	}
+	set("selector", opts.Selector, opts.Selector != "" && opts.Agent == "")
+	set("target", opts.Target, opts.Target != "" && opts.Agent == "")
+	set("enough", strconv.Itoa(opts.Enough), opts.Enough > 0 && opts.Agent == "")
+	set("timeout", opts.Timeout.String(), opts.Timeout > 0)
+	set("stall", opts.Stall.String(), opts.Stall > 0)
+	set("mode", "forget", opts.Forget)
+	set("sentinel", string(opts.Sentinel), len(opts.Sentinel) > 0)
+	if opts.Input != nil {
+		return withInput(r, args, opts.Input)
+	}
+	if raw, ok := args.([]byte); ok {
+		r.header.Set("Content-Type", "application/octet-stream")
+		r.body = encoded(raw)
+		return r, nil
+	}
+	if args != nil {
+		body, err := encode(args)
+		if err != nil {
+			return r, err
+		}
+		r.body = body
+	}
+	return r, nil
+}
+
+// withInput makes the payload a header, and the input the body.
+func withInput(r request, args any, input io.Reader) (request, error) {
+	r.query.Set("input", "true")
+	if args != nil {
+		payload, err := encode(args)
+		if err != nil {
+			return r, err
+		}
+		r.header.Set("Orrery-Payload", ascii(payload))
+	}
+	r.header.Set("Content-Type", "application/octet-stream")
+	if _, ok := input.(*values); ok {
+		r.header.Set("Content-Type", "application/x-ndjson")
+	}
+	body := &unread{Reader: input}
+	r.open, r.size, r.spent = func() io.Reader { return io.NopCloser(body) }, -1, body.begun.Load
+	return r, nil
+}
+
+// ascii is JSON that fits into a header.
+func ascii(text []byte) string {
+	var b strings.Builder
+	for _, c := range string(text) {
+		switch {
+		case c < 0x80:
+			b.WriteRune(c)
+		case c > 0xFFFF:
+			high, low := utf16.EncodeRune(c)
+			fmt.Fprintf(&b, `\u%04x\u%04x`, high, low)
+		default:
+			fmt.Fprintf(&b, `\u%04x`, c)
+		}
+	}
+	return b.String()
+}
+
+// Ask has one agent answer, as Client.Call does, and decodes what its handler returns. An
+// answer that is not a good one is a *CallError.
+func Ask[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (R, error) {
+	var r R
+	answer, end, err := c.ask(ctx, typ, args, opts)
+	switch {
+	case err != nil:
+		return r, err
+	case answer == nil:
+		return r, &CallError{End: end}
+	case answer.Outcome != job.Completed.String():
+		return r, &CallError{Answer: answer}
+	}
+	return r, decodeAnswer(answer, &r)
+}
+
+// ask returns the first answer or, when there is none, how the call has ended. One that streams
+// nothing has a plain answer, after which the connection serves others.
+func (c *Client) ask(ctx context.Context, typ string, args any, opts CallOptions) (*CallAnswer, *CallEnd, error) {
+	if opts.Input != nil {
+		for p, err := range c.Call(ctx, typ, args, opts) {
+			if err != nil || p.Answer != nil || p.End != nil {
+				return p.Answer, p.End, err
+			}
+		}
+		return nil, nil, context.Cause(ctx)
+	}
+	if opts.Agent != "" {
+		opts.Selector, opts.Target, opts.Agent = "id="+opts.Agent, "1", ""
+	}
+	opts.Enough = 1
+	r, err := callRequest(typ, args, opts)
+	if err != nil {
+		return nil, nil, err
+	}
+	var all struct {
+		Answers []CallAnswer `json:"answers"`
+		CallEnd
+	}
+	if err := c.call(ctx, r, &all); err != nil || len(all.Answers) == 0 {
+		return nil, &all.CallEnd, err
+	}
+	return &all.Answers[0], nil, nil
+}
+
+func decodeAnswer(a *CallAnswer, into any) error {
+	if raw, ok := into.(*[]byte); ok {
+		if *raw = a.ResultBytes; *raw == nil {
+			*raw = a.Result
+		}
+		return nil
+	}
+	if len(a.ResultBytes) > 0 {
+		return fmt.Errorf("agent %s has answered with raw bytes, which only a []byte takes", a.Agent)
+	}
+	if len(a.Result) == 0 {
+		return nil
+	}
+	if err := json.Unmarshal(a.Result, into); err != nil {
+		return fmt.Errorf("decode the answer of agent %s: %w", a.Agent, err)
+	}
+	return nil
+}
+
+// CallError says that an agent has not answered well, or not at all.
+type CallError struct {
+	Answer *CallAnswer // nil when there was none
+	End    *CallEnd    // nil when there was an answer
+}
+
+// Error says who has failed and how.
+func (e *CallError) Error() string {
+	if e.Answer == nil {
+		return fmt.Sprintf("no agent has answered (%s)", e.End.Reason)
+	}
+	text := e.Answer.Outcome
+	if f := e.Answer.Error; f != nil {
+		text = f.Kind + ": " + f.Message
+	}
+	return fmt.Sprintf("agent %s: %s", e.Answer.Agent, text)
+}

@@ -1,0 +1,94 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// WatchOptions say what of a job is watched. The zero value watches all from the newest attempt on.
+type WatchOptions struct {
+	// Attempt is the one to begin with; zero is the newest.
+	Attempt int
+	// After is the ID of the last part that was read, also at another node.
+	After string
+	// Skip has the handler not wait for this reader, which then misses output that it reads too
+	// slowly.
+	Skip bool
+}
+
+// JobPart is one thing that comes of a job while it is done. Besides ID and Attempt one field is set.
+type JobPart struct {
+	ID      string `json:"id"`
+	Attempt int    `json:"attempt,omitempty"`
+	// State is where the job stands now.
+	State    job.State     `json:"state,omitempty"`
+	Line     *job.LogLine  `json:"line,omitempty"`
+	Progress *job.Progress `json:"progress,omitempty"`
+	// Data is a part of the job's output in JSON, DataBytes in raw bytes.
+	Data      job.JSON `json:"data,omitempty"`
+	DataBytes []byte   `json:"data_bytes,omitempty"`
+	// Missing bytes of the output are missing here, and nobody has them any more.
+	Missing int64   `json:"missing,omitempty"`
+	End     *JobEnd `json:"end,omitempty"`
+}
+
+// JobEnd says how a job has ended.
+type JobEnd struct {
+	State job.State    `json:"state"`
+	Error *job.Failure `json:"error,omitempty"`
+}
+
+func (o *WatchOptions) values() url.Values {
+	q := url.Values{}
+	if o.Attempt > 0 {
+		q.Set("attempt", strconv.Itoa(o.Attempt))
+	}
+	if o.Skip {
+		q.Set("skip", "true")
+	}
+	return q
+}
+
+// Watch yields all that comes of a job until it has ended, which is the last part. An interrupted
+// connection is taken up again where it broke off, at another node if need be.
+func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.Seq2[JobPart, error] {
+	return func(yield func(JobPart, error) bool) {
+		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.values(), stream: true, after: opts.After}
+		err := c.follow(ctx, r, func(ev sseEvent) (more bool, err error) {
+			if ev.Name == "error" {
+				return false, problem(ev.Data)
+			}
+			var p JobPart
+			if err := json.Unmarshal(ev.Data, &p); err != nil {
+				return false, badStream(err)
+			}
+			return yield(p, nil) && p.End == nil, nil
+		})
+		if err != nil && err != errDone { //nolint:errorlint // it is never wrapped
+			yield(JobPart{}, err)
+		}
+	}
+}
+
+// Output returns what the handler of one attempt of a job sends, as raw bytes, until the attempt has
+// ended. What was sent before and is not kept any more is missing at the beginning; reading fails
+// when something is missing after that. The caller closes it.
+func (c *Client) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.ReadCloser, error) {
+	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.values(), stream: true, header: http.Header{}}
+	r.header.Set("Accept", "application/octet-stream")
+	if opts.After != "" {
+		r.header.Set("Last-Event-Id", opts.After)
+	}
+	resp, err := c.do(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Body, nil
+}

@@ -1,0 +1,200 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// impatient is the listener of a node behind a proxy that cuts a connection on which
+// nothing was said for some time.
+type impatient struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	idle   time.Duration
+}
+
+func (l *impatient) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *impatient) Close() error {
+	close(l.closed)
+	return nil
+}
+
+func (l *impatient) Addr() net.Addr { return &net.TCPAddr{} }
+
+func (l *impatient) dial(context.Context, string, string) (net.Conn, error) {
+	near, far := net.Pipe()
+	l.conns <- &watched{far, time.AfterFunc(l.idle, func() { _ = far.Close() }), l.idle}
+	return near, nil
+}
+
+// watched is a connection that is closed when it is idle.
+type watched struct {
+	net.Conn
+	timer *time.Timer
+	idle  time.Duration
+}
+
+func (c *watched) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.timer.Reset(c.idle)
+	return n, err
+}
+
+func (c *watched) Write(b []byte) (int, error) {
+	c.timer.Reset(c.idle)
+	return c.Conn.Write(b)
+}
+
+// behind runs body in a bubble, with a client whose connections go through such a proxy.
+func behind(t *testing.T, idle time.Duration, node http.Handler, body func(*testing.T, *client.Client)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		l := &impatient{conns: make(chan net.Conn), closed: make(chan struct{}), idle: idle}
+		srv := &http.Server{Handler: node}
+		var wg sync.WaitGroup
+		wg.Go(func() { _ = srv.Serve(l) })
+		transport := &http.Transport{DialContext: l.dial}
+		c, err := client.New(client.Config{HTTP: &http.Client{Transport: transport}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() {
+			transport.CloseIdleConnections()
+			_ = srv.Close()
+			wg.Wait()
+		}()
+		body(t, c)
+	})
+}
+
+// TestWait_through_a_proxy waits for a job of ten minutes.
+func TestWait_through_a_proxy(t *testing.T) {
+	for name, gateway := range map[string]time.Duration{"that cuts the connection": 0, "that answers by itself": 5 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			var ends time.Time
+			asked := 0
+			node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				asked++
+				wait, _ := time.ParseDuration(r.URL.Query().Get("wait"))
+				wait = min(wait, time.Until(ends))
+				if gateway > 0 && wait >= gateway {
+					time.Sleep(gateway)
+					w.WriteHeader(http.StatusGatewayTimeout)
+					return
+				}
+				select {
+				case <-time.After(wait):
+				case <-r.Context().Done():
+					return
+				}
+				state := "running"
+				if !time.Now().Before(ends) {
+					state = "completed"
+				}
+				_, _ = fmt.Fprintf(w, `{"id":7,"type":"x","state":%q}`, state)
+			})
+			behind(t, 5*time.Second, node, func(t *testing.T, c *client.Client) {
+				ends = time.Now().Add(10 * time.Minute)
+				j, err := c.Wait(t.Context(), 7)
+				if err != nil || !j.State.Terminal() {
+					t.Errorf("after %s: %v, %v", time.Since(ends.Add(-10*time.Minute)), j, err)
+				}
+				if late := time.Since(ends); late > time.Second {
+					t.Errorf("known %s late", late)
+				}
+				if asked > 250 {
+					t.Errorf("asked %d times", asked)
+				}
+			})
+		})
+	}
+}
+
+// streamed answers with server-sent events behind the one of Last-Event-ID: each at its
+// time, and nothing in between, not even a comment.
+func streamed(w http.ResponseWriter, r *http.Request, from time.Time, at []time.Duration, event func(n int) string, end string) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	rc := http.NewResponseController(w)
+	_ = rc.Flush()
+	seen := 0
+	_, _ = fmt.Sscanf(r.Header.Get("Last-Event-Id"), "1.%d", &seen)
+	for n := seen; n < len(at); n++ {
+		select {
+		case <-time.After(time.Until(from.Add(at[n]))):
+		case <-r.Context().Done():
+			return
+		}
+		_, _ = io.WriteString(w, event(n+1))
+		_ = rc.Flush()
+	}
+	_, _ = io.WriteString(w, end)
+}
+
+// TestFollow_through_a_proxy follows what is silent for minutes, loses nothing and repeats
+// nothing.
+func TestFollow_through_a_proxy(t *testing.T) {
+	at := []time.Duration{time.Second, 4 * time.Minute, 4*time.Minute + time.Second, 9 * time.Minute, 9*time.Minute + 4*time.Second}
+	var from time.Time
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
+		streamed(w, r, from, at, func(n int) string {
+			return fmt.Sprintf("id: 1.%d\nevent: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":%d,\"text\":\"%d\"}\n\n", n, n, n)
+		}, "event: end\ndata: {}\n\n")
+	})
+	mux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.Header.Get("Accept"), "application/json") {
+			_, _ = io.WriteString(w, `{"events":[],"next":"1.0"}`)
+			return
+		}
+		streamed(w, r, from, at, func(n int) string {
+			return fmt.Sprintf("id: 1.%d\nevent: job.ready\ndata: {\"id\":\"1.%d\",\"type\":\"job.ready\"}\n\n", n, n)
+		}, "")
+	})
+	behind(t, 5*time.Second, mux, func(t *testing.T, c *client.Client) {
+		from = time.Now()
+		var got []string
+		for l, err := range c.Logs(t.Context(), 7, client.LogOptions{Follow: true}) {
+			if err != nil {
+				t.Fatalf("after %s: %v", time.Since(from), err)
+			}
+			got = append(got, l.Text)
+		}
+		if want := []string{"1", "2", "3", "4", "5"}; !slices.Equal(got, want) {
+			t.Errorf("lines %q", got)
+		}
+	})
+	behind(t, 5*time.Second, mux, func(t *testing.T, c *client.Client) {
+		from = time.Now()
+		var got []string
+		for e, err := range c.Events(t.Context(), client.EventOptions{}) {
+			if err != nil {
+				t.Fatalf("after %s: %v", time.Since(from), err)
+			}
+			if got = append(got, e.ID.String()); len(got) == len(at) {
+				break
+			}
+		}
+		if want := []string{"1.1", "1.2", "1.3", "1.4", "1.5"}; !slices.Equal(got, want) {
+			t.Errorf("events %q", got)
+		}
+	})
+}

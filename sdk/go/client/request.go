@@ -1,0 +1,327 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	mathrand "math/rand/v2"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonobject"
+
+	"github.com/go-json-experiment/json/v1"
+)
+
+// requestIDHeader carries an id by which the cluster recognises a repeated
+// request, so that it happens once.
+const requestIDHeader = "Orrery-Request-Id"
+
+var errSlow = errors.New("no answer in time")
+
+// request is one call of the API.
+type request struct {
+	method, path string
+	query        url.Values
+	header       http.Header
+	heads        *http.Header // gets those of the answer; may be nil
+	// body is encoded as JSON; nil sends none.
+	body any
+	// open returns a body of size bytes that is sent as it is, instead of body; nil
+	// sends none. It is called for each try.
+	open func() io.Reader
+	size int64
+	// spent reports whether what open returns was begun to be read, and can't be sent again; nil
+	// means never. A size of -1 is one that is not known.
+	spent func() bool
+	// wait is how long the node is asked to wait before it answers.
+	wait time.Duration
+	// repeat means that sending it a second time does no harm. It is implied by
+	// GET.
+	repeat bool
+	// stream means that the answer is read for as long as it lasts; after is the id of the event
+	// that a followed one goes on after.
+	stream bool
+	after  string
+}
+
+// call does a request and decodes the answer into out, unless that is nil.
+func (c *Client) call(ctx context.Context, r request, out any) error {
+	resp, err := c.do(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if r.heads != nil {
+		*r.heads = resp.Header
+	}
+	if out == nil {
+		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxProblem))
+		return nil
+	}
+	data, err := read(ctx, resp)
+	if err != nil {
+		return err
+	}
+	if err := decode(resp.Header.Get("Content-Type"), data, out); err != nil {
+		return &Error{
+			Status: resp.StatusCode, Code: CodeBadAnswer, cause: err,
+			Detail: fmt.Sprintf("the answer of %s to %s %s cannot be read: %v", base(resp), r.method, r.path, err),
+			Hint:   "check that the address is that of an Orrery node, and that its version fits",
+		}
+	}
+	return nil
+}
+
+// decode reads an answer of a media type into out.
+func decode(media string, data []byte, out any) error {
+	if res, ok := out.(*BatchResult); ok && media == job.RowsMediaType {
+		return res.decodeRows(data)
+	}
+	return json.Unmarshal(data, out)
+}
+
+// read returns all of an answer.
+func read(ctx context.Context, resp *http.Response) ([]byte, error) {
+	const believed = 1 << 20 // of Content-Length, before the bytes have come
+	data := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), believed)+bytes.MinRead))
+	_, err := data.ReadFrom(resp.Body)
+	switch {
+	case err == nil:
+		return data.Bytes(), nil
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case errors.Is(err, context.Canceled):
+		return nil, unanswered(base(resp), errSlow)
+	}
+	return nil, unanswered(base(resp), err)
+}
+
+// base is the address of the node that answered.
+func base(resp *http.Response) string {
+	return resp.Request.URL.Scheme + "://" + resp.Request.URL.Host
+}
+
+// do sends a request until a node has answered: to the node that answered last,
+// then to the others, and at least a second time when repeating is harmless. The
+// caller closes the body of a successful answer.
+func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
+	if err := checkPath(r.path); err != nil {
+		return nil, err
+	}
+	var body []byte
+	if r.body != nil {
+		var err error
+		if body, err = encode(r.body); err != nil {
+			return nil, err
+		}
+	}
+	if r.header == nil {
+		r.header = http.Header{}
+	}
+	if r.method != http.MethodGet {
+		// The same in every try.
+		r.header.Set(requestIDHeader, rand.Text())
+	}
+	r.repeat = r.repeat || r.method == http.MethodGet
+	var outcome error // of the last try that has come through: it may have been recorded
+	tries := max(2, len(c.addrs))
+	began := time.Now()
+	unreachable := 0
+	for try := 1; ; try++ {
+		at := c.current.Load()
+		resp, err := c.send(ctx, c.addrs[at], r, body)
+		if err == nil {
+			return resp, nil
+		}
+		e, ok := errors.AsType[*Error](err)
+		if !ok || r.spent != nil && r.spent() {
+			return nil, err
+		}
+		if r.method != http.MethodGet && !e.turnedAway() {
+			outcome = err
+		}
+		if e.Status == http.StatusTooManyRequests {
+			// The cluster asks everybody to be slower: nothing was recorded, and
+			// another node would say the same.
+			d := crowdPause(e.RetryAfter)
+			if time.Since(began)+d > c.timeout {
+				return nil, cmp.Or(outcome, err)
+			}
+			if err := pause(ctx, d); err != nil {
+				return nil, err
+			}
+			try--
+			continue
+		}
+		if e.Code == CodeUnreachable {
+			unreachable++
+		}
+		if try >= tries || !again(e, r.repeat) {
+			if n := len(c.addrs); n > 1 && unreachable == n {
+				e.Detail = fmt.Sprintf("none of %s can be reached: %s", strings.Join(c.addrs, ", "), e.Detail)
+			}
+			return nil, cmp.Or(outcome, err)
+		}
+		c.current.CompareAndSwap(at, (at+1)%int64(len(c.addrs)))
+		if len(c.addrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
+			continue
+		}
+		if err := pause(ctx, min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// checkPath refuses a path in which a queue, a schedule or an agent has a name that none
+// can have. Such a request would reach something else: "." and ".." are steps on the way
+// for all that a path goes through.
+func checkPath(path string) error {
+	collection, rest, named := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
+	what := ""
+	switch collection {
+	case "queues":
+		what = "a queue"
+	case "schedules":
+		what = "a schedule"
+	case "agents":
+		what = "an agent"
+	}
+	if !named || what == "" {
+		return nil
+	}
+	escaped, _, _ := strings.Cut(rest, "/")
+	name, err := url.PathUnescape(escaped)
+	if err != nil {
+		return fmt.Errorf("path %s: %w", path, err)
+	}
+	if fault := job.CheckName(name); fault != "" {
+		return &Error{Code: CodeInvalidName, Detail: fmt.Sprintf("%q is not the name of %s: it %s", name, what, fault)}
+	}
+	return nil
+}
+
+// crowdPause is how long to wait when many were asked to come back after the same
+// time: up to half as long again, so that they don't all come at once.
+func crowdPause(asked time.Duration) time.Duration {
+	asked = min(max(asked, 100*time.Millisecond), 10*time.Second)
+	return asked + mathrand.N(asked/2)
+}
+
+// again reports whether a request that failed like this may be sent once more.
+func again(e *Error, harmless bool) bool {
+	switch {
+	case e.beforeSending():
+		return true
+	case !harmless:
+		return false
+	}
+	return e.Code == CodeNoAnswer && !errors.Is(e, errSlow) ||
+		e.Status == http.StatusServiceUnavailable || e.Code == job.ErrOutcomeUnknown.Code
+}
+
+// send does one try. The error is an *Error, or why ctx ended.
+func (c *Client) send(ctx context.Context, addr string, r request, body []byte) (*http.Response, error) {
+	inner, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(c.timeout+r.wait, func() { cancel(errSlow) })
+	stop := func() {
+		timer.Stop()
+		cancel(nil)
+	}
+	var from io.Reader = bytes.NewReader(body)
+	if r.open != nil {
+		from = r.open()
+	}
+	req, err := http.NewRequestWithContext(inner, r.method, addr+r.path, from)
+	if err != nil {
+		stop()
+		return nil, fmt.Errorf("%s %s: %w", r.method, r.path, err)
+	}
+	if r.open != nil {
+		req.ContentLength = r.size
+	}
+	req.URL.RawQuery = r.query.Encode()
+	maps.Copy(req.Header, r.header)
+	req.Header.Set("User-Agent", c.agent)
+	if c.namespace != "" {
+		req.Header.Set(job.NamespaceHeader, c.namespace)
+	}
+	if req.Header.Get("Accept") == "" {
+		req.Header.Set("Accept", "application/json")
+	}
+	if body != nil && req.Header.Get("Content-Type") == "" {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	if c.token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	resp, err := c.http.Do(req)
+	if err != nil {
+		stop()
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		if errors.Is(context.Cause(inner), errSlow) {
+			err = errSlow
+		}
+		return nil, unanswered(addr, err)
+	}
+	if resp.StatusCode < 200 || resp.StatusCode > 299 {
+		defer stop()
+		defer resp.Body.Close()
+		return nil, refusal(addr, resp)
+	}
+	if r.stream {
+		timer.Stop()
+	}
+	resp.Body = &releasing{ReadCloser: resp.Body, release: stop}
+	return resp, nil
+}
+
+// releasing frees the request's timer and context together with the body.
+type releasing struct {
+	io.ReadCloser
+	release func()
+}
+
+// Close closes the body.
+func (b *releasing) Close() error {
+	err := b.ReadCloser.Close()
+	b.release()
+	return err
+}
+
+// encoded is a body that is JSON already.
+type encoded []byte
+
+// encode returns the body of a request.
+func encode(v any) (encoded, error) {
+	if text, ok := v.(encoded); ok {
+		return text, nil
+	}
+	text, err := jsonobject.Append(nil, v)
+	if err != nil {
+		return nil, fmt.Errorf("encode the request: %w", err)
+	}
+	return text, nil
+}
+
+// pause waits, and returns why ctx ended when it does first.
+func pause(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,255 @@
+package client
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Run is one execution of a workflow.
+type Run struct {
+	job.Run
+	// Graph has all steps of the definition, when it was asked for.
+	Graph []WorkflowStep `json:"graph,omitempty"`
+}
+
+// RunOptions says how a run is begun. The zero value is the newest definition.
+type RunOptions struct {
+	// Version is that of the definition; zero is the newest.
+	Version int
+	// Tags are words to find the run by.
+	Tags []string
+	// Key makes a second call with it return the first run, for as long as that is kept.
+	Key string
+}
+
+func runPath(id job.ID) string { return "/v1/runs/" + id.String() }
+
+// StartRun begins a run of a workflow. Input is encoded as JSON; nil is none, and the definition has its
+// defaults. When it returns without an error the run is durable.
+func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts RunOptions) (*Run, error) {
+	body := struct {
+		Input   any      `json:"input,omitempty"`
+		Version int      `json:"version,omitempty"`
+		Tags    []string `json:"tags,omitempty"`
+	}{input, opts.Version, opts.Tags}
+	r := request{method: http.MethodPost, path: workflowPath(workflow) + "/runs", body: body, repeat: true, header: http.Header{}}
+	if opts.Key != "" {
+		r.header.Set("Idempotency-Key", opts.Key)
+	}
+	return c.run(ctx, r)
+}
+
+// PlannedStep is what can be said of a step before a run begins.
+type PlannedStep struct {
+	ID string `json:"id"`
+	// Will is "run", "skip", "fail", or "maybe" when that depends on what other steps give; Reason says why.
+	Will   string `json:"will"`
+	Reason string `json:"reason,omitempty"`
+	// Items is for how many items it is done; zero is unknown.
+	Items int64 `json:"items,omitempty"`
+}
+
+// PlanRun says which steps a run would do if all of them succeed, without beginning one.
+func (c *Client) PlanRun(ctx context.Context, workflow string, input any, version int) ([]PlannedStep, error) {
+	body := struct {
+		Input   any `json:"input,omitempty"`
+		Version int `json:"version,omitempty"`
+	}{input, version}
+	var x struct {
+		Steps []PlannedStep `json:"steps"`
+	}
+	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, repeat: true}, &x)
+	return x.Steps, err
+}
+
+func (c *Client) run(ctx context.Context, r request) (*Run, error) {
+	x := new(Run)
+	if err := c.call(ctx, r, x); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// Run returns a run with its steps, and with the graph of its definition.
+func (c *Client) Run(ctx context.Context, id job.ID) (*Run, error) {
+	return c.run(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"graph": {"true"}}})
+}
+
+// WaitRun returns the run once it has ended, well or badly; look at its State. It goes on through the
+// restart of a node as Wait does, and returns what that would.
+func (c *Client) WaitRun(ctx context.Context, id job.ID) (*Run, error) {
+	return waitFor(ctx, func(poll time.Duration) (*Run, error) {
+		return c.run(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
+	}, func(r *Run) bool { return r.State.Ended() })
+}
+
+// tell says something to a run, and returns it as it stands once that was heard.
+func (c *Client) tell(ctx context.Context, id job.ID, what string, body any) (*Run, error) {
+	return c.run(ctx, request{method: http.MethodPost, path: runPath(id) + "/" + what, body: body, repeat: true})
+}
+
+// PauseRun has a run begin no steps until it is resumed; what runs goes on.
+func (c *Client) PauseRun(ctx context.Context, id job.ID, reason string) (*Run, error) {
+	return c.tell(ctx, id, "pause", reasonBody{reason})
+}
+
+// ResumeRun has a paused run go on.
+func (c *Client) ResumeRun(ctx context.Context, id job.ID) (*Run, error) {
+	return c.tell(ctx, id, "resume", nil)
+}
+
+// CancelRun asks what a run has begun to stop, and has it end as cancelled.
+func (c *Client) CancelRun(ctx context.Context, id job.ID, reason string) (*Run, error) {
+	return c.tell(ctx, id, "cancel", reasonBody{reason})
+}
+
+// RetryRun has a run that did not complete go on where it failed: what has completed keeps its result. An
+// input that isn't nil replaces the one that it had.
+func (c *Client) RetryRun(ctx context.Context, id job.ID, input any) (*Run, error) {
+	return c.tell(ctx, id, "retry", struct {
+		Input any `json:"input,omitempty"`
+	}{input})
+}
+
+// SignalRun tells a run something: the first step that waits for a signal of this name gets the payload,
+// also when it begins to wait later.
+func (c *Client) SignalRun(ctx context.Context, id job.ID, name string, payload any) (*Run, error) {
+	return c.tell(ctx, id, "signals/"+url.PathEscape(name), payload)
+}
+
+// Vote is an answer to a step that waits for an approval.
+type Vote struct {
+	Reason string `json:"reason,omitempty"`
+	// Form is what the step asks for; nil is nothing.
+	Form any `json:"form,omitempty"`
+}
+
+// Approve says yes to a step that waits for an approval, Reject says no.
+func (c *Client) Approve(ctx context.Context, id job.ID, step string, v Vote) (*Run, error) {
+	return c.tell(ctx, id, "steps/"+url.PathEscape(step)+"/approve", v)
+}
+
+// Reject says no to a step that waits for an approval.
+func (c *Client) Reject(ctx context.Context, id job.ID, step string, v Vote) (*Run, error) {
+	return c.tell(ctx, id, "steps/"+url.PathEscape(step)+"/reject", v)
+}
+
+// DeleteRun deletes a finished run. Its child runs are deleted in the background. Its jobs stay.
+func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
+	return c.call(ctx, request{method: http.MethodDelete, path: runPath(id), repeat: true}, nil)
+}
+
+// ExplainRun says in sentences why a run has not ended, and what to do next.
+func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]string, error) {
+	var x struct {
+		Reasons []string `json:"reasons"`
+	}
+	err := c.call(ctx, request{method: http.MethodGet, path: runPath(id) + "/explain"}, &x)
+	return x.Reasons, err
+}
+
+// RunItems yields the items of a step that does something for many, in their order; with states only those
+// that are in one of them. It ends after the first error.
+func (c *Client) RunItems(ctx context.Context, id job.ID, step string, states ...job.RunStepState) iter.Seq2[*job.RunItem, error] {
+	return func(yield func(*job.RunItem, error) bool) {
+		q := url.Values{"limit": {"1000"}}
+		if len(states) > 0 {
+			q.Set("state", strings.Join(texts(states), ","))
+		}
+		for {
+			var page struct {
+				Items []*job.RunItem `json:"items"`
+				Next  int64          `json:"next"`
+			}
+			if err := c.call(ctx, request{method: http.MethodGet, path: runPath(id) + "/steps/" + url.PathEscape(step) + "/items", query: q}, &page); err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, x := range page.Items {
+				if !yield(x, nil) {
+					return
+				}
+			}
+			if page.Next == 0 {
+				return
+			}
+			q.Set("after", strconv.FormatInt(page.Next, 10))
+		}
+	}
+}
+
+// RunListOptions says which runs to list. The zero value lists all that are no part of another one.
+type RunListOptions struct {
+	Workflow string
+	// States are alternatives. Tags must all be there.
+	States []job.RunState
+	Tags   []string
+	// Parent lists the runs that a run has begun.
+	Parent job.ID
+	// Limit, PageSize and Linearizable are as in BatchListOptions.
+	Limit        int
+	PageSize     int
+	Linearizable bool
+}
+
+// Runs yields runs newest first, fetching page after page. It ends after the first error.
+func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*Run, error] {
+	type page struct {
+		Runs       []*Run `json:"runs"`
+		NextCursor string `json:"next_cursor"`
+	}
+	q := url.Values{}
+	for key, value := range map[string]string{
+		"workflow": opts.Workflow, "state": strings.Join(texts(opts.States), ","), "tag": strings.Join(opts.Tags, ","),
+	} {
+		if value != "" {
+			q.Set(key, value)
+		}
+	}
+	if opts.Parent != 0 {
+		q.Set("parent", opts.Parent.String())
+	}
+	if opts.Linearizable {
+		q.Set("consistency", "linearizable")
+	}
+	return paged(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Run, string, error) {
+		var p page
+		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &p)
+		return p.Runs, p.NextCursor, err
+	})
+}
+
+// RunStart asks for one of many runs.
+type RunStart struct {
+	// Input is encoded as JSON; nil is none.
+	Input any `json:"input,omitempty"`
+	// Version, Tags and Key are as in RunOptions.
+	Version int      `json:"version,omitempty"`
+	Tags    []string `json:"tags,omitempty"`
+	Key     string   `json:"idempotency_key,omitempty"`
+}
+
+// StartedRun says what became of one of many runs.
+type StartedRun struct {
+	// ID is zero when the run was refused, and Problem says why then.
+	ID job.ID `json:"id,omitempty"`
+	// Existing means that it was there before: its key stands for it.
+	Existing bool   `json:"existing,omitempty"`
+	Problem  *Error `json:"problem,omitempty"`
+}
+
+// StartRuns begins up to 1000 runs of a workflow, each on its own. The error is about all of them.
+func (c *Client) StartRuns(ctx context.Context, workflow string, runs []RunStart) ([]StartedRun, error) {
+	var x struct {
+		Runs []StartedRun `json:"runs"`
+	}
+	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, repeat: true}, &x)
+	return x.Runs, err
+}

@@ -1,0 +1,186 @@
+package client_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// sharedNode answers submissions in this process, the first ones only when it is let.
+type sharedNode struct {
+	t        *testing.T
+	hold     chan struct{} // closed when it may answer
+	requests atomic.Int64
+	ids      atomic.Int64
+	whole    bool // it refuses batches as a whole
+}
+
+// RoundTrip implements http.RoundTripper.
+func (n *sharedNode) RoundTrip(r *http.Request) (*http.Response, error) {
+	n.requests.Add(1)
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-n.hold:
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	}
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Type", "application/json")
+	switch {
+	case r.URL.Path == "/v1/jobs":
+		item := n.answer(body, false)
+		w.WriteHeader(item.Status)
+		if item.Problem != nil {
+			_ = json.NewEncoder(w).Encode(item.Problem)
+		} else {
+			_ = json.NewEncoder(w).Encode(item.Job)
+		}
+	case n.whole:
+		w.WriteHeader(http.StatusBadRequest)
+	default:
+		var list []json.RawMessage
+		if err := json.Unmarshal(body, &list); err != nil || r.Header.Get("Prefer") != "return=representation" {
+			n.t.Errorf("batch %s, %v", body, err)
+		}
+		var res client.BatchResult
+		for _, raw := range list {
+			res.Items = append(res.Items, n.answer(raw, true))
+		}
+		var jobs []*job.Job
+		for _, item := range res.Items {
+			if item.Job != nil && strings.HasPrefix(item.Job.Type, "row") {
+				jobs = append(jobs, item.Job)
+			}
+		}
+		if rows, _ := job.AppendRows(nil, jobs); len(jobs) > 0 {
+			w.Header().Set("Content-Type", job.RowsMediaType)
+			_, _ = w.Write(rows)
+		} else {
+			_ = json.NewEncoder(w).Encode(&res)
+		}
+	}
+	resp := w.Result()
+	resp.Request = r
+	return resp, nil
+}
+
+func (n *sharedNode) answer(raw []byte, shared bool) client.BatchItem {
+	var s struct{ Type string }
+	if err := json.Unmarshal(raw, &s); err != nil {
+		n.t.Error(err)
+	}
+	switch {
+	case strings.HasPrefix(s.Type, "bad"):
+		return client.BatchItem{Status: 400, Problem: &client.Error{Status: 400, Code: "bad", Detail: s.Type}}
+	case strings.HasPrefix(s.Type, "busy") && shared:
+		return client.BatchItem{Status: 429, Problem: &client.Error{Status: 429, Code: "overloaded"}}
+	}
+	j := &job.Job{ID: job.ID(n.ids.Add(1)), Spec: &job.Spec{Type: s.Type}, State: job.Pending}
+	return client.BatchItem{Status: 201, ID: j.ID, Job: j}
+}
+
+// TestSubmit_shared lets sixty submit at once: the first goes alone, and the others share the
+// next request.
+func TestSubmit_shared(t *testing.T) {
+	const callers, shared = 60, 1
+	for _, tt := range []struct {
+		name, typ string
+		whole     bool
+		most      int64 // requests
+		refused   bool
+	}{
+		{"each gets its own job", "a", false, 1 + shared, false},
+		{"also from a node that answers with rows", "row", false, 1 + shared, false},
+		{"each gets its own refusal", "bad", false, 1 + shared, true},
+		{"what a busy node did not record is sent again", "busy", false, callers + shared, false},
+		{"a batch that is refused as a whole is sent one by one", "a", true, callers + shared, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := &sharedNode{t: t, hold: make(chan struct{}), whole: tt.whole}
+				c := n.client()
+				var wg sync.WaitGroup
+				for i := range callers {
+					typ := fmt.Sprint(tt.typ, i)
+					wg.Go(func() {
+						j, err := c.Submit(t.Context(), client.Submission{Type: typ})
+						e, _ := errors.AsType[*client.Error](err)
+						if tt.refused && (e == nil || e.Detail != typ) || !tt.refused && (err != nil || j.Type != typ) {
+							t.Errorf("%s: %+v, %v", typ, j, err)
+						}
+					})
+				}
+				synctest.Wait()
+				close(n.hold)
+				wg.Wait()
+				if got := n.requests.Load(); got > tt.most {
+					t.Errorf("%d requests, want %d at most", got, tt.most)
+				}
+			})
+		})
+	}
+	t.Run("a slow request holds others up for a moment only, and ends when all have left", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := &sharedNode{t: t, hold: make(chan struct{})}
+			c := n.client()
+			for round := range int64(3) {
+				for range 5 {
+					go func() { _, _ = c.Submit(t.Context(), client.Submission{Type: "a"}) }()
+				}
+				<-time.After(10 * time.Millisecond)
+				if got := n.requests.Load(); got != round+2 {
+					t.Errorf("%d requests are under way, want %d", got, round+2)
+				}
+			}
+			// The bubble fails the test if a request outlives the context of its callers.
+		})
+	})
+	t.Run("who leaves does not take the others along", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := &sharedNode{t: t, hold: make(chan struct{})}
+			c := n.client()
+			impatient, leave := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			for i := range callers {
+				ctx, leaves := t.Context(), i%2 == 0
+				if leaves {
+					ctx = impatient
+				}
+				wg.Go(func() {
+					if _, err := c.Submit(ctx, client.Submission{Type: "a"}); (err != nil) != leaves {
+						t.Errorf("leaves: %t, %v", leaves, err)
+					}
+				})
+			}
+			synctest.Wait()
+			leave()
+			synctest.Wait()
+			close(n.hold)
+			wg.Wait()
+		})
+	})
+}
+
+func (n *sharedNode) client() *client.Client {
+	c, err := client.New(client.Config{HTTP: &http.Client{Transport: n}})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return c
+}

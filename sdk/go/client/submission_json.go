@@ -1,0 +1,77 @@
+package client
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonobject"
+)
+
+// MarshalJSON writes the body of POST /v1/jobs.
+func (s Submission) MarshalJSON() ([]byte, error) { return s.appendJSON(nil) }
+
+// appendJSON appends what the tags of Submission say. Most of its fields are empty, and finding
+// that out by reflection took longer than all else that Submit does.
+func (s *Submission) appendJSON(b []byte) (encoded, error) {
+	o := new(jsonobject.Open(slices.Grow(b, 256)))
+	o.String("type", s.Type)
+	o.OptionalString("queue", s.Queue)
+	switch p := s.Payload.(type) {
+	case json.RawMessage:
+		o.Raw("payload", p)
+	case job.JSON:
+		o.Raw("payload", p)
+	default:
+		jsonobject.Any(o, "payload", p, p != nil)
+	}
+	jsonobject.Any(o, "payload_bytes", s.PayloadBytes, len(s.PayloadBytes) > 0)
+	jsonobject.Optional(o, "priority", s.Priority)
+	jsonobject.Any(o, "run_at", s.RunAt, !s.RunAt.IsZero())
+	jsonobject.Optional(o, "max_attempts", s.MaxAttempts)
+	jsonobject.Any(o, "retry", s.Retry, !s.Retry.IsZero())
+	jsonobject.Any(o, "tags", s.Tags, len(s.Tags) > 0)
+	jsonobject.Any(o, "metadata", s.Metadata, len(s.Metadata) > 0)
+	o.OptionalString("correlation_id", s.CorrelationID)
+	o.OptionalString("traceparent", s.Traceparent)
+	o.OptionalString("idempotency_key", s.IdempotencyKey)
+	jsonobject.Any(o, "concurrency", s.Concurrency, len(s.Concurrency) > 0)
+	jsonobject.Any(o, "rate", s.Rate, len(s.Rate) > 0)
+	o.OptionalString("fairness_key", s.FairnessKey)
+	o.OptionalString("fairness_key_from", s.FairnessKeyFrom)
+	o.OptionalString("requires", s.Requires)
+	o.OptionalString("placement", s.Placement)
+	jsonobject.Optional(o, "unique", s.Unique)
+	jsonobject.Optional(o, "debounce", s.Debounce)
+	jsonobject.Optional(o, "collect", s.Collect)
+	jsonobject.Optional(o, "depends_on", s.DependsOn)
+	jsonobject.Optional(o, "batch", s.Batch)
+	jsonobject.Optional(o, "delay", job.For(s.Delay))
+	jsonobject.Optional(o, "timeout", job.For(s.Timeout))
+	jsonobject.Optional(o, "expires_in", job.For(s.ExpiresIn))
+	jsonobject.Optional(o, "lease", job.For(s.Lease))
+	jsonobject.Optional(o, "retention", job.For(s.Retention))
+	b, err := o.Close()
+	if err != nil {
+		return nil, fmt.Errorf("encode the request: %w", err)
+	}
+	return b, nil
+}
+
+// encodeSubmissions returns a JSON array.
+func encodeSubmissions(jobs []Submission) (b encoded, err error) {
+	b = encoded("[")
+	for i := range jobs {
+		if i == 1 { // the others are probably like the first
+			b = slices.Grow(b, min(len(b)*len(jobs), shareBytes))
+		}
+		if i > 0 {
+			b = append(b, ',')
+		}
+		if b, err = jobs[i].appendJSON(b); err != nil {
+			return nil, err
+		}
+	}
+	return append(b, ']'), nil
+}

@@ -1,0 +1,88 @@
+package client
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestTyped(t *testing.T) {
+	var sent map[string]any
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.Method == http.MethodPost {
+			if err := json.NewDecoder(r.Body).Decode(&sent); err != nil {
+				t.Error(err)
+			}
+		}
+		_, _ = io.WriteString(w, `{"id":7,"type":"add","state":"completed","result":{"sum":5}}`)
+	}))
+	defer node.Close()
+	c, err := New(Config{Addr: node.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	type sum struct{ Sum int }
+	j, err := Submit(t.Context(), c, "add", []int{2, 3}, func(s *Submission) { s.Timeout = time.Minute })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprintf("%v %v %v", sent["type"], sent["payload"], sent["timeout"]); got != "add [2 3] 1m" {
+		t.Errorf("sent %s", got)
+	}
+	if got, err := Wait[sum](t.Context(), c, j.ID); got.Sum != 5 || err != nil {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestResult(t *testing.T) {
+	if _, err := Result[string](&job.Job{State: job.Completed, Result: job.JSON(`7`)}); err == nil {
+		t.Error("a number became a string")
+	}
+	if _, err := Result[string](&job.Job{State: job.Completed, ResultBytes: []byte("x")}); err == nil {
+		t.Error("raw bytes became a string")
+	}
+	if b, err := Result[[]byte](&job.Job{State: job.Completed, ResultBytes: []byte("x")}); string(b) != "x" || err != nil {
+		t.Errorf("got %q, %v", b, err)
+	}
+	if n, err := Result[int](&job.Job{State: job.Completed}); n != 0 || err != nil {
+		t.Errorf("got %d, %v", n, err)
+	}
+	_, err := Result[int](&job.Job{ID: 3, State: job.Failed, Error: &job.Failure{Kind: "smtp", Message: "no route"}})
+	if e, ok := errors.AsType[*EndedError](err); !ok || e.Job.ID != 3 || !strings.HasSuffix(err.Error(), "is failed, so there is no result: no route") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestErrorKind(t *testing.T) {
+	tests := []struct {
+		name string
+		err  Error
+		want job.ErrorKind
+	}{
+		{"not found", Error{Status: 404, Code: "job_not_found"}, job.NotFound},
+		{"conflict", Error{Status: 409}, job.Conflict},
+		{"no leader", Error{Status: 503, Code: "no_leader"}, job.Unavailable},
+		{"overloaded", Error{Status: 429}, job.Overloaded},
+		{"nobody listens", Error{Code: CodeUnreachable}, job.Unavailable},
+		{"no answer", Error{Code: CodeNoAnswer}, job.Unknown},
+		{"leadership lost", Error{Status: 503, Code: job.ErrOutcomeUnknown.Code}, job.Unknown},
+		{"refused", Error{Status: 422, Code: "invalid"}, job.Invalid},
+		{"no node", Error{Status: 502, Code: CodeBadAnswer}, job.Internal},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			if got := tt.err.Kind(); got != tt.want {
+				t.Errorf("got %d, want %d", got, tt.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,72 @@
+package client_test
+
+import (
+	"errors"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// Who names three nodes learns that none of them is there, not only that one isn't.
+func TestUnreachable_names_all(t *testing.T) {
+	var addrs []string
+	for range 3 {
+		srv := httptest.NewServer(nil)
+		addrs = append(addrs, srv.URL)
+		srv.Close()
+	}
+	c, err := client.New(client.Config{Addrs: addrs})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = c.Queues(t.Context())
+	if err == nil || !strings.HasPrefix(err.Error(), "none of "+strings.Join(addrs, ", ")+" can be reached: no node listens at ") {
+		t.Error(err)
+	}
+}
+
+func TestBackup_names_the_file_that_was_given(t *testing.T) {
+	b := setup(t, answer(200, `{}`))
+	path := filepath.Join(t.TempDir(), "no", "such.db")
+	_, err := b.client.Backup(t.Context(), path, nil)
+	if err == nil || !strings.Contains(err.Error(), " "+path+": ") || !errors.Is(err, fs.ErrNotExist) {
+		t.Error(err)
+	}
+}
+
+// What one node may have recorded is not said to have failed because the next one can't tell.
+func TestUnknown_stays(t *testing.T) {
+	dies := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer dies.Close()
+	const nobody = 0
+	for status, want := range map[int]job.ErrorKind{
+		nobody: job.Unknown, 401: job.Unknown, 403: job.Unknown, 429: job.Unknown, 503: job.Unknown,
+		409: job.Conflict, // the answer of the first try as well
+	} {
+		next := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.Header().Set("Retry-After", "10") // longer than the client waits
+			w.WriteHeader(status)
+			_, _ = w.Write([]byte(`{"code":"no"}`))
+		}))
+		t.Cleanup(next.Close)
+		if status == nobody {
+			next.Close()
+		}
+		c, err := client.New(client.Config{Addrs: []string{dies.URL, next.URL}, Timeout: 9 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Submit(t.Context(), client.Submission{Type: "x"})
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind() != want {
+			t.Errorf("after %d: %v", status, err)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package client_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+func deployment() client.WorkflowDefinition {
+	return client.WorkflowDefinition{
+		Name:      "deploy-app",
+		Input:     map[string]any{"version": map[string]any{"type": "string"}},
+		Timeout:   time.Hour,
+		OnFailure: "compensate",
+		Steps: []client.StepDefinition{
+			{ID: "fetch", Job: &client.Submission{Type: "exec", Payload: map[string]any{"argv": []string{"fetch", "${{ input.version }}"}}, MaxAttempts: 3}},
+			{
+				ID: "install", ForEach: "${{ steps.fetch.output.files }}", Limit: 8,
+				Job:  &client.Submission{Type: "exec", Payload: "install ${{ item }}", Timeout: time.Minute},
+				Undo: &client.Submission{Type: "exec", Payload: "uninstall ${{ item }}"},
+			},
+			{ID: "both", Fields: map[string]any{"parallel": map[string][]client.StepDefinition{
+				"a": {{Fields: map[string]any{"log": "a < b && b > c"}}},
+				"b": {{If: "input.version != '1'", Job: &client.Submission{Type: "check"}}},
+			}}},
+		},
+		Finally: []client.StepDefinition{{GoOn: true, Job: &client.Submission{Type: "tell"}}},
+		Fields:  map[string]any{"concurrency": map[string]any{"limit": 2}},
+	}
+}
+
+// TestWorkflowDefinition has the document read and run as one that was written by hand.
+func TestWorkflowDefinition(t *testing.T) {
+	source, err := deployment().Source()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(source), "a < b && b > c") {
+		t.Errorf("the document is escaped as for HTML:\n%s", source)
+	}
+	d, problems := workflow.Parse(source, workflow.Options{})
+	if d == nil {
+		t.Fatalf("%+v\n%s", problems, source)
+	}
+	c := workflowtest.Case{
+		Input: map[string]any{"version": "2"},
+		Stubs: map[string]workflowtest.Stubs{"fetch": {{Output: map[string]any{"files": []string{"x", "y"}}}}, "check": {{Fail: "broken"}}},
+		Want:  workflowtest.Want{State: "failed", Error: "broken", Order: []string{"fetch", "install[1]", "install[2]", "job_both_b_1", "~install[2]", "~install[1]", "job_finally_1"}},
+	}
+	for _, w := range c.Run(d, nil).Wrong {
+		t.Error(w)
+	}
+	if d.Timeout != job.Hour || d.Concurrency.Limit != 2 {
+		t.Errorf("%s, %+v", d.Timeout, d.Concurrency)
+	}
+}
+
+func TestWorkflowDefinition_fieldTwice(t *testing.T) {
+	d := deployment()
+	d.Fields["steps"] = 1
+	if _, err := json.Marshal(d); err == nil || !strings.Contains(err.Error(), `"steps" is there twice`) {
+		t.Error(err)
+	}
+}

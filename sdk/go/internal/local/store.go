@@ -1,0 +1,218 @@
+package local
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+const (
+	scheduleSuffix, tickSuffix = ".schedule", ".tick"
+	// block is the unit in which files take room on a disk, in bytes.
+	block = 4 << 10
+)
+
+// record is the file of a tick.
+type record struct {
+	Tick wire.Tick `json:"tick"`
+	// Spec is the job that is to be executed; nil when it has ended, or the tick has none.
+	Spec       *job.Spec `json:"spec,omitempty"`
+	NotBefore  job.Time  `json:"not_before,omitzero"`
+	Failures   int       `json:"failures,omitempty"`
+	Lost       int       `json:"lost,omitempty"`
+	Snoozed    int       `json:"snoozed,omitempty"`
+	Checkpoint []byte    `json:"checkpoint,omitempty"`
+}
+
+// entry is a tick in the queue of its schedule.
+type entry struct {
+	// record is nil once the tick has ended and is on disk: results don't wait in memory.
+	*record
+	schedule   *schedule
+	planned    job.Time
+	size       int64 // bytes on disk
+	superseded bool
+}
+
+func (e *entry) ended() bool { return e.record == nil || e.Spec == nil }
+
+func (e *entry) end() {
+	e.Spec, e.Checkpoint = nil, nil
+	e.schedule.open = slices.DeleteFunc(e.schedule.open, func(x *entry) bool { return x == e })
+}
+
+// last returns the newest attempt of the tick's job, nil before the first.
+func (e *entry) last() *wire.TickAttempt {
+	if all := e.Tick.Job.Attempts; len(all) > 0 {
+		return &all[len(all)-1]
+	}
+	return nil
+}
+
+func (r *Runner) full() bool { return r.used >= r.cfg.Size }
+
+func (r *Runner) scheduleFile(id job.ID) string {
+	return filepath.Join(r.cfg.Dir, id.String()+scheduleSuffix)
+}
+
+// tickFile returns a name that sorts by the planned time.
+func (r *Runner) tickFile(e *entry) string {
+	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%d-%015d%s", e.schedule.Row.ID, int64(e.planned), tickSuffix))
+}
+
+func (r *Runner) saveDefinition(d *definition) error {
+	_, err := write(r.scheduleFile(d.Row.ID), d)
+	return err
+}
+
+func (r *Runner) save(e *entry) error {
+	if e.schedule.removed {
+		return nil
+	}
+	size, err := write(r.tickFile(e), e.record)
+	if err == nil {
+		r.stored(e, size)
+	}
+	return err
+}
+
+// saveOrKeep saves what has happened already. When that fails it is reported from memory.
+func (r *Runner) saveOrKeep(e *entry) {
+	if err := r.save(e); err != nil {
+		r.cfg.Log.Warn("the end of an attempt was not written to disk, and is lost if the agent ends before it is reported",
+			"schedule", e.schedule.Row.Name, "error", err)
+	}
+}
+
+// stored counts the file of a tick.
+func (r *Runner) stored(e *entry, size int) {
+	r.used -= e.size
+	e.size = int64(size+block-1) / block * block
+	r.used += e.size
+	if e.ended() {
+		e.record = nil
+	}
+}
+
+// forget removes the first n ticks of a queue. A file that stays is reported once more by the next
+// process, which does no harm.
+func (r *Runner) forget(s *schedule, n int) {
+	for i, e := range s.queue[:n] {
+		r.used -= e.size
+		if s.removed || i < len(s.queue)-1 || r.saveDefinition(&s.definition) == nil {
+			_ = os.Remove(r.tickFile(e))
+		}
+	}
+	s.queue = slices.Delete(s.queue, 0, n)
+}
+
+// remove forgets a schedule that the cluster no longer has. Attempts that run go on.
+func (r *Runner) remove(s *schedule) {
+	r.cfg.Log.Warn("local schedule removed", "schedule", s.Row.Name, "unreported_ticks", len(s.queue))
+	s.removed = true
+	// Without its ticks the schedule would fire them again, so they stay if it does.
+	if err := os.Remove(r.scheduleFile(s.Row.ID)); err == nil || errors.Is(err, os.ErrNotExist) {
+		r.forget(s, len(s.queue))
+	}
+}
+
+// load reads the folder.
+func (r *Runner) load() error {
+	names, err := atomicfs.List(r.cfg.Dir, scheduleSuffix)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		s := new(schedule)
+		if _, err = read(name, &s.definition); err == nil {
+			s.rule, err = due.Rule(&s.Row)
+		}
+		if err != nil {
+			r.cfg.Log.Error("a local schedule can't be read; it goes on when there is a connection", "file", name, "error", err)
+			continue
+		}
+		if err := r.loadQueue(s); err != nil {
+			return err
+		}
+		r.schedules = append(r.schedules, s)
+	}
+	return nil
+}
+
+// loadQueue reads the ticks of a schedule, and ends the attempts that ran when a process ended.
+func (r *Runner) loadQueue(s *schedule) error {
+	names, err := atomicfs.List(r.cfg.Dir, tickSuffix)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		var id, planned int64
+		if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d", &id, &planned); err != nil || job.ID(id) != s.Row.ID {
+			continue
+		}
+		e := &entry{schedule: s, planned: job.Time(planned)}
+		rec, size, err := r.readTick(e)
+		if err != nil {
+			return err
+		}
+		e.record = rec
+		s.add(e, job.Time(max(planned, rec.Tick.Through)))
+		r.stored(e, size)
+		if !e.ended() && e.last() != nil && e.last().Outcome == "" {
+			r.finish(e, nil)
+		}
+	}
+	return nil
+}
+
+// readTick returns the record of a tick and the size of its file. Of one that is damaged only the
+// planned time is known, from its name. An error is one that passes.
+func (r *Runner) readTick(e *entry) (*record, int, error) {
+	rec := new(record)
+	size, err := read(r.tickFile(e), rec)
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, os.ErrPermission) {
+		return nil, 0, err
+	}
+	if err != nil {
+		r.cfg.Log.Error("a tick can't be read, and is reported as unknown", "file", r.tickFile(e), "error", err)
+		rec = &record{Tick: wire.Tick{Planned: int64(e.planned), Action: job.TickUnknown.String(), Reason: "its file on the agent can't be read"}}
+	}
+	return rec, size, nil
+}
+
+// write stores v as a line of JSON followed by its checksum, and returns the size of the file.
+func write(name string, v any) (int, error) {
+	var text bytes.Buffer
+	enc := json.NewEncoder(&text)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		return 0, err
+	}
+	data := binary.BigEndian.AppendUint32(text.Bytes(), crc32.ChecksumIEEE(text.Bytes()))
+	return len(data), atomicfs.Write(name, data)
+}
+
+// read is the reverse of write.
+func read(name string, v any) (int, error) {
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return 0, err
+	}
+	n := len(data) - crc32.Size
+	if n < 0 || binary.BigEndian.Uint32(data[n:]) != crc32.ChecksumIEEE(data[:n]) {
+		return len(data), errors.New("its checksum is wrong")
+	}
+	return len(data), json.Unmarshal(data[:n], v)
+}

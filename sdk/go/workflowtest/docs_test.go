@@ -1,0 +1,54 @@
+package workflowtest_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+// block matches a definition in the docs, with the case behind it that no reader sees.
+var block = regexp.MustCompile("(?s)```yaml\n(workflow: .*?)```\n(?:<!-- (.*?) -->)?")
+
+// TestDocs runs every definition of docs/workflows.md.
+func TestDocs(t *testing.T) {
+	text, err := os.ReadFile("../../../docs/workflows.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	others := make(map[string]*workflow.Definition)
+	for _, small := range []string{"build-image", "rebuild-docs"} {
+		d, _ := workflow.Parse([]byte("workflow: "+small+"\nsteps: [{set: {image: x}}]"), workflow.Options{})
+		others[small] = d
+	}
+	shown := make(map[string]bool)
+	for _, m := range block.FindAllStringSubmatch(string(text), -1) {
+		name, _, _ := strings.Cut(m[1], "\n")
+		t.Run(strings.TrimPrefix(name, "workflow: "), func(t *testing.T) {
+			d, problems := workflow.Parse([]byte(m[1]), workflow.Options{})
+			if d == nil {
+				t.Fatalf("%+v", problems)
+			}
+			for _, n := range d.Graph() {
+				shown[n.Kind] = true
+			}
+			var c workflowtest.Case
+			if err := yaml.Unmarshal([]byte(m[2]), &c); err != nil || c.Want.State == "" {
+				t.Fatalf("no case behind it says what becomes of it: %v", err)
+			}
+			for _, w := range c.Run(d, others).Wrong {
+				t.Error(w)
+			}
+		})
+	}
+	for _, kind := range workflow.Kinds() {
+		if !shown[kind] {
+			t.Errorf("no definition shows %s", kind)
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package workflowtest_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+const examples = "../../../examples/workflows"
+
+// TestExamples runs the cases of all examples. Each has some, with a stated outcome.
+func TestExamples(t *testing.T) {
+	files, err := filepath.Glob(examples + "/*.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	count := 0
+	for _, name := range files {
+		if strings.HasSuffix(name, ".test.yaml") {
+			continue
+		}
+		count++
+		t.Run(strings.TrimSuffix(filepath.Base(name), ".yaml"), func(t *testing.T) {
+			cases := strings.TrimSuffix(name, ".yaml") + ".test.yaml"
+			if _, err := os.Stat(cases); err != nil {
+				t.Fatal("the example has no cases")
+			}
+			results, err := workflowtest.RunFile(cases, workflowtest.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(results) == 0 {
+				t.Error("the example has no cases")
+			}
+			for _, r := range results {
+				for _, w := range r.Wrong {
+					t.Errorf("%s: %s", r.Name, w)
+				}
+			}
+		})
+	}
+	if count < 30 {
+		t.Errorf("there are %d examples", count)
+	}
+}

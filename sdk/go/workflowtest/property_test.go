@@ -1,0 +1,302 @@
+package workflowtest_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+// writer makes random definitions.
+type writer struct {
+	*rand.Rand
+	b strings.Builder
+	n int
+}
+
+func (w *writer) chance(percent int) bool { return w.IntN(100) < percent }
+
+func (w *writer) line(indent int, format string, args ...any) {
+	fmt.Fprintf(&w.b, strings.Repeat(" ", indent)+format+"\n", args...)
+}
+
+// steps writes a list of steps. loops says whether they are done for items.
+func (w *writer) steps(indent, depth int, loops bool) {
+	var before []string
+	for range 1 + w.IntN(4) {
+		w.n++
+		id := fmt.Sprintf("s%d", w.n)
+		w.line(indent, "- id: %s", id)
+		in := indent + 2
+		if len(before) > 0 && w.chance(25) {
+			w.line(in, "needs: [%s]", before[w.IntN(len(before))])
+		}
+		if w.chance(15) {
+			w.line(in, "on_error: continue")
+		}
+		if w.chance(15) {
+			w.line(in, `if: "${{ input.n > %d }}"`, w.IntN(10))
+		}
+		w.step(in, depth, loops)
+		before = append(before, id)
+	}
+}
+
+func (w *writer) step(in, depth int, loops bool) {
+	kind := w.IntN(12)
+	if depth > 2 && kind > 7 {
+		kind = 0
+	}
+	switch kind {
+	case 0, 1, 2:
+		w.line(in, "job: work")
+		if w.chance(60) {
+			w.line(in, "compensate: {job: undo}")
+		}
+	case 3:
+		w.line(in, "foreach: ${{ range(%d) }}", w.IntN(8))
+		w.line(in, "limit: %d", 1+w.IntN(4))
+		w.line(in, "tolerate: %d%%", w.IntN(3)*30)
+		w.line(in, `job: work`)
+		if w.chance(60) {
+			w.line(in, `compensate: {job: undo, with: "${{ item }}"}`)
+		}
+	case 4:
+		w.line(in, "delay: %ds", 1+w.IntN(9))
+	case 5:
+		w.line(in, "wait: {signal: go, timeout: 30s, on_timeout: %s}", []string{"fail", "continue"}[w.IntN(2)])
+	case 6:
+		w.line(in, "approval: {timeout: 30s, on_timeout: %s}", []string{"fail", "approve", "reject"}[w.IntN(3)])
+	case 7:
+		w.line(in, "set: {n: \"${{ input.n + %d }}\"}", w.IntN(9))
+	case 8:
+		w.line(in, "parallel:")
+		for i := range 2 + w.IntN(2) {
+			w.line(in+2, "b%d:", i)
+			w.steps(in+4, depth+1, loops)
+		}
+	case 9:
+		w.line(in, "switch:")
+		w.line(in+2, `- if: "${{ input.n == %d }}"`, w.IntN(10))
+		w.line(in+4, "steps:")
+		w.steps(in+6, depth+1, loops)
+		w.line(in+2, "- else:")
+		w.steps(in+6, depth+1, loops)
+	case 10:
+		w.line(in, "foreach: ${{ range(%d) }}", 1+w.IntN(4))
+		w.line(in, "limit: %d", 1+w.IntN(3))
+		w.line(in, "steps:")
+		w.steps(in+2, depth+1, true)
+	case 11:
+		w.line(in, "timeout: %ds", 5+w.IntN(60))
+		w.line(in, "steps:")
+		w.steps(in+2, depth+1, loops)
+	}
+}
+
+func (w *writer) definition() string {
+	w.line(0, "workflow: random")
+	w.line(0, "input: {n: {type: integer}}")
+	w.line(0, "on_failure: %s", []string{"stop", "continue", "compensate", "compensate"}[w.IntN(4)])
+	if w.chance(30) {
+		w.line(0, "timeout: %ds", 10+w.IntN(100))
+	}
+	w.line(0, "steps:")
+	w.steps(2, 0, false)
+	w.line(0, "finally:")
+	w.line(2, "- {id: last, job: work}")
+	return w.b.String()
+}
+
+// TestRandomRuns runs random definitions with random failures, pauses and cancels, and messages that come twice.
+// Every run ends; each step is done once; what has to be undone is, in reverse order.
+func TestRandomRuns(t *testing.T) {
+	count := testenv.Size(200, 1000)
+	states := make(map[job.RunState]int)
+	undone := 0
+	for seed := range uint64(count) {
+		state, n := runRandom(t, seed)
+		states[state]++
+		undone += n
+		if t.Failed() {
+			return
+		}
+	}
+	t.Logf("%v, %d steps undone; after another try %v", states, undone, again)
+	for _, s := range []job.RunState{job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut} {
+		if states[s] == 0 {
+			t.Errorf("no run has ended as %s", s)
+		}
+	}
+}
+
+func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
+	t.Helper()
+	random := rand.New(rand.NewPCG(seed, 1))
+	w := &writer{Rand: random}
+	text := w.definition()
+	d, problems := workflow.Parse([]byte(text), workflow.Options{})
+	if d == nil {
+		t.Fatalf("seed %d: %+v\n%s", seed, problems, text)
+	}
+	failing := random.IntN(15)
+	done := make(map[job.StepRef]bool)
+	m := &workflowtest.Machine{Twice: func() bool { return random.IntN(4) == 0 }, Lost: func() bool { return random.IntN(4) == 0 }}
+	m.Play = func(x workflowtest.Work) workflowtest.Outcome {
+		if done[job.StepRef{Run: x.Run, Step: x.Step, Item: x.Item}] {
+			t.Errorf("seed %d: %s[%d] of run %d had completed, and is done again\n%s", seed, x.Step, x.Item, x.Run, text)
+		}
+		o := workflowtest.Outcome{Takes: job.Duration(random.IntN(10_000)), Output: job.JSON("1")}
+		if random.IntN(100) < failing && x.Type == "work" && x.Step != "last" {
+			o.Fail = "random"
+		}
+		return o
+	}
+	var id job.ID
+	m.Turned = func(_ *workflow.Definition, before, after *job.Run, turn *workflow.Turn) {
+		if !after.State.Ended() && len(m.Explain(after.ID)) == 0 {
+			t.Errorf("seed %d: nothing explains why run %d has not ended", seed, after.ID)
+		}
+		for _, it := range turn.Items {
+			done[it.StepRef] = it.State == job.StepCompleted
+		}
+		for _, s := range turn.Steps {
+			if s.State == job.StepCompleted && s.Loop == nil {
+				done[job.StepRef{Run: after.ID, Step: s.ID}] = s.ID != "last"
+			}
+			if old := before.Step(s.ID); old != nil && old.State.Ended() && !reflect.DeepEqual(*old, s) && before.Retries == after.Retries {
+				t.Errorf("seed %d: step %s of run %d had ended, and changed:\n%+v\n%+v", seed, s.ID, after.ID, *old, s)
+			}
+		}
+	}
+	in := fmt.Appendf(nil, `{"n":%d}`, random.IntN(10))
+	id = m.Start(d, in)
+	for _, word := range []job.RunWord{job.RunPause, job.RunResume, job.RunCancel} {
+		if at := job.Duration(random.IntN(60_000)); random.IntN(5) == 0 {
+			m.At(m.Now().Add(at), func() { m.Tell(id, job.RunMessage{Word: word}) })
+		}
+	}
+	m.At(m.Now().Add(2*job.Hour), func() { m.Tell(id, job.RunMessage{Word: job.RunResume}) })
+	m.At(m.Now().Add(job.Duration(random.IntN(60_000))), func() { m.Tell(id, job.RunMessage{Word: job.RunSignal, Name: "go"}) })
+	if n := m.Steps(200_000); n == 200_000 {
+		t.Fatalf("seed %d: it never ends\n%s", seed, text)
+	}
+	r := m.Run(id)
+	if !r.State.Ended() {
+		t.Fatalf("seed %d: the run is %s: %q\n%s\n%s", seed, r.State, m.Explain(id), show(r), text)
+	}
+	checkEffects(t, seed, m, text)
+	state, undone := r.State, countUndone(m)
+	// What has failed goes on, and now nothing fails.
+	if failing = 0; d.Retry(r) == nil {
+		m.Tell(id, job.RunMessage{Word: job.RunRetry})
+		if n := m.Steps(200_000); n == 200_000 || !m.Run(id).State.Ended() {
+			t.Fatalf("seed %d: told to go on the run is %s: %q\n%s\n%s", seed, m.Run(id).State, m.Explain(id), show(m.Run(id)), text)
+		}
+		again[m.Run(id).State]++
+	}
+	return state, undone
+}
+
+// again counts how runs have ended that went on where they had failed.
+var again = make(map[job.RunState]int)
+
+func show(r *job.Run) string {
+	var b strings.Builder
+	for _, s := range r.Steps {
+		fmt.Fprintf(&b, "  %s %s %d-%d %+v %+v stopping %d order %d\n", s.ID, s.State, s.StartedAt, s.EndedAt, s.Error, s.Loop, s.Stopping, s.Order)
+	}
+	return b.String()
+}
+
+func countUndone(m *workflowtest.Machine) (n int) {
+	for _, b := range m.Begun() {
+		if strings.HasPrefix(b.Step, job.UndoPrefix) {
+			n++
+		}
+	}
+	return n
+}
+
+// checkEffects looks at what all runs have begun.
+func checkEffects(t *testing.T, seed uint64, m *workflowtest.Machine, text string) {
+	t.Helper()
+	seen := make(map[string]bool)
+	for _, b := range m.Begun() {
+		key := fmt.Sprint(b.Run, b)
+		if seen[key] {
+			t.Errorf("seed %d: %s of run %d was done twice\n%s", seed, b, b.Run, text)
+		}
+		seen[key] = true
+	}
+	for id := job.ID(1); id < job.ID(len(m.Begun())*2+2); id++ {
+		r := m.Run(id)
+		if r == nil {
+			continue
+		}
+		if !r.State.Ended() {
+			t.Errorf("seed %d: run %d is %s though the first has ended", seed, id, r.State)
+		}
+		checkUndone(t, seed, r, text)
+	}
+}
+
+// checkUndone compares what a run had to undo with what it did.
+func checkUndone(t *testing.T, seed uint64, r *job.Run, text string) {
+	t.Helper()
+	var undid, must []string
+	steps := slices.Clone(r.Steps)
+	slices.SortFunc(steps, func(a, b job.RunStep) int { return b.Order - a.Order })
+	for _, s := range r.Steps {
+		if of, ok := strings.CutPrefix(s.ID, job.UndoPrefix); ok {
+			undid = append(undid, of)
+			if s.State != job.StepCompleted {
+				t.Errorf("seed %d: %s of run %d is %s: %+v\n%s", seed, s.ID, r.ID, s.State, s.Error, text)
+			}
+		}
+	}
+	undoing := strings.Contains(text, "on_failure: compensate") && r.State != job.RunCompleted
+	for _, s := range steps {
+		if !undoing || strings.HasPrefix(s.ID, job.UndoPrefix) {
+			continue
+		}
+		done := s.State == job.StepCompleted || s.Loop != nil && s.Loop.Completed > 0
+		if done && strings.Contains(text, "id: "+s.ID+"\n") && hasUndo(text, s.ID) {
+			must = append(must, s.ID)
+		}
+	}
+	if !slices.Equal(undid, must) {
+		t.Errorf("seed %d: run %d (%s) undid %q, and had to undo %q\n%s\n%s", seed, r.ID, r.State, undid, must, show(r), text)
+	}
+}
+
+// hasUndo finds out from the text of a definition whether a step can be undone.
+func hasUndo(text, id string) bool {
+	_, rest, _ := strings.Cut(text, "- id: "+id+"\n")
+	at := strings.Index(text, "- id: "+id+"\n")
+	indent := at - strings.LastIndexByte(text[:at], '\n') - 1
+	group := true
+	for line := range strings.SplitSeq(rest, "\n") {
+		in := len(line) - len(strings.TrimLeft(line, " "))
+		if in <= indent {
+			break
+		}
+		if in == indent+2 && strings.HasPrefix(strings.TrimSpace(line), "compensate:") {
+			return true
+		}
+		if in == indent+2 && strings.HasPrefix(strings.TrimSpace(line), "foreach:") {
+			group = false
+		}
+		if !group && in > indent+2 && strings.HasPrefix(strings.TrimSpace(line), "compensate:") {
+			return true
+		}
+	}
+	return false
+}

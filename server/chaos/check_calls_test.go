@@ -1,0 +1,143 @@
+//go:build linux
+
+package chaos
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// untaken are the codes that say that an agent has not got a call.
+var untaken = []string{"agent_not_connected", "agent_busy", "no_handler", "draining"}
+
+func asError(err error) (*client.Error, bool) { return errors.AsType[*client.Error](err) }
+
+// answering is what the agents say they did of one call.
+type answering struct {
+	begun, ended map[string]int // by agent
+	// open are the processes that have not ended it.
+	open map[int]string
+}
+
+// checkCalls compares what callers heard with what the agents did: invariant 17. live are the
+// processes of the agents.
+func checkCalls(all []*called, notes []note, live map[int]bool, f *findings) (answers int) {
+	did := map[string]*answering{}
+	for _, n := range notes {
+		if n.What != "begin" && n.What != "end" {
+			continue
+		}
+		x := did[n.Token]
+		if x == nil {
+			x = &answering{begun: map[string]int{}, ended: map[string]int{}, open: map[int]string{}}
+			did[n.Token] = x
+		}
+		if n.What == "begin" {
+			x.begun[n.Agent]++
+			x.open[n.Run] = n.Agent
+		} else {
+			x.ended[n.Agent]++
+			delete(x.open, n.Run)
+		}
+	}
+	for _, x := range all {
+		answers += len(x.answers)
+		d := did[x.token]
+		if d == nil {
+			d = &answering{}
+		}
+		for _, wrong := range slices.Concat(x.wrongExecution(d, live), x.wrongAnswers(d), x.wrongEnd()) {
+			f.violated(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.agent, x.all, x.opts, x.took, wrong)
+		}
+	}
+	return answers
+}
+
+// wrongExecution says what of the handlers' work was not asked for.
+func (x *called) wrongExecution(d *answering, live map[int]bool) (wrong []string) {
+	begun := 0
+	for agent, n := range d.begun {
+		begun += n
+		if n > 1 || x.agent != "" && agent != x.agent {
+			wrong = append(wrong, fmt.Sprintf("agent %s has begun it %d times", agent, n))
+		}
+	}
+	if begun > 1 && !x.all {
+		wrong = append(wrong, fmt.Sprintf("%d agents have begun it: %v", begun, d.begun))
+	}
+	if begun > 0 && slices.Contains(untaken, x.refused) {
+		wrong = append(wrong, fmt.Sprintf("it was refused with %s, and %v have begun it", x.refused, d.begun))
+	}
+	for run, agent := range d.open {
+		if live[run] {
+			wrong = append(wrong, fmt.Sprintf("agent %s still works on it, and nobody waits", agent))
+		}
+	}
+	return wrong
+}
+
+// wrongAnswers says which answers are not those of this call.
+func (x *called) wrongAnswers(d *answering) (wrong []string) {
+	parts := map[string]int{}
+	for _, s := range x.data {
+		if parts[s.Agent]++; s.Token != x.token || s.N != parts[s.Agent] {
+			wrong = append(wrong, fmt.Sprintf("part %d of %s is %+v", parts[s.Agent], s.Agent, s))
+		}
+	}
+	heard := map[string]bool{}
+	for _, a := range x.answers {
+		if heard[a.Agent] || x.agent != "" && a.Agent != x.agent {
+			wrong = append(wrong, fmt.Sprintf("agent %s has answered, once more or unasked", a.Agent))
+		}
+		heard[a.Agent] = true
+		if a.Outcome != job.Completed.String() {
+			if a.Error != nil && slices.Contains(untaken, a.Error.Kind) && d.begun[a.Agent] > 0 {
+				wrong = append(wrong, fmt.Sprintf("agent %s is said not to have got it (%s), and has begun it", a.Agent, a.Error.Kind))
+			}
+			continue
+		}
+		var s said
+		if err := json.Unmarshal(a.Result, &s); err != nil || s != (said{Token: x.token, Agent: a.Agent}) {
+			wrong = append(wrong, fmt.Sprintf("the answer of %s is %s", a.Agent, a.Result))
+		}
+		if d.ended[a.Agent] != 1 || parts[a.Agent] != x.parts {
+			wrong = append(wrong, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], x.parts, d.ended[a.Agent]))
+		}
+	}
+	return wrong
+}
+
+// wrongEnd says what is not true of how the call is said to have ended.
+func (x *called) wrongEnd() (wrong []string) {
+	if x.end == nil {
+		if x.refused == "" {
+			return []string{"it has no end"}
+		}
+		return nil
+	}
+	ok := false
+	switch x.end.Reason {
+	case "answered":
+		ok = len(x.end.Silent) == 0
+	case "enough":
+		ok = x.opts.Enough > 0 && len(x.answers) >= x.opts.Enough
+	case "timeout":
+		ok = x.took >= x.opts.Timeout && len(x.end.Silent) > 0
+	case "stalled":
+		ok = x.opts.Stall > 0 && x.took >= x.opts.Stall && len(x.end.Silent) > 0
+	}
+	if !ok || len(x.answers)+len(x.end.Silent) != x.end.Asked {
+		wrong = append(wrong, fmt.Sprintf("it is said to have ended like this: %+v; there were %d answers", *x.end, len(x.answers)))
+	}
+	for _, a := range x.answers {
+		if slices.Contains(x.end.Silent, a.Agent) {
+			wrong = append(wrong, fmt.Sprintf("agent %s has answered, and is said to be silent", a.Agent))
+		}
+	}
+	return wrong
+}

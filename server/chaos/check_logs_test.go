@@ -1,0 +1,106 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// logLine is what a handler logs as its line with that number.
+func logLine(fence uint64, n int) string { return fmt.Sprintf("line %d of attempt %d", n, fence) }
+
+// logReaders is how many logs are read at once.
+const logReaders = 4
+
+// checkLogs reads the kept logs of the jobs that logged for long, and of every eighth
+// other, and compares them with what the agents say they logged: invariant 10.
+func (e *env) checkLogs(ctx context.Context, jobs []*job.Job, stamps []stamp) {
+	logged := map[attemptKey]int{}
+	for _, s := range stamps {
+		k := attemptKey{s.Job, s.Fence}
+		logged[k] = max(logged[k], s.Lines)
+	}
+	c, err := client.New(client.Config{Insecure: true, Token: token, Addr: e.nodes[0].http})
+	if err != nil {
+		e.found.violated(10, "%v", err)
+		return
+	}
+	work := make(chan *job.Job)
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	attempts, lines := 0, 0
+	for range logReaders {
+		wg.Go(func() {
+			for j := range work {
+				for i := range j.Attempts {
+					a := &j.Attempts[i]
+					got, err := logOf(ctx, c, j.ID, a.Number)
+					if err != nil {
+						e.found.violated(10, "the log of attempt %d of job %d: %v", a.Number, j.ID, err)
+						continue
+					}
+					checkLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], e.found)
+					mu.Lock()
+					attempts, lines = attempts+1, lines+len(got)
+					mu.Unlock()
+				}
+			}
+		})
+	}
+	for _, j := range jobs {
+		long := false
+		for i := range j.Attempts {
+			long = long || logged[attemptKey{int64(j.ID), uint64(j.Attempts[i].Fence)}] > 10
+		}
+		if long || j.ID%8 == 0 {
+			work <- j
+		}
+	}
+	close(work)
+	wg.Wait()
+	e.say("%d lines in the logs of %d attempts", lines, attempts)
+}
+
+func logOf(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []client.LogLine, err error) {
+	for l, err := range c.Logs(ctx, id, client.LogOptions{Attempt: attempt}) {
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, l)
+	}
+	return lines, nil
+}
+
+// checkLog looks at the kept log of an attempt, of which the agent logged so many
+// lines: each is there once and in order, or counted as missing right where it is. Of
+// an attempt whose result was recorded all are there, since they are few.
+func checkLog(j *job.Job, a *job.Attempt, lines []client.LogLine, logged int, f *findings) {
+	where := fmt.Sprintf("the log of attempt %d (%d) of job %d, %s", a.Number, a.Fence, j.ID, a.Outcome)
+	last, missing := int64(0), int64(0)
+	for _, l := range lines {
+		if l.Seq != last+l.Cut+1 {
+			f.violated(10, "%s: line %d comes after line %d, and says that %d are missing", where, l.Seq, last, l.Cut)
+			return
+		}
+		if want := logLine(uint64(a.Fence), int(l.Seq)); l.Text != want {
+			f.violated(10, "%s: line %d is %q", where, l.Seq, l.Text)
+			return
+		}
+		last, missing = l.Seq, missing+l.Cut
+	}
+	switch a.Outcome {
+	case job.OutcomeCompleted, job.OutcomeFailed:
+		if len(lines) != logged || missing != 0 {
+			f.violated(10, "%s: %d lines, and %d said to be missing, of %d", where, len(lines), missing, logged)
+		}
+	default:
+		if missing != 0 {
+			f.violated(10, "%s: %d lines are said to be missing", where, missing)
+		}
+	}
+}

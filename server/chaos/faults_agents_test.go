@@ -1,0 +1,240 @@
+//go:build linux
+
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// longestStop is for how long a node may be stopped: the kernel kills one that stands still
+// for half a minute, see docs/cluster.md.
+const longestStop = 20 * time.Second
+
+// leaseFaults are about what the leader knows of agents, and what they know of it.
+func leaseFaults() []fault {
+	return []fault{
+		{name: "delay-heartbeats", hold: 3 * time.Second, lease: true, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+			// What agents say waits on its way and comes within their lease, while what they
+			// are told arrives: lists are older than the dispatches behind them.
+			var links []link
+			for _, w := range e.workers {
+				for _, n := range e.nodes {
+					links = append(links, link{w.setup.ID, n.name})
+				}
+			}
+			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
+				e.net.block(links...)
+				pauseFor(ctx, e.lease*time.Duration(47+r.IntN(30))/100)
+				e.net.heal()
+				pauseFor(ctx, time.Duration(300+r.IntN(400))*time.Millisecond)
+			}
+			return nil
+		}},
+		{name: "pause-leader-lease", hold: 2500 * time.Millisecond, nodes: 3, lease: true, run: func(ctx context.Context, e *env, _ *rand.Rand, hold time.Duration) error {
+			// For about as long as a lease: the heartbeats that wait at the leader when it goes
+			// on are of agents whose work is about to be given away.
+			n, err := e.leader(ctx)
+			if err != nil {
+				return err
+			}
+			n.process().pause()
+			defer n.process().resume()
+			pauseFor(ctx, min(hold, longestStop))
+			return nil
+		}},
+		{name: "bad-agents", hold: 4 * time.Second, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+			ctx, cancel := context.WithTimeout(ctx, hold)
+			defer cancel()
+			var wg sync.WaitGroup
+			for i, fault := range []string{"silent", "rejects", "invents"} {
+				l := &badAgent{id: fmt.Sprintf("bad-agent-%d", i+1), fault: fault, addr: e.nodes[r.IntN(len(e.nodes))].viaHTTP}
+				wg.Go(func() { l.run(ctx) })
+			}
+			wg.Wait()
+			return nil
+		}},
+		{name: "repeat-requests", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *env, r *rand.Rand, hold time.Duration) error {
+			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; pauseFor(ctx, 50*time.Millisecond) {
+				e.jobs.repeated(ctx, e.addrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
+			}
+			return nil
+		}},
+	}
+}
+
+// repeated submits one job again and again under one request id, on all nodes.
+func (l *jobLoad) repeated(ctx context.Context, addrs []string, name string) {
+	body, err := json.Marshal(map[string]any{
+		"type": "work", "payload": work{Token: name, Kind: "quick"}, "metadata": map[string]string{"token": name},
+		"max_attempts": 20, "retry": map[string]any{"backoff": "fixed", "initial": "50ms"},
+	})
+	if err != nil {
+		panic(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	start := time.Now()
+	var first *job.Job
+	last := fmt.Errorf("nobody answered")
+	for i := range 6 {
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, addrs[i%len(addrs)]+"/v1/jobs", bytes.NewReader(body))
+		if err != nil {
+			panic(err)
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
+		req.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Orrery-Request-Id", name)
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			last = err
+			continue
+		}
+		j := new(job.Job)
+		err = json.NewDecoder(resp.Body).Decode(j)
+		_ = resp.Body.Close()
+		if resp.StatusCode/100 == 2 && err == nil && first == nil {
+			first = j
+		}
+	}
+	if first != nil {
+		last = nil
+	}
+	l.note(ctx, name, first, last, time.Since(start), false)
+}
+
+// badAgent is an agent that obeys the protocol in nothing but its heartbeats.
+type badAgent struct {
+	id, addr string
+	// fault is silent (it never acknowledges), rejects (everything), or invents (it lists
+	// what it does not have).
+	fault string
+
+	conn *websocket.Conn
+	mu   sync.Mutex
+	seen uint64
+	seq  uint64
+}
+
+// run connects until ctx ends.
+func (l *badAgent) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		l.connect(ctx)
+		pauseFor(ctx, 100*time.Millisecond)
+	}
+}
+
+func (l *badAgent) connect(ctx context.Context) {
+	// An expired context closes the connection, and there is something to say at the end.
+	var err error
+	l.conn, _, err = websocket.Dial(ctx, "http://"+l.addr+wire.Path, &websocket.DialOptions{
+		Subprotocols: []string{wire.SubprotocolMsgpack}, HTTPHeader: http.Header{"Authorization": {"Bearer " + token}},
+	})
+	if err != nil {
+		return
+	}
+	defer l.conn.CloseNow()
+	l.conn.SetReadLimit(wire.MaxFrame)
+	l.mu.Lock()
+	hello := &wire.Hello{Protocol: wire.Protocol, ID: l.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: l.seen}
+	l.mu.Unlock()
+	l.say(wire.Message{Hello: hello})
+	reading := make(chan struct{})
+	welcomed := make(chan struct{})
+	go func() {
+		defer close(reading)
+		l.read(welcomed)
+	}()
+	select {
+	case <-welcomed:
+	case <-reading:
+		return
+	case <-ctx.Done():
+		return
+	}
+	for {
+		l.beat()
+		select {
+		case <-ctx.Done():
+			l.beat()
+			l.say(wire.Message{Bye: &wire.Bye{Reason: "enough"}})
+			select {
+			case <-reading:
+			case <-time.After(2 * time.Second):
+			}
+			return
+		case <-reading:
+			return
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+}
+
+// read takes what comes until the connection ends.
+func (l *badAgent) read(welcomed chan struct{}) {
+	first := sync.OnceFunc(func() { close(welcomed) })
+	for {
+		_, b, err := l.conn.Read(context.Background())
+		if err != nil {
+			return
+		}
+		msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.Limits{})
+		if err != nil {
+			return
+		}
+		var out []wire.Message
+		l.mu.Lock()
+		for _, m := range msgs {
+			switch {
+			case m.Welcome != nil:
+				l.seen = max(l.seen, m.Welcome.Number)
+				first()
+			case m.Beat != nil:
+				l.seen = max(l.seen, m.Beat.Number)
+			case m.Dispatch != nil:
+				l.seen = max(l.seen, m.Dispatch.Number)
+				if l.fault == "rejects" {
+					out = append(out, wire.Message{Reject: &wire.Reject{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence, Reason: "I would rather not"}})
+				}
+			}
+		}
+		l.mu.Unlock()
+		l.say(out...)
+	}
+}
+
+func (l *badAgent) beat() {
+	l.mu.Lock()
+	l.seq++
+	hb := &wire.Heartbeat{Seq: l.seq, Seen: l.seen}
+	l.mu.Unlock()
+	if l.fault == "invents" {
+		for i := range 20 {
+			hb.Held = append(hb.Held, wire.Held{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
+		}
+	}
+	l.say(wire.Message{Heartbeat: hb})
+}
+
+func (l *badAgent) say(msgs ...wire.Message) {
+	if len(msgs) == 0 {
+		return
+	}
+	b, err := wire.AppendFrame(nil, wire.Msgpack, msgs)
+	if err != nil {
+		panic(err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	_ = l.conn.Write(ctx, websocket.MessageBinary, b)
+}

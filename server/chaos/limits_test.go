@@ -1,0 +1,161 @@
+//go:build linux
+
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+const (
+	// limitedType is that of jobs of which few may run at once, in batches, and pacedType
+	// that of jobs that may only start slowly.
+	limitedType = "limited"
+	pacedType   = "paced"
+	// callbackType is that of the jobs that the ends of batches make.
+	callbackType = "callback"
+
+	mostAtOnce = 3
+)
+
+// paced lets 20 jobs start at once, and one every ten seconds after them: so a leader that
+// began anew would show, however long an entry takes into the log.
+var paced = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull: job.DropWhenFull}
+
+// submitLimited submits such jobs until ctx ends.
+func (e *env) submitLimited(ctx context.Context) {
+	r := rand.New(rand.NewPCG(e.seed, 600))
+	for pauseFor(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
+		c := e.jobs.client(r)
+		jobs := make([]client.Submission, 1+r.IntN(3))
+		for i := range jobs {
+			jobs[i] = client.Submission{
+				Type: limitedType, Payload: work{Kind: "slow", Steps: r.IntN(6)},
+				Concurrency: []job.Concurrency{{Key: "few", Limit: mostAtOnce}}, MaxAttempts: 20,
+			}
+		}
+		_, _ = c.CreateBatch(ctx, client.BatchDefinition{Jobs: jobs, OnComplete: &client.Submission{Type: callbackType}})
+		_, _ = c.Submit(ctx, client.Submission{Type: pacedType, Payload: work{Kind: "quick"}, Rate: []job.Rate{paced}})
+	}
+}
+
+// checkLimits looks at what the agents executed of them, and at what the feed says.
+func (e *env) checkLimits(ctx context.Context, events []job.Event, stamps []stamp, pauses map[string][]interval) {
+	limited := map[int64]bool{}
+	callbacks := map[job.ID]int{}
+	jobs, err := e.list(ctx, e.nodes[0], client.Filter{Types: []string{limitedType, callbackType}})
+	if err != nil {
+		e.found.violated(14, "%v", err)
+	}
+	for _, j := range jobs {
+		if j.Type == limitedType {
+			limited[int64(j.ID)] = true
+		} else {
+			callbacks[j.CallbackOf]++
+		}
+	}
+	most := checkTogether(slices.DeleteFunc(slices.Clone(stamps), func(s stamp) bool { return !limited[s.Job] }), pauses, mostAtOnce, e.found)
+
+	var starts []job.Time
+	for _, ev := range events {
+		if ev.Type == job.JobDispatched && ev.JobType == pacedType {
+			starts = append(starts, ev.Time)
+		}
+	}
+	if len(e.jumps) == 0 { // else the time of the log is not that of the leader
+		checkPace(starts, paced, e.found)
+	}
+	e.say("%d jobs with a limit, at most %d of them at once; %d starts at a rate; %d batches", len(limited), most, len(starts), e.checkBatches(ctx, callbacks))
+}
+
+// checkBatches compares the batches with the callbacks that there are: invariant 16.
+func (e *env) checkBatches(ctx context.Context, callbacks map[job.ID]int) (batches int) {
+	c, err := client.New(client.Config{Insecure: true, Token: token, Addr: e.nodes[0].http})
+	if err != nil {
+		e.found.violated(16, "%v", err)
+		return 0
+	}
+	for b, err := range c.Batches(ctx, client.BatchListOptions{}) {
+		if err != nil {
+			e.found.violated(16, "list the batches: %v", err)
+			return batches
+		}
+		batches++
+		if n := callbacks[b.ID]; n != 1 || !b.State.Ended() {
+			e.found.violated(16, "batch %d is %s, and has made %d callbacks", b.ID, b.State, n)
+		}
+		delete(callbacks, b.ID)
+	}
+	for id, n := range callbacks {
+		e.found.violated(16, "%d callbacks are of batch %d, which is not there", n, id)
+	}
+	return batches
+}
+
+// checkTogether counts how many attempts the agents worked on at once, by their own clocks:
+// invariant 14. Of an attempt whose agent was stopped only the time before counts, because it
+// can't know of the end of its lease until it goes on.
+func checkTogether(stamps []stamp, pauses map[string][]interval, limit int, f *findings) (most int) {
+	type edge struct {
+		at int64
+		by int
+		s  stamp
+	}
+	type id struct {
+		attemptKey
+		run int
+	}
+	first, last := map[id]stamp{}, map[id]int64{}
+	for _, s := range stamps {
+		k := id{attemptKey{s.Job, s.Fence}, s.Run}
+		if s.What == "begin" {
+			first[k] = s
+		}
+		if s.What != "quit" {
+			last[k] = max(last[k], s.At)
+		}
+	}
+	var edges []edge
+	for k, s := range first {
+		end := last[k]
+		for _, p := range pauses[s.Agent] {
+			if p.from > s.At {
+				end = min(end, p.from)
+			} else if p.to == 0 || p.to > s.At {
+				end = s.At
+			}
+		}
+		if end > s.At {
+			edges = append(edges, edge{s.At, 1, s}, edge{end, -1, s})
+		}
+	}
+	slices.SortFunc(edges, func(a, b edge) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.by, b.by)) })
+	n := 0
+	for _, x := range edges {
+		n += x.by
+		if most = max(most, n); x.by > 0 && n > limit {
+			f.violated(14, "%d jobs were executed at once when agent %s began attempt %d of job %d; the limit is %d", n, x.s.Agent, x.s.Fence, x.s.Job, limit)
+		}
+	}
+	return most
+}
+
+// checkPace compares when jobs started, by the time of the log, with how many may in any
+// window: invariant 15. One more is for the moments between a decision and its entry.
+func checkPace(starts []job.Time, pace job.Rate, f *findings) {
+	for i := range starts {
+		for k := i; k < len(starts); k++ {
+			may := pace.Burst + int(int64(starts[k]-starts[i])*int64(pace.N)/int64(pace.Per)) + 1
+			if k-i+1 > may {
+				f.violated(15, "%d jobs started from %s to %s, where %d may", k-i+1, starts[i], starts[k], may)
+				return
+			}
+		}
+	}
+}

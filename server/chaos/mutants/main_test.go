@@ -1,0 +1,116 @@
+package main
+
+import (
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+const root = "../../.."
+
+// TestMutants checks that each mutant's edits still apply to the source, and type-checks the
+// result. The default run type-checks only the first mutant.
+func TestMutants(t *testing.T) {
+	typeChecked := testenv.Size(1, len(mutants))
+	dirs := map[string]bool{}
+	for i := range typeChecked {
+		for _, e := range mutants[i].edits {
+			dirs["./"+filepath.Dir(e.file)] = true
+		}
+	}
+	imp := importer.ForCompiler(token.NewFileSet(), "gc", exports(t, dirs))
+	seen := map[string]bool{}
+	for i := range mutants {
+		m := &mutants[i]
+		t.Run(m.name, func(t *testing.T) {
+			if seen[m.name] {
+				t.Error("there are two mutants of this name")
+			}
+			seen[m.name] = true
+			if (m.invariants == "") == (m.test == "") {
+				t.Error("it is to be seen by the suite or by a test, one of both")
+			}
+			changed, err := m.files(root)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if i >= typeChecked {
+				return
+			}
+			checked := map[string]bool{}
+			for name := range changed {
+				if dir := filepath.Dir(name); !checked[dir] {
+					checked[dir] = true
+					compile(t, dir, changed, imp)
+				}
+			}
+		})
+	}
+}
+
+func TestFilesRefuses(t *testing.T) {
+	for name, old := range map[string]string{"what is not there": "no such words", "what is there twice": "module"} {
+		m := mutant{name: "m", edits: []edit{{"server/chaos/mutants/testdata/twice.txt", old, ""}}}
+		if _, err := m.files(root); err == nil || !strings.Contains(err.Error(), "it must be there once") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// exports returns where to find the types of what the packages import.
+func exports(t *testing.T, dirs map[string]bool) importer.Lookup {
+	t.Helper()
+	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
+	for dir := range dirs {
+		args = append(args, dir)
+	}
+	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd.Dir, cmd.Stderr = root, os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		files[path] = file
+	}
+	return func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }
+}
+
+// compile type-checks a package of the product with the changed files in place of its own.
+func compile(t *testing.T, dir string, changed map[string]string, imp types.Importer) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-f", `{{join .GoFiles "\n"}}`, "./"+dir)
+	cmd.Dir = root
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	set := token.NewFileSet()
+	var files []*ast.File
+	for name := range strings.Lines(string(out)) {
+		name = filepath.Join(dir, strings.TrimSpace(name))
+		var source any
+		if text, ok := changed[name]; ok {
+			source = text
+		}
+		f, err := parser.ParseFile(set, filepath.Join(root, name), source, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, f)
+	}
+	conf := types.Config{Importer: imp, Error: func(err error) { t.Error(err) }}
+	_, _ = conf.Check(dir, set, files, nil)
+}
