@@ -1,8 +1,4 @@
-// Package layering holds no code, only tests that read the repository: which
-// package may import which, what the state machine may do, how packages and
-// files are named, and that every dependency has its
-// reason written down.
-//
-// The order of the packages is the table in layering_test.go. It says the same
-// as the picture in ARCHITECTURE.md; change both together.
+// Package layering contains only tests that read the repository. They check the import rules in
+// ARCHITECTURE.md, that apply is deterministic, that the SDK stays light, that documentation links
+// resolve, and that docs/dependencies.md explains every dependency.
 package layering
