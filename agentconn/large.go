@@ -37,7 +37,7 @@ func (s *session) takeLarge(ctx context.Context) error {
 	n := int64(largeCopies * s.hub.cfg.MaxFrame)
 	for {
 		limit, cancel := context.WithTimeout(ctx, time.Second)
-		err := s.hub.cfg.In.Wait(limit, n)
+		err := s.hub.cfg.In.AcquireWait(limit, n)
 		cancel()
 		switch {
 		case err == nil:
@@ -55,7 +55,7 @@ func (s *session) takeLarge(ctx context.Context) error {
 func (s *session) finishFrame(ctx context.Context) {
 	frame := s.frame
 	s.frame = largeFrame{}
-	defer s.hub.cfg.In.Give(frame.taken)
+	defer s.hub.cfg.In.Release(frame.taken)
 	if frame.taken == 0 && frame.size <= smallFrame || !s.hub.cfg.Congested() {
 		return
 	}

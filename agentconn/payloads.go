@@ -36,10 +36,10 @@ func (p *payloadSet) reserveCopy(ctx context.Context, payload, raw []byte) (canc
 	}
 	ctx, stop := context.WithTimeout(ctx, maxCopyWait)
 	defer stop()
-	if p.copies.Wait(ctx, size) != nil {
+	if p.copies.AcquireWait(ctx, size) != nil {
 		return nil, errPayloadsFull
 	}
-	return func() { p.copies.Give(size) }, nil
+	return func() { p.copies.Release(size) }, nil
 }
 
 // maxCopyWait limits the wait in reserveCopy. It exceeds the default Config.WriteTimeout, which
@@ -85,7 +85,7 @@ func (p *payloadSet) release(held *[]payloadKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, key := range *held {
-		p.copies.Give(int64(key.size))
+		p.copies.Release(int64(key.size))
 		if p.refs[key]--; p.refs[key] == 0 {
 			delete(p.refs, key)
 			p.bytes -= key.size

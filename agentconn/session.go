@@ -298,7 +298,7 @@ func (s *session) readEnding(err error) *ending {
 		return fault("hello_timeout", "no hello came within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fault("silent", "no heartbeat came for too long", websocket.StatusPolicyViolation, false)
-	case errors.Is(err, token.ErrWithdrawn):
+	case errors.Is(err, token.ErrRevoked):
 		return &ending{code: "token_withdrawn", reason: "the token that the agent came with was withdrawn", abrupt: true}
 	default:
 		return &ending{code: "lost", reason: "the connection broke", abrupt: true}

@@ -17,7 +17,7 @@ import (
 type updates struct {
 	keyFile string
 	key     ed25519.PublicKey
-	kept    *updater.Kept // nil when they may not
+	kept    *updater.Client // nil when they may not
 }
 
 // keepAgent makes this process the keeper of an agent that can be updated, until that has ended. In the agent
@@ -37,7 +37,7 @@ func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ co
 		return ctx, false, usagef("--update-key doesn't work on Windows")
 	}
 	within, cancel := context.WithCancelCause(ctx)
-	if u.kept = updater.Child(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.kept != nil {
+	if u.kept = updater.Connect(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.kept != nil {
 		return within, false, nil
 	}
 	cancel(nil)

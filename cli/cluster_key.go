@@ -65,7 +65,7 @@ func writeNew(path, text string) error {
 		return failuref("", "%s", err)
 	}
 	_, err = f.WriteString(text)
-	if err := errors.Join(err, f.Sync(), f.Close(), atomicfs.Sync(filepath.Dir(path))); err != nil {
+	if err := errors.Join(err, f.Sync(), f.Close(), atomicfs.SyncDir(filepath.Dir(path))); err != nil {
 		_ = os.Remove(path)
 		return fmt.Errorf("write the key: %w", err)
 	}

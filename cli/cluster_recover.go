@@ -61,7 +61,7 @@ func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun
 	case dryRun && a.json:
 		return a.document(map[string]any{
 			"node": r.Node, "cluster_id": r.Cluster, "term": r.Term, "index": r.Index, "recorded_at": r.Last,
-			"others": r.Others, "log_problem": r.LogProblem, "warnings": r.Warnings,
+			"others": r.OtherServers, "log_problem": r.LogProblem, "warnings": r.Warnings,
 		})
 	case dryRun:
 		a.printf("%s", recoveryText(r))
@@ -79,16 +79,16 @@ func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun
 	}
 	if a.json {
 		return a.document(map[string]any{
-			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.Former,
-			"last": done.Last, "recorded_at": done.Time, "gone": done.Gone, "moved_aside": done.MovedAside,
+			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.PreviousClusterID,
+			"last": done.LastIndex, "recorded_at": done.Time, "gone": done.RemovedServers, "moved_aside": done.MovedAside,
 		})
 	}
-	a.printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.Last, timeText(done.Time))
+	a.printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.LastIndex, timeText(done.Time))
 	for _, path := range done.MovedAside {
 		a.printf("moved aside: %s\n", path)
 	}
 	a.printf("start it as before\n")
-	if len(done.Gone) > 0 {
+	if len(done.RemovedServers) > 0 {
 		a.printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")
 	}
 	return nil
@@ -109,11 +109,11 @@ func recoveryText(r *server.Recovery) string {
 	for _, warning := range r.Warnings {
 		b.WriteString(warning + "\n")
 	}
-	if len(r.Others) == 0 {
+	if len(r.OtherServers) == 0 {
 		b.WriteString("It is the only member of its cluster.\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, "It continues alone in a new cluster, without %s.\n", serverNames(r.Others))
+	fmt.Fprintf(&b, "It continues alone in a new cluster, without %s.\n", serverNames(r.OtherServers))
 	b.WriteString("Anything that they acknowledged and this node does not have is lost: jobs may be missing, and finished jobs may run again.\n")
 	b.WriteString("Compare the nodes with --dry-run and recover the one with the highest term, then the highest index.\n")
 	b.WriteString("The others must never start again with their old data.\n")

@@ -253,7 +253,7 @@ func TestClusterKey(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v %v", info, err)
 	}
-	if ring, err := keyring.Load(path); err != nil || len(ring.Keys()) != 1 {
+	if ring, err := keyring.Load(path); err != nil || len(ring.KeyIDs()) != 1 {
 		t.Error(err)
 	}
 	before, _ := os.ReadFile(path)

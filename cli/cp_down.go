@@ -131,7 +131,7 @@ func (c *copier) fetch(ctx context.Context, info *builtin.FileInfo, target strin
 	if err := os.Rename(part, target); err != nil {
 		return err
 	}
-	_ = atomicfs.Sync(dir) // not every file system supports it
+	_ = atomicfs.SyncDir(dir) // not every file system supports it
 	c.copied++
 	c.bytes += info.Size
 	return nil

@@ -27,12 +27,12 @@ const (
 // limitMemory tells the collector how much the heap may have, and how much it may grow
 // before it is collected, until ctx ends: what GOMEMLIMIT and GOGC say goes before.
 func limitMemory(ctx context.Context, b *memory.Budget) {
-	budget.LimitGates(b.Heap())
+	budget.SizeSemaphores(b.HeapLimit())
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(b.Heap())
+		debug.SetMemoryLimit(b.HeapLimit())
 	}
 	if os.Getenv("GOGC") == "" {
-		go tuneGC(ctx, float64(min(heapAim, b.Heap()/2)))
+		go tuneGC(ctx, float64(min(heapAim, b.HeapLimit()/2)))
 	}
 }
 

@@ -182,7 +182,7 @@ func (a *app) tokenPath() string { return cmp.Or(a.tokenFile, a.getenv("ORRERY_T
 // environment; "" when there is none.
 func (a *app) token() (string, error) {
 	if file := a.tokenPath(); file != "" {
-		secret, err := token.First(file)
+		secret, err := token.ReadFirst(file)
 		if err != nil {
 			const hint = "a node and all who speak with it have the same token; name the file that the node was started with"
 			return "", failuref(hint, "%s", err)

@@ -67,7 +67,7 @@ func (a *app) saveSearches(all map[string]string) error {
 		err = atomicfs.MkdirAll(filepath.Dir(file))
 	}
 	if err == nil {
-		err = atomicfs.Write(file, text)
+		err = atomicfs.WriteFile(file, text)
 	}
 	if err != nil {
 		return failuref("", "save searches: %s", err)

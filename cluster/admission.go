@@ -47,7 +47,7 @@ const (
 	leastBytes, leastEntries = 1 << 20, 256
 	// stillFor is after how long without any progress a server is left alone that is
 	// behind: it is stuck, and may stay so.
-	stillFor = membership.AliveFor
+	stillFor = membership.LivenessTimeout
 	// holdFor is for how long new jobs are refused at most for the sake of one server. If
 	// that was not enough it is left behind, gets a copy of the database when it needs
 	// one, and counts again when it has caught up.
@@ -106,7 +106,7 @@ func newAdmission(part shared) *admission {
 }
 
 // reset discards the state of a term of leadership. Room is that of this node's disk.
-func (a *admission) reset(room disk.Room) {
+func (a *admission) reset(room disk.Allowance) {
 	a.writes.room.Store(&room) // until the followers' reports are known
 	a.writes.measured.Store(a.writes.finished.Load())
 	a.closed.Store(false)
@@ -161,7 +161,7 @@ func between(x, y sample, share float64) sample {
 
 // behind is how far a server was behind when it was heard of.
 func (a *admission) behind(f *membership.Follower, l limits) lag {
-	then := a.when(f.Heard)
+	then := a.when(f.LastContact)
 	if f.Report.Applied >= then.index {
 		return 0
 	}
@@ -192,7 +192,7 @@ func (a *admission) slowServer(now time.Time, others []membership.Follower, l li
 	}
 	for i := range others {
 		f := &others[i]
-		if !f.Alive || f.Heard.IsZero() || f.Report.Installing != nil || f.Report.Leaving {
+		if !f.Alive || f.LastContact.IsZero() || f.Report.Installing != nil || f.Report.Stopping {
 			// Whoever receives a copy keeps its part of the log, and whoever is dead or
 			// about to go must not hold up the others.
 			delete(a.paces, f.ID)
@@ -300,22 +300,22 @@ func (a *admission) limits(s sample, first sample) limits {
 func (a *admission) watchFollowers(ctx context.Context) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
-	a.writes.room.Store(new(a.cfg.DiskRoom()))
+	a.writes.room.Store(new(a.cfg.DiskAllowance()))
 	for {
 		select {
 		case <-ctx.Done():
-			a.reset(a.cfg.DiskRoom())
+			a.reset(a.cfg.DiskAllowance())
 			return
 		case <-tick.C:
 		}
 		if a.node.term.Load() == 0 {
-			a.reset(a.cfg.DiskRoom())
+			a.reset(a.cfg.DiskAllowance())
 			continue
 		}
 		before := a.why
-		now := sample{at: time.Now(), index: a.node.applier.LastCommand(), bytes: a.node.store.Total(), finished: a.writes.finished.Load()}
+		now := sample{at: time.Now(), index: a.node.applier.LastCommand(), bytes: a.node.store.TotalBytesWritten(), finished: a.writes.finished.Load()}
 		var waits uint64
-		now.queued, waits = a.node.proposer.Passage()
+		now.queued, waits = a.node.proposer.QueueStats()
 		first := now
 		if len(a.samples) > 0 {
 			first = a.samples[0]
@@ -324,7 +324,7 @@ func (a *admission) watchFollowers(ctx context.Context) {
 		for own := range disk.Full + 1 {
 			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
 		}
-		a.writes.room.Store(new(quorumRoom(a.cfg.DiskRoom(), followers)))
+		a.writes.room.Store(new(quorumRoom(a.cfg.DiskAllowance(), followers)))
 		if i := len(a.samples) - int(measureDelay/watchEvery); i >= 0 {
 			a.writes.measured.Store(a.samples[i].finished)
 		}
@@ -382,7 +382,7 @@ func (a *admission) screen(service bool, size, unmeasured int64) (s screen) {
 		s.full, s.diskLow = errDiskTooSmall, true
 	case unmeasured > room.NewWork:
 		s.full, s.diskLow = errDiskBurst, true
-	case a.cfg.Full():
+	case a.cfg.MemoryFull():
 		s.full = errNoMemory
 	case a.closed.Load() && a.backlog.Load():
 		s.full = errBacklog

@@ -39,7 +39,7 @@ func (w *watching) look(applies uint64) {
 	w.now.bytes += 100 * 10_000
 	w.applied = min(w.applied+applies, w.now.index)
 	w.admission.look(w.now, w.waits, []membership.Follower{{
-		Server: Server{ID: "n2", Voter: true}, Alive: w.alive, Heard: w.now.at, Report: membership.Report{Applied: w.applied, Leaving: w.leaves},
+		Server: Server{ID: "n2", Voter: true}, Alive: w.alive, LastContact: w.now.at, Report: membership.Report{Applied: w.applied, Stopping: w.leaves},
 	}}, w.limits)
 }
 

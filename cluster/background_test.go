@@ -17,7 +17,7 @@ func TestBackgroundProposalsDoNotCrowdOutClients(t *testing.T) {
 		for _, p := range payloads(1+i*each, (i+1)*each) {
 			items = append(items, submit(p))
 		}
-		outcomes = append(outcomes, r.proposing(Background(t.Context()), items...))
+		outcomes = append(outcomes, r.proposing(WithBackgroundPriority(t.Context()), items...))
 	}
 	r.awaitQueued(t, 2*entryItems)
 	client := r.proposing(t.Context(), submit("client"))

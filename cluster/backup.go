@@ -79,7 +79,7 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (an
 			return err
 		}
 		if how.Consume {
-			if mine, err := n.snaps.Adopt(path); err == nil {
+			if mine, err := n.snaps.AdoptBackup(path); err == nil {
 				consumed = true
 				anomalies, err = n.restorer.restoreHere(ctx, mine, how)
 				return err
@@ -199,7 +199,7 @@ func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restorati
 	if err != nil {
 		return err
 	}
-	p := snapshot.NewPrepared(f, req.path)
+	p := snapshot.NewBackupFile(f, req.path)
 	if s.cfg.Peers != nil {
 		waiting, end := context.WithCancel(ctx)
 		defer end()
@@ -238,11 +238,11 @@ func (s *restorer) copyBackup(ctx context.Context, path string, size int64) (_ s
 		return "", job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
 	}
 	defer from.Close()
-	to, err := s.node.snaps.Spare(size)
+	to, err := s.node.snaps.CreateBackupFile(size)
 	if err != nil {
 		return "", err
 	}
-	_, err = io.Copy(to, ctxio.Reader(ctx, from))
+	_, err = io.Copy(to, ctxio.NewReader(ctx, from))
 	if err = errors.Join(err, to.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(to.Name()))
 	}

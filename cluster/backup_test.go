@@ -278,7 +278,7 @@ func TestRestore(t *testing.T) {
 			old := c.node(l)
 			old.fails = true
 			<-old.ended
-			if err := old.stop(); !errors.Is(err, ErrStartAgain) {
+			if err := old.stop(); !errors.Is(err, ErrRestartToResync) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, l)
@@ -330,7 +330,7 @@ func TestRestore(t *testing.T) {
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 				short(i, cfg)
-				cfg.MaxAppend = 2 // what the leader sends at once doesn't reach the marker
+				cfg.MaxAppendEntries = 2 // what the leader sends at once doesn't reach the marker
 				// Without a gap, so that the log of the others can reach the marker.
 				cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				cut := false
@@ -367,7 +367,7 @@ func TestRestore(t *testing.T) {
 			case <-time.After(2 * time.Minute):
 				t.Fatal("it gets what it can't use again and again")
 			}
-			if err := gone.stop(); !errors.Is(err, ErrStartAgain) {
+			if err := gone.stop(); !errors.Is(err, ErrRestartToResync) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, l)

@@ -196,7 +196,7 @@ func (s *commitNotifier) take(from string, b []byte) (rest []byte, err error) {
 		s.newest, s.pending = got, true
 	}
 	s.mu.Unlock()
-	s.stored(s.node.store.End().Index) // raft gets it after a write that is under way
+	s.stored(s.node.store.LastPosition().Index) // raft gets it after a write that is under way
 	return rest, nil
 }
 

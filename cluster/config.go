@@ -69,10 +69,10 @@ type Config struct {
 	// was called. done gets the entry's results or the reason why there are none, in
 	// the order of the log, and must not wait. Nil does nothing.
 	Prepare func(items []command.Item) (done func([]command.Result, error))
-	// Lead is called for each term of leadership, once everything committed before is
+	// OnLeadership is called for each term of leadership, once everything committed before is
 	// applied. ctx ends with the leadership; the next term waits for Lead to return.
 	// An error before that ends the node. Nil does nothing.
-	Lead func(ctx context.Context, term uint64) error
+	OnLeadership func(ctx context.Context, term uint64) error
 	// OnHang is called when the disk holds up a write to the log for longer than
 	// WriteTimeout. Run returns then without waiting for that write, and the process
 	// should exit: such a node still answers heartbeats, so no other takes over. Nil
@@ -85,27 +85,27 @@ type Config struct {
 	// Transport connects the nodes. Nil means that this node is alone, and forms a
 	// cluster of itself when its folder is empty.
 	Transport raft.Transport
-	// Founders are the voters of a new cluster, the same list on each of them. It
+	// InitialVoters are the voters of a new cluster, the same list on each of them. It
 	// counts only while the folder is empty, and only together with Transport. Empty
 	// means to wait until a leader adds this node.
-	Founders []raft.Server
+	InitialVoters []raft.Server
 
-	// Found is called while the folder is empty, when Transport is set and Founders is
+	// Bootstrap is called while the folder is empty, when Transport is set and Founders is
 	// empty: it waits until it is decided who begins the cluster. This node then writes
 	// the first entry when it gets founders, and waits to be added by a leader when it
 	// gets none. clusterID is the id of the new cluster. Nil means to wait for a leader.
-	Found func(ctx context.Context) (founders []raft.Server, clusterID string, err error)
-	// Member says that this node was part of a cluster before: an empty folder means
+	Bootstrap func(ctx context.Context) (founders []raft.Server, clusterID string, err error)
+	// JoinedBefore says that this node was part of a cluster before: an empty folder means
 	// that its log is lost then, and is refused.
-	Member bool
+	JoinedBefore bool
 	// Peers reaches the other nodes; nil means that there are none.
 	Peers Peers
 	// Address is where the other nodes reach this one's Transport, HTTP where its API
 	// is; both as others see them.
 	Address, HTTP string
-	// Contacts returns the ids of nodes that may know the cluster, while this node is
+	// SeedNodes returns the ids of nodes that may know the cluster, while this node is
 	// no member yet; nil means none.
-	Contacts func() []string
+	SeedNodes func() []string
 	// WasMember is membership.Config.WasMember.
 	WasMember func(id string) bool
 	// Conflicts is included in this node's status. Nil creates an empty set.
@@ -113,16 +113,16 @@ type Config struct {
 	// Draining tells whether this node gives its agents away, Receiving how much has come
 	// of the copy of the database that it receives (size zero: it receives none). Each may be nil.
 	Draining func() bool
-	// Leaving tells whether this node was told to stop, which it may be before Run is;
+	// Stopping tells whether this node was told to stop, which it may be before Run is;
 	// nil means that it wasn't.
-	Leaving   func() bool
-	Receiving func() (got, size int64)
+	Stopping         func() bool
+	SnapshotProgress func() (got, size int64)
 	// Memory tells how much memory this node may have and uses; nil means not to tell.
 	Memory func() Memory
-	// CleanupFloor is how many voters stay at least when the leader removes one that has
+	// MinVotersAfterCleanup is how many voters stay at least when the leader removes one that has
 	// been silent for long (the setting node_cleanup_after); zero means 3. A silent node
 	// that never became a voter goes after an hour.
-	CleanupFloor int
+	MinVotersAfterCleanup int
 
 	// HeartbeatTimeout is how long a follower hears nothing before it asks for an
 	// election; zero means 500ms. A node that is the only voter elects itself at once.
@@ -139,11 +139,11 @@ type Config struct {
 	// WriteTimeout is how long a write to the log may take; zero means 5s.
 	WriteTimeout time.Duration
 
-	// Watchdog is after which time without a sign of life, or with a write to the log
+	// WatchdogTimeout is after which time without a sign of life, or with a write to the log
 	// that doesn't end, the kernel kills the process (Linux only). It counts while the
 	// process is stopped by a signal, and belongs into a program that does nothing
 	// else, with a multiple of WriteTimeout. Zero means none.
-	Watchdog time.Duration
+	WatchdogTimeout time.Duration
 
 	// SnapshotInterval is the longest time between two markers while there is anything
 	// new; zero means 2m.
@@ -166,23 +166,23 @@ type Config struct {
 	// means 32 MiB. A single command that touches more gets an entry of its own, as do commands
 	// that share the rows; see fsm.Machine.Touches.
 	MaxTouchedBytes int
-	// MaxAppend is how many entries are read from the log at once, to be sent to a
+	// MaxAppendEntries is how many entries are read from the log at once, to be sent to a
 	// follower or applied; zero means 64. MaxAppendBytes bounds one request to a
 	// follower; zero means 32 MiB. MaxCachedBytes bounds the newest entries that stay in
 	// memory; zero means 32 MiB.
-	MaxAppend, MaxAppendBytes, MaxCachedBytes int
+	MaxAppendEntries, MaxAppendBytes, MaxCachedBytes int
 	// MaxQueuedItems and MaxQueuedBytes bound what waits for the proposer; callers
 	// beyond that wait for room. Zero means 65536 and 64 MiB.
 	MaxQueuedItems, MaxQueuedBytes int
 
-	// Full reports whether this node has so little memory left that, while it leads, it
+	// MemoryFull reports whether this node has so little memory left that, while it leads, it
 	// takes no new jobs and schedules; nil means never.
-	Full func() bool
+	MemoryFull func() bool
 	// DiskLevel returns the level of this node's disk space. Nil means always disk.OK.
 	DiskLevel func() disk.Level
-	// DiskRoom returns how much this node's disk can take before its level is measured again. Nil
+	// DiskAllowance returns how much this node's disk can take before its level is measured again. Nil
 	// means disk.Unlimited.
-	DiskRoom func() disk.Room
+	DiskAllowance func() disk.Allowance
 	// DiskFree returns the latest measurement of the free space in bytes, without blocking. It keeps
 	// the file system out of replies to status polls. Nil means to measure for each reply.
 	DiskFree func() int64
@@ -217,17 +217,17 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Prepare == nil {
 		cfg.Prepare = func([]command.Item) func([]command.Result, error) { return func([]command.Result, error) {} }
 	}
-	if cfg.Lead == nil {
-		cfg.Lead = func(ctx context.Context, _ uint64) error { <-ctx.Done(); return nil }
+	if cfg.OnLeadership == nil {
+		cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); return nil }
 	}
-	if cfg.Full == nil {
-		cfg.Full = func() bool { return false }
+	if cfg.MemoryFull == nil {
+		cfg.MemoryFull = func() bool { return false }
 	}
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
-	if cfg.DiskRoom == nil {
-		cfg.DiskRoom = func() disk.Room { return disk.Unlimited }
+	if cfg.DiskAllowance == nil {
+		cfg.DiskAllowance = func() disk.Allowance { return disk.Unlimited }
 	}
 	if cfg.DiskReserve == nil {
 		cfg.DiskReserve = func() int64 { return 0 }
@@ -254,7 +254,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
 	cfg.LeaseTimeout = cmp.Or(cfg.LeaseTimeout, 250*time.Millisecond)
-	cfg.CleanupFloor = cmp.Or(cfg.CleanupFloor, 3)
+	cfg.MinVotersAfterCleanup = cmp.Or(cfg.MinVotersAfterCleanup, 3)
 	cfg.LeaderWait = cmp.Or(cfg.LeaderWait, 5*time.Second)
 	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, 5*time.Second)
 	cfg.SnapshotInterval = cmp.Or(cfg.SnapshotInterval, 2*time.Minute)
@@ -264,7 +264,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.MaxEntryItems = cmp.Or(cfg.MaxEntryItems, 4000)
 	cfg.MaxEntryBytes = cmp.Or(cfg.MaxEntryBytes, 1<<20)
 	cfg.MaxTouchedBytes = cmp.Or(cfg.MaxTouchedBytes, 32<<20)
-	cfg.MaxAppend = cmp.Or(cfg.MaxAppend, 64)
+	cfg.MaxAppendEntries = cmp.Or(cfg.MaxAppendEntries, 64)
 	cfg.MaxAppendBytes = cmp.Or(cfg.MaxAppendBytes, 32<<20)
 	cfg.MaxCachedBytes = cmp.Or(cfg.MaxCachedBytes, 32<<20)
 	cfg.MaxQueuedItems = cmp.Or(cfg.MaxQueuedItems, 65536)

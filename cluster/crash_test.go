@@ -226,8 +226,8 @@ func TestLostDatabase(t *testing.T) {
 				t.Fatalf("reading says %v", err)
 			}
 			n.fails = true
-			n.Damaged(err)
-			n.Damaged(err) // another reader
+			n.ReportCorruption(err)
+			n.ReportCorruption(err) // another reader
 			if err := n.stop(); !fsm.Lost(err) {
 				t.Errorf("the node ends with %v", err)
 			}

@@ -99,7 +99,7 @@ func (c *dbCluster) start(t *testing.T, i int) {
 		cfg.ID, cfg.Transport, cfg.Peers = string(dbNodeID(i)), trans, dbPeers{c, i}
 		cfg.PinGrace = time.Second
 		if i < len(c.founders) {
-			cfg.Founders = c.founders
+			cfg.InitialVoters = c.founders
 		}
 		if c.change != nil {
 			c.change(i, cfg)

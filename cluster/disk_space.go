@@ -83,10 +83,10 @@ func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level
 }
 
 // quorumRoom returns the room that a majority of voters has.
-func quorumRoom(own disk.Room, followers []membership.Follower) disk.Room {
-	return disk.Room{
-		NewWork: -quorumValue(-own.NewWork, followers, func(r *membership.Report) int64 { return -r.Room.NewWork }),
-		Writes:  -quorumValue(-own.Writes, followers, func(r *membership.Report) int64 { return -r.Room.Writes }),
+func quorumRoom(own disk.Allowance, followers []membership.Follower) disk.Allowance {
+	return disk.Allowance{
+		NewWork: -quorumValue(-own.NewWork, followers, func(r *membership.Report) int64 { return -r.DiskAllowance.NewWork }),
+		Writes:  -quorumValue(-own.Writes, followers, func(r *membership.Report) int64 { return -r.DiskAllowance.Writes }),
 	}
 }
 
@@ -97,7 +97,7 @@ func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value fu
 	for i := range followers {
 		if f := &followers[i]; f.Voter {
 			voters++
-			if f.Alive && !f.Heard.IsZero() {
+			if f.Alive && !f.LastContact.IsZero() {
 				values = append(values, value(&f.Report))
 			}
 		}
@@ -108,7 +108,7 @@ func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value fu
 
 // measureDelay is how long it can take until a committed command affects the disk levels that the
 // leader knows: each node must apply it, measure its disk and report the result.
-const measureDelay = 4 * membership.PollEvery
+const measureDelay = 4 * membership.PollInterval
 
 // unmeasuredWrites tracks the size of the admitted commands that the disk levels do not include yet.
 // It is safe for concurrent use.
@@ -116,7 +116,7 @@ type unmeasuredWrites struct {
 	// Running totals in bytes. Measured is the value that finished had measureDelay ago.
 	admitted, finished, measured atomic.Int64
 	// room is the limit for admitted minus measured.
-	room atomic.Pointer[disk.Room]
+	room atomic.Pointer[disk.Allowance]
 }
 
 // add counts commands of the given size, and returns the unmeasured bytes including them.

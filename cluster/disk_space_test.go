@@ -99,11 +99,11 @@ func TestBurstIsLimitedToTheRoomOfTheMajority(t *testing.T) {
 		var leaderID atomic.Value
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			id := cfg.ID
-			cfg.DiskRoom = func() disk.Room {
+			cfg.DiskAllowance = func() disk.Allowance {
 				if leaderID.Load() == id {
 					return disk.Unlimited
 				}
-				return disk.Room{NewWork: fits*size + size/2, Writes: 100 * size}
+				return disk.Allowance{NewWork: fits*size + size/2, Writes: 100 * size}
 			}
 		})
 		w.record("1")
@@ -147,7 +147,7 @@ func TestForwardedCallReportsRejectedPieces(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "three nodes", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.DiskRoom = func() disk.Room { return disk.Room{NewWork: forwardCall, Writes: 10 * forwardCall} }
+			cfg.DiskAllowance = func() disk.Allowance { return disk.Allowance{NewWork: forwardCall, Writes: 10 * forwardCall} }
 		})
 		w.record("1")
 		large := func() command.Item { return submit(strings.Repeat("1", forwardCall*3/4)) }

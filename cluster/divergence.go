@@ -112,17 +112,17 @@ type digestReply struct {
 
 func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
-		methodDigest: peers.Answer(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
+		methodDigest: peers.JSONHandler(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
 			if d.cfg.Machine.CorruptSnapshot() {
 				// Otherwise a corrupt node and its copy could outvote the only intact node.
 				return digestReply{}, nil
 			}
 			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), Cluster: d.cfg.Machine.ClusterID()}, nil
 		}),
-		methodVoters: peers.Answer(func(context.Context, string, struct{}) ([]string, error) {
+		methodVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
 			return d.localVoters(), nil
 		}),
-		methodVerified: peers.Answer(func(ctx context.Context, _ string, c comparison) (struct{}, error) {
+		methodVerified: peers.JSONHandler(func(ctx context.Context, _ string, c comparison) (struct{}, error) {
 			d.verified(ctx, c)
 			return struct{}{}, nil
 		}),
@@ -134,9 +134,9 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 func (d *divergenceDetector) voters(ctx context.Context) []string {
 	if r := d.node.raft.Load(); r != nil {
 		if _, leader := r.LeaderWithID(); leader != "" && string(leader) != d.cfg.ID {
-			ctx, cancel := context.WithTimeout(ctx, membership.PollLimit)
+			ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 			defer cancel()
-			if ids, err := peers.Request[[]string](ctx, d.cfg.Peers, string(leader), methodVoters, struct{}{}); err == nil && len(ids) > 0 {
+			if ids, err := peers.CallJSON[[]string](ctx, d.cfg.Peers, string(leader), methodVoters, struct{}{}); err == nil && len(ids) > 0 {
 				return ids
 			}
 		}
@@ -241,7 +241,7 @@ func samePosition(a, b fsm.Digest) bool { return a.Index == b.Index && a.Term ==
 // fetch returns each voter's latest digest at or before index. It omits voters that have none, do
 // not respond or belong to another cluster.
 func (d *divergenceDetector) fetch(ctx context.Context, voters []string, index uint64) map[string]fsm.Digest {
-	ctx, cancel := context.WithTimeout(ctx, membership.PollLimit)
+	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
 	digests := map[string]fsm.Digest{}
 	var mu sync.Mutex
@@ -254,7 +254,7 @@ func (d *divergenceDetector) fetch(ctx context.Context, voters []string, index u
 			if id == d.cfg.ID {
 				reply = digestReply{Cluster: cluster, Digest: d.cfg.Machine.Digest(index)}
 			} else {
-				reply, err = peers.Request[digestReply](ctx, d.cfg.Peers, id, methodDigest, digestRequest{index})
+				reply, err = peers.CallJSON[digestReply](ctx, d.cfg.Peers, id, methodDigest, digestRequest{index})
 			}
 			if err == nil && reply.Cluster == cluster && reply.Digest.Index != 0 {
 				mu.Lock()
@@ -271,7 +271,7 @@ func (d *divergenceDetector) fetch(ctx context.Context, voters []string, index u
 // of those that must resynchronize. This node comes last because it may stop as a result.
 func (d *divergenceDetector) announce(ctx context.Context, v *Verification) (outvoted []string) {
 	c := comparison{Index: v.Index, Sums: maps.Clone(v.Hashes)}
-	for id := range v.Faults {
+	for id := range v.Inconsistencies {
 		c.Sums[id] = inconsistentRows
 	}
 	outvoted = c.outvoted(d.voters(ctx))
@@ -281,7 +281,7 @@ func (d *divergenceDetector) announce(ctx context.Context, v *Verification) (out
 	for id := range c.Sums {
 		if id != d.cfg.ID {
 			wg.Go(func() {
-				if _, err := peers.Request[struct{}](ctx, d.cfg.Peers, id, methodVerified, c); err != nil {
+				if _, err := peers.CallJSON[struct{}](ctx, d.cfg.Peers, id, methodVerified, c); err != nil {
 					d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.Member(id), obs.Err(err))
 				}
 			})
@@ -295,7 +295,7 @@ func (d *divergenceDetector) announce(ctx context.Context, v *Verification) (out
 // verified acts on the hashes that a verification has collected.
 func (d *divergenceDetector) verified(ctx context.Context, c comparison) {
 	// Ignore the result if this node has been resynchronized since it reported its hash.
-	ctx, cancel := context.WithTimeout(ctx, membership.PollLimit)
+	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
 	answer, err := d.node.hash(ctx, c.Index)
 	mine := answer.Hash
@@ -325,10 +325,10 @@ func (d *divergenceDetector) resync(reason string) {
 		if d.node.store.SetUint64(logstore.KeyDiscard, 1) != nil {
 			return
 		}
-		if n, err := d.node.store.Number(logstore.KeyResyncs); err == nil {
+		if n, err := d.node.store.Uint64OrZero(logstore.KeyResyncs); err == nil {
 			_ = d.node.store.SetUint64(logstore.KeyResyncs, n+1)
 		}
-		d.node.life.fail(fmt.Errorf("this node has diverged from the majority (%s); %w", reason, ErrStartAgain))
+		d.node.life.fail(fmt.Errorf("this node has diverged from the majority (%s); %w", reason, ErrRestartToResync))
 	})
 }
 
@@ -345,7 +345,7 @@ func (d *divergenceDetector) clear(alarm *string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if *alarm != "" {
-		d.log.Info("the divergence alarm is cleared because a majority agrees with this node", obs.Was(*alarm))
+		d.log.Info("the divergence alarm is cleared because a majority agrees with this node", obs.Previous(*alarm))
 		*alarm = ""
 	}
 }

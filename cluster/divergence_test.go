@@ -44,7 +44,7 @@ func (c *dbCluster) restartEdited(t *testing.T, i int, statement string) {
 	check(t, errors.Join(err, db.Close()))
 	c.start(t, i)
 	c.record(t, i, "1")
-	time.Sleep(2 * membership.PollEvery) // until the leader sees that the node is back
+	time.Sleep(2 * membership.PollInterval) // until the leader sees that the node is back
 }
 
 const flipKeyBit = "UPDATE keys SET key = 'kex'"
@@ -60,7 +60,7 @@ func (c *dbCluster) awaitResync(t *testing.T, i int) {
 		t.Fatalf("node %d is still running", i)
 	}
 	n.fails = true
-	if err := n.stop(); !errors.Is(err, ErrStartAgain) || !strings.Contains(err.Error(), "diverged") {
+	if err := n.stop(); !errors.Is(err, ErrRestartToResync) || !strings.Contains(err.Error(), "diverged") {
 		t.Fatalf("node %d stopped with %v", i, err)
 	}
 	c.start(t, i)
@@ -69,7 +69,7 @@ func (c *dbCluster) awaitResync(t *testing.T, i int) {
 	if _, err := os.Stat(filepath.Join(c.dirs[i], "db", "quarantine-1", "gen-1", "state.db")); err != nil {
 		t.Error(err)
 	}
-	if count, err := c.node(i).store.Number(logstore.KeyResyncs); count != 1 {
+	if count, err := c.node(i).store.Uint64OrZero(logstore.KeyResyncs); count != 1 {
 		t.Errorf("%d resyncs were counted, error %v", count, err)
 	}
 	c.wantAlarm(t, false)
@@ -178,7 +178,7 @@ func TestDivergence(t *testing.T) {
 		t.Helper()
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 			if i == 2 {
-				cfg.Founders = []raft.Server{{ID: "n3", Address: "n3"}, {ID: "n9", Address: "n9"}}
+				cfg.InitialVoters = []raft.Server{{ID: "n3", Address: "n3"}, {ID: "n9", Address: "n9"}}
 			}
 		})
 		c.submitKeyed(t)

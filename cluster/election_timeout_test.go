@@ -35,7 +35,7 @@ func TestElectionOnSlowDisks(t *testing.T) {
 				founders := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
 				for _, s := range founders {
 					w.build(string(s.ID), func(cfg *Config) {
-						cfg.Founders = founders
+						cfg.InitialVoters = founders
 						cfg.logFile = func(b logstore.Backend) logstore.Backend { return slowVotes{b, fsync} }
 					})
 				}

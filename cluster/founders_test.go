@@ -22,10 +22,10 @@ func TestFound(t *testing.T) {
 	run("one writes the first entry, the cluster gets the id that was agreed upon", func(t *testing.T) {
 		var asked atomic.Int32
 		c := newThreeNodes(t, func(cfg *Config) {
-			founders := cfg.Founders
-			cfg.Founders = nil
+			founders := cfg.InitialVoters
+			cfg.InitialVoters = nil
 			first := cfg.ID == "n1"
-			cfg.Found = func(context.Context) ([]raft.Server, string, error) {
+			cfg.Bootstrap = func(context.Context) ([]raft.Server, string, error) {
 				asked.Add(1)
 				time.Sleep(time.Minute) // until the others are there
 				if first {
@@ -61,9 +61,9 @@ func TestFound(t *testing.T) {
 	run("another founder than the first one may lead first", func(t *testing.T) {
 		// The first entry has reached all, and its writer is gone.
 		c := newThreeNodes(t, func(cfg *Config) {
-			founders := cfg.Founders
-			cfg.Founders = nil
-			cfg.Found = func(ctx context.Context) ([]raft.Server, string, error) { return founders, "AGREED", nil }
+			founders := cfg.InitialVoters
+			cfg.InitialVoters = nil
+			cfg.Bootstrap = func(ctx context.Context) ([]raft.Server, string, error) { return founders, "AGREED", nil }
 		})
 		if err := c.nodes[0].stop(); err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestFound(t *testing.T) {
 	run("a node that is stopped while it waits just ends", func(t *testing.T) {
 		waiting := make(chan struct{})
 		_, trans := raft.NewInmemTransport("n1")
-		r := start(t, Config{Transport: trans, Found: func(ctx context.Context) ([]raft.Server, string, error) {
+		r := start(t, Config{Transport: trans, Bootstrap: func(ctx context.Context) ([]raft.Server, string, error) {
 			close(waiting)
 			<-ctx.Done()
 			return nil, "", fmt.Errorf("wait for founders: %w", context.Cause(ctx))
@@ -95,7 +95,7 @@ func TestFound(t *testing.T) {
 		_, trans := raft.NewInmemTransport("n1")
 		n, err := New(Config{
 			ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Transport: trans, Log: testLog(t),
-			Found: func(context.Context) ([]raft.Server, string, error) {
+			Bootstrap: func(context.Context) ([]raft.Server, string, error) {
 				return nil, "", errors.New("no promise can be kept")
 			},
 		})

@@ -120,7 +120,7 @@ func (g *guard) last() uint64 {
 	if r := g.node.raft.Load(); r != nil {
 		return r.LastIndex()
 	}
-	return max(g.node.store.End().Index, g.node.snaps.Marker())
+	return max(g.node.store.LastPosition().Index, g.node.snaps.Marker())
 }
 
 // compare checks a leader that sends entries up to index, below this node's marker. A leader has every
@@ -219,7 +219,7 @@ func contradicts(req *raft.AppendEntriesRequest, m logstore.Position) bool {
 // contradicted stops the node because the leader lacks its snapshot at m. That is expected if the
 // snapshot is a restore that never reached a majority. Otherwise the leader has lost committed entries.
 func (n *Node) contradicted(m logstore.Position) {
-	if installed, err := n.store.Number(logstore.KeyInstalled); err == nil && m.Index > installed {
+	if installed, err := n.store.Uint64OrZero(logstore.KeyInstalled); err == nil && m.Index > installed {
 		n.life.fail(logstore.ErrLostCommits)
 		return
 	}
@@ -232,7 +232,7 @@ func (n *Node) discard(m logstore.Position) {
 	if err := n.store.SetUint64(logstore.KeyDiscard, 1); err != nil {
 		return // the node ends for that
 	}
-	n.life.fail(fmt.Errorf("the state of this node at entry %d was never confirmed by the others: a backup that it began to restore did not reach them; %w", m.Index, ErrStartAgain))
+	n.life.fail(fmt.Errorf("the state of this node at entry %d was never confirmed by the others: a backup that it began to restore did not reach them; %w", m.Index, ErrRestartToResync))
 }
 
 // Raft bounds the entries of one request by their number, and an entry may have

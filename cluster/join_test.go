@@ -29,10 +29,10 @@ func TestJoin(t *testing.T) {
 			w.record(p)
 		}
 		m := machinetest.New(nil)
-		release := m.Hold()
+		release := m.BlockApply()
 		w.build("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
-		<-m.Reached
+		<-m.ApplyBlocked
 		time.Sleep(time.Minute)
 		w.awaitMember("n4", func(m Member) bool {
 			return !m.Voter && m.Alive && m.Lag > 0 && m.HTTP == "http://n4" && m.Version == "v1"
@@ -51,7 +51,7 @@ func TestJoin(t *testing.T) {
 		var mu sync.Mutex
 		received := Installing{Bytes: 120e6, Size: 1.1e9}
 		w.build("n2", func(cfg *Config) {
-			cfg.Receiving = func() (got, size int64) { mu.Lock(); defer mu.Unlock(); return received.Bytes, received.Size }
+			cfg.SnapshotProgress = func() (got, size int64) { mu.Lock(); defer mu.Unlock(); return received.Bytes, received.Size }
 		})
 		w.start("n2")
 		time.Sleep(time.Minute)
@@ -73,7 +73,7 @@ func TestJoin(t *testing.T) {
 		w.build("n2", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n2")
 		time.Sleep(20 * time.Second)
-		w.awaitMember("n2", func(m Member) bool { return !m.Voter && strings.HasPrefix(m.Trouble, "low on disk space") })
+		w.awaitMember("n2", func(m Member) bool { return !m.Voter && strings.HasPrefix(m.DiskProblem, "low on disk space") })
 		level.Store(int32(disk.OK))
 		w.awaitVoters("n1", "n2")
 	})
@@ -84,10 +84,10 @@ func TestJoin(t *testing.T) {
 			w.record(p)
 		}
 		m := machinetest.New(nil)
-		release := m.Hold()
+		release := m.BlockApply()
 		w.build("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
-		<-m.Reached
+		<-m.ApplyBlocked
 		release()
 		if err := w.stop("n4"); err != nil { // whatever it has by now
 			t.Fatal(err)
@@ -145,7 +145,7 @@ func TestJoin(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
 		m := machinetest.New(nil)
-		release := m.Hold()
+		release := m.BlockApply()
 		w.build("n4", func(cfg *Config) { cfg.Machine = m })
 		w.start("n4")
 		w.await("n4 is added", func() bool { _, ok := w.member("n4"); return ok })
@@ -153,12 +153,12 @@ func TestJoin(t *testing.T) {
 		w.cut(old, true)
 		l := w.leader(old)
 		w.await("the new leader knows it", func() bool {
-			_, known := membership.Find(membership.Servers(l.raft.Load()), "n4")
+			_, known := membership.FindServer(membership.Servers(l.raft.Load()), "n4")
 			return known
 		})
 		release()
 		w.await("n4 is a voter", func() bool {
-			s, _ := membership.Find(membership.Servers(w.leader(old).raft.Load()), "n4")
+			s, _ := membership.FindServer(membership.Servers(w.leader(old).raft.Load()), "n4")
 			return s.Voter
 		})
 		w.cut(old, false)
@@ -181,7 +181,7 @@ func TestJoin(t *testing.T) {
 		if err == nil {
 			t.Fatal("a leader without a majority has admitted a node")
 		}
-		if _, ok := membership.Find(membership.Servers(n.raft.Load()), "n4"); !ok {
+		if _, ok := membership.FindServer(membership.Servers(n.raft.Load()), "n4"); !ok {
 			t.Fatal("the entry that admits it has not reached the new node: the test doesn't test")
 		}
 		w.leader(old.cfg.ID)
@@ -194,7 +194,7 @@ func TestJoin(t *testing.T) {
 
 	inBubble(t, "a node without others says what it waits for", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
-		w.build("n1", func(cfg *Config) { cfg.Contacts = nil })
+		w.build("n1", func(cfg *Config) { cfg.SeedNodes = nil })
 		n := w.start("n1")
 		time.Sleep(time.Minute)
 		if w.lines.count("name one with --join") == 0 {
@@ -271,7 +271,7 @@ func TestJoinRefused(t *testing.T) {
 		w.record("1")
 		foreign := []raft.Server{{ID: "n7", Address: "n7:1"}, {ID: "n8", Address: "n8:1"}}
 		for _, s := range foreign {
-			w.build(string(s.ID), func(cfg *Config) { cfg.Founders = foreign })
+			w.build(string(s.ID), func(cfg *Config) { cfg.InitialVoters = foreign })
 			w.start(string(s.ID))
 		}
 		w.await("the other cluster works", func() bool {
@@ -406,7 +406,7 @@ func TestMove(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
 		h := w.build("n1", nil)
 		alone := h.cfg
-		alone.Peers, alone.Address, alone.Contacts = nil, "", nil
+		alone.Peers, alone.Address, alone.SeedNodes = nil, "", nil
 		r := start(t, alone)
 		r.awaitLead(t)
 		r.record(t, submit("1"))

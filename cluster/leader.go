@@ -71,10 +71,10 @@ func (n *Node) Leader() string {
 	return id
 }
 
-// OnLeader has f called whenever another leader is known, with "" when none is, in
+// OnLeaderChange has f called whenever another leader is known, with "" when none is, in
 // order and by one goroutine; a leader that was followed at once by another may be
 // left out. f must not wait. It is called before Run.
-func (n *Node) OnLeader(f func(id string)) {
+func (n *Node) OnLeaderChange(f func(id string)) {
 	n.leaders.mu.Lock()
 	defer n.leaders.mu.Unlock()
 	n.leaders.hooks = append(n.leaders.hooks, f)
@@ -100,9 +100,9 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 			if other == n.cfg.ID || n.cfg.Peers == nil {
 				other = ""
 			}
-			n.forward.LeaderIs(other)
+			n.forward.SetLeader(other)
 			if string(id) == n.cfg.ID {
-				n.forward.ThisLeads()
+				n.forward.SetLocalLeader()
 			}
 			for _, f := range n.leaders.listeners() {
 				f(string(id))

@@ -69,7 +69,7 @@ func newMemCluster(t *testing.T, founders int, change func(*Config)) *memCluster
 	}
 	for _, s := range list {
 		w.build(string(s.ID), func(cfg *Config) {
-			cfg.Founders = list
+			cfg.InitialVoters = list
 			if change != nil {
 				change(cfg)
 			}
@@ -86,7 +86,7 @@ func (w *memCluster) build(id string, change func(*Config)) *memNode {
 	w.t.Helper()
 	h := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
 		ID: id, Dir: w.t.TempDir(), Machine: machinetest.New(nil), Address: id + ":1", HTTP: "http://" + id, Version: "v1",
-		Peers: memPeers{w, id}, Contacts: func() []string { return w.others(id) },
+		Peers: memPeers{w, id}, SeedNodes: func() []string { return w.others(id) },
 		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&w.lines, w.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}}
 	if change != nil {

@@ -19,7 +19,7 @@ type (
 	Server     = membership.Server
 	Member     = membership.Member
 	Memory     = membership.Memory
-	Installing = membership.Installing
+	Installing = membership.SnapshotProgress
 )
 
 // Peers and Handler are how nodes ask each other.
@@ -40,9 +40,9 @@ const membersLimit = 2 * time.Second
 func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	limited, cancel := context.WithTimeoutCause(ctx, membersLimit, job.ErrNotLeader)
 	defer cancel()
-	b, err := n.ask(limited, n.members.Soon(), membership.MethodMembers, nil)
+	b, err := n.ask(limited, n.members.LeaderWait(), membership.MethodMembers, nil)
 	if err != nil && ctx.Err() == nil && (limited.Err() != nil || job.KindOf(err) == job.Unavailable) {
-		return n.members.Here(), nil
+		return n.members.LocalMembers(), nil
 	}
 	var list []Member
 	if err == nil {
@@ -60,9 +60,9 @@ type Verification struct {
 	// Hashes are those of the nodes, by id. Missing lists nodes that did not answer.
 	Hashes  map[string]string `json:"hashes"`
 	Missing []string          `json:"missing,omitempty"`
-	// Faults say, by id, how the rows of a node contradict each other. It has no hash then, and
+	// Inconsistencies say, by id, how the rows of a node contradict each other. It has no hash then, and
 	// Equal is false.
-	Faults map[string]string `json:"faults,omitempty"`
+	Inconsistencies map[string]string `json:"faults,omitempty"`
 	// Anomalies are intact rows that break a rule. They do not affect Equal. It is nil if there are none.
 	Anomalies *job.AnomalyReport `json:"anomalies,omitempty"`
 	// Resyncing lists the nodes that differ from a majority of the voters. Each quarantines its
@@ -79,7 +79,7 @@ func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.J
 	a, err := askLeader[membership.JoinReply](ctx, n, membership.MethodAdmit, j)
 	if err == nil {
 		n.see(ctx, func(r *raft.Raft) bool {
-			s, ok := membership.Find(membership.Servers(r), j.ID)
+			s, ok := membership.FindServer(membership.Servers(r), j.ID)
 			return ok && s.Address == j.Address
 		})
 	}
@@ -96,12 +96,12 @@ func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.J
 // is tried nevertheless, and takes effect only when a majority of them comes back.
 // Other errors: job.NotFound, and job.Conflict for the only voter ("last_voter").
 func (n *Node) Remove(ctx context.Context, id string, force bool) error {
-	_, err := askLeader[struct{}](ctx, n, membership.MethodRemove, membership.Removal{ID: id, Force: force})
+	_, err := askLeader[struct{}](ctx, n, membership.MethodRemove, membership.RemoveRequest{ID: id, Force: force})
 	if err != nil {
 		return err
 	}
 	n.see(ctx, func(r *raft.Raft) bool {
-		_, ok := membership.Find(membership.Servers(r), id)
+		_, ok := membership.FindServer(membership.Servers(r), id)
 		return !ok
 	})
 	return nil
@@ -128,14 +128,14 @@ func (h host) Raft() *raft.Raft { return h.raft.Load() }
 // Term implements membership.Node.
 func (h host) Term() uint64 { return h.term.Load() }
 
-// LeaderNow implements membership.Node.
-func (h host) LeaderNow() (string, <-chan struct{}) { return h.leaders.now() }
+// CurrentLeader implements membership.Node.
+func (h host) CurrentLeader() (string, <-chan struct{}) { return h.leaders.now() }
 
-// Leaderless implements membership.Node.
-func (h host) Leaderless() (time.Duration, bool) { return h.leaders.unknown() }
+// LeaderlessDuration implements membership.Node.
+func (h host) LeaderlessDuration() (time.Duration, bool) { return h.leaders.unknown() }
 
-// Refusal implements membership.Node.
-func (h host) Refusal() error { return h.life.refusal() }
+// UnavailableError implements membership.Node.
+func (h host) UnavailableError() error { return h.life.refusal() }
 
 // Fail implements membership.Node.
 func (h host) Fail(err error) { h.life.fail(err) }
@@ -170,14 +170,14 @@ func (n *Node) report() membership.Report {
 		Address: n.cfg.Address, HTTP: n.cfg.HTTP,
 	}
 	if !st.LastContact.IsZero() {
-		rep.Silence = time.Since(st.LastContact)
+		rep.SinceLeaderContact = time.Since(st.LastContact)
 	}
 	rep.Installing, rep.Stuck, rep.Divergence = st.Installing, st.Stuck, n.divergence.alarm()
 	if r := n.raft.Load(); r != nil {
 		rep.LogLast = max(rep.LogLast, r.LastIndex()) // after an install the log is empty
 	}
 	rep.Restoring = n.restorer.running.Load()
-	rep.Leaving = n.life.phase.Load() != phaseServing || n.cfg.Leaving != nil && n.cfg.Leaving()
+	rep.Stopping = n.life.phase.Load() != phaseServing || n.cfg.Stopping != nil && n.cfg.Stopping()
 	if n.cfg.Draining != nil {
 		rep.Draining = n.cfg.Draining()
 	}
@@ -186,19 +186,19 @@ func (n *Node) report() membership.Report {
 		rep.Memory = &m
 	}
 	if n.cfg.DiskFree != nil {
-		rep.Free, rep.Reserve = max(n.cfg.DiskFree(), 1), n.cfg.DiskReserve()
+		rep.DiskFree, rep.DiskReserve = max(n.cfg.DiskFree(), 1), n.cfg.DiskReserve()
 	} else if free, err := n.cfg.free(n.cfg.Dir); err == nil {
-		rep.Free, rep.Reserve = max(free, 1), n.cfg.DiskReserve()
+		rep.DiskFree, rep.DiskReserve = max(free, 1), n.cfg.DiskReserve()
 	}
-	rep.Room = n.cfg.DiskRoom()
+	rep.DiskAllowance = n.cfg.DiskAllowance()
 	if rep.Disk = n.cfg.DiskLevel(); rep.Disk != disk.OK {
-		rep.Trouble = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.Free>>20)
+		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.DiskFree>>20)
 	}
 	if rep.Disk == disk.Full {
-		rep.Trouble = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.Free>>20)
+		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.DiskFree>>20)
 	}
-	if shortage := n.snaps.Shortage(); shortage != "" {
-		rep.Trouble = shortage
+	if shortage := n.snaps.DiskShortage(); shortage != "" {
+		rep.DiskProblem = shortage
 	}
 	return rep
 }

@@ -77,7 +77,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 				Name: "orrery_cluster_resyncs_total",
 				Help: "Times that this node diverged from the majority and resynchronized. The count survives restarts.",
 			}, func() float64 {
-				count, _ := n.store.Number(logstore.KeyResyncs) // 0 after the store is closed
+				count, _ := n.store.Uint64OrZero(logstore.KeyResyncs) // 0 after the store is closed
 				return float64(count)
 			}),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -87,7 +87,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_log_file_bytes",
 				Help: "Size of the file with the log. It never shrinks: what is cut is used again.",
-			}, func() float64 { return float64(logstore.FileBytes(n.cfg.Dir)) }),
+			}, func() float64 { return float64(logstore.FileSize(n.cfg.Dir)) }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_is_leader",
 				Help: "1 while this node leads.",

@@ -32,7 +32,7 @@ type Node struct {
 	transport  raft.Transport
 	guard      *guard // nil when this node is alone
 	startup    *startup
-	members    *membership.Members
+	members    *membership.Manager
 	restorer   *restorer
 	divergence *divergenceDetector
 
@@ -104,20 +104,20 @@ func open(cfg Config) (*Node, error) {
 	}
 	n.members = membership.New(membership.Config{
 		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTP, Version: cfg.Version, Schema: cfg.newest,
-		Node: host{n}, Machine: cfg.Machine, Store: n.store, Peers: cfg.Peers, Contacts: cfg.Contacts, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
-		CleanupFloor: cfg.CleanupFloor, Cleanup: cfg.cleanup, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
+		Node: host{n}, Machine: cfg.Machine, Store: n.store, Peers: cfg.Peers, SeedNodes: cfg.SeedNodes, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
+		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, CleanupAfter: cfg.cleanup, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
 	n.snaps = snapshot.New(snapshot.Config{
 		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: watchedMachine{cfg.Machine, &n.life.stalls.applying}, Log: cfg.Log, Store: n.store, Grace: cfg.PinGrace,
-		Context: n.runCtx, Gate: n.awaitNeed, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
+		Context: n.runCtx, AwaitDemand: n.awaitNeed, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
 		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK },
 	})
-	n.applier = snapshot.NewApplier(n.snaps, snapshot.ApplierConfig{Fail: n.life.fail, Damaged: func(err error) error {
+	n.applier = snapshot.NewApplier(n.snaps, snapshot.ApplierConfig{Fail: n.life.fail, OnCorruption: func(err error) error {
 		if n.damaged() {
 			return n.startAgain(err)
 		}
 		return err
-	}, Fault: cfg.fault})
+	}, Failpoint: cfg.fault})
 	if n.transport == nil {
 		n.transport = alone(cfg.ID)
 	} else {
@@ -138,14 +138,14 @@ func (n *Node) logConfig(file logstore.Backend) logstore.Config {
 		Trimmable: func() uint64 { return n.snaps.Trimmable() },
 		Marker:    func() uint64 { return n.snaps.Marker() },
 		TermAt:    func(index uint64) (uint64, bool) { return n.snaps.TermAt(index) },
-		Stored:    n.commits.stored, Fail: n.life.fail, Hang: n.life.hang,
-		StableWritten: (&electionTuner{node: n}).observe,
+		OnStored:  n.commits.stored, Fail: n.life.fail, OnHang: n.life.hang,
+		OnStableWrite: (&electionTuner{node: n}).observe,
 	}
 }
 
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
-		Version: n.cfg.Version, Prepare: n.life.stalls.prepare, Committed: n.commits.committed, Fail: n.life.fail, Touches: touches(n.cfg.Machine),
+		Version: n.cfg.Version, Prepare: n.life.stalls.prepare, OnCommit: n.commits.committed, Fail: n.life.fail, EstimateTouchedRows: touches(n.cfg.Machine),
 		Apply: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.Checksum(data)}, 0)
 		},
@@ -161,9 +161,9 @@ func (n *Node) forwarderConfig() proposer.ForwarderConfig {
 	}
 }
 
-// Settled is closed when Run has decided about the database. Before that it may yet be
+// StartupChecked is closed when Run has decided about the database. Before that it may yet be
 // quarantined, so nobody should be shown what is in it.
-func (n *Node) Settled() <-chan struct{} { return n.startup.settled }
+func (n *Node) StartupChecked() <-chan struct{} { return n.startup.settled }
 
 // alone is the transport of a node without others. It reaches only itself.
 func alone(id string) raft.Transport {
@@ -252,8 +252,8 @@ func (n *Node) Status() Status {
 	st.Applied, _ = n.cfg.Machine.Applied()
 	st.Snapshot, st.Stuck = n.snaps.Marker(), n.life.stalls.cause()
 	st.Refetching = st.ClusterID == "" && n.floor.Load() != nil
-	if n.cfg.Receiving != nil {
-		if got, size := n.cfg.Receiving(); size > 0 {
+	if n.cfg.SnapshotProgress != nil {
+		if got, size := n.cfg.SnapshotProgress(); size > 0 {
 			st.Installing = &Installing{Bytes: got, Size: size}
 		}
 	}
@@ -280,6 +280,6 @@ func (n *Node) Status() Status {
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		st.Servers = append(st.Servers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
-	st.Joining = n.members.Joining(st.Servers)
+	st.Joining = n.members.JoinPendingReason(st.Servers)
 	return st
 }

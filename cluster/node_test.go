@@ -49,8 +49,8 @@ func start(t testing.TB, cfg Config) *running {
 		cfg.Log = testLog(t)
 	}
 	r := &running{machine: m, leads: make(chan uint64, 16)}
-	lead := cfg.Lead
-	cfg.Lead = func(ctx context.Context, term uint64) error {
+	lead := cfg.OnLeadership
+	cfg.OnLeadership = func(ctx context.Context, term uint64) error {
 		r.leads <- term
 		if lead != nil {
 			return lead(ctx, term)
@@ -158,7 +158,7 @@ func TestNode(t *testing.T) {
 
 		r = start(t, Config{Dir: dir, Machine: machinetest.New(disk)})
 		r.awaitLead(t)
-		if fed := r.machine.Feed(); len(fed) != 0 {
+		if fed := r.machine.AppliedIndexes(); len(fed) != 0 {
 			t.Errorf("%d entries were replayed", len(fed))
 		}
 		if m, ok := r.machine.Marker(); !ok || m.Index != before {
@@ -189,7 +189,7 @@ func TestNode(t *testing.T) {
 		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[1 2 3]" {
 			t.Errorf("jobs %s", got)
 		}
-		if fed := r.machine.Feed(); len(fed) != 2 {
+		if fed := r.machine.AppliedIndexes(); len(fed) != 2 {
 			t.Errorf("%d entries were replayed, want 2", len(fed))
 		}
 	})

@@ -68,7 +68,7 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 func (n *Node) proposeAnywhere(ctx context.Context, items []command.Item) (results []command.Result, err error) {
 	var lost error // of the last try that may have recorded them
 	err = n.withLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
-		proposer.Unassign(items)
+		proposer.ClearAssignments(items)
 		if leader == n.cfg.ID {
 			results, err = n.proposeHere(ctx, items)
 		} else {
@@ -140,9 +140,9 @@ func (n *Node) proposeHere(ctx context.Context, items []command.Item) ([]command
 	return results, err
 }
 
-// Background returns a context for proposals that must not crowd out clients and the scheduler. On
+// WithBackgroundPriority returns a context for proposals that must not crowd out clients and the scheduler. On
 // the leader they share a small part of the proposer's queue, and wait while it is in use.
-func Background(ctx context.Context) context.Context {
+func WithBackgroundPriority(ctx context.Context) context.Context {
 	return context.WithValue(ctx, backgroundKey{}, true)
 }
 
@@ -248,7 +248,7 @@ func (n *Node) answerCalls(ctx context.Context, _ string, body []byte) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	return proposer.AppendVerdicts(nil, n.applier.LastCommand(), verdicts)
+	return proposer.AppendCallResults(nil, n.applier.LastCommand(), verdicts)
 }
 
 // awaitTerm waits while this node has been elected but doesn't take proposals yet,

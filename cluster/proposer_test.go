@@ -58,10 +58,10 @@ func blocked(t *testing.T, cfg Config) (r *running, first <-chan outcome, releas
 	t.Helper()
 	r = start(t, cfg)
 	r.awaitLead(t)
-	release = r.machine.Hold()
+	release = r.machine.BlockApply()
 	t.Cleanup(release)
 	first = r.proposing(t.Context(), submit("first"))
-	<-r.machine.Reached
+	<-r.machine.ApplyBlocked
 	return r, first, release
 }
 
@@ -194,11 +194,11 @@ func TestPropose(t *testing.T) {
 	t.Run("a caller that goes while its entry is in flight learns that nobody knows", func(t *testing.T) {
 		r := start(t, Config{})
 		r.awaitLead(t)
-		release := r.machine.Hold()
+		release := r.machine.BlockApply()
 		defer release()
 		ctx, cancel := context.WithCancel(t.Context())
 		o := r.proposing(ctx, submit("1"))
-		<-r.machine.Reached
+		<-r.machine.ApplyBlocked
 		cancel()
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) || !errors.Is(got.err, context.Canceled) || job.KindOf(got.err) != job.Unknown {
 			t.Errorf("error %v", got.err)
@@ -334,12 +334,12 @@ func TestMachineFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	leads := make(chan struct{}, 1)
-	n.cfg.Lead = func(ctx context.Context, _ uint64) error { leads <- struct{}{}; <-ctx.Done(); return nil }
+	n.cfg.OnLeadership = func(ctx context.Context, _ uint64) error { leads <- struct{}{}; <-ctx.Done(); return nil }
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(context.WithoutCancel(t.Context())) }()
 	<-leads
 	m.Mu.Lock()
-	m.Fail = errors.New("the disk of the database is gone")
+	m.ApplyErr = errors.New("the disk of the database is gone")
 	m.Mu.Unlock()
 	if _, err := n.Propose(t.Context(), submit("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
 		t.Errorf("Propose: %v", err)
@@ -356,7 +356,7 @@ func TestLeadFailure(t *testing.T) {
 	t.Parallel()
 	n, err := New(Config{
 		ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Log: testLog(t),
-		Lead: func(context.Context, uint64) error { return errors.New("no schedule can be read") },
+		OnLeadership: func(context.Context, uint64) error { return errors.New("no schedule can be read") },
 	})
 	if err != nil {
 		t.Fatal(err)

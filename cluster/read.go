@@ -78,10 +78,10 @@ func (q *reads) readAnywhere(ctx context.Context) (index uint64, err error) {
 	return index, err
 }
 
-// ConfirmLead returns nil when this node led in the given term at a moment after the
+// ConfirmLeadership returns nil when this node led in the given term at a moment after the
 // call: then no other node had led in a later one. It shares its question with those who
 // ask for an index.
-func (n *Node) ConfirmLead(ctx context.Context, term uint64) error {
+func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
 	if n.term.Load() != term {
 		return n.life.refusal()
 	}

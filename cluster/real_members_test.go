@@ -80,8 +80,8 @@ func (h *portCluster) launch(id, dir string, founders []raft.Server) *portNode {
 		}
 	}
 	mesh := link.New(link.Config{
-		Node: id, Dial: dial(port.Link), Listener: p.Listener(port.Link), Log: testLog(h.t),
-		From: func(c net.Conn) string {
+		Node: id, Dial: dial(port.ProtoLink), Listener: p.Listener(port.ProtoLink), Log: testLog(h.t),
+		PeerID: func(c net.Conn) string {
 			if pc, ok := c.(*port.Conn); ok {
 				return pc.Peer().Node
 			}
@@ -89,9 +89,9 @@ func (h *portCluster) launch(id, dir string, founders []raft.Server) *portNode {
 		},
 	})
 	trans := transport.New(transport.Config{
-		Listener: p.Listener(port.Raft), Address: h.address, Log: testLog(h.t),
+		Listener: p.Listener(port.ProtoRaft), Address: h.address, Log: testLog(h.t),
 		Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
-			return p.Dial(ctx, port.Raft, addr, node)
+			return p.Dial(ctx, port.ProtoRaft, addr, node)
 		},
 	})
 	ctx, endPort := context.WithCancel(context.WithoutCancel(h.t.Context()))
@@ -103,9 +103,9 @@ func (h *portCluster) launch(id, dir string, founders []raft.Server) *portNode {
 		}
 	})
 	w := launch(h.t, dir, func(cfg *Config) {
-		cfg.ID, cfg.Transport, cfg.Founders, cfg.Peers = id, trans, founders, mesh
-		cfg.Address, cfg.HTTP, cfg.Receiving = p.Advertise(), "http://"+id, trans.Receiving
-		cfg.Contacts = func() []string { return h.others(id) }
+		cfg.ID, cfg.Transport, cfg.InitialVoters, cfg.Peers = id, trans, founders, mesh
+		cfg.Address, cfg.HTTP, cfg.SnapshotProgress = p.Advertise(), "http://"+id, trans.SnapshotProgress
+		cfg.SeedNodes = func() []string { return h.others(id) }
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 2*time.Second, 2*time.Second, 1500*time.Millisecond
 		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.Log = 1, 1<<40, testLog(h.t)
 	})

@@ -55,7 +55,7 @@ func launch(t testing.TB, dir string, change func(*Config)) *dbNode {
 	w := &dbNode{leads: make(chan struct{}, 64), ended: make(chan struct{})}
 	cfg := Config{
 		ID: "n1", Dir: filepath.Join(dir, "raft"), Version: "test", Log: log,
-		Lead: func(ctx context.Context, _ uint64) error { w.leads <- struct{}{}; <-ctx.Done(); return nil },
+		OnLeadership: func(ctx context.Context, _ uint64) error { w.leads <- struct{}{}; <-ctx.Done(); return nil },
 	}
 	if change != nil {
 		change(&cfg)
@@ -261,7 +261,7 @@ func TestRealInstall(t *testing.T) {
 			}
 		}
 		nodes[i] = launch(t, dirs[i], func(cfg *Config) {
-			cfg.ID, cfg.Transport, cfg.Founders = string(founders[i].ID), unpipelined{trans}, founders
+			cfg.ID, cfg.Transport, cfg.InitialVoters = string(founders[i].ID), unpipelined{trans}, founders
 			cfg.TrailingLogs, cfg.SnapshotThreshold = 1, 1<<40
 		})
 	}

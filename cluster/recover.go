@@ -24,13 +24,13 @@ import (
 // Recovery describes the result of Recover.
 type Recovery struct {
 	// ClusterID is the new id of the cluster, Former the one before.
-	ClusterID, Former string
-	// Last is the last entry of the log that this node had, Time when the newest
+	ClusterID, PreviousClusterID string
+	// LastIndex is the last entry of the log that this node had, Time when the newest
 	// command in it was recorded. What the others recorded after it is lost.
-	Last uint64
-	Time job.Time
-	// Gone are the servers that are no members any more.
-	Gone []Server
+	LastIndex uint64
+	Time      job.Time
+	// RemovedServers are the servers that are no members any more.
+	RemovedServers []Server
 	// MovedAside lists the new paths of the files and directories that could not be used.
 	MovedAside []string
 }
@@ -40,8 +40,8 @@ type Inspection struct {
 	// Term and Index identify the last usable entry, in the log or the database. Among the nodes of
 	// a cluster, the one with the highest term, and then the highest index, has the most recent data.
 	Term, Index uint64
-	// Others are the other members of the cluster, as far as this node knows.
-	Others []Server
+	// OtherServers are the other members of the cluster, as far as this node knows.
+	OtherServers []Server
 	// LogProblem is the reason why Recover would move the log aside, or "" if the log is usable.
 	LogProblem string
 	// Warnings are further reasons to prefer another node.
@@ -80,10 +80,10 @@ func Inspect(cfg Config) (in Inspection, err error) {
 }
 
 func (in *Inspection) setOthers(servers []raft.Server, self string) {
-	in.Others = nil
+	in.OtherServers = nil
 	for _, s := range servers {
 		if string(s.ID) != self {
-			in.Others = append(in.Others, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+			in.OtherServers = append(in.OtherServers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 		}
 	}
 }
@@ -153,10 +153,10 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 			return rec, err
 		}
 	}
-	rec.Former, rec.ClusterID = cmp.Or(former, cfg.Machine.ClusterID()), newClusterID()
-	rec.Last, rec.Gone = in.Index, in.Others
+	rec.PreviousClusterID, rec.ClusterID = cmp.Or(former, cfg.Machine.ClusterID()), newClusterID()
+	rec.LastIndex, rec.RemovedServers = in.Index, in.OtherServers
 	if in.LogProblem != "" {
-		rec.Last, _ = cfg.Machine.Applied() // the new log must continue the database without a gap
+		rec.LastIndex, _ = cfg.Machine.Applied() // the new log must continue the database without a gap
 		// Until begin has finished, the node refuses to start with the new, empty log.
 		aside, err := moveLogAside(cfg.Dir)
 		if err != nil {
@@ -179,11 +179,11 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 		return rec, err
 	}
 	// These refer to the former cluster.
-	if err := errors.Join(n.store.Set(logstore.KeyRemoved, nil), n.store.SetUint64(logstore.KeyDiscard, 0), n.store.SetFloor(logstore.Position{})); err != nil {
+	if err := errors.Join(n.store.Set(logstore.KeyRemoved, nil), n.store.SetUint64(logstore.KeyDiscard, 0), n.store.SetVoteFloor(logstore.Position{})); err != nil {
 		return rec, err
 	}
 	n.log.WarnContext(ctx, "this node goes on alone; what the others had recorded after its last entry is lost",
-		obs.Index(rec.Last), slog.Time("recorded", rec.Time.Time()), obs.Count(len(rec.Gone)))
+		obs.Index(rec.LastIndex), slog.Time("recorded", rec.Time.Time()), obs.Count(len(rec.RemovedServers)))
 	return rec, nil
 }
 
@@ -195,7 +195,7 @@ func moveLogAside(dir string) (string, error) {
 			return aside, err
 		}
 	}
-	return atomicfs.MoveAside(filepath.Join(dir, logstore.File)) // logstore.Open then moves the journal
+	return atomicfs.MoveAside(filepath.Join(dir, logstore.FileName)) // logstore.Open then moves the journal
 }
 
 // replay applies the log's entries up to in.Index, committed or not. If the log is about to be
@@ -235,12 +235,12 @@ func replay(ctx context.Context, cfg Config, in Inspection) error {
 // every number that the lost nodes can have issued. The log cannot have a gap, so this works like
 // the installation of a snapshot: one transaction moves the database, and then the log is dropped.
 func (n *Node) begin(ctx context.Context, rec *Recovery) error {
-	term, err := n.store.Number(logstore.KeyCurrentTerm)
+	term, err := n.store.Uint64OrZero(logstore.KeyCurrentTerm)
 	if err != nil {
 		return err
 	}
 	_, appliedTerm := n.cfg.Machine.Applied()
-	term = max(term, appliedTerm, n.store.End().Term) + 1
+	term = max(term, appliedTerm, n.store.LastPosition().Term) + 1
 	address, err := n.address()
 	if err != nil {
 		return err
@@ -253,7 +253,7 @@ func (n *Node) begin(ctx context.Context, rec *Recovery) error {
 	if err != nil {
 		return err
 	}
-	base, err := n.cfg.baseAbove(rec.Last)
+	base, err := n.cfg.baseAbove(rec.LastIndex)
 	if err != nil {
 		return err
 	}

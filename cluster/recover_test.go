@@ -68,11 +68,11 @@ func TestRecover(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if rec.Former != old && step != "marked" || rec.ClusterID == old || rec.ClusterID == "" || rec.Last == 0 || rec.Time == 0 {
+			if rec.PreviousClusterID != old && step != "marked" || rec.ClusterID == old || rec.ClusterID == "" || rec.LastIndex == 0 || rec.Time == 0 {
 				t.Errorf("%+v", rec)
 			}
-			if step == "" && len(rec.Gone) != 2 {
-				t.Errorf("%+v", rec.Gone)
+			if step == "" && len(rec.RemovedServers) != 2 {
+				t.Errorf("%+v", rec.RemovedServers)
 			}
 			c.founders = nil
 			c.dirs[0], c.dirs[2] = t.TempDir(), t.TempDir()
@@ -148,7 +148,7 @@ func TestRecover(t *testing.T) {
 			}
 			edit(t, filepath.Join(dir, "raft"), func(s *editedLog) {
 				var l raft.Log
-				for i := s.End().Index; i == s.End().Index || l.Type != raft.LogCommand; i-- {
+				for i := s.LastPosition().Index; i == s.LastPosition().Index || l.Type != raft.LogCommand; i-- {
 					if err := errors.Join(s.file.GetLog(i, &l), s.file.DeleteRange(i, i)); err != nil {
 						t.Fatal(err)
 					}
@@ -176,7 +176,7 @@ func TestRecover(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if logstore.FileBytes(filepath.Join(dir, "raft.aside-1")) == 0 {
+			if logstore.FileSize(filepath.Join(dir, "raft.aside-1")) == 0 {
 				t.Error("the damaged log was not kept")
 			}
 			c.founders = nil

@@ -88,7 +88,7 @@ func TestRemove(t *testing.T) {
 	inBubble(t, "nobody believes a stranger who says so", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.record("1")
-		_, err := peers.Request[struct{}](t.Context(), memPeers{w, "n9"}, "n1", membership.MethodRemoved, "OTHER")
+		_, err := peers.CallJSON[struct{}](t.Context(), memPeers{w, "n9"}, "n1", membership.MethodRemoved, "OTHER")
 		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "foreign_cluster" {
 			t.Errorf("the answer is %v", err)
 		}
@@ -113,7 +113,7 @@ func TestCleanUp(t *testing.T) {
 		w.agree(dead)
 	})
 	inBubble(t, "as many stay as were to begin the cluster", func(t *testing.T) {
-		w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanup, cfg.CleanupFloor = time.Minute, 5 })
+		w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanup, cfg.MinVotersAfterCleanup = time.Minute, 5 })
 		w.record("1")
 		dead := remove([]string{"n1", "n2", "n3", "n4", "n5"}, w.leader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
@@ -175,7 +175,7 @@ func TestSeeWhatWasAskedFor(t *testing.T) {
 			if err := asker.Remove(t.Context(), old, false); err != nil {
 				t.Fatal(err)
 			}
-			if _, ok := membership.Find(asker.Status().Servers, old); ok {
+			if _, ok := membership.FindServer(asker.Status().Servers, old); ok {
 				t.Errorf("%s still has %s", asker.cfg.ID, old)
 			}
 			<-w.node(old).life.over

@@ -34,8 +34,8 @@ func (s *restorer) checkRoom(size int64) error {
 		check(s.cfg.ID, free, s.cfg.DiskReserve())
 	}
 	for _, f := range s.node.members.Followers() {
-		if f.Alive && f.Report.Free > 0 {
-			check(f.ID, f.Report.Free, f.Report.Reserve)
+		if f.Alive && f.Report.DiskFree > 0 {
+			check(f.ID, f.Report.DiskFree, f.Report.DiskReserve)
 		}
 	}
 	if len(full) == 0 {
@@ -56,7 +56,7 @@ const (
 // does when a majority has it or another node leads, and gives it up when they don't.
 func (s *restorer) spread(ctx context.Context, r *raft.Raft) {
 	most, last := map[string]int64{}, time.Now() // how much each has had at best
-	tick := time.NewTicker(membership.PollEvery)
+	tick := time.NewTicker(membership.PollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -65,15 +65,15 @@ func (s *restorer) spread(ctx context.Context, r *raft.Raft) {
 		case <-tick.C:
 		}
 		marker := s.node.snaps.Position()
-		restored, size := s.node.store.Restored()
+		restored, size := s.node.store.PendingRestore()
 		if restored == 0 || restored != marker.Index {
 			last = time.Now() // it is being put in place here
 			continue
 		}
 		voters, _ := s.node.reads.voters(r)
 		for _, id := range voters {
-			limited, cancel := context.WithTimeout(ctx, membership.PollLimit)
-			rep, err := peers.Request[membership.Report](limited, s.cfg.Peers, id, membership.MethodStatus, struct{}{})
+			limited, cancel := context.WithTimeout(ctx, membership.PollTimeout)
+			rep, err := peers.CallJSON[membership.Report](limited, s.cfg.Peers, id, membership.MethodStatus, struct{}{})
 			cancel()
 			if err == nil && rep.Installing != nil && rep.Installing.Bytes > most[id] {
 				most[id], last = rep.Installing.Bytes, time.Now()
@@ -91,7 +91,7 @@ func (s *restorer) spread(ctx context.Context, r *raft.Raft) {
 // confirmRestored waits for the barrier of a new term. When this node has restored a backup
 // that the others may not have, it leads only as long as they take it.
 func (s *restorer) confirmRestored(ctx context.Context, r *raft.Raft) bool {
-	if restored, _ := s.node.store.Restored(); restored == 0 || s.cfg.Peers == nil {
+	if restored, _ := s.node.store.PendingRestore(); restored == 0 || s.cfg.Peers == nil {
 		return s.node.terms.barrier(ctx, r)
 	}
 	waiting, end := context.WithCancel(ctx)

@@ -86,7 +86,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 			case <-ctx.Done():
 				t.Fatal("it leads on, and nothing is committed")
 			}
-			if err := old.stop(); !errors.Is(err, ErrStartAgain) {
+			if err := old.stop(); !errors.Is(err, ErrRestartToResync) {
 				t.Errorf("it ends with %v", err)
 			}
 			more := c.record(t, c.leader(t, l), `"more"`)

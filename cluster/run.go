@@ -35,12 +35,12 @@ func (n *Node) Run(ctx context.Context) error {
 	n.ctx.Store(&ctx)
 	defer context.AfterFunc(n.life.dead, stop)()
 
-	endWatch := n.store.Watch(n.life.dead, n.cfg.Watchdog, n.log)
+	endWatch := n.store.StartWatchdog(n.life.dead, n.cfg.WatchdogTimeout, n.log)
 	err := n.run(ctx)
 
-	n.proposer.End(job.ErrClosed)
+	n.proposer.Shutdown(job.ErrClosed)
 	if n.life.leftOpen {
-		n.proposer.GiveUp()
+		n.proposer.AbortInFlight()
 	} else {
 		n.release()
 	}
@@ -59,7 +59,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) run(ctx context.Context) error {
-	if err := n.snaps.Prepare(); err != nil {
+	if err := n.snaps.ResetDir(); err != nil {
 		return err
 	}
 	if err := n.startup.carryOut(ctx, n.startup.plan); err != nil {
@@ -107,8 +107,8 @@ func (n *Node) run(ctx context.Context) error {
 	}
 	// Raft forgets futures when it shuts down, so everything that waits for one ends
 	// first: raft answers all of them while it runs.
-	n.proposer.End(job.ErrClosed)
-	n.forward.End()
+	n.proposer.Shutdown(job.ErrClosed)
+	n.forward.Shutdown()
 	endLate()
 	stopped := make(chan error, 1)
 	go func() {
@@ -139,7 +139,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.HeartbeatTimeout = n.cfg.HeartbeatTimeout
 	conf.ElectionTimeout = n.cfg.ElectionTimeout
 	conf.LeaderLeaseTimeout = n.cfg.LeaseTimeout
-	conf.MaxAppendEntries = n.cfg.MaxAppend
+	conf.MaxAppendEntries = n.cfg.MaxAppendEntries
 	conf.BatchApplyCh = true
 	conf.NoSnapshotRestoreOnStart = true // the database is there
 	conf.NoLegacyTelemetry = true
@@ -152,7 +152,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	n.store.RaftRuns()
+	n.store.MarkRaftStarted()
 	n.raft.Store(r)
 	return r, nil
 }
@@ -196,7 +196,7 @@ func (n *Node) keepMarkers(ctx context.Context, r *raft.Raft) {
 		case <-tick.C:
 		}
 		n.lifted()
-		if n.store.Written() < n.cfg.SnapshotThreshold && time.Since(last) < n.cfg.SnapshotInterval {
+		if n.store.BytesSinceMarker() < n.cfg.SnapshotThreshold && time.Since(last) < n.cfg.SnapshotInterval {
 			continue
 		}
 		last = time.Now()
@@ -223,7 +223,7 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 
 // snapshot sets the marker at what is applied and cuts the log.
 func (n *Node) snapshot(r *raft.Raft) error {
-	size, entries := n.store.TakeWritten()
+	size, entries := n.store.ResetWriteCounters()
 	conf := r.ReloadableConfig()
 	conf.TrailingLogs = trailAlone
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {

@@ -45,13 +45,13 @@ func (n *Node) awaitNeed(ctx context.Context) error {
 		if first == 0 {
 			first = n.snaps.Marker() // an install emptied the log
 		}
-		list := n.members.AskAll(ctx, r)
+		list := n.members.PollAll(ctx, r)
 		behind := anyBehind(list, first)
-		if behind && n.snaps.Shortage() == "" {
+		if behind && n.snaps.DiskShortage() == "" {
 			return nil
 		}
 		select {
-		case <-time.After(membership.PollEvery):
+		case <-time.After(membership.PollInterval):
 		case <-limit.C:
 			if behind || anyStuck(list, begun) {
 				return nil

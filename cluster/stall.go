@@ -130,7 +130,7 @@ func (d *stallDetector) set(ctx context.Context, cause string) {
 	case was:
 	case "":
 		d.stuck.Store(nil)
-		d.log.InfoContext(ctx, "the write path has recovered", obs.Was(was))
+		d.log.InfoContext(ctx, "the write path has recovered", obs.Previous(was))
 	default:
 		d.stuck.Store(&cause)
 		d.log.ErrorContext(ctx, "the write path is stuck; this node is not ready and gives up leadership", obs.Reason(cause), obs.Stacks(goroutineStacks()))

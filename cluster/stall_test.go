@@ -57,7 +57,7 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 					prepare.armed.Store(true)
 					release = prepare.release
 				case "applying":
-					release = stuck.machine.Hold()
+					release = stuck.machine.BlockApply()
 				default:
 					done.armed.Store(true)
 					release = done.release
@@ -101,7 +101,7 @@ func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 		lead := newBlocker()
 		defer lead.release()
 		w := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.Lead = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.pass(); return nil }
+			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.pass(); return nil }
 		})
 		w.record("1")
 		stuck := w.leader()
@@ -143,7 +143,7 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 
 		// Apply waits for a long flush.
 		leader.machine.InFlush.Store(true)
-		time.AfterFunc(3*stallLimit, leader.machine.Hold())
+		time.AfterFunc(3*stallLimit, leader.machine.BlockApply())
 		_, err = leader.Propose(t.Context(), submit("5"))
 		check(t, err)
 
@@ -168,11 +168,11 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{shared: shared{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, Touches: touches(nil),
+			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: touches(nil),
 			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
 		n.proposer.Open()
-		defer n.proposer.End(job.ErrClosed)
+		defer n.proposer.Shutdown(job.ErrClosed)
 		defer close(commit)
 		go d.run(t.Context(), new(raft.Raft))
 		expect := func(when, want string) {

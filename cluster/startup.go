@@ -54,7 +54,7 @@ func (s *startup) standing() (st standing, err error) {
 		}
 	}
 	number := func(key []byte) func() (uint64, error) {
-		return func() (uint64, error) { return s.node.store.Number(key) }
+		return func() (uint64, error) { return s.node.store.Uint64OrZero(key) }
 	}
 	read(&st.first, s.node.store.FirstIndex)
 	read(&st.last, s.node.store.LastIndex)
@@ -65,7 +65,7 @@ func (s *startup) standing() (st standing, err error) {
 	read(&st.knownTerm, number(logstore.KeyMarkerTerm))
 	read(&st.discard, number(logstore.KeyDiscard))
 	if err == nil {
-		st.floor, err = s.node.store.Floor()
+		st.floor, err = s.node.store.VoteFloor()
 	}
 	st.applied, st.appliedT = s.cfg.Machine.Applied()
 	st.marker, st.marked = s.cfg.Machine.Marker()
@@ -85,7 +85,7 @@ func logErrorf(format string, args ...any) error { return &logError{fmt.Errorf(f
 // the operating system.
 func unusableLog(err error) bool {
 	_, mismatch := errors.AsType[*logError](err)
-	_, damaged := errors.AsType[*logstore.DamageError](err)
+	_, damaged := errors.AsType[*logstore.CorruptionError](err)
 	return mismatch || damaged
 }
 
@@ -149,7 +149,7 @@ func (s *startup) compareAll(st standing) (plan, error) {
 	case st.applied < st.marker.Index:
 		return plan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.applied, st.marker.Index, remedy.LostDatabase)
 	case st.last == 0 && st.applied == 0 && !st.marked:
-		if st.floor == (logstore.Position{}) && s.cfg.Member {
+		if st.floor == (logstore.Position{}) && s.cfg.JoinedBefore {
 			return plan{}, s.lostLog(st)
 		}
 		// A founder that died at once may have written the term, but no entry.
@@ -236,12 +236,12 @@ func (s *startup) lostLog(st standing) error {
 		return logErrorf("the log of this node is missing from %s", s.cfg.Dir)
 	}
 	return logErrorf("the log %s was cut: it ends at entry %d, but the database has applied %d",
-		filepath.Join(s.cfg.Dir, logstore.File), st.last, st.applied)
+		filepath.Join(s.cfg.Dir, logstore.FileName), st.last, st.applied)
 }
 
 // checkOwner rejects the log of another node.
 func (s *startup) checkOwner() error {
-	owner, err := s.node.store.Text(logstore.KeyNode)
+	owner, err := s.node.store.StringOrEmpty(logstore.KeyNode)
 	if err != nil {
 		return err
 	}
@@ -253,7 +253,7 @@ func (s *startup) checkOwner() error {
 
 // claim marks a new log as this node's.
 func (s *startup) claim() error {
-	owner, err := s.node.store.Text(logstore.KeyNode)
+	owner, err := s.node.store.StringOrEmpty(logstore.KeyNode)
 	if err != nil || owner != "" {
 		return err
 	}
@@ -271,7 +271,7 @@ func (s *startup) carryOut(ctx context.Context, p plan) error {
 		}
 	}
 	close(s.settled)
-	floor, err := s.node.store.Floor()
+	floor, err := s.node.store.VoteFloor()
 	if err != nil {
 		return err
 	}
@@ -324,13 +324,13 @@ func (s *startup) lastCommand(index uint64) (uint64, error) {
 // found writes the first entry of a new cluster, if this node is the one who begins
 // it. It waits until that is decided.
 func (s *startup) found(ctx context.Context) error {
-	founders, id := s.cfg.Founders, ""
+	founders, id := s.cfg.InitialVoters, ""
 	switch {
 	case s.cfg.Transport == nil:
 		founders = []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(s.cfg.ID), Address: s.node.transport.LocalAddr()}}
-	case len(founders) == 0 && s.cfg.Found != nil:
+	case len(founders) == 0 && s.cfg.Bootstrap != nil:
 		var err error
-		if founders, id, err = s.cfg.Found(ctx); err != nil {
+		if founders, id, err = s.cfg.Bootstrap(ctx); err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}

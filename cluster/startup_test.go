@@ -76,7 +76,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "log lost",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				if err := os.Remove(filepath.Join(dir, logstore.File)); err != nil {
+				if err := os.Remove(filepath.Join(dir, logstore.FileName)); err != nil {
 					t.Fatal(err)
 				}
 			},
@@ -158,7 +158,7 @@ func TestStart(t *testing.T) {
 			name: "one of several nodes has lost its log",
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State.Conf = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a"}, {ID: "n2", Address: "b"}}})
-				if err := os.Remove(filepath.Join(dir, logstore.File)); err != nil {
+				if err := os.Remove(filepath.Join(dir, logstore.FileName)); err != nil {
 					t.Fatal(err)
 				}
 			},
@@ -202,7 +202,7 @@ func TestStart(t *testing.T) {
 	t.Run("a log is its node's from the beginning", func(t *testing.T) {
 		dir, _ := used(t)
 		edit(t, dir, func(s *editedLog) {
-			if owner, err := s.Text(logstore.KeyNode); owner != "n1" || err != nil {
+			if owner, err := s.StringOrEmpty(logstore.KeyNode); owner != "n1" || err != nil {
 				t.Errorf("the owner is %q, %v", owner, err)
 			}
 		})
@@ -266,7 +266,7 @@ func TestStart(t *testing.T) {
 		dir, disk := used(t)
 		size := int64(os.Getpagesize())
 		for _, pages := range []int64{4, 3, 2, 1} {
-			if err := os.Truncate(filepath.Join(dir, logstore.File), pages*size); err != nil {
+			if err := os.Truncate(filepath.Join(dir, logstore.FileName), pages*size); err != nil {
 				t.Fatal(err)
 			}
 			n, err := New(Config{ID: "n1", Dir: dir, Machine: machinetest.New(disk)})
@@ -274,7 +274,7 @@ func TestStart(t *testing.T) {
 				n.Close()
 				t.Fatal("it started")
 			}
-			for _, want := range []string{"damaged", logstore.File, "orrery cluster recover"} {
+			for _, want := range []string{"damaged", logstore.FileName, "orrery cluster recover"} {
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("error %q doesn't say %q", err, want)
 				}
@@ -284,7 +284,7 @@ func TestStart(t *testing.T) {
 
 	t.Run("a log with a page overwritten ends no process", func(t *testing.T) {
 		dir, disk := used(t)
-		path := filepath.Join(dir, logstore.File)
+		path := filepath.Join(dir, logstore.FileName)
 		whole, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

@@ -74,9 +74,9 @@ func (t *terms) runTerm(ctx context.Context, r *raft.Raft) error {
 	}
 	t.metrics.terms.Inc()
 	t.log.InfoContext(ctx, "this node leads", obs.Term(term))
-	defer t.node.members.Keep(ctx, r)()
+	defer t.node.members.StartReconciler(ctx, r)()
 	if t.enterTerm(ctx, term) {
-		err := t.cfg.Lead(context.WithValue(ctx, termKey{}, term), term)
+		err := t.cfg.OnLeadership(context.WithValue(ctx, termKey{}, term), term)
 		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("lead term %d: %w", term, err)
 		}

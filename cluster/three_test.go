@@ -34,7 +34,7 @@ func newThreeNodes(t *testing.T, change func(*Config)) *threeNodes {
 	}
 	for i := range c.nodes {
 		c.cfg[i] = Config{
-			ID: string(founders[i].ID), Dir: t.TempDir(), Machine: machinetest.New(nil), Founders: founders,
+			ID: string(founders[i].ID), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders,
 		}
 		if change != nil {
 			change(&c.cfg[i])
@@ -153,7 +153,7 @@ func TestThreeNodes(t *testing.T) {
 			if _, err := n.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower gave a read index: %v", err)
 			}
-			if err := n.ConfirmLead(t.Context(), c.nodes[l].term.Load()); !errors.Is(err, job.ErrNotLeader) {
+			if err := n.ConfirmLeadership(t.Context(), c.nodes[l].term.Load()); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower is confirmed to lead: %v", err)
 			}
 		}
@@ -162,7 +162,7 @@ func TestThreeNodes(t *testing.T) {
 	run("a read index has what a follower shows before the leader has applied it", func(t *testing.T) {
 		c := newThreeNodes(t, nil)
 		l := c.record(t, "before")
-		release := c.nodes[l].machine.Hold()
+		release := c.nodes[l].machine.BlockApply()
 		o := c.nodes[l].proposing(t.Context(), submit("early"))
 		var seen uint64
 		for i, n := range c.nodes {
@@ -196,10 +196,10 @@ func TestThreeNodes(t *testing.T) {
 		if _, err := c.nodes[old].ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("the old leader gave a read index: %v", err)
 		}
-		if err := c.nodes[old].ConfirmLead(t.Context(), led); !errors.Is(err, job.ErrNotLeader) {
+		if err := c.nodes[old].ConfirmLeadership(t.Context(), led); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("the old leader is confirmed: %v", err)
 		}
-		if term := c.nodes[next].term.Load(); term <= led || c.nodes[next].ConfirmLead(t.Context(), term) != nil {
+		if term := c.nodes[next].term.Load(); term <= led || c.nodes[next].ConfirmLeadership(t.Context(), term) != nil {
 			t.Errorf("the leader of term %d is not confirmed", term)
 		}
 		heal()
@@ -281,7 +281,7 @@ func testTerms(t *testing.T) {
 	overlap := errors.New("a term began before the one before was over")
 	c := newThreeNodes(t, func(cfg *Config) {
 		mine := &leading[cfg.ID[1]-'1']
-		cfg.Lead = func(ctx context.Context, _ uint64) error {
+		cfg.OnLeadership = func(ctx context.Context, _ uint64) error {
 			if mine.Add(1) > 1 {
 				return overlap
 			}

@@ -50,7 +50,7 @@ func newThreePorts(t *testing.T, key string, change func(*Config)) *threePorts {
 	for i := range c.nodes {
 		// Nothing but the test makes leaders: this machine may be slow.
 		c.cfg[i] = Config{
-			ID: c.id(i), Dir: t.TempDir(), Machine: machinetest.New(nil), Founders: founders,
+			ID: c.id(i), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders,
 			HeartbeatTimeout: 6 * time.Second, ElectionTimeout: 6 * time.Second, LeaseTimeout: 4 * time.Second,
 		}
 		if change != nil {
@@ -117,9 +117,9 @@ func (c *threePorts) start(t *testing.T, i int) {
 	p := c.ports[i]
 	c.mu.Unlock()
 	c.cfg[i].Transport = transport.New(transport.Config{
-		Listener: p.Listener(port.Raft), Address: c.address, Log: testLog(t),
+		Listener: p.Listener(port.ProtoRaft), Address: c.address, Log: testLog(t),
 		Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
-			return p.Dial(ctx, port.Raft, addr, node)
+			return p.Dial(ctx, port.ProtoRaft, addr, node)
 		},
 	})
 	c.nodes[i] = start(t, c.cfg[i])
@@ -247,7 +247,7 @@ func TestRotation(t *testing.T) {
 		c.keys(t, i, keys...)
 		for want, until := recorded.Load()+50, time.Now().Add(time.Minute); recorded.Load() < want; time.Sleep(time.Millisecond) {
 			if time.Now().After(until) {
-				t.Fatalf("nothing is recorded any more after %s has keys %q", c.id(i), c.rings[i].Keys())
+				t.Fatalf("nothing is recorded any more after %s has keys %q", c.id(i), c.rings[i].KeyIDs())
 			}
 		}
 		for j := range 3 {
@@ -256,12 +256,12 @@ func TestRotation(t *testing.T) {
 		// New connections are possible between all of them.
 		for a, from := range c.ports {
 			for b, to := range c.ports {
-				conn, err := from.Dial(t.Context(), port.Link, to.Advertise(), c.id(b))
+				conn, err := from.Dial(t.Context(), port.ProtoLink, to.Advertise(), c.id(b))
 				if err != nil {
 					t.Fatalf("%s → %s: %v", c.id(a), c.id(b), err)
 				}
 				conn.Close()
-				if accepted, err := to.Listener(port.Link).Accept(); err == nil {
+				if accepted, err := to.Listener(port.ProtoLink).Accept(); err == nil {
 					accepted.Close()
 				}
 			}
@@ -301,7 +301,7 @@ func TestRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stranger.Close()
-	if _, err := stranger.Dial(t.Context(), port.Raft, c.address("n1"), "n1"); !errors.Is(err, port.ErrWrongKey) {
+	if _, err := stranger.Dial(t.Context(), port.ProtoRaft, c.address("n1"), "n1"); !errors.Is(err, port.ErrWrongKey) {
 		t.Errorf("with the first key: %v", err)
 	}
 }
@@ -324,9 +324,9 @@ func TestPorts_stall(t *testing.T) {
 		go func() { done <- p.Run(ctx) }()
 		t.Cleanup(func() { cancel(); <-done })
 		tr := transport.New(transport.Config{
-			Listener: p.Listener(port.Raft), ReceiveStall: 100 * time.Millisecond, Log: testLog(t),
+			Listener: p.Listener(port.ProtoRaft), ReceiveStallTimeout: 100 * time.Millisecond, Log: testLog(t),
 			Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
-				return p.Dial(ctx, port.Raft, addr, node)
+				return p.Dial(ctx, port.ProtoRaft, addr, node)
 			},
 		})
 		t.Cleanup(func() { tr.Close() })
@@ -336,7 +336,7 @@ func TestPorts_stall(t *testing.T) {
 	_, leader := open("n2")
 	_, candidate := open("n3")
 	addr := raft.ServerAddress(at.Advertise())
-	start(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, Founders: []raft.Server{
+	start(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 		{Suffrage: raft.Voter, ID: "n1", Address: addr}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 	}})
 	thaw, sent := make(chan struct{}), make(chan error, 1)
@@ -344,7 +344,7 @@ func TestPorts_stall(t *testing.T) {
 		data := &transporttest.SlowReader{N: 10, Piece: make([]byte, 1<<20), Freeze: thaw}
 		sent <- leader.InstallSnapshot("n1", addr, transporttest.InstallRequest("n2", 5, 20<<20), &raft.InstallSnapshotResponse{}, data)
 	}()
-	for _, size := receiver.Receiving(); size == 0; _, size = receiver.Receiving() {
+	for _, size := receiver.SnapshotProgress(); size == 0; _, size = receiver.SnapshotProgress() {
 		time.Sleep(time.Millisecond)
 	}
 	vote := &raft.RequestVoteResponse{}

@@ -35,7 +35,7 @@ func TestTransport(t *testing.T) {
 		receiver := transportAt(t, &net, "n1")
 		leader, candidate := transportAt(t, &net, "n2"), transportAt(t, &net, "n3")
 		// It has met the cluster, but will not campaign itself.
-		start(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, Founders: []raft.Server{
+		start(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 			{Suffrage: raft.Voter, ID: "n1", Address: "n1"}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 		}})
 		thaw := make(chan struct{})
@@ -45,7 +45,7 @@ func TestTransport(t *testing.T) {
 			sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallRequest("n2", 5, 2_000_000), &raft.InstallSnapshotResponse{}, data)
 		}()
 		synctest.Wait()
-		if got, size := receiver.Receiving(); size != 2_000_000 || got == 0 || got >= size {
+		if got, size := receiver.SnapshotProgress(); size != 2_000_000 || got == 0 || got >= size {
 			t.Errorf("receiving %d of %d", got, size)
 		}
 		began := time.Now()
@@ -57,7 +57,7 @@ func TestTransport(t *testing.T) {
 		if took := time.Since(began); took > 6*time.Second {
 			t.Errorf("the vote took %s", took)
 		}
-		if got, size := receiver.Receiving(); size != 0 {
+		if got, size := receiver.SnapshotProgress(); size != 0 {
 			t.Errorf("still receiving %d of %d", got, size)
 		}
 		close(thaw)
@@ -75,7 +75,7 @@ func TestTransport(t *testing.T) {
 		}
 		nodes := map[string]*running{}
 		for _, id := range ids {
-			nodes[id] = start(t, Config{ID: id, Dir: t.TempDir(), Machine: machinetest.New(nil), Founders: founders, Transport: transportAt(t, &net, id)})
+			nodes[id] = start(t, Config{ID: id, Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders, Transport: transportAt(t, &net, id)})
 		}
 		leader := ""
 		for leader == "" {

@@ -63,7 +63,7 @@ type upload struct {
 }
 
 func (s *restorer) restoreHandlers() map[string]Handler {
-	return map[string]Handler{methodRestore: peers.Answer(s.takePiece)}
+	return map[string]Handler{methodRestore: peers.JSONHandler(s.takePiece)}
 }
 
 // sendBackup sends a backup to the leader and has it restored. It returns the index
@@ -84,7 +84,7 @@ func (s *restorer) sendBackup(ctx context.Context, leader, path string, info fsm
 		}
 		p.Data = buffer[:k]
 		sum.Write(p.Data)
-		if _, err := peers.Request[pieceTaken](ctx, s.cfg.Peers, leader, methodRestore, p); err != nil {
+		if _, err := peers.CallJSON[pieceTaken](ctx, s.cfg.Peers, leader, methodRestore, p); err != nil {
 			if job.KindOf(err) == job.Unknown { // nothing was restored by a piece alone
 				err = job.Errorf(job.Unavailable, codeUnreachable, "the leader was lost while the backup was sent to it")
 			}
@@ -94,7 +94,7 @@ func (s *restorer) sendBackup(ctx context.Context, leader, path string, info fsm
 	}
 	p.How = how
 	p.Data, p.Sum = nil, hex.EncodeToString(sum.Sum(nil))
-	return peers.Request[pieceTaken](ctx, s.cfg.Peers, leader, methodRestore, p)
+	return peers.CallJSON[pieceTaken](ctx, s.cfg.Peers, leader, methodRestore, p)
 }
 
 // takePiece takes a piece of a backup from another node.
@@ -122,7 +122,7 @@ func (u *upload) take(s *snapshot.Store, p *piece) error {
 	defer u.mu.Unlock()
 	switch {
 	case p.Offset == 0 && u.id == "":
-		f, err := s.Spare(p.Size)
+		f, err := s.CreateBackupFile(p.Size)
 		if err != nil {
 			return err
 		}

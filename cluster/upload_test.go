@@ -33,7 +33,7 @@ func TestRestoreSucceedsWhenRetried(t *testing.T) {
 				var err error
 				for _, p := range tt.pieces {
 					check(t, err)
-					_, err = peers.Request[pieceTaken](t.Context(), dbPeers{c, follower}, string(dbNodeID(leader)), methodRestore, p)
+					_, err = peers.CallJSON[pieceTaken](t.Context(), dbPeers{c, follower}, string(dbNodeID(leader)), methodRestore, p)
 				}
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != tt.code {
 					t.Fatalf("got %v, want %s", err, tt.code)

@@ -36,7 +36,7 @@ type hashAnswer struct {
 }
 
 func (n *Node) hashHandlers() map[string]Handler {
-	return map[string]Handler{methodHash: peers.Answer(func(ctx context.Context, _ string, q hashAsked) (hashAnswer, error) {
+	return map[string]Handler{methodHash: peers.JSONHandler(func(ctx context.Context, _ string, q hashAsked) (hashAnswer, error) {
 		return n.hash(ctx, q.Index)
 	})}
 }
@@ -74,7 +74,7 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 	if err != nil {
 		return Verification{}, err
 	}
-	v := Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Faults: map[string]string{}}
+	v := Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
 	ctx, cancel := context.WithTimeout(ctx, hashLimit)
 	defer cancel()
 	// A node that has just begun doesn't know yet who is part of the cluster.
@@ -95,13 +95,13 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 			if id == n.cfg.ID {
 				a, err = n.hash(ctx, v.Index)
 			} else {
-				a, err = peers.Request[hashAnswer](ctx, n.cfg.Peers, id, methodHash, hashAsked{v.Index})
+				a, err = peers.CallJSON[hashAnswer](ctx, n.cfg.Peers, id, methodHash, hashAsked{v.Index})
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			if isInconsistent(err) {
 				n.log.ErrorContext(ctx, "the rows of a node contradict each other", obs.Node(id), obs.Index(v.Index), obs.Err(err))
-				v.Faults[id] = err.Error()
+				v.Inconsistencies[id] = err.Error()
 				return
 			}
 			if err != nil {
@@ -134,17 +134,17 @@ func (n *Node) judge(ctx context.Context, v *Verification) {
 	for _, h := range v.Hashes {
 		counts[h]++
 	}
-	v.Equal = len(counts) == 1 && len(v.Faults) == 0
+	v.Equal = len(counts) == 1 && len(v.Inconsistencies) == 0
 	n.metrics.verifications.Inc()
 	if len(counts) < 2 {
-		n.metrics.unequal.Set(float64(len(v.Faults)))
+		n.metrics.unequal.Set(float64(len(v.Inconsistencies)))
 		return
 	}
 	most := 0
 	for _, c := range counts {
 		most = max(most, c)
 	}
-	n.metrics.unequal.Set(float64(len(v.Faults) + len(v.Hashes) - most))
+	n.metrics.unequal.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - most))
 	for id, h := range v.Hashes {
 		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log",
 			obs.Node(id), obs.Index(v.Index), obs.Reason(h))

@@ -25,7 +25,7 @@ func TestVerify_fault(t *testing.T) {
 		check(t, errors.Join(err, db.Close()))
 		v, err := c.node(0).Verify(t.Context())
 		check(t, err)
-		if v.Equal || len(v.Hashes) != 2 || len(v.Missing) > 0 || !strings.Contains(v.Faults["n2"], "column tags") {
+		if v.Equal || len(v.Hashes) != 2 || len(v.Missing) > 0 || !strings.Contains(v.Inconsistencies["n2"], "column tags") {
 			t.Errorf("%+v", v)
 		}
 		c.awaitResync(t, 1)

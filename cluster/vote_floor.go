@@ -27,12 +27,12 @@ import (
 // Both are kept because every other node may have the same damage. It can be repeated after an
 // interruption: the keys that make examine request it are cleared last.
 func (s *startup) refill(ctx context.Context, st standing) error {
-	floor := logstore.Later(s.node.store.End(), logstore.Position{Term: st.knownTerm, Index: st.known})
+	floor := logstore.MaxPosition(s.node.store.LastPosition(), logstore.Position{Term: st.knownTerm, Index: st.known})
 	if st.marked {
-		floor = logstore.Later(floor, logstore.Position{Term: st.marker.Term, Index: st.marker.Index})
+		floor = logstore.MaxPosition(floor, logstore.Position{Term: st.marker.Term, Index: st.marker.Index})
 	}
-	floor = logstore.Later(floor, st.floor)
-	if err := s.node.store.SetFloor(floor); err != nil {
+	floor = logstore.MaxPosition(floor, st.floor)
+	if err := s.node.store.SetVoteFloor(floor); err != nil {
 		return err
 	}
 	if err := s.cfg.fault("floor"); err != nil {
@@ -42,7 +42,7 @@ func (s *startup) refill(ctx context.Context, st standing) error {
 	if err != nil {
 		return err
 	}
-	s.node.snaps.Forget()
+	s.node.snaps.ClearMarker()
 	if err := s.cfg.fault("quarantine"); err != nil {
 		return err
 	}
@@ -68,14 +68,14 @@ func (s *startup) refill(ctx context.Context, st standing) error {
 	return nil
 }
 
-// ErrStartAgain is what a node ends with that led a restore which did not reach the others:
+// ErrRestartToResync is what a node ends with that led a restore which did not reach the others:
 // its next start gets the state of the cluster from the leader.
-var ErrStartAgain = errors.New("started again, it gets the state from the leader")
+var ErrRestartToResync = errors.New("started again, it gets the state from the leader")
 
-// Damaged tells that a read has met a damaged row. When other servers have it, the node
+// ReportCorruption tells that a read has met a damaged row. When other servers have it, the node
 // ends, and gets the database from the leader at its next start; a node alone goes on
 // with what can be read. It doesn't wait.
-func (n *Node) Damaged(err error) {
+func (n *Node) ReportCorruption(err error) {
 	if others, e := n.others(); e != nil || len(others) == 0 || n.guard == nil {
 		n.log.Error("a row of the database is damaged, and no other node has it; restore a backup", obs.Err(err))
 		return
@@ -110,12 +110,12 @@ func (n *Node) lifted() bool {
 	if floor == nil {
 		return true
 	}
-	if logstore.Later(n.store.End(), n.snaps.Position()).Before(*floor) {
+	if logstore.MaxPosition(n.store.LastPosition(), n.snaps.Position()).Before(*floor) {
 		return false
 	}
 	if n.floor.CompareAndSwap(floor, nil) {
 		n.log.Info("this node has again what it had, and votes as usual", obs.Term(floor.Term), obs.Index(floor.Index))
-		if err := n.store.SetFloor(logstore.Position{}); err != nil {
+		if err := n.store.SetVoteFloor(logstore.Position{}); err != nil {
 			n.log.Error("forget the vote floor", obs.Err(err))
 		}
 	}
@@ -132,7 +132,7 @@ func (n *Node) others() ([]raft.Server, error) {
 	if conf == nil {
 		_, conf = n.cfg.Machine.Configuration()
 	}
-	servers := n.cfg.Founders
+	servers := n.cfg.InitialVoters
 	if conf != nil {
 		servers = raft.DecodeConfiguration(conf).Servers
 	}

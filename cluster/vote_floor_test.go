@@ -108,7 +108,7 @@ func TestVoteFloor(t *testing.T) {
 				t.Fatal(err)
 			}
 			never := binary.BigEndian.AppendUint64(nil, 1<<20)
-			if err := s.file.Set(logstore.KeyFloor, append(never, never...)); err != nil {
+			if err := s.file.Set(logstore.KeyVoteFloor, append(never, never...)); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -140,7 +140,7 @@ func TestVoteFloor(t *testing.T) {
 		c, a, b, away := diverged(t, nil)
 		var want logstore.Position
 		edit(t, c.cfg[a].Dir, func(s *editedLog) {
-			want = s.End()
+			want = s.LastPosition()
 			if err := s.file.SetUint64(logstore.KeyMarker, 5); err != nil {
 				t.Fatal(err)
 			}
@@ -166,7 +166,7 @@ func TestVoteFloor(t *testing.T) {
 				t.Fatalf("at %q: %v", at, err)
 			}
 			edit(t, c.cfg[a].Dir, func(s *editedLog) {
-				if floor, err := s.Floor(); err != nil || floor != want {
+				if floor, err := s.VoteFloor(); err != nil || floor != want {
 					t.Errorf("after %q the floor is %v, %v; want %v", at, floor, err, want)
 				}
 			})
@@ -193,7 +193,7 @@ func TestVoteFloor(t *testing.T) {
 		c.agree(t, a, l)
 		m := c.nodes[a].machine
 		m.Mu.Lock()
-		m.Fail = job.Errorf(job.Unavailable, "database_damaged", "a page is wrong")
+		m.ApplyErr = job.Errorf(job.Unavailable, "database_damaged", "a page is wrong")
 		m.Mu.Unlock()
 		c.record(t, "2")
 		<-c.nodes[a].life.over
@@ -212,7 +212,7 @@ func TestVoteFloor(t *testing.T) {
 		c, a, _, _ := diverged(t, nil)
 		for _, m := range []Machine{c.cfg[a].Machine, machinetest.New(nil)} {
 			cfg := c.cfg[a]
-			cfg.Dir, cfg.Machine, cfg.Member = t.TempDir(), m, true
+			cfg.Dir, cfg.Machine, cfg.JoinedBefore = t.TempDir(), m, true
 			n, err := New(cfg)
 			if err == nil {
 				n.Close()

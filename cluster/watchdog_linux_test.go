@@ -24,7 +24,7 @@ func TestWatchdogChild(t *testing.T) {
 	if fate == "" {
 		t.Skip("runs as a child of TestWatchdog only")
 	}
-	n, disk, ended := onBadDisk(t, Config{Watchdog: childTime, WriteTimeout: time.Hour})
+	n, disk, ended := onBadDisk(t, Config{WatchdogTimeout: childTime, WriteTimeout: time.Hour})
 	if _, err := n.Propose(t.Context(), submit("1")); err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ func addTrailer(ctx context.Context, path string) (err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	h := sha256.New()
-	n, err := io.Copy(h, ctxio.Reader(ctx, f))
+	n, err := io.Copy(h, ctxio.NewReader(ctx, f))
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func checkTrailer(ctx context.Context, path string) (size int64, err error) {
 			"the file does not end like a backup: it was cut off, or is none; give one that `orrery backup` has made")
 	}
 	h := sha256.New()
-	if _, err := io.Copy(h, ctxio.Reader(ctx, io.LimitReader(f, size))); err != nil {
+	if _, err := io.Copy(h, ctxio.NewReader(ctx, io.LimitReader(f, size))); err != nil {
 		return 0, damagedBackup(ctx, err)
 	}
 	if !bytes.Equal(have, trailer(size, h.Sum(nil))) {

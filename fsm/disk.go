@@ -19,10 +19,10 @@ func diskFull(path string) bool {
 }
 
 // DiskUsage returns the space that the database uses and is about to use.
-func (m *Machine) DiskUsage(ctx context.Context) (disk.Database, error) {
+func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
-	d := disk.Database{Promised: m.state.batches.callbackBytes.Load()}
+	d := disk.DatabaseUsage{Promised: m.state.batches.callbackBytes.Load()}
 	err := m.store.keyed.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&d.Used, &d.Reusable)
 	m.applyMu.Lock()

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *bundle) diskUsage() disk.Database {
+func (b *bundle) diskUsage() disk.DatabaseUsage {
 	b.t.Helper()
 	d, err := b.m.DiskUsage(b.t.Context())
 	if err != nil {

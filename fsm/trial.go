@@ -64,7 +64,7 @@ func copyBackup(ctx context.Context, from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(dst, ctxio.Reader(ctx, io.LimitReader(src, size)))
+	_, err = io.Copy(dst, ctxio.NewReader(ctx, io.LimitReader(src, size)))
 	return errors.Join(err, dst.Close())
 }
 

@@ -103,7 +103,7 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	defer os.Remove(file.Name()) // not earlier, because the disk budget looks for it
 	defer file.Close()
 	sum := sha256.New()
-	size, err := io.Copy(sum, ctxio.Reader(ctx, file))
+	size, err := io.Copy(sum, ctxio.NewReader(ctx, file))
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}

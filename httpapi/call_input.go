@@ -94,7 +94,7 @@ func (c *calling) send(ctx context.Context, w *response, r *http.Request, stream
 		cancel(nil)
 		_ = rc.SetReadDeadline(time.Unix(1, 0)) // ends a read that waits
 		<-done
-		streams.Give(long.held)
+		streams.Release(long.held)
 	}
 }
 
@@ -134,7 +134,7 @@ type longValues struct {
 // reserve reports whether there is memory for values of size bytes.
 func (l *longValues) reserve(size int) bool {
 	more := max(valueCopies*int64(size-inputPart)-l.held, 0)
-	if !l.pool.Take(more) {
+	if !l.pool.Acquire(more) {
 		return false
 	}
 	l.held += more

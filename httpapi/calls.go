@@ -479,7 +479,7 @@ func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
 	defer over()
 	res, size := CallResult{Answers: []CallAnswer{}}, 0
 	var held int64 // of Streams, in addition to callStream
-	defer func() { a.memory.Streams.Give(held) }()
+	defer func() { a.memory.Streams.Release(held) }()
 	if res.CallEnd, err = a.ask(ctx, end, c, func(p *CallPart) error {
 		if p.Answer == nil {
 			return nil
@@ -490,7 +490,7 @@ func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
 		}
 		if more := int64(size) - callStream - held; more > 0 {
 			// Not a 429, which clients retry: the handlers have already run.
-			if !a.memory.Streams.Take(more) {
+			if !a.memory.Streams.Acquire(more) {
 				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", typeNDJSON)
 			}
 			held += more

@@ -33,7 +33,7 @@ type expansion struct {
 	pools   map[poolKey]bool
 	members int
 	// agents counts the namespace's agents by fact. The zero fact counts all of them.
-	agents map[selector.Fact]int
+	agents map[selector.IndexKey]int
 }
 
 // maxPoolMembers limits the matches of agents and distinct selectors in one request. The scheduler
@@ -73,17 +73,17 @@ func (e *expansion) addSelector(spec *job.Spec) {
 	}
 	if e.agents == nil {
 		agents := e.api.agentsIn(e.w.namespace)
-		e.agents = map[selector.Fact]int{{}: len(agents)}
+		e.agents = map[selector.IndexKey]int{{}: len(agents)}
 		for _, agent := range agents {
-			selector.EachFact(agent, func(f selector.Fact) { e.agents[f]++ })
+			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agents[f]++ })
 		}
 	}
 	s, err := e.api.admitter.Within(e.w.work).Selector(spec.Requires)
 	if err != nil {
 		return // the budget is exhausted, which add reports
 	}
-	members := e.agents[selector.Fact{}]
-	for _, f := range s.Facts() {
+	members := e.agents[selector.IndexKey{}]
+	for _, f := range s.IndexKeys() {
 		members = min(members, e.agents[f])
 	}
 	e.members += members

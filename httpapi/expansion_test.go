@@ -198,8 +198,8 @@ func TestNewBatchLimitsDependencies(t *testing.T) {
 func TestBackfillIsChargedAtExpandedSize(t *testing.T) {
 	t.Parallel()
 	b, room := roomy(t)
-	room.Bodies.Take(1) // an empty pool admits a request of any size
-	defer room.Bodies.Give(1)
+	room.Bodies.Acquire(1) // an empty pool admits a request of any size
+	defer room.Bodies.Release(1)
 	putLargeDefault(b)
 	b.put("/v1/schedules/s", `{"expressions":"0 0 * * *","workflow":"w"}`).want(201)
 	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-21T00:00:00Z"}`).problem(429, "memory_full")

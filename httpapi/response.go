@@ -94,7 +94,7 @@ type granted struct {
 	stop  func() bool
 }
 
-// Read implements net.Conn. Its error is token.ErrWithdrawn when that is why nothing more
+// Read implements net.Conn. Its error is token.ErrRevoked when that is why nothing more
 // comes.
 func (c *granted) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)

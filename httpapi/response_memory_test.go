@@ -50,7 +50,7 @@ func TestJobSizeCountsLargeFields(t *testing.T) {
 func TestStreamedCallsReserveTheirPayload(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("streams", 3*callStream)
-	pool.Take(1) // an empty pool accepts any size
+	pool.Acquire(1) // an empty pool accepts any size
 	b := callBundleIn(t, Room{Streams: pool})
 	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callStream)+`"`, "Accept", typeNDJSON).problem(503, "too_many_streams")
 	b.post("/v1/call/echo", `"x"`, "Accept", typeNDJSON).want(200)

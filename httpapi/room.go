@@ -63,13 +63,13 @@ func (a *API) full() bool { return a.memory.Full != nil && a.memory.Full() }
 // serveMultiplexed serves an authenticated HTTP/2 request within Room.Multiplexed.
 func (a *API) serveMultiplexed(w *response, r *http.Request) {
 	size := connlimit.RequestSize(r)
-	if !a.memory.Multiplexed.Take(size) {
+	if !a.memory.Multiplexed.Acquire(size) {
 		// The response has no body, because the client could stall one with flow control.
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
-	defer a.memory.Multiplexed.Give(size)
+	defer a.memory.Multiplexed.Release(size)
 	a.mux.ServeHTTP(w, r)
 	// Keep the request charged until the client has accepted the response.
 	rc := http.NewResponseController(w.ResponseWriter)
@@ -90,7 +90,7 @@ func (h *holds) growBody(n int64) bool {
 	if h.room == nil || n <= h.body {
 		return true
 	}
-	take := h.room.Bodies.Take
+	take := h.room.Bodies.Acquire
 	if h.anonymous != nil {
 		take = h.anonymous.Grow
 	}
@@ -104,7 +104,7 @@ func (h *holds) growBody(n int64) bool {
 // endBody gives back what was for the body.
 func (h *holds) endBody() {
 	if h.room != nil && h.anonymous == nil {
-		h.room.Bodies.Give(h.body)
+		h.room.Bodies.Release(h.body)
 	}
 	h.body = 0
 }
@@ -114,7 +114,7 @@ func (h *holds) takeAnswer(n int64) bool {
 	if h.room == nil || n <= h.answer {
 		return true
 	}
-	if !h.room.Answers.Try(n - h.answer) {
+	if !h.room.Answers.TryAcquire(n - h.answer) {
 		return false
 	}
 	h.answer = n
@@ -128,7 +128,7 @@ func (h *holds) holdAnswer(ctx context.Context, n int64) error {
 	}
 	limit, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
-	if err := h.room.Answers.Wait(limit, n-h.answer); err != nil {
+	if err := h.room.Answers.AcquireWait(limit, n-h.answer); err != nil {
 		if ctx.Err() == nil {
 			return errNoMemory
 		}
@@ -150,7 +150,7 @@ func (h *holds) reserveAnswer(r *http.Request, size int) error {
 	if r.Method == http.MethodGet {
 		return h.holdAnswer(r.Context(), n)
 	}
-	err := h.room.Answers.Wait(r.Context(), n)
+	err := h.room.Answers.AcquireWait(r.Context(), n)
 	if err == nil {
 		h.answer = n
 	}
@@ -160,7 +160,7 @@ func (h *holds) reserveAnswer(r *http.Request, size int) error {
 // keepAnswer gives back what the answer does not need of what it holds.
 func (h *holds) keepAnswer(n int64) {
 	if h.room != nil && n < h.answer {
-		h.room.Answers.Give(h.answer - n)
+		h.room.Answers.Release(h.answer - n)
 		h.answer = n
 	}
 }

@@ -44,7 +44,7 @@ func TestRoom_for_bodies(t *testing.T) {
 	t.Parallel()
 	b, r := roomy(t)
 	b.post("/v1/jobs", largeBody()).want(201)
-	r.Bodies.Take(3 << 20)
+	r.Bodies.Acquire(3 << 20)
 	p := b.post("/v1/jobs", largeBody())
 	p.problem(429, "memory_full")
 	if p.header.Get("Retry-After") == "" {
@@ -52,7 +52,7 @@ func TestRoom_for_bodies(t *testing.T) {
 	}
 	b.post("/v1/jobs/batch", "["+largeBody()+"]").problem(429, "memory_full")
 	b.post("/v1/jobs", `{"type":"echo"}`).want(201) // what is small goes through
-	r.Bodies.Give(3 << 20)
+	r.Bodies.Release(3 << 20)
 	b.post("/v1/jobs/batch", "["+largeBody()+"]").want(200)
 }
 
@@ -117,7 +117,7 @@ func TestRoom_for_answers(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		p := memory.NewPool("answers", 100)
-		p.Take(100)
+		p.Acquire(100)
 		h := holds{room: &Room{Answers: p}}
 		if err := h.holdAnswer(t.Context(), 1); !errors.Is(err, errNoMemory) {
 			t.Errorf("got %v", err)
@@ -129,12 +129,12 @@ func TestRoom_for_streams(t *testing.T) {
 	t.Parallel()
 	b, r := roomy(t)
 	id := b.submit()
-	r.Streams.Take(4 * waitRoom)
+	r.Streams.Acquire(4 * waitRoom)
 	b.get("/v1/jobs/"+id.String()+"?wait=10s").problem(503, "too_many_streams")
 	b.send(http.MethodGet, "/v1/events", "", "Accept", typeSSE).problem(503, "too_many_streams")
 	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", typeSSE).problem(503, "too_many_streams")
 	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", typeSSE).problem(503, "too_many_streams")
-	r.Streams.Give(4 * waitRoom)
+	r.Streams.Release(4 * waitRoom)
 	b.get("/v1/jobs/" + id.String() + "?wait=1ms").want(200)
 }
 
@@ -167,7 +167,7 @@ func whoWaitsHoldsNoRow(t *testing.T, query string) {
 		return int64(m.HeapAlloc) //nolint:gosec // far below
 	}
 	before := live()
-	answers.Take(8 << 20)
+	answers.Acquire(8 << 20)
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	var answered atomic.Int64
@@ -184,7 +184,7 @@ func whoWaitsHoldsNoRow(t *testing.T, query string) {
 	}
 	cancel()
 	all.Wait()
-	answers.Give(8 << 20)
+	answers.Release(8 << 20)
 }
 
 func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
@@ -199,7 +199,7 @@ func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 		b.ServeHTTP(w, r)
 		return w.Code
 	}
-	pool.Take(40 << 10)
+	pool.Acquire(40 << 10)
 	if small, large, http1 := status(2, 1), status(2, 30<<10), status(1, 30<<10); small != 200 || large != 429 || http1 != 200 {
 		t.Errorf("small headers got %d, large ones %d, and large ones over HTTP/1 %d", small, large, http1)
 	}
@@ -212,8 +212,8 @@ func TestUnpagedListsReserveMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, r := roomy(t)
-		r.Answers.Take(8 << 20)
-		defer r.Answers.Give(8 << 20)
+		r.Answers.Acquire(8 << 20)
+		defer r.Answers.Release(8 << 20)
 		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
 			b.get(path).problem(429, "memory_full")
 		}

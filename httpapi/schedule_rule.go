@@ -20,7 +20,7 @@ import (
 // ruleOf makes the rule of a schedule, of which name, anchor and definition count. The
 // error says what is wrong at which place of which expression.
 func ruleOf(row *job.Schedule) (*cron.Rule, error) {
-	rule, err := due.Rule(row)
+	rule, err := due.CompileRule(row)
 	if wrong, ok := errors.AsType[*cron.Error](err); ok {
 		return nil, invalidFields("invalid_schedule", faultFields(wrong, &row.ScheduleSpec))
 	}

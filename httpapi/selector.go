@@ -73,7 +73,7 @@ func (a *API) noAgent(ctx context.Context, typ string, s *selector.Selector, age
 		return job.Errorf(job.NotFound, "no_agent", "no agent is connected that handles the type %q%s", typ, spelling.DidYouMean(typ, types)).
 			WithHint("GET /v1/agents lists who is there, and with which types")
 	case len(fits) == 0:
-		why := s.Unknown(there)
+		why := s.DescribeUnknownNames(there)
 		if why != "" {
 			why = ": " + why
 		}

@@ -221,7 +221,7 @@ func (a *API) fail(ctx context.Context, s *stream, err error) {
 // and when the API closes. The caller calls stop. It is refused when there are so many
 // that there is no room for so many bytes.
 func (a *API) open(ctx context.Context, room int64) (_ context.Context, stop func(), err error) {
-	if !a.memory.Streams.Take(room) {
+	if !a.memory.Streams.Acquire(room) {
 		return nil, nil, errTooManyStreams
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -229,7 +229,7 @@ func (a *API) open(ctx context.Context, room int64) (_ context.Context, stop fun
 	return ctx, func() {
 		forget()
 		cancel(nil)
-		a.memory.Streams.Give(room)
+		a.memory.Streams.Release(room)
 	}, nil
 }
 
@@ -241,7 +241,7 @@ func (a *API) openStream(w *response, r *http.Request, room int64) (_ context.Co
 		return ctx, shut, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	forget := context.AfterFunc(w.grant.Valid, func() { cancel(token.ErrWithdrawn) })
+	forget := context.AfterFunc(w.grant.Valid, func() { cancel(token.ErrRevoked) })
 	return ctx, func() {
 		forget()
 		cancel(nil)
@@ -252,19 +252,19 @@ func (a *API) openStream(w *response, r *http.Request, room int64) (_ context.Co
 // openCall is openStream for a call. The context is the only one that a call needs: who has it can end it,
 // with a cause.
 func (a *API) openCall(w *response, r *http.Request, room int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	if !a.memory.Streams.Take(room) {
+	if !a.memory.Streams.Acquire(room) {
 		return nil, nil, nil, errTooManyStreams
 	}
 	ctx, end := context.WithCancelCause(r.Context())
 	forget, keep := a.lasting.add(end), func() bool { return true }
 	if w.grant != nil {
-		keep = context.AfterFunc(w.grant.Valid, func() { end(token.ErrWithdrawn) })
+		keep = context.AfterFunc(w.grant.Valid, func() { end(token.ErrRevoked) })
 	}
 	return ctx, end, func() {
 		keep()
 		forget()
 		end(nil)
-		a.memory.Streams.Give(room)
+		a.memory.Streams.Release(room)
 	}, nil
 }
 

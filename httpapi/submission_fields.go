@@ -158,7 +158,7 @@ var submissionFields = []SubmissionField{
 		NoFlag: "who types the payload can type the key",
 	},
 	{
-		Name: "requires", at: func(s *submission) any { return &s.spec.Requires }, typed: job.FieldRequires, most: selector.MaxText,
+		Name: "requires", at: func(s *submission) any { return &s.spec.Requires }, typed: job.FieldRequires, most: selector.MaxLength,
 		doc:     "Which agents may have the job: a selector as for lists of agents.",
 		example: "env=prod,gpu_utilization<50",
 		Flag:    "requires", Usage: "only agents that fit may have it, as in `env=prod`,gpu_utilization<50",

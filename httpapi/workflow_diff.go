@@ -54,7 +54,7 @@ func (a *API) diffWorkflow(w *response, r *http.Request, q *query) error {
 
 // diffVersions returns the unified diff between two versions of a workflow.
 func (a *API) diffVersions(r *http.Request, row *job.Workflow, from, to int) (string, error) {
-	defer budget.Submitted.Enter()()
+	defer budget.ClientParsing.Acquire()()
 	if err := r.Context().Err(); err != nil {
 		return "", err
 	}

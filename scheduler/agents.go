@@ -48,7 +48,7 @@ type agent struct {
 	class *class
 	home  post
 	pools []*post
-	facts []selector.Fact
+	facts []selector.IndexKey
 	// profile is an immutable copy of row as of the last enlistment, for use without the mutex.
 	profile *job.Agent
 	// turn is when it got its last job, in decisions: the longest idle of the

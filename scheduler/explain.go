@@ -337,8 +337,8 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 // Misfits says that a selector takes none of the agents that are able to execute a job, and why.
 func Misfits(s *selector.Selector, able []selector.Agent) string {
 	text := fmt.Sprintf("none of the %d connected agents that could have it is what it requires (%s)", len(able), s)
-	if why := s.Unknown(able); why != "" {
+	if why := s.DescribeUnknownNames(able); why != "" {
 		return text + ": " + why
 	}
-	return text + withReason(s.Misfits(able))
+	return text + withReason(s.DescribeMismatches(able))
 }

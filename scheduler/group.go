@@ -108,7 +108,7 @@ type class struct {
 	// the pool. nobody is set if the selector is invalid, so that no agent matches.
 	pool   *offer
 	zones  *zones
-	fact   selector.Fact
+	fact   selector.IndexKey
 	nobody bool
 	selection
 	// hot means that the class is in the term's list of those to be matched.

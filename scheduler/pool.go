@@ -30,8 +30,8 @@ type pools struct {
 	all map[offer]*class
 	// byFact has them by a fact that holds for all of their agents; those without any are
 	// under the zero fact. agents has the agents by theirs.
-	byFact map[selector.Fact]map[*class]struct{}
-	agents map[selector.Fact]map[*agent]struct{}
+	byFact map[selector.IndexKey]map[*class]struct{}
+	agents map[selector.IndexKey]map[*agent]struct{}
 	// gauged are those whose agents change with what heartbeats say.
 	gauged map[*class]struct{}
 	// cache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
@@ -48,7 +48,7 @@ func newPools() pools {
 	return pools{
 		all: make(map[offer]*class), gauged: make(map[*class]struct{}),
 		waiting: make(map[string][]*class), kick: make(chan struct{}, 1),
-		byFact: make(map[selector.Fact]map[*class]struct{}), agents: make(map[selector.Fact]map[*agent]struct{}),
+		byFact: make(map[selector.IndexKey]map[*class]struct{}), agents: make(map[selector.IndexKey]map[*agent]struct{}),
 	}
 }
 
@@ -89,7 +89,7 @@ func (t *term) poolOf(o offer) *class {
 	way, _ := job.PlacementOf(o.placement)
 	c.free.order, c.zones = orderOf(way), zonesFor(c, way)
 	p.all[o] = c
-	if c.simple = selector.Simple(o.requires); c.simple {
+	if c.simple = selector.IsSimple(o.requires); c.simple {
 		s, err := p.cache.Parse(o.requires)
 		t.openPool(c, s, err)
 	} else {
@@ -125,10 +125,10 @@ func (t *term) openPool(c *class, s *selector.Selector, err error) {
 	if s.NeedsGauges() || c.free.order.gauged() {
 		p.gauged[c] = struct{}{}
 	}
-	some := p.agents[selector.Fact{}]
-	facts := s.Facts()
+	some := p.agents[selector.IndexKey{}]
+	facts := s.IndexKeys()
 	if o.agent != "" {
-		facts = []selector.Fact{factOf(o.agent)}
+		facts = []selector.IndexKey{factOf(o.agent)}
 	}
 	for _, f := range facts {
 		if of := p.agents[f]; len(of) <= len(some) {
@@ -137,7 +137,7 @@ func (t *term) openPool(c *class, s *selector.Selector, err error) {
 	}
 	add(p.byFact, c.fact, c)
 	var members []*agent
-	b := budget.Of(inlineSteps)
+	b := budget.WithLimit(inlineSteps)
 	for a := range some {
 		member, decided := c.decide(a, &p.cache, b)
 		if !decided {
@@ -157,8 +157,8 @@ func (t *term) openPool(c *class, s *selector.Selector, err error) {
 // index keeps an agent by its facts.
 func (t *term) index(a *agent) {
 	a.profile = new(a.row)
-	a.facts = append(a.facts[:0], selector.Fact{})
-	selector.EachFact(&a.row, func(f selector.Fact) { a.facts = append(a.facts, f) })
+	a.facts = append(a.facts[:0], selector.IndexKey{})
+	selector.EachIndexKey(&a.row, func(f selector.IndexKey) { a.facts = append(a.facts, f) })
 	for _, f := range a.facts {
 		add(t.pools.agents, f, a)
 	}
@@ -167,7 +167,7 @@ func (t *term) index(a *agent) {
 // enterPools makes an agent that has just got its class a member of the pools that it fits.
 func (t *term) enterPools(a *agent) {
 	t.index(a)
-	b := budget.Of(inlineSteps)
+	b := budget.WithLimit(inlineSteps)
 	for _, f := range a.facts {
 		for c := range t.pools.byFact[f] {
 			c.rejected = c.nobody
@@ -184,7 +184,7 @@ func (c *class) offeredBy(a *agent) bool {
 }
 
 // factOf is the fact that only one agent has.
-func factOf(id string) selector.Fact { return selector.Fact{Of: "id", Is: id} }
+func factOf(id string) selector.IndexKey { return selector.IndexKey{Field: "id", Value: id} }
 
 // known is what selectors look at.
 func (a *agent) known() selector.Agent { return selector.Agent{Agent: &a.row, Gauges: a.gauges} }
@@ -241,7 +241,7 @@ func (t *term) gauged(a *agent) {
 	if a.class == nil || len(t.pools.gauged) == 0 {
 		return
 	}
-	b := budget.Of(inlineSteps)
+	b := budget.WithLimit(inlineSteps)
 	for c := range t.pools.gauged {
 		t.reconsider(a, c, b)
 	}

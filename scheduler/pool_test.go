@@ -163,7 +163,7 @@ func (b *bundle) checkPlaces() {
 			b.t.Fatal(err)
 		}
 		for _, a := range t.agents {
-			if a.class != nil && (g.offer.agent == "" || g.offer.agent == a.id) && s.Fits(a.known()) && t.credit(a) > 0 && t.takes(a, g.key.typ) {
+			if a.class != nil && (g.offer.agent == "" || g.offer.agent == a.id) && s.Matches(a.known()) && t.credit(a) > 0 && t.takes(a, g.key.typ) {
 				b.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.row.Labels)
 			}
 		}
@@ -176,7 +176,7 @@ func (b *bundle) checkPlaces() {
 			for _, p := range a.pools {
 				in = in || p.class == c
 			}
-			if should := a.class != nil && c.offeredBy(a) && s.Fits(a.known()); in != should {
+			if should := a.class != nil && c.offeredBy(a) && s.Matches(a.known()); in != should {
 				b.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.requires, in)
 			}
 			if in {

@@ -53,7 +53,7 @@ func (c *class) decide(a *agent, cache *selector.Cache, b *budget.Budget) (membe
 		return false, false
 	}
 	s, err := cache.ParseWithin(c.pool.requires, b)
-	member = err == nil && s.FitsWithin(a.known(), b)
+	member = err == nil && s.MatchesWithin(a.known(), b)
 	return member, b.Err() == nil
 }
 
@@ -163,9 +163,9 @@ func (r *round) work(cache *selector.Cache) bool {
 		return true
 	}
 	// The selector's own limit ends each evaluation long before this budget does.
-	b := budget.Of(2 * sliceSteps)
+	b := budget.WithLimit(2 * sliceSteps)
 	for len(r.results) < len(r.agents) && b.Used() < sliceSteps {
-		r.results = append(r.results, r.err == nil && r.fits.FitsWithin(r.snapshots[len(r.results)], b))
+		r.results = append(r.results, r.err == nil && r.fits.MatchesWithin(r.snapshots[len(r.results)], b))
 	}
 	return len(r.results) == len(r.agents)
 }

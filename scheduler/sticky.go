@@ -44,10 +44,10 @@ func (t *term) there(s *stick, o offer) bool {
 	if !offers(&a.row, &job.Spec{Type: o.typ, Queue: queue}) {
 		return false
 	}
-	if selector.Simple(o.requires) {
-		b := budget.Of(inlineSteps)
+	if selector.IsSimple(o.requires) {
+		b := budget.WithLimit(inlineSteps)
 		fits, err := t.pools.cache.Parse(o.requires)
-		if matches := err == nil && fits.FitsWithin(a.known(), b); b.Err() == nil {
+		if matches := err == nil && fits.MatchesWithin(a.known(), b); b.Err() == nil {
 			return matches
 		}
 	}

@@ -94,7 +94,7 @@ func (s *Server) drain(ctx context.Context, on bool) error {
 		return nil
 	}
 	s.hub.Drain(on)
-	s.net.gossip.Update()
+	s.net.gossip.UpdateMeta()
 	s.log.InfoContext(ctx, "draining changed", obs.Node(s.data.id.Node), obs.Draining(on))
 	if !on || !s.node.IsLeader() {
 		return nil

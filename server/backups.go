@@ -80,7 +80,7 @@ func copyDurably(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer os.Remove(part)
-	if _, err = io.Copy(dst, ctxio.Reader(ctx, src)); err == nil {
+	if _, err = io.Copy(dst, ctxio.NewReader(ctx, src)); err == nil {
 		err = dst.Sync()
 	}
 	if err := errors.Join(err, dst.Close()); err != nil {

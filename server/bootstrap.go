@@ -93,7 +93,7 @@ func (s *Server) bootstrapHold(waited time.Duration) string {
 		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.Cluster, peer.Node, peer.Address)
 	}
 	switch {
-	case !s.net.gossip.Searched():
+	case !s.net.gossip.TriedAllSeeds():
 		return "looking for an existing cluster at the --join addresses"
 	case s.cfg.BootstrapExpect == 1 && waited < soloBootstrapDelay:
 		return fmt.Sprintf("listening for an existing cluster for %s before starting a new one", soloBootstrapDelay)
@@ -107,7 +107,7 @@ func (s *Server) splitCluster() error {
 		return nil
 	}
 	// Check the search first: when it has finished, its result has been recorded.
-	if !s.net.gossip.Searched() && time.Since(s.net.opened) < cloneSearchLimit && len(s.otherNodes()) == 0 {
+	if !s.net.gossip.TriedAllSeeds() && time.Since(s.net.opened) < cloneSearchLimit && len(s.otherNodes()) == 0 {
 		return job.Errorf(job.Unavailable, "joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
 	if s.net.conflicts.HasOlderClone() && len(s.otherNodes()) == 0 {

@@ -241,7 +241,7 @@ func (d *dataDir) save() error {
 		return err // the path may now belong to another node
 	}
 	d.pins.Set("identity")
-	err = atomicfs.Write(file, append(b, '\n'))
+	err = atomicfs.WriteFile(file, append(b, '\n'))
 	d.pins.Set("identity", file)
 	if d.unsaved = err != nil; err != nil {
 		return explainPath(file, err)

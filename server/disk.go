@@ -21,7 +21,7 @@ func (s *Server) openDisk(context.Context) (err error) {
 		Dir:        s.data.path,
 		Scratch:    s.data.sub(scratchName),
 		Reserve:    s.cfg.DiskReserve,
-		Database:   func(ctx context.Context) (disk.Database, error) { return s.machine.DiskUsage(ctx) },
+		Database:   func(ctx context.Context) (disk.DatabaseUsage, error) { return s.machine.DiskUsage(ctx) },
 		Shrink:     func() error { return s.machine.Shrink() },
 		Reclaim:    reclaim,
 		Log:        s.log,

@@ -86,10 +86,10 @@ func (s *Server) propose(ctx context.Context, items ...command.Item) ([]command.
 // proposeBackground is propose for every leader service except the scheduler, whose dispatches and
 // results must not wait behind bulk work.
 func (s *Server) proposeBackground(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	return s.node.Propose(cluster.Background(ctx), items...)
+	return s.node.Propose(cluster.WithBackgroundPriority(ctx), items...)
 }
 
 // confirmLead makes sure that this node led in a term at a moment after the call.
 func (s *Server) confirmLead(ctx context.Context, term uint64) error {
-	return s.node.ConfirmLead(ctx, term)
+	return s.node.ConfirmLeadership(ctx, term)
 }

@@ -20,10 +20,10 @@ func listen(ctx context.Context, addr string, a access) (net.Listener, error) {
 	if err != nil {
 		return nil, configErrorf("%q is not an address such as 127.0.0.1:7700 or :7700; give one with --http", addr)
 	}
-	if !a.token && !trust.Loopback(host) {
+	if !a.token && !trust.IsLoopback(host) {
 		return nil, configErrorf("--http %s can be reached from other machines, and no token is set: anyone could run jobs here. Make a token and name its file, for example: head -c 24 /dev/urandom | base64 > token && orrery server --http %s --token-file token --tls-cert FILE --tls-key FILE; or listen on 127.0.0.1 only", addr, addr)
 	}
-	if !a.tls && !a.insecure && !trust.Loopback(host) {
+	if !a.tls && !a.insecure && !trust.IsLoopback(host) {
 		return nil, configErrorf("--http %s can be reached from other machines, and without TLS everybody on the way reads the token. Name a certificate and its key with --tls-cert FILE and --tls-key FILE; or listen on 127.0.0.1 behind a proxy that speaks https; or allow it with --insecure, in a network that nobody else is in", addr)
 	}
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)

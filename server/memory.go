@@ -85,12 +85,12 @@ func clusterMemory(b *memory.Budget, cfg cluster.Config) cluster.Config {
 	cfg.MaxQueuedBytes = share(b, 16, 8, 64)
 	// Entries are read before it is known how large they are: one may have 2 MiB, as a
 	// rule.
-	cfg.MaxAppend = int(min(max(b.Limit()/32/(2*mib), 4), 64))
+	cfg.MaxAppendEntries = int(min(max(b.Limit()/32/(2*mib), 4), 64))
 	cfg.MaxAppendBytes = share(b, 64, 2, 32)
 	cfg.MaxCachedBytes = share(b, 64, 2, 32)
 	cfg.MaxTouchedBytes = share(b, 64, 2, 32)
-	cfg.Full = b.Full
-	cfg.Memory = func() cluster.Memory { return cluster.Memory{Limit: b.Limit(), Used: b.Live(), Full: b.Full()} }
+	cfg.MemoryFull = b.Full
+	cfg.Memory = func() cluster.Memory { return cluster.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
 	if cfg.SnapshotThreshold == 0 {
 		cfg.SnapshotThreshold = b.Share(8, 16*mib, 64*mib) // a follower may have all of it to apply
 	}
@@ -129,7 +129,7 @@ func anonymousConnections(b *memory.Budget) int { return share(b, 32, 8, 64) / c
 
 // connectionLimits bounds the connections and the unauthenticated traffic of the HTTP port.
 func connectionLimits(b *memory.Budget, sockets socketLimits) connlimit.Config {
-	return connlimit.Config{MaxConns: sockets.clients, Spare: sockets.spare, MaxAnonymous: anonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
+	return connlimit.Config{MaxConns: sockets.clients, SpareConns: sockets.spare, MaxAnonymous: anonymousConnections(b), MaxBytes: b.Share(16, 12*mib, 128*mib)}
 }
 
 // linkMemory bounds what nodes say to each other.
@@ -145,7 +145,7 @@ func (s *Server) congested() bool {
 	if most := s.budget.Share(32, 4*mib, 64*mib); s.net == nil || s.node.IsLeader() {
 		return s.sched.Backlog() > most
 	}
-	return int64(s.net.mesh.Queued(s.node.Leader())) > s.budget.Share(64, 2*mib, 32*mib)
+	return int64(s.net.mesh.QueuedBytes(s.node.Leader())) > s.budget.Share(64, 2*mib, 32*mib)
 }
 
 // congestedFor bounds how long the messages of another node's agents wait: the node must

@@ -31,7 +31,7 @@ type network struct {
 	port      *port.Port
 	mesh      *link.Mesh
 	gossip    *gossip.Gossip
-	founding  *bootstrap.Founding
+	founding  *bootstrap.Bootstrapper
 	transport *transport.Transport
 	conflicts *membership.Conflicts
 	opened    time.Time
@@ -71,47 +71,47 @@ func (s *Server) joinNetwork() (err error) {
 	n.mesh = link.New(linkMemory(s.budget, link.Config{
 		Node:       id,
 		Dial:       s.dialLink,
-		Listener:   n.port.Listener(port.Link),
-		From:       peerOf,
+		Listener:   n.port.Listener(port.ProtoLink),
+		PeerID:     peerOf,
 		Log:        cfg.Log,
 		Registerer: s.metrics,
 	}))
 	n.transport = transport.New(transport.Config{
-		Listener: n.port.Listener(port.Raft),
+		Listener: n.port.Listener(port.ProtoRaft),
 		Dial:     s.dialRaft,
 		Address:  s.addressOf,
 		Log:      cfg.Log,
 	})
 	if n.gossip, err = gossip.New(gossip.Config{
-		Node:        id,
-		Advertise:   n.port.Advertise(),
-		PacketConn:  n.port.PacketConn(),
-		Listener:    n.port.Listener(port.Gossip),
-		Dial:        s.dialGossip,
-		Keys:        n.ring.GossipKeys,
-		Meta:        s.meta,
-		Join:        cfg.Join,
-		Known:       s.data.peers,
-		OnDuplicate: n.conflicts.DuplicateID,
-		Log:         cfg.Log,
-		Registerer:  s.metrics,
+		Node:           id,
+		Advertise:      n.port.Advertise(),
+		PacketConn:     n.port.PacketConn(),
+		Listener:       n.port.Listener(port.ProtoGossip),
+		Dial:           s.dialGossip,
+		Keys:           n.ring.GossipKeys,
+		Meta:           s.meta,
+		Join:           cfg.Join,
+		KnownAddresses: s.data.peers,
+		OnDuplicate:    n.conflicts.DuplicateID,
+		Log:            cfg.Log,
+		Registerer:     s.metrics,
 	}); err != nil {
 		return err
 	}
 	n.founding, err = bootstrap.New(bootstrap.Config{
-		Node:     id,
-		Address:  n.port.Advertise(),
-		File:     s.data.sub(foundingName),
-		Expect:   cfg.BootstrapExpect,
-		Cluster:  s.memberOf,
-		Hold:     s.bootstrapHold,
-		Peers:    n.gossip.Peers,
-		OnChange: n.gossip.OnChange,
-		Call:     n.mesh.Call,
-		Log:      cfg.Log,
+		Node:       id,
+		Address:    n.port.Advertise(),
+		File:       s.data.sub(foundingName),
+		Expect:     cfg.BootstrapExpect,
+		Cluster:    s.memberOf,
+		HoldReason: s.bootstrapHold,
+		Peers:      n.gossip.Peers,
+		OnChange:   n.gossip.OnChange,
+		Call:       n.mesh.Call,
+		Log:        cfg.Log,
 	})
 	if err == nil {
-		n.founding.OnChange(n.gossip.Update)
+		n.founding.OnChange(n.gossip.UpdateMeta)
 	}
 	return err
 }
@@ -142,15 +142,15 @@ func (s *Server) dialLink(ctx context.Context, node string) (net.Conn, error) {
 	if addr == "" {
 		return nil, fmt.Errorf("the address of node %s is not known", node)
 	}
-	return s.net.port.Dial(ctx, port.Link, addr, node)
+	return s.net.port.Dial(ctx, port.ProtoLink, addr, node)
 }
 
 func (s *Server) dialRaft(ctx context.Context, node, addr string) (net.Conn, error) {
-	return s.net.port.Dial(ctx, port.Raft, addr, node)
+	return s.net.port.Dial(ctx, port.ProtoRaft, addr, node)
 }
 
 func (s *Server) dialGossip(ctx context.Context, addr, node string) (net.Conn, error) {
-	return s.net.port.Dial(ctx, port.Gossip, addr, node)
+	return s.net.port.Dial(ctx, port.ProtoGossip, addr, node)
 }
 
 // peerOf is the node at the other end of a connection of the cluster port.
@@ -169,14 +169,14 @@ func (s *Server) memberOf() string { return cmp.Or(s.machine.ClusterID(), s.data
 func (s *Server) clusterID() string {
 	id := s.memberOf()
 	if id == "" && s.net != nil && s.net.founding != nil {
-		id = s.net.founding.Cluster()
+		id = s.net.founding.ClusterID()
 	}
 	return id
 }
 
 // meta is what this node tells the others about itself.
 func (s *Server) meta() gossip.Meta {
-	fresh := s.net != nil && s.net.founding != nil && s.net.founding.Fresh()
+	fresh := s.net != nil && s.net.founding != nil && s.net.founding.Undecided()
 	return gossip.Meta{
 		Cluster: s.clusterID(), HTTP: s.url, Version: s.cfg.Version,
 		Expect: s.cfg.BootstrapExpect, Fresh: fresh, Draining: s.draining.Load(),
@@ -196,7 +196,7 @@ func (s *Server) addressOf(node string) string {
 	if p.Address != "" && !p.Ambiguous {
 		return p.Address
 	}
-	member, _ := membership.Find(s.node.Status().Servers, node)
+	member, _ := membership.FindServer(s.node.Status().Servers, node)
 	return cmp.Or(member.KnownAddress(), p.Address)
 }
 
@@ -269,4 +269,4 @@ func (n *network) close() {
 }
 
 // waiting says what this node waits for before it belongs to a cluster.
-func (s *Server) waiting() string { return s.net.founding.Waiting() }
+func (s *Server) waiting() string { return s.net.founding.WaitReason() }

@@ -87,7 +87,7 @@ func (s *Server) keepPeers(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		s.net.gossip.Update()
+		s.net.gossip.UpdateMeta()
 		select {
 		case <-ctx.Done():
 			s.rememberPeersNow(ctx)

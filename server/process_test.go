@@ -131,7 +131,7 @@ func childNode(ctx context.Context) error {
 		if cfg.Memory, err = strconv.ParseInt(text, 10, 64); err != nil {
 			return err
 		}
-		debug.SetMemoryLimit(memory.New(cfg.Memory).Heap()) // as cli does
+		debug.SetMemoryLimit(memory.New(cfg.Memory).HeapLimit()) // as cli does
 	}
 	if text := os.Getenv(expectEnv); text != "" {
 		var err error

@@ -26,7 +26,7 @@ const profileConnections = 16
 // need no token, so others can't reach them.
 func listenProfile(ctx context.Context, addr string) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
-	if err != nil || !trust.Loopback(host) {
+	if err != nil || !trust.IsLoopback(host) {
 		return nil, configErrorf("--profile %s is no loopback address such as 127.0.0.1:6060; profiles are for this machine only", addr)
 	}
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)

@@ -77,7 +77,7 @@ func OpenRecovery(ctx context.Context, cfg RecoveryConfig) (_ *Recovery, err err
 	r.Cluster, r.Last = cmp.Or(r.machine.ClusterID(), r.data.id.Cluster), r.machine.LastTime()
 	if r.foreignLog = r.data.id.Cluster != "" && r.data.id.Cluster != r.Cluster; r.foreignLog {
 		// The terms and indexes of two clusters can match by chance, so the log is never replayed.
-		r.Inspection = cluster.Inspection{LogProblem: r.data.mixedClusters(r.Cluster), Others: r.Others}
+		r.Inspection = cluster.Inspection{LogProblem: r.data.mixedClusters(r.Cluster), OtherServers: r.OtherServers}
 		r.Index, r.Term = r.machine.Applied()
 	}
 	if r.lostIdentity {
@@ -123,7 +123,7 @@ func (r *Recovery) inspect(ctx context.Context, dbDir string) (err error) {
 	r.dbDir, r.logDir = dbDir, r.data.sub("raft")
 	r.Inspection, err = cluster.Inspect(r.clusterConfig(r.logDir))
 	quarantined := filepath.Join(r.logDir, logstore.QuarantineDir)
-	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileBytes(quarantined) == 0 {
+	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
 		return err
 	}
 	if in, failed := cluster.Inspect(r.clusterConfig(quarantined)); failed == nil && position(r.Inspection).Before(position(in)) {
@@ -177,7 +177,7 @@ func (r *Recovery) arrange(ctx context.Context) (moved []string, err error) {
 		}
 		moved = append(moved, aside)
 		if from != "" {
-			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.sub(name)), atomicfs.Sync(r.data.path))
+			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.data.sub(name)), atomicfs.SyncDir(r.data.path))
 		}
 	}
 	if live := r.data.sub("db"); r.dbDir != live {

@@ -67,7 +67,7 @@ func TestRecovery(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Node != before.Node || r.Last == 0 || len(r.Others) != 0 {
+		if r.Node != before.Node || r.Last == 0 || len(r.OtherServers) != 0 {
 			t.Errorf("%+v", r)
 		}
 		done, err := r.Run(t.Context())

@@ -233,10 +233,10 @@ func (r *relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	if envs[0].Messages[0].Call.Input {
 		size += callInputRoom
 	}
-	if !r.streams.Take(size) {
+	if !r.streams.Acquire(size) {
 		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
-	defer r.streams.Give(size)
+	defer r.streams.Release(size)
 	x := asked{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}
 	for i := range envs {
 		x.agents[i] = job.Key(envs[i].Agent)

@@ -96,10 +96,10 @@ func (r *relay) serveFollow(ctx context.Context, _ string, body []byte, send fun
 	if n <= 0 {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no job")
 	}
-	if !r.streams.Take(followRoom) {
+	if !r.streams.Acquire(followRoom) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
-	defer r.streams.Give(followRoom)
+	defer r.streams.Release(followRoom)
 	f := r.hub.FollowLog(job.ID(id))
 	defer f.Close()
 	for {

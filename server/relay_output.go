@@ -62,10 +62,10 @@ func (r *relay) serveOutput(ctx context.Context, _ string, body []byte, send fun
 	if err := json.Unmarshal(body, &opts); err != nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no attempt")
 	}
-	if !r.streams.Take(followRoom) {
+	if !r.streams.Acquire(followRoom) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
-	defer r.streams.Give(followRoom)
+	defer r.streams.Release(followRoom)
 	return r.outputHere(ctx, opts, func(c *wire.Chunk) error {
 		b, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Chunk: c}})
 		if err != nil {

@@ -80,10 +80,10 @@ func (r *relay) listenHere(ctx context.Context, agent job.Key, each func(posts [
 
 // serveListen sends another node what an agent of this one sends.
 func (r *relay) serveListen(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
-	if !r.streams.Take(followRoom) {
+	if !r.streams.Acquire(followRoom) {
 		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
 	}
-	defer r.streams.Give(followRoom)
+	defer r.streams.Release(followRoom)
 	return r.listenHere(ctx, job.Key(body), func(posts []*wire.Post, dropped int) error {
 		msgs := make([]wire.Message, len(posts))
 		for i, p := range posts {

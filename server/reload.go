@@ -81,9 +81,9 @@ func (s *Server) readChanges(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err != nil && err.Error() != r.complaint:
-			s.log.ErrorContext(ctx, "a file has changed and is wrong; what it said before stays in force", obs.Part(r.name), obs.Err(err))
+			s.log.ErrorContext(ctx, "a file has changed and is wrong; what it said before stays in force", obs.Component(r.name), obs.Err(err))
 		case changed:
-			s.log.InfoContext(ctx, "a file has changed and is in force", obs.Part(r.name))
+			s.log.InfoContext(ctx, "a file has changed and is in force", obs.Component(r.name))
 		}
 		r.complaint = ""
 		if err != nil {
@@ -101,11 +101,11 @@ func (s *Server) Reload(ctx context.Context) {
 		changed, err := r.read(ctx)
 		switch {
 		case err != nil:
-			s.log.ErrorContext(ctx, "a part of the configuration could not be read again, and stays as it was", obs.Part(r.name), obs.Err(err))
+			s.log.ErrorContext(ctx, "a part of the configuration could not be read again, and stays as it was", obs.Component(r.name), obs.Err(err))
 		case changed:
-			s.log.InfoContext(ctx, "a part of the configuration was read again, and has changed", obs.Part(r.name))
+			s.log.InfoContext(ctx, "a part of the configuration was read again, and has changed", obs.Component(r.name))
 		default:
-			s.log.InfoContext(ctx, "a part of the configuration was read again, and is as it was", obs.Part(r.name))
+			s.log.InfoContext(ctx, "a part of the configuration was read again, and is as it was", obs.Component(r.name))
 		}
 	}
 	if len(s.reloads.list) == 0 {

@@ -14,7 +14,7 @@ import (
 
 // ErrStartAgain is in the error of Run when the node has to begin anew with what the leader
 // has: whoever runs it makes another one of the same Config. The program orrery does.
-var ErrStartAgain = cluster.ErrStartAgain
+var ErrStartAgain = cluster.ErrRestartToResync
 
 // requestsLimit bounds how long requests under way may take once the node stops. What
 // waits for something is told so at once; this is for those that are being carried out,
@@ -124,7 +124,7 @@ func (s *Server) stop(ctx context.Context, parts []*part) (err error) {
 		since := time.Now()
 		err = errors.Join(err, p.end())
 		if took := time.Since(since); took > slowStop {
-			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Part(p.name), obs.Took(took))
+			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Component(p.name), obs.Took(took))
 		}
 	}
 	s.log.InfoContext(ctx, "node stopped", obs.Node(s.data.id.Node), obs.Took(time.Since(began)))
@@ -138,12 +138,12 @@ const slowStop = time.Second
 // stays has to wait.
 func (s *Server) serve(ctx context.Context) error {
 	select {
-	case <-s.node.Settled():
+	case <-s.node.StartupChecked():
 	case <-ctx.Done():
 		return nil
 	}
 	srv := newHTTPServer(s.api)
-	srv.ErrorLog = slog.NewLogLogger(s.log.With(obs.Part("http")).Handler(), slog.LevelDebug)
+	srv.ErrorLog = slog.NewLogLogger(s.log.With(obs.Component("http")).Handler(), slog.LevelDebug)
 	failed := make(chan error, 1)
 	go func() {
 		if s.certs == nil {
@@ -171,7 +171,7 @@ func (s *Server) serve(ctx context.Context) error {
 // damaged ends a node whose database is damaged, when others have what it had.
 func (s *Server) damaged(err error) {
 	if s.node != nil {
-		go s.node.Damaged(err) // the reader may hold what reading the log needs
+		go s.node.ReportCorruption(err) // the reader may hold what reading the log needs
 	}
 }
 

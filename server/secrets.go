@@ -61,7 +61,7 @@ func (s *Server) readTokens() (changed bool, err error) {
 }
 
 func (s *Server) warnOpen(ctx context.Context, what, path string) {
-	if token.OpenToAll(path) {
+	if token.IsWorldAccessible(path) {
 		s.log.WarnContext(ctx, "everybody on this machine may read "+what+", or write it; take that away with chmod 600", obs.Path(path)) //nolint:sloglint // one sentence for each kind of file
 	}
 }

@@ -168,7 +168,7 @@ func (s *Server) openNode(context.Context) (err error) {
 	}
 	s.services = s.leaderServices(workflows)
 	conf := clusterMemory(s.budget, s.clusterConfig(s.prepare(workflows)))
-	conf.DiskReserve, conf.DiskRoom = s.disk.Reserve, s.disk.Room
+	conf.DiskReserve, conf.DiskAllowance = s.disk.Reserve, s.disk.Allowance
 	if s.cfg.DiskReserve >= 0 { // a disabled budget measures too rarely
 		conf.DiskFree = s.disk.Free
 	}
@@ -176,36 +176,36 @@ func (s *Server) openNode(context.Context) (err error) {
 	if s.node, err = s.newNode(conf); err != nil {
 		return err
 	}
-	s.node.OnLeader(s.relay.LeaderChanged)
+	s.node.OnLeaderChange(s.relay.LeaderChanged)
 	return nil
 }
 
 func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Result, error)) cluster.Config {
 	conf := cluster.Config{
-		ID:                s.data.id.Node,
-		Dir:               s.data.sub("raft"),
-		Machine:           s.machine,
-		Version:           s.cfg.Version,
-		Prepare:           prepare,
-		Lead:              s.lead,
-		Pins:              &s.data.pins,
-		OnHang:            s.cfg.OnHang,
-		Member:            s.data.cluster() != "",
-		HeartbeatTimeout:  s.cfg.ElectionTimeout,
-		ElectionTimeout:   s.cfg.ElectionTimeout,
-		LeaseTimeout:      s.cfg.ElectionTimeout / 2,
-		SnapshotThreshold: s.cfg.SnapshotThreshold,
-		CleanupFloor:      max(3, s.cfg.BootstrapExpect),
-		Watchdog:          s.cfg.Watchdog,
-		Log:               s.log,
-		Registerer:        s.metrics,
+		ID:                    s.data.id.Node,
+		Dir:                   s.data.sub("raft"),
+		Machine:               s.machine,
+		Version:               s.cfg.Version,
+		Prepare:               prepare,
+		OnLeadership:          s.lead,
+		Pins:                  &s.data.pins,
+		OnHang:                s.cfg.OnHang,
+		JoinedBefore:          s.data.cluster() != "",
+		HeartbeatTimeout:      s.cfg.ElectionTimeout,
+		ElectionTimeout:       s.cfg.ElectionTimeout,
+		LeaseTimeout:          s.cfg.ElectionTimeout / 2,
+		SnapshotThreshold:     s.cfg.SnapshotThreshold,
+		MinVotersAfterCleanup: max(3, s.cfg.BootstrapExpect),
+		WatchdogTimeout:       s.cfg.Watchdog,
+		Log:                   s.log,
+		Registerer:            s.metrics,
 	}
 	if s.net != nil {
-		conf.Transport, conf.Receiving = s.net.transport, s.net.transport.Receiving
-		conf.Found, conf.Contacts = s.net.founding.Found, s.net.founding.Contacts
+		conf.Transport, conf.SnapshotProgress = s.net.transport, s.net.transport.SnapshotProgress
+		conf.Bootstrap, conf.SeedNodes = s.net.founding.Run, s.net.founding.SeedNodes
 		conf.WasMember = s.data.hasSeen
 		conf.Peers, conf.Address, conf.Conflicts = s.net.mesh, s.net.port.Advertise(), s.net.conflicts
-		conf.HTTP, conf.Draining, conf.Leaving = s.url, s.draining.Load, s.leaving.Load
+		conf.HTTP, conf.Draining, conf.Stopping = s.url, s.draining.Load, s.leaving.Load
 	}
 	return conf
 }
@@ -231,13 +231,13 @@ func (s *Server) openAgents(context.Context) error {
 
 func (s *Server) openBackups(context.Context) (err error) {
 	s.backups, err = backups.New(backups.Config{
-		Dir:        s.data.sub("backups"),
-		Make:       s.makeBackup,
-		Every:      s.cfg.BackupEvery,
-		Keep:       s.cfg.BackupKeep,
-		Space:      s.backupSpace,
-		Log:        s.log,
-		Registerer: s.metrics,
+		Dir:           s.data.sub("backups"),
+		Write:         s.makeBackup,
+		Interval:      s.cfg.BackupEvery,
+		Keep:          s.cfg.BackupKeep,
+		RequiredSpace: s.backupSpace,
+		Log:           s.log,
+		Registerer:    s.metrics,
 	})
 	return err
 }

@@ -114,7 +114,7 @@ func (w *simulation) build(id string) {
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
 			return w.network.dial(ctx, id, node+":link")
 		},
-		From: func(c net.Conn) string { return c.(*simConn).from },
+		PeerID: func(c net.Conn) string { return c.(*simConn).from },
 	})
 	others := func() (ids []string) {
 		for _, y := range w.nodes {

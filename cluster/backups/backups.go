@@ -23,15 +23,15 @@ import (
 type Config struct {
 	// Dir is the folder of the backups. It is created when it is missing. Required.
 	Dir string
-	// Make writes a backup to a file, as fsm.Machine.Backup does. Required.
-	Make func(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error)
-	// Every is the time between two backups; zero means 24h, less than zero never.
-	Every time.Duration
+	// Write writes a backup to a file, as fsm.Machine.Backup does. Required.
+	Write func(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error)
+	// Interval is the time between two backups; zero means 24h, less than zero never.
+	Interval time.Duration
 	// Keep is how many are kept; zero means 3.
 	Keep int
-	// Space returns the free space in bytes that a backup needs, including what must remain free
+	// RequiredSpace returns the free space in bytes that a backup needs, including what must remain free
 	// afterwards. A backup is skipped if there is less. Nil means no check.
-	Space func() int64
+	RequiredSpace func() int64
 	// Log gets what there is to tell; nil means nowhere.
 	Log *slog.Logger
 	// Registerer gets the metrics; nil means none.
@@ -51,10 +51,10 @@ type Service struct {
 
 // New starts nothing.
 func New(cfg Config) (*Service, error) {
-	if cfg.Dir == "" || cfg.Make == nil {
+	if cfg.Dir == "" || cfg.Write == nil {
 		return nil, errors.New("backups: Config.Dir and Make are required")
 	}
-	cfg.Every = cmp.Or(cfg.Every, 24*time.Hour)
+	cfg.Interval = cmp.Or(cfg.Interval, 24*time.Hour)
 	cfg.Keep = cmp.Or(cfg.Keep, 3)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -96,17 +96,17 @@ const firstDelay = time.Minute
 // Run makes backups until ctx ends, and returns nil then. The first is made when the
 // newest one in the folder is old enough or there is none, but not in the first minute.
 func (b *Service) Run(ctx context.Context) error {
-	if b.cfg.Every < 0 {
+	if b.cfg.Interval < 0 {
 		<-ctx.Done()
 		return nil
 	}
-	least := min(b.cfg.Every, firstDelay)
+	least := min(b.cfg.Interval, firstDelay)
 	for {
 		wait := least
 		least = 0
 		if found, err := b.list(); err == nil && len(found) > 0 {
 			// A clock that was ahead doesn't put it off for long.
-			wait = max(wait, min(b.cfg.Every-time.Since(found[len(found)-1].at), b.cfg.Every))
+			wait = max(wait, min(b.cfg.Interval-time.Since(found[len(found)-1].at), b.cfg.Interval))
 		}
 		for {
 			select {
@@ -121,7 +121,7 @@ func (b *Service) Run(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // it was cancelled
 			}
-			wait = min(b.cfg.Every, retryAfter)
+			wait = min(b.cfg.Interval, retryAfter)
 			if errors.Is(err, errNoSpace) {
 				b.skipped.Inc()
 				b.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full", obs.Path(b.cfg.Dir), slog.Duration("again_in", wait))
@@ -180,7 +180,7 @@ func (b *Service) make(ctx context.Context) error {
 		return err
 	}
 	now := time.Now().UTC()
-	if _, err := b.cfg.Make(ctx, filepath.Join(b.cfg.Dir, filePrefix+now.Format(fileTime)+fileSuffix), now); err != nil {
+	if _, err := b.cfg.Write(ctx, filepath.Join(b.cfg.Dir, filePrefix+now.Format(fileTime)+fileSuffix), now); err != nil {
 		return err
 	}
 	b.made.Inc()

@@ -20,7 +20,7 @@ func TestBackups(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var broken error
 				dir := filepath.Join(t.TempDir(), "backups")
-				b, err := New(Config{Dir: dir, Make: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
+				b, err := New(Config{Dir: dir, Write: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
 					if broken != nil {
 						return fsm.BackupInfo{}, broken
 					}
@@ -102,7 +102,7 @@ func TestBackups(t *testing.T) {
 		}
 	})
 	run("never is never", func(t *testing.T, dir string, b *Service, _ *error) {
-		b.cfg.Every = -1
+		b.cfg.Interval = -1
 		pass(t, b, 1000*time.Hour)
 		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 			t.Error("there is a folder")

@@ -35,7 +35,7 @@ func (b *Service) prune(ctx context.Context, candidates []backup, target int64) 
 // makeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
 // otherwise. It keeps the latest backup, because the new one may fail.
 func (b *Service) makeSpace(ctx context.Context) error {
-	if b.cfg.Space == nil {
+	if b.cfg.RequiredSpace == nil {
 		return nil
 	}
 	found, err := b.list()
@@ -55,7 +55,7 @@ func (b *Service) makeSpace(ctx context.Context) error {
 			return err
 		}
 	}
-	need := b.cfg.Space()
+	need := b.cfg.RequiredSpace()
 	if free < need {
 		return errNoSpace
 	}

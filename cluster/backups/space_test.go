@@ -28,10 +28,10 @@ func TestBackupsYieldDiskSpace(t *testing.T) {
 			return list
 		}
 		b, err := New(Config{
-			Dir:   dir,
-			Space: func() int64 { return size + 20 },
-			free:  func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
-			Make: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
+			Dir:           dir,
+			RequiredSpace: func() int64 { return size + 20 },
+			free:          func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
+			Write: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
 				return fsm.BackupInfo{}, os.WriteFile(path, make([]byte, size), 0o600)
 			},
 		})

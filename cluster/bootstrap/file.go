@@ -83,7 +83,7 @@ func (f file) write(b []byte) error {
 	if err := f.pass("renamed"); err != nil {
 		return err
 	}
-	return atomicfs.Sync(filepath.Dir(f.path))
+	return atomicfs.SyncDir(filepath.Dir(f.path))
 }
 
 func (f file) pass(name string) error {

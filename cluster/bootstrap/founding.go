@@ -36,11 +36,11 @@ type Config struct {
 	OnChange func(func())
 	// Call reaches another node; see Handlers. Required.
 	Call func(ctx context.Context, node, method string, body []byte) ([]byte, error)
-	// Hold returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the time
+	// HoldReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the time
 	// since New. A held node can still join an existing cluster. Nil means never.
-	Hold func(waited time.Duration) string
-	// Retry is the longest pause between two looks; zero means 500ms.
-	Retry time.Duration
+	HoldReason func(waited time.Duration) string
+	// RetryInterval is the longest pause between two looks; zero means 500ms.
+	RetryInterval time.Duration
 	// Log gets what people should know; nil means nowhere.
 	Log *slog.Logger
 }
@@ -55,9 +55,9 @@ const (
 	silentAfter = 30 * time.Second
 )
 
-// Founding is this node's part in the founding of a cluster. Its methods may be called
+// Bootstrapper is this node's part in the founding of a cluster. Its methods may be called
 // at any time, from any goroutine.
-type Founding struct {
+type Bootstrapper struct {
 	cfg     Config
 	log     *slog.Logger
 	store   store
@@ -88,11 +88,11 @@ type state struct {
 
 // New reads what this node has promised before; it starts nothing. Its errors are
 // sentences for the person who starts the node.
-func New(cfg Config) (*Founding, error) {
+func New(cfg Config) (*Bootstrapper, error) {
 	return newFounding(cfg, file{path: cfg.File})
 }
 
-func newFounding(cfg Config, s store) (*Founding, error) {
+func newFounding(cfg Config, s store) (*Bootstrapper, error) {
 	if cfg.Node == "" || cfg.Address == "" || cfg.Peers == nil || cfg.Call == nil || cfg.Expect < 0 {
 		return nil, errors.New("founding: Config.Node, Address, Peers and Call are required")
 	}
@@ -102,11 +102,11 @@ func newFounding(cfg Config, s store) (*Founding, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	if cfg.Hold == nil {
-		cfg.Hold = func(time.Duration) string { return "" }
+	if cfg.HoldReason == nil {
+		cfg.HoldReason = func(time.Duration) string { return "" }
 	}
-	cfg.Retry = cmp.Or(cfg.Retry, 500*time.Millisecond)
-	f := &Founding{cfg: cfg, log: cfg.Log, store: s, created: time.Now(), changed: make(chan struct{}, 1), limit: askLimit}
+	cfg.RetryInterval = cmp.Or(cfg.RetryInterval, 500*time.Millisecond)
+	f := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, created: time.Now(), changed: make(chan struct{}, 1), limit: askLimit}
 	var err error
 	if f.rec, err = s.load(); err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (r record) state() *state {
 	return &state{}
 }
 
-func (f *Founding) wake() {
+func (f *Bootstrapper) wake() {
 	select {
 	case f.changed <- struct{}{}:
 	default:
@@ -134,25 +134,25 @@ func (f *Founding) wake() {
 }
 
 // OnChange has g called when Fresh or Cluster have changed. g must not wait.
-func (f *Founding) OnChange(g func()) {
+func (f *Bootstrapper) OnChange(g func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.onChange = append(f.onChange, g)
 }
 
-// Fresh reports whether this node waits to learn whether it begins a cluster or joins
+// Undecided reports whether this node waits to learn whether it begins a cluster or joins
 // one.
-func (f *Founding) Fresh() bool { return f.state.Load().fresh }
+func (f *Bootstrapper) Undecided() bool { return f.state.Load().fresh }
 
-// Cluster is the id of the cluster whose founder this node is, as soon as that has
+// ClusterID is the id of the cluster whose founder this node is, as soon as that has
 // begun; "" before, and for nodes that joined later.
-func (f *Founding) Cluster() string { return f.state.Load().cluster }
+func (f *Bootstrapper) ClusterID() string { return f.state.Load().cluster }
 
-// Waiting is a sentence on what this node waits for, "" when it doesn't.
-func (f *Founding) Waiting() string { return f.state.Load().waiting }
+// WaitReason is a sentence on what this node waits for, "" when it doesn't.
+func (f *Bootstrapper) WaitReason() string { return f.state.Load().waiting }
 
 // publish brings the state up to date. The caller holds mu.
-func (f *Founding) publish(waiting string) {
+func (f *Bootstrapper) publish(waiting string) {
 	old := *f.state.Load()
 	s := f.rec.state()
 	s.fresh, s.waiting = f.active, waiting
@@ -165,7 +165,7 @@ func (f *Founding) publish(waiting string) {
 }
 
 // change writes a record down and makes it count. The caller holds mu.
-func (f *Founding) change(r record, err error) error {
+func (f *Bootstrapper) change(r record, err error) error {
 	if err == nil {
 		err = f.broken
 	}
@@ -181,9 +181,9 @@ func (f *Founding) change(r record, err error) error {
 	return nil
 }
 
-// Contacts returns the ids of living nodes that belong to a cluster, the one that began
+// SeedNodes returns the ids of living nodes that belong to a cluster, the one that began
 // it first if this node is one of its founders.
-func (f *Founding) Contacts() []string {
+func (f *Bootstrapper) SeedNodes() []string {
 	var list []string
 	first := f.state.Load().begunBy
 	if first != "" && first != f.cfg.Node {
@@ -197,13 +197,13 @@ func (f *Founding) Contacts() []string {
 	return list
 }
 
-// Found waits until it is decided who begins the cluster. This node begins it when it
+// Run waits until it is decided who begins the cluster. This node begins it when it
 // gets founders; when it gets none, it waits for a leader to send it entries, or to
 // add it. clusterID is the id of the cluster. Called again after a crash it gives the
 // same answer. It may run once at a time.
 //
 // Errors: the context's, or that the disk failed.
-func (f *Founding) Found(ctx context.Context) (founders []raft.Server, clusterID string, err error) {
+func (f *Bootstrapper) Run(ctx context.Context) (founders []raft.Server, clusterID string, err error) {
 	f.mu.Lock()
 	if _, pending := f.rec.own(f.cfg.Node); pending {
 		// This process died in the middle. Whoever has promised will ask.
@@ -244,7 +244,7 @@ func (f *Founding) Found(ctx context.Context) (founders []raft.Server, clusterID
 }
 
 // settle ends what Found has begun.
-func (f *Founding) settle() {
+func (f *Bootstrapper) settle() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.active = false
@@ -252,14 +252,14 @@ func (f *Founding) settle() {
 }
 
 // record returns what counts now, or why nobody knows.
-func (f *Founding) record() (record, error) {
+func (f *Bootstrapper) record() (record, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.rec, f.broken
 }
 
 // say tells people what this node waits for, at once when that is new.
-func (f *Founding) say(ctx context.Context, waiting string) {
+func (f *Bootstrapper) say(ctx context.Context, waiting string) {
 	f.mu.Lock()
 	f.publish(waiting)
 	f.mu.Unlock()
@@ -271,7 +271,7 @@ func (f *Founding) say(ctx context.Context, waiting string) {
 }
 
 // rest waits until something may have changed.
-func (f *Founding) rest(ctx context.Context) error {
+func (f *Bootstrapper) rest(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -279,16 +279,16 @@ func (f *Founding) rest(ctx context.Context) error {
 		// Let what comes together be seen together.
 		select {
 		case <-ctx.Done():
-		case <-time.After(mathrand.N(f.cfg.Retry / 10)):
+		case <-time.After(mathrand.N(f.cfg.RetryInterval / 10)):
 		}
-	case <-time.After(f.cfg.Retry/2 + mathrand.N(f.cfg.Retry/2)):
+	case <-time.After(f.cfg.RetryInterval/2 + mathrand.N(f.cfg.RetryInterval/2)):
 	}
 	return ctx.Err()
 }
 
 // step does what can be done now. It returns what this node waits for, "" when it
 // should look again at once.
-func (f *Founding) step(ctx context.Context, rec record) (waiting string, err error) {
+func (f *Bootstrapper) step(ctx context.Context, rec record) (waiting string, err error) {
 	hold := f.hold() // before the view, which then includes whatever the search has found
 	view := look(f.cfg, f.cfg.Peers())
 	for _, cluster := range view.clusters {
@@ -305,11 +305,11 @@ func (f *Founding) step(ctx context.Context, rec record) (waiting string, err er
 	return f.attempt(ctx, view.founders)
 }
 
-func (f *Founding) hold() string { return f.cfg.Hold(time.Since(f.created)) }
+func (f *Bootstrapper) hold() string { return f.cfg.HoldReason(time.Since(f.created)) }
 
 // join ends the founding: the cluster is there. A promise that was given meanwhile
 // goes first.
-func (f *Founding) join(cluster string) error {
+func (f *Bootstrapper) join(cluster string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r, err := f.rec.join(cluster)
@@ -324,7 +324,7 @@ func (f *Founding) join(cluster string) error {
 }
 
 // followUp asks what became of the proposal that this node has promised.
-func (f *Founding) followUp(ctx context.Context, p Proposal) (waiting string, err error) {
+func (f *Bootstrapper) followUp(ctx context.Context, p Proposal) (waiting string, err error) {
 	answer, err := call[statusAnswer](ctx, f, askLimit, p.Proposer, methodStatus, statusQuestion{Number: p.Number, Cluster: p.Cluster})
 	if err == nil {
 		f.answered = time.Now()
@@ -352,7 +352,7 @@ func (f *Founding) followUp(ctx context.Context, p Proposal) (waiting string, er
 
 // attempt proposes the list to its nodes. It is one try: either all promise, or the
 // proposal is given up.
-func (f *Founding) attempt(ctx context.Context, list []Server) (waiting string, err error) {
+func (f *Bootstrapper) attempt(ctx context.Context, list []Server) (waiting string, err error) {
 	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == f.cfg.Node })
 	waiting = f.askAll(ctx, others, methodReady, readyQuestion{Servers: list, Expect: f.cfg.Expect})
 	if waiting != "" || ctx.Err() != nil {
@@ -384,7 +384,7 @@ func newClusterID() string { return rand.Text() }
 
 // askAll puts a question to all nodes at once. It returns "" when all agree, and else
 // what to wait for.
-func (f *Founding) askAll(ctx context.Context, nodes []Server, method string, question any) (waiting string) {
+func (f *Bootstrapper) askAll(ctx context.Context, nodes []Server, method string, question any) (waiting string) {
 	reasons := make([]string, len(nodes))
 	began, limit := time.Now(), f.limit
 	var asking sync.WaitGroup

@@ -56,11 +56,11 @@ func TestThreeNodesAgree(t *testing.T) {
 				want = "begins " + cluster
 			}
 			p := w.nodes[id]
-			if w.result(id) != want || p.founding.Fresh() || p.founding.Cluster() != cluster || p.founding.Waiting() != "" {
-				t.Errorf("%s %s, want %s; fresh %v, cluster %q", id, w.result(id), want, p.founding.Fresh(), p.founding.Cluster())
+			if w.result(id) != want || p.founding.Undecided() || p.founding.ClusterID() != cluster || p.founding.WaitReason() != "" {
+				t.Errorf("%s %s, want %s; fresh %v, cluster %q", id, w.result(id), want, p.founding.Undecided(), p.founding.ClusterID())
 			}
 		}
-		if c := w.nodes["n-b"].founding.Contacts(); !slices.Contains(c, "n-a") {
+		if c := w.nodes["n-b"].founding.SeedNodes(); !slices.Contains(c, "n-a") {
 			t.Errorf("contacts of n-b: %v", c)
 		}
 	})
@@ -96,7 +96,7 @@ func TestFourNodesOneListWinsAndTheFourthJoins(t *testing.T) {
 		}
 		w.run("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
 		cluster, founders := w.only()
-		if slices.Contains(founders, "n-d") || w.result("n-d") != "joins "+cluster || w.nodes["n-d"].founding.Cluster() != "" {
+		if slices.Contains(founders, "n-d") || w.result("n-d") != "joins "+cluster || w.nodes["n-d"].founding.ClusterID() != "" {
 			t.Errorf("founders %v, n-d %s", founders, w.result("n-d"))
 		}
 	})

@@ -38,7 +38,7 @@ type statusAnswer struct {
 }
 
 // call asks a node, for at most limit.
-func call[A any](ctx context.Context, f *Founding, limit time.Duration, node, method string, question any) (answer A, err error) {
+func call[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node, method string, question any) (answer A, err error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	body, err := json.Marshal(question)
@@ -54,7 +54,7 @@ func call[A any](ctx context.Context, f *Founding, limit time.Duration, node, me
 
 // Handlers returns what answers the calls of other nodes, by method. They answer as
 // long as the node runs, not only while Found does.
-func (f *Founding) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
+func (f *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
 		methodReady:   handler(f.ready),
 		methodPromise: handler(f.promise),
@@ -79,7 +79,7 @@ func handler[Q, A any](answer func(from string, q Q) (A, error)) func(context.Co
 func no(why string) agreement { return agreement{Why: why} }
 
 // idle says why this node takes no part now, "" when it does. The caller holds mu.
-func (f *Founding) idle() string {
+func (f *Bootstrapper) idle() string {
 	switch {
 	case f.cfg.Cluster() != "" || f.rec.decided():
 		return "it belongs to a cluster already"
@@ -92,7 +92,7 @@ func (f *Founding) idle() string {
 }
 
 // ready says whether this node would promise the list, and promises nothing.
-func (f *Founding) ready(from string, q readyQuestion) (agreement, error) {
+func (f *Bootstrapper) ready(from string, q readyQuestion) (agreement, error) {
 	hold := f.hold()
 	v := look(f.cfg, f.cfg.Peers())
 	f.mu.Lock()
@@ -118,7 +118,7 @@ func (f *Founding) ready(from string, q readyQuestion) (agreement, error) {
 }
 
 // promise binds this node.
-func (f *Founding) promise(from string, p Proposal) (agreement, error) {
+func (f *Bootstrapper) promise(from string, p Proposal) (agreement, error) {
 	if err := p.check(from, f.cfg.Node, f.cfg.Expect); err != nil {
 		return no(err.Error()), nil //nolint:nilerr // the answer says it
 	}
@@ -139,7 +139,7 @@ func (f *Founding) promise(from string, p Proposal) (agreement, error) {
 }
 
 // status says what became of a proposal of this node.
-func (f *Founding) status(_ string, q statusQuestion) (statusAnswer, error) {
+func (f *Bootstrapper) status(_ string, q statusQuestion) (statusAnswer, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.broken != nil {

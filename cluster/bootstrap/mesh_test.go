@@ -47,7 +47,7 @@ type process struct {
 
 	// Of this life; the world's mu guards them.
 	life     int
-	founding *Founding
+	founding *Bootstrapper
 	handlers map[string]func(context.Context, string, []byte) ([]byte, error)
 	stop     context.CancelFunc
 	cluster  string // that it is a member of
@@ -160,7 +160,7 @@ func (w *world) start(id string, expect int) *process {
 		return p
 	}
 	w.running.Go(func() {
-		founders, cluster, err := f.Found(ctx)
+		founders, cluster, err := f.Run(ctx)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if p.life != life {
@@ -241,9 +241,9 @@ func (w *world) view(id string) []gossip.Peer {
 		}
 		peer := gossip.Peer{Node: other, Address: other + ":7701", Alive: p.founding != nil && w.connected(id, other)}
 		if peer.Alive {
-			peer.Fresh, peer.Expect, peer.Cluster = p.founding.Fresh(), p.expect, p.cluster
+			peer.Fresh, peer.Expect, peer.Cluster = p.founding.Undecided(), p.expect, p.cluster
 			if peer.Cluster == "" {
-				peer.Cluster = p.founding.Cluster()
+				peer.Cluster = p.founding.ClusterID()
 			}
 		}
 		w.views[[2]string{id, other}] = sight{peer, time.Now().Add(time.Duration(w.rng.Int64N(int64(w.stale) + 1)))}

@@ -15,7 +15,7 @@ func BenchmarkPropose(b *testing.B) {
 	for _, on := range []string{"leader", "follower"} {
 		for _, callers := range []int{1, 16, 256} {
 			b.Run(fmt.Sprintf("on=%s/callers=%d", on, callers), func(b *testing.B) {
-				c := Start(b, Config{Real: true, Log: slog.New(slog.DiscardHandler)})
+				c := Start(b, Config{RealFSM: true, Log: slog.New(slog.DiscardHandler)})
 				n := c.Leader()
 				if on == "follower" {
 					n = c.Followers()[0]
@@ -51,7 +51,7 @@ func BenchmarkPropose(b *testing.B) {
 
 // BenchmarkReadIndex reads on a follower, after each write and between them.
 func BenchmarkReadIndex(b *testing.B) {
-	c := Start(b, Config{Real: true, Log: slog.New(slog.DiscardHandler)})
+	c := Start(b, Config{RealFSM: true, Log: slog.New(slog.DiscardHandler)})
 	f := c.Followers()[0]
 	l := c.Leader()
 	b.Run("alone", func(b *testing.B) {
@@ -63,7 +63,7 @@ func BenchmarkReadIndex(b *testing.B) {
 	})
 	b.Run("after a write on the leader", func(b *testing.B) {
 		for b.Loop() {
-			c.Record(l, Submit("1", ""))
+			c.Propose(l, Submit("1", ""))
 			if _, err := f.ReadIndex(b.Context()); err != nil {
 				b.Fatal(err)
 			}

@@ -27,13 +27,13 @@ type Config struct {
 	Nodes int
 	// Seed decides what the network does by chance.
 	Seed uint64
-	// Real gives each node a state machine of package fsm, on disk. Such nodes live in
+	// RealFSM gives each node a state machine of package fsm, on disk. Such nodes live in
 	// real time.
-	Real bool
-	// Change may change the configuration of node i each time before it starts.
-	Change func(i int, cfg *cluster.Config)
-	// Prepare may call methods of a node each time before it runs.
-	Prepare func(n *Node)
+	RealFSM bool
+	// Configure may change the configuration of node i each time before it starts.
+	Configure func(i int, cfg *cluster.Config)
+	// BeforeRun may call methods of a node each time before it runs.
+	BeforeRun func(n *Node)
 	// Log gets what the nodes log; nil shows it when the test fails.
 	Log *slog.Logger
 }
@@ -115,19 +115,19 @@ func (c *Cluster) Start(i int) {
 	p.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: life}
 	cfg := cluster.Config{
 		ID: n.ID, Dir: filepath.Join(n.dir, "raft"), Version: "test", Log: c.cfg.Log,
-		Transport: p.transport, Founders: c.founders, Address: n.ID,
+		Transport: p.transport, InitialVoters: c.founders, Address: n.ID,
 		Peers: &peers{net: c.Net, id: n.ID, up: life},
 	}
 	n.clean = func() error { return nil }
-	if c.cfg.Real {
+	if c.cfg.RealFSM {
 		n.openReal(life, &cfg)
 	} else {
 		n.Memory = newMachine(n.disk)
 		n.inUse.Store(n.Memory)
 		cfg.Machine = n.Memory
 	}
-	if c.cfg.Change != nil {
-		c.cfg.Change(i, &cfg)
+	if c.cfg.Configure != nil {
+		c.cfg.Configure(i, &cfg)
 	}
 	node, err := cluster.New(cfg)
 	if err != nil {
@@ -140,8 +140,8 @@ func (c *Cluster) Start(i int) {
 	c.Net.mu.Unlock()
 	run, stop := context.WithCancel(life)
 	n.Node, n.ended, n.stop, n.kill = node, make(chan struct{}), stop, kill
-	if c.cfg.Prepare != nil {
-		c.cfg.Prepare(n)
+	if c.cfg.BeforeRun != nil {
+		c.cfg.BeforeRun(n)
 	}
 	n.going.Store(false)
 	n.up.Store(node)
@@ -195,8 +195,8 @@ func (n *Node) Crash() {
 	_ = n.Wait() // whatever it says, it is dead
 }
 
-// Up is the node while it is up, nil while it isn't.
-func (n *Node) Up() *cluster.Node { return n.up.Load() }
+// Running is the node while it is up, nil while it isn't.
+func (n *Node) Running() *cluster.Node { return n.up.Load() }
 
 // memory is Memory for goroutines that don't start and stop nodes.
 func (n *Node) memory() *Machine { return n.inUse.Load() }
@@ -259,8 +259,8 @@ func (c *Cluster) Followers() (followers []*Node) {
 	return followers
 }
 
-// Calls is how many requests of a method were delivered to any node.
-func (c *Cluster) Calls(method string) int {
+// CallCount is how many requests of a method were delivered to any node.
+func (c *Cluster) CallCount(method string) int {
 	c.Net.mu.Lock()
 	defer c.Net.mu.Unlock()
 	return c.Net.calls[method]
@@ -277,9 +277,9 @@ func Submit(payload, requestID string) command.Item {
 	return it
 }
 
-// Record proposes items on a node. Like a client, it retries if nothing was recorded, and after an
+// Propose proposes items on a node. Like a client, it retries if nothing was recorded, and after an
 // unknown outcome if every item has a request ID.
-func (c *Cluster) Record(n *Node, items ...command.Item) []command.Result {
+func (c *Cluster) Propose(n *Node, items ...command.Item) []command.Result {
 	c.t.Helper()
 	idempotent := !slices.ContainsFunc(items, func(it command.Item) bool { return it.Request == nil })
 	for {
@@ -293,12 +293,12 @@ func (c *Cluster) Record(n *Node, items ...command.Item) []command.Result {
 	}
 }
 
-// Agree waits until all running nodes have applied the same, and compares what they
+// AwaitConvergence waits until all running nodes have applied the same, and compares what they
 // have.
-func (c *Cluster) Agree() {
+func (c *Cluster) AwaitConvergence() {
 	c.t.Helper()
 	hashes := map[string]string{}
-	results := c.Record(c.Leader(), command.Item{Command: &command.Verify{}})
+	results := c.Propose(c.Leader(), command.Item{Command: &command.Verify{}})
 	index := results[0].Index
 	for _, n := range c.Nodes {
 		if n.Node == nil {
@@ -309,7 +309,7 @@ func (c *Cluster) Agree() {
 			c.t.Fatalf("node %s doesn't come to entry %d: %v", n.ID, index, err)
 		}
 		if n.Memory != nil {
-			hashes[n.Memory.Sum()] += " " + n.ID
+			hashes[n.Memory.JobsChecksum()] += " " + n.ID
 			continue
 		}
 		hash, err := n.Disk.Hash(c.t.Context(), index)

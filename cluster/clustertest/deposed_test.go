@@ -21,7 +21,7 @@ func TestDeposedLeader(t *testing.T) {
 // leader has acknowledged.
 func testDeposedLeader(t *testing.T) {
 	h := newHistory(t)
-	h.start(Config{Log: slog.New(slog.DiscardHandler), Change: func(_ int, cfg *cluster.Config) {
+	h.start(Config{Log: slog.New(slog.DiscardHandler), Configure: func(_ int, cfg *cluster.Config) {
 		cfg.LeaseTimeout = 500 * time.Millisecond
 	}})
 	both := 0
@@ -31,7 +31,7 @@ func testDeposedLeader(t *testing.T) {
 			l := h.c.Leader()
 			others := h.c.Followers()
 			for _, f := range others {
-				h.c.Net.Set(f.ID, l.ID, Way{Delay: 300 * time.Millisecond})
+				h.c.Net.Set(f.ID, l.ID, LinkFaults{Delay: 300 * time.Millisecond})
 			}
 			time.Sleep(2 * time.Second)
 			for _, f := range others {

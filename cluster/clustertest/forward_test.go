@@ -41,7 +41,7 @@ func TestForward(t *testing.T) {
 				}
 			}
 		}
-		c.Agree()
+		c.AwaitConvergence()
 	})
 
 	run("a call may be larger than a request to the leader", func(t *testing.T) {
@@ -61,17 +61,17 @@ func TestForward(t *testing.T) {
 				t.Fatalf("item %d became %.20s", i, jobs[r.Job-1])
 			}
 		}
-		c.Agree()
+		c.AwaitConvergence()
 	})
 
 	run("nobody waits for raft to tell what is committed", func(t *testing.T) {
 		c := Start(t, Config{})
-		c.Net.SetAll(Way{Delay: time.Millisecond})
+		c.Net.SetAll(LinkFaults{Delay: time.Millisecond})
 		l, began := c.Leader(), time.Now()
 		for _, f := range c.Followers() {
 			for range 10 {
-				c.Record(f, Submit("1", ""))
-				c.Record(l, Submit("2", ""))
+				c.Propose(f, Submit("1", ""))
+				c.Propose(l, Submit("2", ""))
 				index, err := f.ReadIndex(t.Context())
 				if applied, _ := l.Memory.Applied(); err != nil || index != applied {
 					t.Errorf("ReadIndex = %d, %v; the leader has applied %d", index, err, applied)
@@ -86,7 +86,7 @@ func TestForward(t *testing.T) {
 	run("many callers share few requests, and each gets its own results", func(t *testing.T) {
 		c := Start(t, Config{})
 		f := c.Followers()[0]
-		c.Net.SetAll(Way{Delay: 5 * time.Millisecond})
+		c.Net.SetAll(LinkFaults{Delay: 5 * time.Millisecond})
 		var all sync.WaitGroup
 		for i := range 500 {
 			all.Go(func() {
@@ -103,7 +103,7 @@ func TestForward(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if n := c.Calls("cluster.propose"); n > 20 {
+		if n := c.CallCount("cluster.propose"); n > 20 {
 			t.Errorf("%d requests for 500 calls", n)
 		}
 	})
@@ -173,7 +173,7 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{})
 		l := c.Leader()
 		f := c.Followers()[0]
-		release := l.Memory.Hold()
+		release := l.Memory.BlockApply()
 		got := make(chan error, 1)
 		go func() {
 			_, err := f.Propose(t.Context(), Submit("in flight", ""))
@@ -191,13 +191,13 @@ func TestForward(t *testing.T) {
 			t.Error(err)
 		}
 		c.Net.Heal()
-		c.Agree()
+		c.AwaitConvergence()
 	})
 
 	// once submits with an id on a node whose leader then goes.
 	once := func(t *testing.T, c *Cluster, on, leader *Node) {
 		t.Helper()
-		release := leader.Memory.Hold()
+		release := leader.Memory.BlockApply()
 		got := make(chan error, 1)
 		go func() {
 			_, err := on.Propose(t.Context(), Submit("in flight", "once"))
@@ -212,7 +212,7 @@ func TestForward(t *testing.T) {
 		if err := <-got; err != nil {
 			t.Error(err)
 		}
-		c.Agree()
+		c.AwaitConvergence()
 		if jobs := on.Memory.Jobs(); !slices.Equal(jobs, []string{"in flight"}) {
 			t.Errorf("recorded %v", jobs)
 		}
@@ -233,7 +233,7 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{})
 		l := c.Leader()
 		f := c.Followers()[0]
-		defer l.Memory.Hold()()
+		defer l.Memory.BlockApply()()
 		got := make(chan error, 1)
 		go func() {
 			_, err := f.Propose(t.Context(), Submit("in flight", "once"))
@@ -255,7 +255,7 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{})
 		l := c.Leader()
 		f := c.Followers()[0]
-		defer l.Memory.Hold()()
+		defer l.Memory.BlockApply()()
 		var all sync.WaitGroup
 		for i := range 8 {
 			all.Go(func() {
@@ -276,12 +276,12 @@ func TestForward(t *testing.T) {
 
 	run("commands of a term are recorded in it or not at all", func(t *testing.T) {
 		terms := make(chan context.Context, 8)
-		c := Start(t, Config{Change: func(_ int, cfg *cluster.Config) {
-			cfg.Lead = func(ctx context.Context, _ uint64) error { terms <- ctx; <-ctx.Done(); return nil }
+		c := Start(t, Config{Configure: func(_ int, cfg *cluster.Config) {
+			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { terms <- ctx; <-ctx.Done(); return nil }
 		}})
 		l := c.Leader()
 		ctx := <-terms
-		c.Record(l, Submit("1", ""))
+		c.Propose(l, Submit("1", ""))
 		if _, err := l.Propose(ctx, Submit("2", "")); err != nil {
 			t.Error(err)
 		}
@@ -296,14 +296,14 @@ func TestForward(t *testing.T) {
 			t.Error("a deposed leader's decision was recorded")
 		}
 		c.Net.Heal()
-		c.Agree()
+		c.AwaitConvergence()
 	})
 
 	run("everybody hears of the leader", func(t *testing.T) {
 		var mu sync.Mutex
 		heard := map[string][]string{}
-		c := Start(t, Config{Prepare: func(n *Node) {
-			n.OnLeader(func(id string) {
+		c := Start(t, Config{BeforeRun: func(n *Node) {
+			n.OnLeaderChange(func(id string) {
 				mu.Lock()
 				defer mu.Unlock()
 				heard[n.ID] = append(heard[n.ID], id)

@@ -61,7 +61,7 @@ func (h *history) write(ctx context.Context, client int, r *rand.Rand) {
 
 // submit reports whether it was acknowledged.
 func (h *history) submit(id string, r *rand.Rand) bool {
-	n := h.c.Nodes[r.IntN(len(h.c.Nodes))].Up()
+	n := h.c.Nodes[r.IntN(len(h.c.Nodes))].Running()
 	if n == nil {
 		return false
 	}
@@ -96,7 +96,7 @@ func (h *history) submit(id string, r *rand.Rand) bool {
 func (h *history) read(ctx context.Context, r *rand.Rand) {
 	for ctx.Err() == nil {
 		i := r.IntN(len(h.c.Nodes))
-		n, m := h.c.Nodes[i].Up(), h.c.Nodes[i].memory()
+		n, m := h.c.Nodes[i].Running(), h.c.Nodes[i].memory()
 		if n == nil {
 			time.Sleep(20 * time.Millisecond)
 			continue
@@ -111,7 +111,7 @@ func (h *history) read(ctx context.Context, r *rand.Rand) {
 		if err == nil {
 			h.reads++
 			for _, id := range h.acked[:before] {
-				if !m.Answered(id) {
+				if !m.HasRequestID(id) {
 					h.t.Errorf("a linearizable read on %s misses %s, which was acknowledged before", h.c.Nodes[i].ID, id)
 					break
 				}
@@ -125,7 +125,7 @@ func (h *history) read(ctx context.Context, r *rand.Rand) {
 // check compares what was acknowledged with what is there.
 func (h *history) check() {
 	h.t.Helper()
-	h.c.Agree()
+	h.c.AwaitConvergence()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	jobs := h.c.Leader().Memory.Jobs()
@@ -163,9 +163,9 @@ func (h *history) under(seed uint64, writers, readers int, f func(r *rand.Rand))
 
 // start starts a cluster whose history is h.
 func (h *history) start(cfg Config) {
-	change := cfg.Change
-	cfg.Change = func(i int, c *cluster.Config) {
-		c.Lead = h.lead(c.ID)
+	change := cfg.Configure
+	cfg.Configure = func(i int, c *cluster.Config) {
+		c.OnLeadership = h.lead(c.ID)
 		if change != nil {
 			change(i, c)
 		}

@@ -155,23 +155,23 @@ func (m *Machine) Len() int {
 	return len(m.state.Jobs)
 }
 
-// Answered reports whether a request id was applied.
-func (m *Machine) Answered(id string) bool {
+// HasRequestID reports whether a request id was applied.
+func (m *Machine) HasRequestID(id string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, ok := m.state.Answers[id]
 	return ok
 }
 
-// Sum is that of all jobs.
-func (m *Machine) Sum() string {
+// JobsChecksum is that of all jobs.
+func (m *Machine) JobsChecksum() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return hex.EncodeToString(m.state.hash())
 }
 
-// Hold makes Apply wait from now on; release lets it go on.
-func (m *Machine) Hold() (release func()) {
+// BlockApply makes Apply wait from now on; release lets it go on.
+func (m *Machine) BlockApply() (release func()) {
 	gate := make(chan struct{})
 	m.mu.Lock()
 	m.hold = gate
@@ -184,8 +184,8 @@ func (m *Machine) Hold() (release func()) {
 	})
 }
 
-// Refuse makes the machine one of a version that doesn't know some commands.
-func (m *Machine) Refuse(f func(command.Command) bool) {
+// RejectCommands makes the machine one of a version that doesn't know some commands.
+func (m *Machine) RejectCommands(f func(command.Command) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.refuses = f

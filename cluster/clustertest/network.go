@@ -16,8 +16,8 @@ type Network struct {
 	mu       sync.Mutex
 	rand     *rand.Rand
 	points   map[string]*endpoint
-	ways     map[way]Way
-	standard Way
+	ways     map[way]LinkFaults
+	standard LinkFaults
 	mute     map[string]bool // nodes whose messages of Raft are lost
 	calls    map[string]int  // delivered, by method
 }
@@ -25,17 +25,17 @@ type Network struct {
 // way is one direction between two nodes.
 type way struct{ from, to string }
 
-// Way is what happens to messages in one direction. The zero Way delivers each of them
+// LinkFaults is what happens to messages in one direction. The zero Way delivers each of them
 // once, at once.
-type Way struct {
+type LinkFaults struct {
 	// Cut loses every message. The sender isn't told.
 	Cut bool
 	// Delay and Jitter hold a message up for at least Delay and less than both
 	// together. Messages of one stream keep their order.
 	Delay, Jitter time.Duration
-	// Lose and Twice are the probabilities that a message of Raft is lost, and that one
+	// LossRate and Twice are the probabilities that a message of Raft is lost, and that one
 	// is delivered twice that may be.
-	Lose, Twice float64
+	LossRate, DuplicateRate float64
 }
 
 // endpoint is one node as the network reaches it.
@@ -50,20 +50,20 @@ type endpoint struct {
 func NewNetwork(seed uint64) *Network {
 	return &Network{
 		rand:   rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // reproducible on purpose
-		points: map[string]*endpoint{}, ways: map[way]Way{},
+		points: map[string]*endpoint{}, ways: map[way]LinkFaults{},
 		mute: map[string]bool{}, calls: map[string]int{},
 	}
 }
 
 // Set tells what happens to messages from one node to another.
-func (n *Network) Set(from, to string, w Way) {
+func (n *Network) Set(from, to string, w LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.ways[way{from, to}] = w
 }
 
 // SetAll forgets what was set and tells what happens to all messages.
-func (n *Network) SetAll(w Way) {
+func (n *Network) SetAll(w LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.ways)
@@ -71,10 +71,10 @@ func (n *Network) SetAll(w Way) {
 }
 
 // Heal delivers every message again, once and at once.
-func (n *Network) Heal() { n.SetAll(Way{}) }
+func (n *Network) Heal() { n.SetAll(LinkFaults{}) }
 
 // Block cuts one direction.
-func (n *Network) Block(from, to string) { n.change(from, to, func(w *Way) { w.Cut = true }) }
+func (n *Network) Block(from, to string) { n.change(from, to, func(w *LinkFaults) { w.Cut = true }) }
 
 // Cut cuts both directions between two nodes, Mend joins them again.
 func (n *Network) Cut(a, b string) {
@@ -82,10 +82,10 @@ func (n *Network) Cut(a, b string) {
 	n.Block(b, a)
 }
 
-// Mend takes back what Cut or Block has done.
-func (n *Network) Mend(a, b string) {
-	n.change(a, b, func(w *Way) { w.Cut = false })
-	n.change(b, a, func(w *Way) { w.Cut = false })
+// Reconnect takes back what Cut or Block has done.
+func (n *Network) Reconnect(a, b string) {
+	n.change(a, b, func(w *LinkFaults) { w.Cut = false })
+	n.change(b, a, func(w *LinkFaults) { w.Cut = false })
 }
 
 // Isolate cuts a node off from all others.
@@ -101,7 +101,7 @@ func (n *Network) Isolate(id string) {
 func (n *Network) Rejoin(id string) {
 	for _, other := range n.ids() {
 		if other != id {
-			n.Mend(id, other)
+			n.Reconnect(id, other)
 		}
 	}
 }
@@ -113,9 +113,9 @@ func (n *Network) CutRaft(id string, on bool) {
 	n.mute[id] = on
 }
 
-// Split cuts the nodes into groups that don't hear of each other. Nodes that are in no
+// Partition cuts the nodes into groups that don't hear of each other. Nodes that are in no
 // group are alone.
-func (n *Network) Split(groups ...[]string) {
+func (n *Network) Partition(groups ...[]string) {
 	group := map[string]int{}
 	for i, g := range groups {
 		for _, id := range g {
@@ -131,7 +131,7 @@ func (n *Network) Split(groups ...[]string) {
 	}
 }
 
-func (n *Network) change(from, to string, f func(*Way)) {
+func (n *Network) change(from, to string, f func(*LinkFaults)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w, ok := n.ways[way{from, to}]
@@ -176,10 +176,10 @@ func (n *Network) fate(from, to string) fate {
 		w = n.standard
 	}
 	f := fate{lost: w.Cut, delay: w.Delay}
-	if w.Lose > 0 && n.rand.Float64() < w.Lose {
+	if w.LossRate > 0 && n.rand.Float64() < w.LossRate {
 		f.lost = true
 	}
-	if w.Twice > 0 && n.rand.Float64() < w.Twice {
+	if w.DuplicateRate > 0 && n.rand.Float64() < w.DuplicateRate {
 		f.twice = true
 	}
 	if w.Jitter > 0 {

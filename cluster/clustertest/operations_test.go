@@ -19,12 +19,12 @@ import (
 func TestOperationLosesLeaders(t *testing.T) {
 	t.Parallel()
 	var c atomic.Pointer[Cluster]
-	config := Config{Real: true, Change: func(i int, cfg *cluster.Config) {
+	config := Config{RealFSM: true, Configure: func(i int, cfg *cluster.Config) {
 		m, _ := cfg.Machine.(*fsm.Machine)
-		cfg.Lead = func(ctx context.Context, term uint64) error {
+		cfg.OnLeadership = func(ctx context.Context, term uint64) error {
 			propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 				if c := c.Load(); c != nil {
-					if n := c.Nodes[i].Up(); n != nil {
+					if n := c.Nodes[i].Running(); n != nil {
 						return n.Propose(ctx, items...)
 					}
 				}
@@ -41,7 +41,7 @@ func TestOperationLosesLeaders(t *testing.T) {
 	if err := job.BulkRedrive.Narrow(&f); err != nil {
 		t.Fatal(err)
 	}
-	id := x.Record(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), Total: n}})[0].Job
+	id := x.Propose(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), Total: n}})[0].Job
 	for _, done := range []int64{2000, 6000} {
 		l := x.Leader()
 		for o := operationOn(t, l, id); o.Done < done; o = operationOn(t, l, id) {
@@ -66,7 +66,7 @@ func TestOperationLosesLeaders(t *testing.T) {
 			t.Fatalf("job %d is %+v, %v", id, j, err)
 		}
 	}
-	x.Agree()
+	x.AwaitConvergence()
 }
 
 // operationOn is the operation as a node knows it, which must have applied its start.
@@ -88,7 +88,7 @@ func operationOn(t *testing.T, n *Node, id job.ID) *job.Operation {
 func failures(t *testing.T, x *Cluster, n int) (ids []job.ID) {
 	t.Helper()
 	record := func(items []command.Item) []command.Result {
-		results := x.Record(x.Leader(), items...)
+		results := x.Propose(x.Leader(), items...)
 		for _, r := range results {
 			if r.Err != nil {
 				t.Fatal(r.Err)

@@ -51,7 +51,7 @@ func TestOverload(t *testing.T) {
 	registries := make([]*prometheus.Registry, 3)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	c := Start(t, Config{Real: true, Change: func(i int, cfg *cluster.Config) {
+	c := Start(t, Config{RealFSM: true, Configure: func(i int, cfg *cluster.Config) {
 		registries[i] = prometheus.NewRegistry()
 		cfg.Registerer, cfg.SnapshotThreshold = registries[i], keeps
 		cfg.TrailingLogs = testenv.Size[uint64](1024, 8192) // admission control starts at half of this
@@ -74,7 +74,7 @@ func TestOverload(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 16 {
 		all.Go(func() {
-			on := c.Nodes[i%2].Up()
+			on := c.Nodes[i%2].Running()
 			for ctx.Err() == nil {
 				results, err := on.Propose(ctx, Submit(payload, ""), Submit(payload, ""), Submit(payload, ""), Submit(payload, ""))
 				mu.Lock()
@@ -123,7 +123,7 @@ func TestOverload(t *testing.T) {
 			}
 		}
 	}
-	c.Agree()
+	c.AwaitConvergence()
 	for i, reg := range registries {
 		for _, name := range []string{"orrery_cluster_snapshot_copies_total", "orrery_cluster_snapshot_installs_total"} {
 			if v := value(t, reg, name); v != 0 {

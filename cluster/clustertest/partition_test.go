@@ -44,7 +44,7 @@ func partitions(t *testing.T, nodes int, seed uint64) {
 		}
 		h.c.Net.Heal()
 		began := time.Now()
-		h.c.Record(h.c.Leader(), Submit("healed", ""))
+		h.c.Propose(h.c.Leader(), Submit("healed", ""))
 		if took := time.Since(began); took > 5*time.Second { // virtual
 			t.Errorf("the first commit after healing took %s", took)
 		}
@@ -84,10 +84,10 @@ func trouble(c *Cluster, r *rand.Rand) {
 			i := r.IntN(2)
 			halves[i] = append(halves[i], x.ID)
 		}
-		c.Net.Split(halves[0], halves[1])
+		c.Net.Partition(halves[0], halves[1])
 		wait()
 	case 5:
-		c.Net.SetAll(Way{Delay: time.Millisecond, Jitter: time.Duration(1+r.IntN(400)) * time.Millisecond, Lose: r.Float64() / 3, Twice: r.Float64()})
+		c.Net.SetAll(LinkFaults{Delay: time.Millisecond, Jitter: time.Duration(1+r.IntN(400)) * time.Millisecond, LossRate: r.Float64() / 3, DuplicateRate: r.Float64()})
 		wait()
 	case 6:
 		for range 2 + r.IntN(8) {
@@ -119,7 +119,7 @@ func TestRollingRestart(t *testing.T) {
 func testRollingRestart(t *testing.T) {
 	c := Start(t, Config{Log: slog.New(slog.DiscardHandler)})
 	c.Followers()
-	c.Net.SetAll(Way{Delay: time.Millisecond, Jitter: time.Millisecond})
+	c.Net.SetAll(LinkFaults{Delay: time.Millisecond, Jitter: time.Millisecond})
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -129,11 +129,11 @@ func testRollingRestart(t *testing.T) {
 			at := client % 3
 			for i := 0; ctx.Err() == nil; i++ {
 				id := fmt.Sprintf("c%d-%d", client, i)
-				node := c.Nodes[at].Up()
+				node := c.Nodes[at].Running()
 				err := c.once(at, id)
 				if err != nil {
 					first := err
-					if node != nil && node == c.Nodes[at].Up() && !c.Nodes[at].going.Load() {
+					if node != nil && node == c.Nodes[at].Running() && !c.Nodes[at].going.Load() {
 						t.Errorf("%s: a node that runs on says: %v", id, err)
 					}
 					at = (at + 1) % 3
@@ -168,7 +168,7 @@ func testRollingRestart(t *testing.T) {
 	}
 	cancel()
 	all.Wait()
-	c.Agree()
+	c.AwaitConvergence()
 	times := map[string]int{}
 	for _, p := range c.Leader().Memory.Jobs() {
 		times[p]++
@@ -184,7 +184,7 @@ func testRollingRestart(t *testing.T) {
 // once submits on node i, and reads what it has submitted there.
 func (c *Cluster) once(i int, id string) error {
 	n := c.Nodes[i]
-	up, m := n.Up(), n.memory()
+	up, m := n.Running(), n.memory()
 	if up == nil {
 		return job.Errorf(job.Unavailable, "connection_refused", "connection refused")
 	}
@@ -193,7 +193,7 @@ func (c *Cluster) once(i int, id string) error {
 	if _, err := up.Propose(ctx, Submit(id, id)); err != nil {
 		return err
 	}
-	if !m.Answered(id) && up == n.Up() {
+	if !m.HasRequestID(id) && up == n.Running() {
 		c.t.Errorf("%s does not see what it has recorded", n.ID)
 	}
 	return nil

@@ -16,8 +16,8 @@ import (
 func TestUnique_race(t *testing.T) {
 	t.Parallel()
 	const clients, digests = 64, 5
-	c := Start(t, Config{Real: true})
-	c.Record(c.Leader(), command.Item{Command: &command.Migrate{To: fsm.NewestSchema}})
+	c := Start(t, Config{RealFSM: true})
+	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{To: fsm.NewestSchema}})
 	made := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
 	for i := range made {
 		made[i] = map[job.ID]int{}
@@ -35,7 +35,7 @@ func TestUnique_race(t *testing.T) {
 						Unique: &job.Unique{Digest: fmt.Sprint(digest), OnConflict: job.OnConflict(client % 2)}, // return or reject
 					}},
 				}
-				r := c.Record(c.Nodes[client%len(c.Nodes)], it)[0]
+				r := c.Propose(c.Nodes[client%len(c.Nodes)], it)[0]
 				mu.Lock()
 				defer mu.Unlock()
 				switch {
@@ -55,7 +55,7 @@ func TestUnique_race(t *testing.T) {
 				if winners != 1 {
 					t.Errorf("job %d was made for %d clients", id, winners)
 				}
-				c.Record(c.Leader(), command.Item{Request: command.NewRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
+				c.Propose(c.Leader(), command.Item{Request: command.NewRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
 			}
 		}
 		if round%4 == 3 {
@@ -65,5 +65,5 @@ func TestUnique_race(t *testing.T) {
 			c.Net.Heal()
 		}
 	}
-	c.Agree()
+	c.AwaitConvergence()
 }

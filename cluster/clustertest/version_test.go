@@ -63,45 +63,45 @@ func TestMixedVersions(t *testing.T) {
 		}
 	}
 	run("a node that doesn't know a command stops and says who wrote it; the others go on", func(t *testing.T) {
-		c := Start(t, Config{Change: versions})
+		c := Start(t, Config{Configure: versions})
 		c.lead(c.Nodes[0])
 		old := c.Nodes[2]
-		old.Memory.Refuse(func(cmd command.Command) bool { return cmd.Kind() == command.KindTrimFeed })
-		c.Record(c.Nodes[1], Submit("before", ""))
-		c.Record(c.Nodes[1], command.Item{Command: &command.TrimFeed{}})
+		old.Memory.RejectCommands(func(cmd command.Command) bool { return cmd.Kind() == command.KindTrimFeed })
+		c.Propose(c.Nodes[1], Submit("before", ""))
+		c.Propose(c.Nodes[1], command.Item{Command: &command.TrimFeed{}})
 		err := old.Wait()
 		if err == nil || !strings.Contains(err.Error(), `a command of kind 21, written by version "2.0.0", that this version does not know; start this node with that version or a newer one`) {
 			t.Errorf("the old node ended with %v", err)
 		}
-		c.Record(c.Nodes[1], Submit("after", ""))
-		c.Agree()
-		if old.Memory.Answered("after") {
+		c.Propose(c.Nodes[1], Submit("after", ""))
+		c.AwaitConvergence()
+		if old.Memory.HasRequestID("after") {
 			t.Error("the old node went on")
 		}
 		// With the new version it comes back.
 		c.Start(2)
-		c.Agree()
+		c.AwaitConvergence()
 	})
 
 	run("a leader that doesn't know a command refuses it before it is recorded", func(t *testing.T) {
-		c := Start(t, Config{Change: versions})
+		c := Start(t, Config{Configure: versions})
 		c.lead(c.Nodes[2])
 		_, err := c.Nodes[0].Propose(t.Context(), command.Item{Command: &ofKind{kind: 250}})
 		if job.KindOf(err) != job.Unavailable || !strings.Contains(err.Error(), `kind 250, which version "2.0.0" has written`) {
 			t.Errorf("error %v", err)
 		}
-		c.Record(c.Nodes[0], Submit("after", ""))
-		c.Agree()
+		c.Propose(c.Nodes[0], Submit("after", ""))
+		c.AwaitConvergence()
 	})
 
 	run("fields that a version doesn't know are passed over", func(t *testing.T) {
-		c := Start(t, Config{Change: versions})
+		c := Start(t, Config{Configure: versions})
 		c.lead(c.Nodes[0])
 		later := &withField{}
 		later.Spec = Submit("later", "").Command.(*command.Submit).Spec
-		c.Record(c.Nodes[0], command.Item{Command: later})
-		c.Record(c.Nodes[0], Submit("after", ""))
-		c.Agree()
+		c.Propose(c.Nodes[0], command.Item{Command: later})
+		c.Propose(c.Nodes[0], Submit("after", ""))
+		c.AwaitConvergence()
 		if got := strings.Join(c.Nodes[2].Memory.Jobs(), " "); got != "later after" {
 			t.Errorf("jobs %s", got)
 		}
@@ -125,13 +125,13 @@ func TestRequestIDs(t *testing.T) {
 			}
 			cancel()
 			c.Net.Isolate(l.ID)
-			second := c.Record(c.Leader(l), Submit(id, id))
-			third := c.Record(f, Submit(id, id))
+			second := c.Propose(c.Leader(l), Submit(id, id))
+			third := c.Propose(f, Submit(id, id))
 			if second[0].Job != third[0].Job || second[0].Index != third[0].Index {
 				t.Errorf("%s was answered with %+v and with %+v", id, second, third)
 			}
 			c.Net.Heal()
-			c.Agree()
+			c.AwaitConvergence()
 			if jobs := l.Memory.Jobs(); len(jobs) != round+1 {
 				t.Fatalf("%d jobs after %d requests", len(jobs), round+1)
 			}

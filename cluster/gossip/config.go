@@ -36,9 +36,9 @@ type Config struct {
 
 	// Join are addresses of other nodes, host:port.
 	Join []string
-	// Known returns more of them, such as those of the members as they were last known.
+	// KnownAddresses returns more of them, such as those of the members as they were last known.
 	// It is asked at every try; nil means none.
-	Known func() []string
+	KnownAddresses func() []string
 	// OnDuplicate is called once per probe interval while two processes use the same node ID. It must
 	// not block. Nil does nothing.
 	OnDuplicate func(node, address, otherAddress string)
@@ -46,10 +46,10 @@ type Config struct {
 	// ProbeInterval is how often another node is asked whether it lives; zero means 1s.
 	// One that is gone is noticed after about five of them.
 	ProbeInterval time.Duration
-	// Retry is the pause before the first repetition of a try to join; zero means
+	// JoinRetryInterval is the pause before the first repetition of a try to join; zero means
 	// 500ms. The pauses grow to ten times that while nobody answers, and are sixty
 	// times that while only some nodes are missing.
-	Retry time.Duration
+	JoinRetryInterval time.Duration
 	// LeaveTimeout bounds how long Run takes to say goodbye; zero means 350ms.
 	LeaveTimeout time.Duration
 
@@ -79,11 +79,11 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.OnDuplicate == nil {
 		cfg.OnDuplicate = func(_, _, _ string) {}
 	}
-	if cfg.Known == nil {
-		cfg.Known = func() []string { return nil }
+	if cfg.KnownAddresses == nil {
+		cfg.KnownAddresses = func() []string { return nil }
 	}
 	cfg.ProbeInterval = cmp.Or(cfg.ProbeInterval, time.Second)
-	cfg.Retry = cmp.Or(cfg.Retry, 500*time.Millisecond)
+	cfg.JoinRetryInterval = cmp.Or(cfg.JoinRetryInterval, 500*time.Millisecond)
 	cfg.LeaveTimeout = cmp.Or(cfg.LeaveTimeout, 350*time.Millisecond)
 	return cfg, nil
 }

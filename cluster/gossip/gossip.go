@@ -160,7 +160,7 @@ const streamTimeout = 5 * time.Second
 
 // resolveSelf finds the IP address to advertise. A name may not be known at once.
 func (g *Gossip) resolveSelf(ctx context.Context) (netip.AddrPort, error) {
-	for pause := g.cfg.Retry; ; pause = min(2*pause, 10*g.cfg.Retry) {
+	for pause := g.cfg.JoinRetryInterval; ; pause = min(2*pause, 10*g.cfg.JoinRetryInterval) {
 		addrs, err := resolve(ctx, g.cfg.Advertise)
 		if err == nil {
 			return addrs[0], nil
@@ -269,9 +269,9 @@ func (g *Gossip) OnChange(f func()) {
 	g.onChange = append(g.onChange, f)
 }
 
-// Update says that Config.Meta returns something new, so that the others learn of it
+// UpdateMeta says that Config.Meta returns something new, so that the others learn of it
 // at once. It doesn't wait.
-func (g *Gossip) Update() {
+func (g *Gossip) UpdateMeta() {
 	select {
 	case g.update <- struct{}{}:
 	default:

@@ -39,7 +39,7 @@ func TestNodesFindEachOther(t *testing.T) {
 	})
 	t.Run("by the addresses of last time", func(t *testing.T) {
 		a := start(t, "n-a", setup{})
-		b := start(t, "n-b", setup{change: func(cfg *Config) { cfg.Known = func() []string { return []string{a.addr()} } }})
+		b := start(t, "n-b", setup{change: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
 		b.sees("n-a")
 	})
 	t.Run("by a name", func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestChanges(t *testing.T) {
 		b := start(t, "n-b", setup{join: []string{a.addr()}})
 		b.sees("n-a")
 		a.meta.Store(&Meta{Cluster: "c"})
-		a.Update()
+		a.UpdateMeta()
 		b.await("seeing the cluster", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Cluster == "c" && !p.Fresh })
 	})
 	t.Run("and without being told to", func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestForeignCluster(t *testing.T) {
 		a.sees("n-c")
 		b.sees("n-c")
 		c.meta.Store(&Meta{Cluster: "one"})
-		c.Update()
+		c.UpdateMeta()
 		c.sees("n-a")
 		b.sees()
 	})
@@ -252,7 +252,7 @@ func TestKeyChangesWhileNodesRun(t *testing.T) {
 			n.keys.Store(&keys)
 		}
 		b.meta.Store(&Meta{Expect: i + 1})
-		b.Update()
+		b.UpdateMeta()
 		a.await("hearing of the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Expect == i+1 })
 	}
 	if a.refused()+b.refused() > 0 {
@@ -288,7 +288,7 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 	}
 	a.await("counting them", func([]Peer) bool { return a.refused() >= 6 })
 	b.meta.Store(&Meta{Version: "2"})
-	b.Update()
+	b.UpdateMeta()
 	a.await("working on", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
 }
 

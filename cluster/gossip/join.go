@@ -29,7 +29,7 @@ const (
 
 // joinAll tries to reach everybody who is not alive, until ctx ends.
 func (g *Gossip) joinAll(ctx context.Context, s *session) {
-	pause := g.cfg.Retry
+	pause := g.cfg.JoinRetryInterval
 	for {
 		missing := g.missing(ctx)
 		for _, at := range missing {
@@ -44,12 +44,12 @@ func (g *Gossip) joinAll(ctx context.Context, s *session) {
 		wait := pause
 		switch {
 		case g.alive() == 0:
-			pause = min(2*pause, slowest*g.cfg.Retry)
+			pause = min(2*pause, slowest*g.cfg.JoinRetryInterval)
 		case g.mine.Load().Fresh:
 			// New nodes must find each other before they can do anything.
-			pause, wait = g.cfg.Retry, slowest/2*g.cfg.Retry
+			pause, wait = g.cfg.JoinRetryInterval, slowest/2*g.cfg.JoinRetryInterval
 		default:
-			pause, wait = g.cfg.Retry, partly*g.cfg.Retry
+			pause, wait = g.cfg.JoinRetryInterval, partly*g.cfg.JoinRetryInterval
 		}
 		if !g.rest(ctx, jitter(wait)) {
 			return
@@ -57,8 +57,8 @@ func (g *Gossip) joinAll(ctx context.Context, s *session) {
 	}
 }
 
-// Searched reports whether every address in Config.Join and Config.Known has been tried at least once.
-func (g *Gossip) Searched() bool { return g.searched.Load() }
+// TriedAllSeeds reports whether every address in Config.Join and Config.Known has been tried at least once.
+func (g *Gossip) TriedAllSeeds() bool { return g.searched.Load() }
 
 // Discover makes one attempt in the background to join the node at addr. It does not block, and does
 // nothing if another address is already waiting.
@@ -94,7 +94,7 @@ func (g *Gossip) rest(ctx context.Context, wait time.Duration) bool {
 	some := g.alive() > 0
 	end := time.Now().Add(wait)
 	for {
-		left := min(time.Until(end), slowest*g.cfg.Retry)
+		left := min(time.Until(end), slowest*g.cfg.JoinRetryInterval)
 		if left <= 0 || some && g.alive() == 0 {
 			return ctx.Err() == nil
 		}
@@ -118,7 +118,7 @@ func (g *Gossip) missing(ctx context.Context) []place {
 	g.mu.Lock()
 	given := slices.Concat(g.cfg.Join, g.extra)
 	g.mu.Unlock()
-	given = append(given, g.cfg.Known()...)
+	given = append(given, g.cfg.KnownAddresses()...)
 	named := len(given)
 	var living []string
 	for _, p := range g.Peers() {
@@ -286,7 +286,7 @@ func (g *Gossip) tellFailure(ctx context.Context, addr string, err error) {
 		interval = repeatSoon
 	}
 	if _, silent := errors.AsType[net.Error](err); silent || errors.Is(err, port.ErrUnreachable) {
-		after = slowest * g.cfg.Retry
+		after = slowest * g.cfg.JoinRetryInterval
 	}
 	if g.tell(addr, err.Error(), after, interval) {
 		g.log.WarnContext(ctx, "another node cannot be reached yet; this one goes on trying", obs.Addr(addr), obs.Err(err))

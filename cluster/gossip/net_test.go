@@ -84,7 +84,7 @@ func start(t *testing.T, id string, s setup) *node {
 		Node: id, Advertise: l.Addr().String(), PacketConn: n.udp, Listener: &guarded{Listener: l, keys: keys},
 		Dial: func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, addr, keys()[0]) },
 		Keys: keys, Meta: func() Meta { return *n.meta.Load() }, Join: s.join,
-		ProbeInterval: 50 * time.Millisecond, Retry: 20 * time.Millisecond, LeaveTimeout: patience,
+		ProbeInterval: 50 * time.Millisecond, JoinRetryInterval: 20 * time.Millisecond, LeaveTimeout: patience,
 		Log:        slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Registerer: n.registry,
 	}

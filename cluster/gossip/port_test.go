@@ -30,9 +30,9 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, s setup) *node {
 	t.Cleanup(func() { cancel(); running.Wait() })
 	s.change = func(cfg *Config) {
 		_, _ = cfg.PacketConn.Close(), cfg.Listener.Close()
-		cfg.Advertise, cfg.PacketConn, cfg.Listener, cfg.Keys = p.Advertise(), p.PacketConn(), p.Listener(port.Gossip), ring.GossipKeys
+		cfg.Advertise, cfg.PacketConn, cfg.Listener, cfg.Keys = p.Advertise(), p.PacketConn(), p.Listener(port.ProtoGossip), ring.GossipKeys
 		cfg.Dial = func(ctx context.Context, addr, node string) (net.Conn, error) {
-			conn, err := p.Dial(ctx, port.Gossip, addr, node)
+			conn, err := p.Dial(ctx, port.ProtoGossip, addr, node)
 			if err != nil {
 				return nil, err
 			}
@@ -77,7 +77,7 @@ func TestOverTheClusterPort(t *testing.T) {
 				}
 			}
 			b.meta.Store(&Meta{Expect: i + 1})
-			b.Update()
+			b.UpdateMeta()
 			a.await("hearing of the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Expect == i+1 })
 		}
 	})

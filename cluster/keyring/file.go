@@ -100,7 +100,7 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 	}
 	log = log.With(obs.Path(r.path))
 	guard := blocking.NewGuard(readTimeout)
-	if open, _ := blocking.Call(ctx, guard, func() (bool, error) { return token.OpenToAll(r.path), nil }); open {
+	if open, _ := blocking.Call(ctx, guard, func() (bool, error) { return token.IsWorldAccessible(r.path), nil }); open {
 		log.WarnContext(ctx, "everybody on this machine may read the cluster key, or write it; take that away with chmod 600")
 	}
 	tick := time.NewTicker(poll)
@@ -119,7 +119,7 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 		case err != nil && err.Error() != complaint:
 			log.ErrorContext(ctx, "the cluster key file is wrong, the keys stay as they were", obs.Err(err))
 		case changed:
-			keys := r.Keys()
+			keys := r.KeyIDs()
 			log.InfoContext(ctx, "cluster keys changed", slog.String("used", keys[0]), slog.Any("accepted", keys))
 		}
 		complaint = ""

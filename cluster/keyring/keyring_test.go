@@ -34,7 +34,7 @@ func ring(t testing.TB, keys ...string) *Ring {
 func TestDerivation(t *testing.T) {
 	r := ring(t, "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
 	ca := sha256.Sum256(r.state.Load().keys[0].ca.Raw)
-	got := []string{r.Keys()[0], hex.EncodeToString(r.GossipKeys()[0]), hex.EncodeToString(ca[:])}
+	got := []string{r.KeyIDs()[0], hex.EncodeToString(r.GossipKeys()[0]), hex.EncodeToString(ca[:])}
 	want := []string{
 		"07f24b0b",
 		"5fcea8248fa398cfb46b488879f66d68539cfd17120ea336aa9d8b3ff31e55f0",
@@ -51,10 +51,10 @@ func TestGenerate(t *testing.T) {
 		t.Error("the same key twice")
 	}
 	r := ring(t, a, b, a)
-	if len(r.Keys()) != 2 || len(r.GossipKeys()) != 2 || len(r.GossipKeys()[0]) != 32 {
-		t.Errorf("keys %q", r.Keys())
+	if len(r.KeyIDs()) != 2 || len(r.GossipKeys()) != 2 || len(r.GossipKeys()[0]) != 32 {
+		t.Errorf("keys %q", r.KeyIDs())
 	}
-	if bytes.Equal(r.GossipKeys()[0], r.GossipKeys()[1]) || strings.Contains(a, r.Keys()[0]) {
+	if bytes.Equal(r.GossipKeys()[0], r.GossipKeys()[1]) || strings.Contains(a, r.KeyIDs()[0]) {
 		t.Error("what comes from two keys is alike")
 	}
 }
@@ -127,10 +127,10 @@ func TestHandshake(t *testing.T) {
 				}
 				return
 			}
-			if p, err := server.Peer(atServer); err != nil || p.Node != "n2" || p.Key != client.Keys()[0] {
+			if p, err := server.Peer(atServer); err != nil || p.Node != "n2" || p.Key != client.KeyIDs()[0] {
 				t.Errorf("the server met %+v, %v", p, err)
 			}
-			if p, err := client.Peer(atClient); err != nil || p.Node != "n1" || p.Key != server.Keys()[0] {
+			if p, err := client.Peer(atClient); err != nil || p.Node != "n1" || p.Key != server.KeyIDs()[0] {
 				t.Errorf("the client met %+v, %v", p, err)
 			}
 			if atServer.Version != tls.VersionTLS13 || atServer.NegotiatedProtocol != "raft" || atServer.DidResume {
@@ -243,7 +243,7 @@ func TestConfigsFollowTheRing(t *testing.T) {
 			t.Errorf("peer %+v, %v; want key %s", p, err, want)
 		}
 	}
-	oldName, freshName := ring(t, old).Keys()[0], ring(t, fresh).Keys()[0]
+	oldName, freshName := ring(t, old).KeyIDs()[0], ring(t, fresh).KeyIDs()[0]
 	works(oldName)
 	set(a, old, fresh)
 	works(oldName)
@@ -256,20 +256,20 @@ func TestConfigsFollowTheRing(t *testing.T) {
 	set(b, fresh)
 	works(freshName)
 	if a.Has(oldName) || !a.Has(freshName) {
-		t.Errorf("keys %q", a.Keys())
+		t.Errorf("keys %q", a.KeyIDs())
 	}
 	set(b, old)
 	if _, _, serverErr, clientErr := meet(t, server, client); serverErr == nil && clientErr == nil {
 		t.Error("a dropped key is accepted")
 	}
-	if _, err := a.Set("garbage"); err == nil || a.Keys()[0] != freshName {
-		t.Errorf("after a bad change: %v, keys %q", err, a.Keys())
+	if _, err := a.Set("garbage"); err == nil || a.KeyIDs()[0] != freshName {
+		t.Errorf("after a bad change: %v, keys %q", err, a.KeyIDs())
 	}
 }
 
 func TestLoad(t *testing.T) {
 	k1, k2 := Generate(), Generate()
-	n1, n2 := ring(t, k1).Keys()[0], ring(t, k2).Keys()[0]
+	n1, n2 := ring(t, k1).KeyIDs()[0], ring(t, k2).KeyIDs()[0]
 	tests := []struct {
 		name, content string
 		want          []string
@@ -304,8 +304,8 @@ func TestLoad(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || !slices.Equal(r.Keys(), tt.want) {
-				t.Errorf("keys %q, %v; want %q", r.Keys(), err, tt.want)
+			if err != nil || !slices.Equal(r.KeyIDs(), tt.want) {
+				t.Errorf("keys %q, %v; want %q", r.KeyIDs(), err, tt.want)
 			}
 		})
 	}
@@ -361,8 +361,8 @@ func TestWatch(t *testing.T) {
 		write(t, path, k2+"\n"+k1+"\n")
 		<-changed
 		synctest.Wait()
-		if want := ring(t, k2, k1).Keys(); !slices.Equal(r.Keys(), want) {
-			t.Errorf("keys %q, want %q", r.Keys(), want)
+		if want := ring(t, k2, k1).KeyIDs(); !slices.Equal(r.KeyIDs(), want) {
+			t.Errorf("keys %q, want %q", r.KeyIDs(), want)
 		}
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)

@@ -78,9 +78,9 @@ func (r *Ring) replace(keys []*key) (changed bool) {
 // looking at the ring, so that no change is missed.
 func (r *Ring) Changed() <-chan struct{} { return r.state.Load().changed }
 
-// Keys returns the names of the keys, the used one first. A name says which key is
+// KeyIDs returns the names of the keys, the used one first. A name says which key is
 // meant, on every node the same, and nothing about its secret.
-func (r *Ring) Keys() []string {
+func (r *Ring) KeyIDs() []string {
 	var ids []string
 	for _, k := range r.state.Load().keys {
 		ids = append(ids, k.id)

@@ -59,7 +59,7 @@ func TestBroken(t *testing.T) {
 }
 
 func breakAfter(t *testing.T, out bool, bytes int64) {
-	n, a, b := pair(t, func(c *Config) { c.Beat = 100 * time.Millisecond })
+	n, a, b := pair(t, func(c *Config) { c.HeartbeatInterval = 100 * time.Millisecond })
 	left := new(atomic.Int64)
 	left.Store(bytes)
 	n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) {
@@ -323,7 +323,7 @@ func TestSuperseded(t *testing.T) {
 		b.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
 		run(t, b)
 		// Two meshes that say they are the same node: an old process and a new one.
-		quiet := func(c *Config) { c.Silence = time.Hour }
+		quiet := func(c *Config) { c.HeartbeatTimeout = time.Hour }
 		older, newer := n.mesh("a", quiet), n.mesh("a", quiet)
 		run(t, older)
 		run(t, newer)

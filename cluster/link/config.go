@@ -20,9 +20,9 @@ type Config struct {
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 	// Listener accepts the connections of other nodes. Run closes it. Nil means none.
 	Listener net.Listener
-	// From returns the id of the node at the other end of an accepted connection, ""
+	// PeerID returns the id of the node at the other end of an accepted connection, ""
 	// when it is not known: then the connection is refused.
-	From func(net.Conn) string
+	PeerID func(net.Conn) string
 	// Log gets what the mesh has to tell; nil means nowhere.
 	Log *slog.Logger
 	// Registerer gets the metrics; nil means none.
@@ -39,12 +39,12 @@ type Config struct {
 	// StreamWindow is how many bytes of a stream are on their way to a reader that has
 	// not taken them; 256 KiB by default. One item may pass it. Streams whose readers
 	// wait for more get up to eight times as much, while together they have less than
-	// WideStreams beyond it; 64 MiB by default.
-	StreamWindow, WideStreams int
-	// Beat is how often each side of a connection says something at least; 1 s by
+	// ExtraStreamWindow beyond it; 64 MiB by default.
+	StreamWindow, ExtraStreamWindow int
+	// HeartbeatInterval is how often each side of a connection says something at least; 1 s by
 	// default. Silence is after how long without a word the other side is taken for
 	// dead; three times Beat by default.
-	Beat, Silence time.Duration
+	HeartbeatInterval, HeartbeatTimeout time.Duration
 	// DialTimeout bounds one attempt to connect; 5 s by default.
 	DialTimeout time.Duration
 	// MinBackoff and MaxBackoff bound the pause between two attempts to connect; 50 ms
@@ -59,17 +59,17 @@ func (c Config) withDefaults() Config {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	if c.From == nil {
-		c.From = func(net.Conn) string { return "" }
+	if c.PeerID == nil {
+		c.PeerID = func(net.Conn) string { return "" }
 	}
 	c.MaxMessage = cmp.Or(c.MaxMessage, 8<<20)
 	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
 	c.MaxRequests = cmp.Or(c.MaxRequests, 16<<10)
 	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, 128<<20)
 	c.StreamWindow = cmp.Or(c.StreamWindow, 256<<10)
-	c.WideStreams = cmp.Or(c.WideStreams, 64<<20)
-	c.Beat = cmp.Or(c.Beat, time.Second)
-	c.Silence = cmp.Or(c.Silence, 3*c.Beat)
+	c.ExtraStreamWindow = cmp.Or(c.ExtraStreamWindow, 64<<20)
+	c.HeartbeatInterval = cmp.Or(c.HeartbeatInterval, time.Second)
+	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 3*c.HeartbeatInterval)
 	c.DialTimeout = cmp.Or(c.DialTimeout, 5*time.Second)
 	c.MinBackoff = cmp.Or(c.MinBackoff, 50*time.Millisecond)
 	c.MaxBackoff = cmp.Or(c.MaxBackoff, 2*time.Second)

@@ -261,7 +261,7 @@ func (c *conn) take(batch []message) (_ []message, closing bool) {
 // writeLoop writes what is queued, again as soon as the write before has returned.
 func (c *conn) writeLoop() {
 	defer c.abandon()
-	tick := time.NewTicker(c.mesh.cfg.Beat)
+	tick := time.NewTicker(c.mesh.cfg.HeartbeatInterval)
 	defer tick.Stop()
 	w := writer{conn: c}
 	for {
@@ -327,7 +327,7 @@ func (w *writer) write() error {
 	b = endFrame(b, len(w.batch))
 	// A context that can end would cost the library a timer for each write.
 	write := func() error { return w.ws.Write(context.Background(), websocket.MessageBinary, b) }
-	if err := w.cork.Gather(len(b), write); err != nil {
+	if err := w.cork.Batch(len(b), write); err != nil {
 		return err
 	}
 	m := w.mesh.metrics
@@ -406,7 +406,7 @@ func (c *conn) readFrame(b []byte) ([]byte, error) {
 
 // alive gives the other side its time anew.
 func (c *conn) alive() {
-	_ = c.net.SetReadDeadline(time.Now().Add(c.mesh.cfg.Silence))
+	_ = c.net.SetReadDeadline(time.Now().Add(c.mesh.cfg.HeartbeatTimeout))
 }
 
 // lost explains an error of reading.

@@ -99,7 +99,7 @@ func (n *network) dial(from string) func(context.Context, string) (net.Conn, err
 
 // mesh makes a mesh in the network; setup may change its configuration.
 func (n *network) mesh(node string, setup ...func(*Config)) *Mesh {
-	cfg := Config{Node: node, Dial: n.dial(node), Listener: n.listen(node), From: peerOf}
+	cfg := Config{Node: node, Dial: n.dial(node), Listener: n.listen(node), PeerID: peerOf}
 	for _, f := range setup {
 		f(&cfg)
 	}
@@ -227,8 +227,8 @@ func tcpPair(tb testing.TB, setup func(*Config)) (a, b *Mesh) {
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
 	}
-	ca := Config{Node: "a", Dial: dial, Beat: 10 * time.Second}
-	cb := Config{Node: "b", Listener: l, From: func(net.Conn) string { return "a" }, Beat: 10 * time.Second}
+	ca := Config{Node: "a", Dial: dial, HeartbeatInterval: 10 * time.Second}
+	cb := Config{Node: "b", Listener: l, PeerID: func(net.Conn) string { return "a" }, HeartbeatInterval: 10 * time.Second}
 	if setup != nil {
 		setup(&ca)
 		setup(&cb)
@@ -327,7 +327,7 @@ func TestBatches(t *testing.T) {
 // TestQueueFull fills the queue to a node that does not read.
 func TestQueueFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := pair(t, func(c *Config) { c.QueueBytes = 10_000; c.Beat = time.Hour })
+		n, a, b := pair(t, func(c *Config) { c.QueueBytes = 10_000; c.HeartbeatInterval = time.Hour })
 		held := &valve{}
 		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.on(x), y }
 		count := 0

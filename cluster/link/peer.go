@@ -134,8 +134,8 @@ func (m *Mesh) Connected(node string) bool {
 	return p != nil && p.conn() != nil
 }
 
-// Queued is how many bytes wait to be written to a node; zero without a connection.
-func (m *Mesh) Queued(node string) int {
+// QueuedBytes is how many bytes wait to be written to a node; zero without a connection.
+func (m *Mesh) QueuedBytes(node string) int {
 	p := m.find(node)
 	if p == nil {
 		return 0
@@ -214,7 +214,7 @@ func (m *Mesh) keep(ctx context.Context, p *peer) {
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > m.cfg.Silence+m.cfg.DialTimeout {
+		if time.Since(began) > m.cfg.HeartbeatTimeout+m.cfg.DialTimeout {
 			b.reset() // it was good for a while: at once again
 			continue
 		}

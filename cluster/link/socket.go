@@ -197,7 +197,7 @@ func (m *Mesh) upgrade(w http.ResponseWriter, r *http.Request, nc net.Conn) *acc
 	if err != nil {
 		return refuse(http.StatusBadRequest, "handshake", err.Error())
 	}
-	node := m.cfg.From(nc)
+	node := m.cfg.PeerID(nc)
 	if node == "" {
 		return refuse(http.StatusForbidden, "stranger", "it is not known which node this is")
 	}

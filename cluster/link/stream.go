@@ -181,7 +181,7 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 
 // widen reports whether the window of a stream may grow by n bytes.
 func (m *Mesh) widen(n int) bool {
-	if m.wide.Add(int64(n)) <= int64(m.cfg.WideStreams) {
+	if m.wide.Add(int64(n)) <= int64(m.cfg.ExtraStreamWindow) {
 		return true
 	}
 	m.wide.Add(int64(-n))

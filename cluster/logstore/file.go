@@ -15,27 +15,27 @@ import (
 )
 
 const (
-	// File is the name of the file that holds the log.
-	File = "raft.db"
+	// FileName is the name of the file that holds the log.
+	FileName = "raft.db"
 	// openTimeout is how long to wait for another process to let go of the folder.
 	openTimeout = time.Second
 )
 
-// DamageError reports that the content of a log cannot be read. It gives no advice, because the
+// CorruptionError reports that the content of a log cannot be read. It gives no advice, because the
 // right advice depends on the database and the cluster.
-type DamageError struct{ error }
+type CorruptionError struct{ error }
 
 // Unwrap returns the cause.
-func (e *DamageError) Unwrap() error { return e.error }
+func (e *CorruptionError) Unwrap() error { return e.error }
 
-// Open opens the log in dir, and creates it if it is missing. It returns a *DamageError if the
+// Open opens the log in dir, and creates it if it is missing. It returns a *CorruptionError if the
 // files are corrupt.
 func Open(dir string) (Backend, error) {
 	if err := atomicfs.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
-	path := filepath.Join(dir, File)
-	if FileBytes(dir) == 0 {
+	path := filepath.Join(dir, FileName)
+	if FileSize(dir) == 0 {
 		// A journal only makes sense together with the log that it continues.
 		if err := moveJournalAside(dir); err != nil {
 			return nil, fmt.Errorf("open the log %s: %w", path, err)
@@ -53,7 +53,7 @@ func Open(dir string) (Backend, error) {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return nil, fmt.Errorf("another process uses the log %s; stop that process first", path)
 	case err != nil && !fromSystem && !errors.Is(err, errLegacyJournal):
-		return nil, &DamageError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
+		return nil, &CorruptionError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	case err != nil:
 		return nil, withRemedy(fmt.Errorf("open the log %s: %w", path, err))
 	}
@@ -62,12 +62,12 @@ func Open(dir string) (Backend, error) {
 
 // Paths returns the files of the log in dir.
 func Paths(dir string) []string {
-	return []string{filepath.Join(dir, File), filepath.Join(dir, journalFiles[0]), filepath.Join(dir, journalFiles[1])}
+	return []string{filepath.Join(dir, FileName), filepath.Join(dir, journalFiles[0]), filepath.Join(dir, journalFiles[1])}
 }
 
-// FileBytes is the size of the log's file in dir; zero when there is none.
-func FileBytes(dir string) int64 {
-	info, err := os.Stat(filepath.Join(dir, File))
+// FileSize is the size of the log's file in dir; zero when there is none.
+func FileSize(dir string) int64 {
+	info, err := os.Stat(filepath.Join(dir, FileName))
 	if err != nil {
 		return 0
 	}

@@ -87,7 +87,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 		}
 	}
 	// The log file and the journal files may be new.
-	if err := atomicfs.Sync(dir); err != nil {
+	if err := atomicfs.SyncDir(dir); err != nil {
 		return nil, err
 	}
 	last, err := log.LastIndex()

@@ -274,7 +274,7 @@ func TestLostJournalIsDetectedAfterCrash(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 2 { // a failed start must not hide the loss from the next one
-				if _, err := Open(dir); !errors.As(err, new(*DamageError)) {
+				if _, err := Open(dir); !errors.As(err, new(*CorruptionError)) {
 					t.Fatalf("%s %s: got %v, want a DamageError", file, name, err)
 				}
 			}

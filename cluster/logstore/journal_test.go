@@ -186,7 +186,7 @@ func TestJournal(t *testing.T) {
 		j := openLog(t, dir)
 		store(t, j, entries(1, 1, 3, 10))
 		j.crash(t)
-		if err := os.Remove(filepath.Join(dir, File)); err != nil {
+		if err := os.Remove(filepath.Join(dir, FileName)); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {

@@ -34,8 +34,8 @@ var (
 	// to there the log may be shorter than the database. While an install is under
 	// way it is the largest number.
 	KeyInstalled = []byte("OrreryInstalled")
-	// KeyFloor is the vote floor: term and index.
-	KeyFloor = []byte("OrreryVoteFloor")
+	// KeyVoteFloor is the vote floor: term and index.
+	KeyVoteFloor = []byte("OrreryVoteFloor")
 	// KeyServers is the newest configuration of the cluster that a marker had.
 	KeyServers = []byte("OrreryServers")
 	// KeyRestored has the marker and the size of the backup that this node has restored as
@@ -47,8 +47,8 @@ var (
 	KeyResyncs = []byte("OrreryResyncs")
 )
 
-// Number reads a value that may be missing, which is zero.
-func (s *Store) Number(key []byte) (uint64, error) {
+// Uint64OrZero reads a value that may be missing, which is zero.
+func (s *Store) Uint64OrZero(key []byte) (uint64, error) {
 	v, err := s.bolt.GetUint64(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return 0, nil
@@ -59,8 +59,8 @@ func (s *Store) Number(key []byte) (uint64, error) {
 	return v, nil
 }
 
-// Text returns what the stable store has under key, "" for nothing.
-func (s *Store) Text(key []byte) (string, error) {
+// StringOrEmpty returns what the stable store has under key, "" for nothing.
+func (s *Store) StringOrEmpty(key []byte) (string, error) {
 	b, err := s.bolt.Get(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return "", nil
@@ -71,9 +71,9 @@ func (s *Store) Text(key []byte) (string, error) {
 	return string(b), nil
 }
 
-// Floor returns the vote floor, zero when there is none.
-func (s *Store) Floor() (Position, error) {
-	b, err := s.bolt.Get(KeyFloor)
+// VoteFloor returns the vote floor, zero when there is none.
+func (s *Store) VoteFloor() (Position, error) {
+	b, err := s.bolt.Get(KeyVoteFloor)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) || err == nil && len(b) == 0 {
 		return Position{}, nil
 	}
@@ -81,15 +81,15 @@ func (s *Store) Floor() (Position, error) {
 		err = errors.New("it is damaged")
 	}
 	if err != nil {
-		return Position{}, fmt.Errorf("read the log's key %s: %w", KeyFloor, err)
+		return Position{}, fmt.Errorf("read the log's key %s: %w", KeyVoteFloor, err)
 	}
 	return Position{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, nil
 }
 
-// SetFloor remembers the vote floor.
-func (s *Store) SetFloor(p Position) error {
+// SetVoteFloor remembers the vote floor.
+func (s *Store) SetVoteFloor(p Position) error {
 	b := binary.BigEndian.AppendUint64(nil, p.Term)
-	return s.Set(KeyFloor, binary.BigEndian.AppendUint64(b, p.Index))
+	return s.Set(KeyVoteFloor, binary.BigEndian.AppendUint64(b, p.Index))
 }
 
 // Configuration returns the newest configuration of the cluster that the log knows,
@@ -106,7 +106,7 @@ func (s *Store) Configuration() ([]byte, error) {
 	for i := last; i >= first && i > 0; i-- {
 		var l raft.Log
 		if err := s.bolt.GetLog(i, &l); err != nil {
-			return nil, &DamageError{fmt.Errorf("read entry %d of the log: %w", i, err)}
+			return nil, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", i, err)}
 		}
 		if l.Type == raft.LogConfiguration {
 			return l.Data, nil
@@ -122,14 +122,14 @@ func (s *Store) Configuration() ([]byte, error) {
 	return b, nil
 }
 
-// SetRestored notes down a backup under KeyRestored.
-func (s *Store) SetRestored(marker uint64, size int64) error {
+// SetPendingRestore notes down a backup under KeyRestored.
+func (s *Store) SetPendingRestore(marker uint64, size int64) error {
 	b := binary.BigEndian.AppendUint64(nil, marker)
 	return s.Set(KeyRestored, binary.BigEndian.AppendUint64(b, uint64(size))) //nolint:gosec // not negative
 }
 
-// Restored returns what SetRestored has noted down, zero when it was confirmed since.
-func (s *Store) Restored() (marker uint64, size int64) {
+// PendingRestore returns what SetPendingRestore has noted down, zero when it was confirmed since.
+func (s *Store) PendingRestore() (marker uint64, size int64) {
 	b, err := s.bolt.Get(KeyRestored)
 	if err != nil || len(b) != 16 {
 		return 0, 0

@@ -8,16 +8,16 @@ func (p Position) Before(q Position) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }
 
-// Later returns the later one of two positions.
-func Later(p, q Position) Position {
+// MaxPosition returns the later one of two positions.
+func MaxPosition(p, q Position) Position {
 	if p.Before(q) {
 		return q
 	}
 	return p
 }
 
-// End is where the log ends, zero when it is empty.
-func (s *Store) End() Position {
+// LastPosition is where the log ends, zero when it is empty.
+func (s *Store) LastPosition() Position {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Position{s.lastTerm, s.lastIndex}

@@ -20,24 +20,24 @@ const QuarantineDir = "quarantine"
 // It replaces an earlier copy only if the log has since received other entries from a leader. A
 // repeated call after an interrupted DeleteAll therefore keeps the complete copy.
 func (s *Store) Quarantine(dir string) error {
-	end, target := s.End(), filepath.Join(dir, QuarantineDir)
-	if end.Index == 0 || FileBytes(target) > 0 && endOf(target) == end {
+	end, target := s.LastPosition(), filepath.Join(dir, QuarantineDir)
+	if end.Index == 0 || FileSize(target) > 0 && endOf(target) == end {
 		return nil
 	}
 	if err := atomicfs.MkdirAll(target); err != nil {
 		return err
 	}
-	partial := filepath.Join(target, File+".new")
+	partial := filepath.Join(target, FileName+".new")
 	if err := os.RemoveAll(partial); err != nil {
 		return err
 	}
 	if err := s.copyEntries(partial, end.Index); err != nil {
 		return withRemedy(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
 	}
-	if err := os.Rename(partial, filepath.Join(target, File)); err != nil {
+	if err := os.Rename(partial, filepath.Join(target, FileName)); err != nil {
 		return err
 	}
-	return atomicfs.Sync(target)
+	return atomicfs.SyncDir(target)
 }
 
 // copyEntries writes the entries up to last to a new log file.
@@ -72,7 +72,7 @@ func (s *Store) copyEntries(path string, last uint64) (err error) {
 
 // endOf returns the last position of the closed log in dir, or zero if it cannot be read.
 func endOf(dir string) Position {
-	db, err := openBolt(filepath.Join(dir, File))
+	db, err := openBolt(filepath.Join(dir, FileName))
 	if err != nil {
 		return Position{}
 	}
@@ -81,15 +81,15 @@ func endOf(dir string) Position {
 	if err != nil {
 		return Position{}
 	}
-	return s.End()
+	return s.LastPosition()
 }
 
 // Owner returns the ID of the node that wrote the closed log in dir, or "" if it cannot be read.
 func Owner(dir string) string {
-	if FileBytes(dir) == 0 {
+	if FileSize(dir) == 0 {
 		return ""
 	}
-	db, err := openBolt(filepath.Join(dir, File))
+	db, err := openBolt(filepath.Join(dir, FileName))
 	if err != nil {
 		return ""
 	}

@@ -43,14 +43,14 @@ type Config struct {
 	Trimmable, Applied, Marker func() uint64
 	// TermAt returns the term of a snapshot's entry, for GetLog.
 	TermAt func(index uint64) (term uint64, ok bool)
-	// Stored is called after each write, on the goroutine of raft that wrote; nil does
+	// OnStored is called after each write, on the goroutine of raft that wrote; nil does
 	// nothing.
-	Stored func(last uint64)
-	// StableWritten is called with the duration of each write to the stable store, which holds
+	OnStored func(last uint64)
+	// OnStableWrite is called with the duration of each write to the stable store, which holds
 	// the term and the vote. It may be nil.
-	StableWritten func(time.Duration)
+	OnStableWrite func(time.Duration)
 	// Fail ends the node, Hang ends it without waiting for the disk.
-	Fail, Hang func(error)
+	Fail, OnHang func(error)
 	// WriteSeconds gets how long each write of entries took; nil means nowhere.
 	WriteSeconds prometheus.Observer
 }
@@ -90,19 +90,21 @@ func New(cfg Config) (*Store, error) {
 // Close closes the log.
 func (s *Store) Close() error { return s.bolt.Close() }
 
-// RaftRuns says that raft uses the log from now on: its goroutines end when the disk
+// MarkRaftStarted says that raft uses the log from now on: its goroutines end when the disk
 // refuses a write.
-func (s *Store) RaftRuns() { s.running.Store(true) }
+func (s *Store) MarkRaftStarted() { s.running.Store(true) }
 
-// Written returns how many bytes were written since the last call of TakeWritten.
-func (s *Store) Written() int64 { return s.written.Load() }
+// BytesSinceMarker returns how many bytes were written since the last call of ResetWriteCounters.
+func (s *Store) BytesSinceMarker() int64 { return s.written.Load() }
 
-// TakeWritten returns how many bytes, in how many entries, were written since the last
+// ResetWriteCounters returns how many bytes, in how many entries, were written since the last
 // call, and begins to count anew.
-func (s *Store) TakeWritten() (size, entries int64) { return s.written.Swap(0), s.entries.Swap(0) }
+func (s *Store) ResetWriteCounters() (size, entries int64) {
+	return s.written.Swap(0), s.entries.Swap(0)
+}
 
-// Total returns how many bytes were written since the start.
-func (s *Store) Total() int64 { return s.total.Load() }
+// TotalBytesWritten returns how many bytes were written since the start.
+func (s *Store) TotalBytesWritten() int64 { return s.total.Load() }
 
 // IsMonotonic makes raft drop the whole log after it has installed a snapshot, rather
 // than leave entries that no longer belong to it before a gap.
@@ -129,7 +131,7 @@ func (s *Store) load() error {
 func (s *Store) Term(index uint64) (uint64, error) {
 	var l raft.Log
 	if err := s.bolt.GetLog(index, &l); err != nil {
-		return 0, &DamageError{fmt.Errorf("read entry %d of the log: %w", index, err)}
+		return 0, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", index, err)}
 	}
 	return l.Term, nil
 }
@@ -138,7 +140,7 @@ func (s *Store) Term(index uint64) (uint64, error) {
 func (s *Store) guard(what string) func() {
 	end := s.writes.begin()
 	late := newOverdue(s.cfg.WriteTimeout, func() {
-		s.cfg.Hang(fmt.Errorf("the disk has held up %s for more than %s; this process ends so that the work can go on elsewhere: check the disk", what, s.cfg.WriteTimeout))
+		s.cfg.OnHang(fmt.Errorf("the disk has held up %s for more than %s; this process ends so that the work can go on elsewhere: check the disk", what, s.cfg.WriteTimeout))
 	})
 	return func() { late.stop(); end() }
 }
@@ -192,8 +194,8 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	s.written.Add(size)
 	s.total.Add(size)
 	s.entries.Add(int64(len(logs)))
-	if s.cfg.Stored != nil {
-		s.cfg.Stored(logs[len(logs)-1].Index)
+	if s.cfg.OnStored != nil {
+		s.cfg.OnStored(logs[len(logs)-1].Index)
 	}
 	return nil
 }
@@ -297,9 +299,9 @@ var ErrLostCommits = errors.New("this node has committed changes that the curren
 	"keep this directory, which may be the only one with those changes; if the copy is another node, take a backup of the cluster if it has a leader, stop all nodes and run " + remedy.RecoverCommand("DIR") +
 	" on this node, even if another has a higher term; if the copy is this node and the others have a leader, move this directory aside and start the node again with --join")
 
-// Installed takes note that the machine has a newer state than the log leads to.
+// MarkSnapshotInstalled takes note that the machine has a newer state than the log leads to.
 // Raft drops the whole log next, unless it is empty.
-func (s *Store) Installed() {
+func (s *Store) MarkSnapshotInstalled() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.wipe = s.lastIndex > 0
@@ -392,8 +394,8 @@ func (s *Store) writeStable(write func() error) error {
 	if err != nil {
 		return s.broken("write the vote", err)
 	}
-	if s.cfg.StableWritten != nil {
-		s.cfg.StableWritten(time.Since(began))
+	if s.cfg.OnStableWrite != nil {
+		s.cfg.OnStableWrite(time.Since(began))
 	}
 	return nil
 }

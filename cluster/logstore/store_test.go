@@ -21,7 +21,7 @@ func testStore(t *testing.T, n int) *Store {
 	s, err := New(Config{
 		Backend: file, WriteTimeout: time.Minute,
 		Trimmable: func() uint64 { return math.MaxUint64 }, Applied: func() uint64 { return 0 }, Marker: func() uint64 { return 0 },
-		TermAt: func(uint64) (uint64, bool) { return 0, false }, Fail: func(error) {}, Hang: func(error) {},
+		TermAt: func(uint64) (uint64, bool) { return 0, false }, Fail: func(error) {}, OnHang: func(error) {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestDeleteRange(t *testing.T) {
 			var failed error
 			s.cfg.Fail = func(err error) { failed = err }
 			if tt.installed {
-				s.Installed()
+				s.MarkSnapshotInstalled()
 			}
 			err := s.DeleteRange(tt.low, tt.high)
 			if tt.refused == "" && err != nil {
@@ -115,7 +115,7 @@ func TestStoreLogs(t *testing.T) {
 	if err := s.StoreLog(&raft.Log{Index: 8, Term: 2}); err != nil {
 		t.Errorf("after a cut: %v", err)
 	}
-	s.Installed()
+	s.MarkSnapshotInstalled()
 	if err := s.DeleteRange(1, 8); err != nil {
 		t.Fatal(err)
 	}

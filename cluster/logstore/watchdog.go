@@ -56,10 +56,10 @@ func (w *writes) oldest() (d time.Duration) {
 	return d
 }
 
-// Watch has the kernel kill the process when after passes without a sign of life, or with
+// StartWatchdog has the kernel kill the process when after passes without a sign of life, or with
 // a write to the log that doesn't end (Linux only). With zero it does nothing. life is that
 // of the node: the alarm of one that has failed stays, because such a process has to end.
-func (s *Store) Watch(life context.Context, after time.Duration, log *slog.Logger) (end func()) {
+func (s *Store) StartWatchdog(life context.Context, after time.Duration, log *slog.Logger) (end func()) {
 	if after == 0 {
 		return func() {}
 	}

@@ -43,17 +43,17 @@ type Machine struct {
 	Disk    *Disk       // what was flushed
 	InFlush atomic.Bool // the result of Flushing
 
-	Mu      sync.Mutex // held while a field is read or changed
-	changed *sync.Cond
-	State   State
-	synced  uint64
-	fed     []uint64      // indexes given to Apply
-	Entries int           // that held a Submit
-	Copies  int           // that CopyTo has made
-	CopyErr error         // returned by CopyTo
-	Fail    error         // of Apply
-	gate    chan struct{} // Apply waits for it while it is not nil
-	Reached chan struct{} // gets a signal when Apply waits
+	Mu           sync.Mutex // held while a field is read or changed
+	changed      *sync.Cond
+	State        State
+	synced       uint64
+	fed          []uint64      // indexes given to Apply
+	Entries      int           // that held a Submit
+	Copies       int           // that CopyTo has made
+	CopyErr      error         // returned by CopyTo
+	ApplyErr     error         // of Apply
+	gate         chan struct{} // Apply waits for it while it is not nil
+	ApplyBlocked chan struct{} // gets a signal when Apply waits
 }
 
 // New starts a machine on what d has; nil is an empty disk.
@@ -63,7 +63,7 @@ func New(d *Disk) *Machine {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	m := &Machine{Disk: d, State: d.State.Clone(), synced: d.State.Applied, Reached: make(chan struct{}, 1)}
+	m := &Machine{Disk: d, State: d.State.Clone(), synced: d.State.Applied, ApplyBlocked: make(chan struct{}, 1)}
 	m.changed = sync.NewCond(&m.Mu)
 	return m
 }
@@ -75,15 +75,15 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	m.Mu.Unlock()
 	if gate != nil {
 		select {
-		case m.Reached <- struct{}{}:
+		case m.ApplyBlocked <- struct{}{}:
 		default:
 		}
 		<-gate
 	}
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	if m.Fail != nil {
-		return nil, m.Fail
+	if m.ApplyErr != nil {
+		return nil, m.ApplyErr
 	}
 	var out [][]command.Result
 	for _, e := range entries {
@@ -314,15 +314,15 @@ func (m *Machine) RecordedJobs() []string {
 	return append([]string(nil), m.State.Jobs...)
 }
 
-// Feed returns the indexes that were given to Apply.
-func (m *Machine) Feed() []uint64 {
+// AppliedIndexes returns the indexes that were given to Apply.
+func (m *Machine) AppliedIndexes() []uint64 {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	return append([]uint64(nil), m.fed...)
 }
 
-// Hold makes Apply wait from now on; what it returns lets it go on.
-func (m *Machine) Hold() (release func()) {
+// BlockApply makes Apply wait from now on; what it returns lets it go on.
+func (m *Machine) BlockApply() (release func()) {
 	gate := make(chan struct{})
 	m.Mu.Lock()
 	m.gate = gate

@@ -30,7 +30,7 @@ const (
 
 // announcer sees to it that the cluster knows this node, at its right address.
 type announcer struct {
-	m      *Members
+	m      *Manager
 	raft   *raft.Raft
 	led    time.Time // when there was a leader
 	next   time.Time // when to announce again at the earliest
@@ -39,7 +39,7 @@ type announcer struct {
 }
 
 // Announce makes sure that the cluster knows this node and its address, until ctx ends.
-func (m *Members) Announce(ctx context.Context, r *raft.Raft) {
+func (m *Manager) Announce(ctx context.Context, r *raft.Raft) {
 	if m.cfg.Peers == nil || m.cfg.Address == "" {
 		return
 	}
@@ -95,7 +95,7 @@ func (b *announcer) remember() error {
 		return nil
 	}
 	b.member = true
-	if id, err := n.cfg.Store.Text(logstore.KeyMember); err != nil || id != "" {
+	if id, err := n.cfg.Store.StringOrEmpty(logstore.KeyMember); err != nil || id != "" {
 		return err
 	}
 	return n.cfg.Store.Set(logstore.KeyMember, []byte(n.cfg.ID))
@@ -104,10 +104,10 @@ func (b *announcer) remember() error {
 // unsettled says why this node must speak with the cluster, "" when it need not.
 func (b *announcer) unsettled() string {
 	n := b.m
-	if leader, _ := n.node.LeaderNow(); leader != "" {
+	if leader, _ := n.node.CurrentLeader(); leader != "" {
 		b.led = time.Now()
 	}
-	s, member := Find(Servers(b.raft), n.cfg.ID)
+	s, member := FindServer(Servers(b.raft), n.cfg.ID)
 	if member && !s.Voter {
 		n.joining.CompareAndSwap(nil, new(notVoter))
 	}
@@ -136,7 +136,7 @@ func (b *announcer) announce(ctx context.Context, why string) error {
 	reason := "no other node is known: name one with --join"
 	for _, id := range b.contacts() {
 		limited, cancel := context.WithTimeout(ctx, announceLimit)
-		a, err := peers.Request[JoinReply](limited, n.cfg.Peers, id, MethodJoin, j)
+		a, err := peers.CallJSON[JoinReply](limited, n.cfg.Peers, id, MethodJoin, j)
 		cancel()
 		switch {
 		case err == nil:
@@ -178,7 +178,7 @@ func (b *announcer) admitted(ctx context.Context, reply JoinReply) {
 // joining describes this node to the cluster.
 func (b *announcer) joining() (JoinRequest, error) {
 	n := b.m
-	was, err := n.cfg.Store.Text(logstore.KeyMember)
+	was, err := n.cfg.Store.StringOrEmpty(logstore.KeyMember)
 	return JoinRequest{
 		ID: n.cfg.ID, Instance: n.instance, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), Fresh: was == "",
 		Version: n.cfg.Version, Schema: n.cfg.Schema,
@@ -194,13 +194,13 @@ func (b *announcer) contacts() (ids []string) {
 			ids = append(ids, id)
 		}
 	}
-	leader, _ := n.node.LeaderNow()
+	leader, _ := n.node.CurrentLeader()
 	add(leader)
 	for _, s := range Servers(b.raft) {
 		add(s.ID)
 	}
-	if n.cfg.Contacts != nil {
-		for _, id := range n.cfg.Contacts() {
+	if n.cfg.SeedNodes != nil {
+		for _, id := range n.cfg.SeedNodes() {
 			add(id)
 		}
 	}

@@ -57,7 +57,7 @@ const notVoter = "it is not a voter yet"
 func displaced(id, address string) string { return id + "@" + address }
 
 // admit is Join on the leader.
-func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
+func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	r, c, err := m.leading()
 	if err != nil {
 		return JoinReply{}, err
@@ -74,9 +74,9 @@ func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	}
 	defer release()
 	if !m.node.IsLeader() {
-		return JoinReply{}, m.node.Refusal() // what the one before has written may be gone with the term
+		return JoinReply{}, m.node.UnavailableError() // what the one before has written may be gone with the term
 	}
-	s, member := Find(Servers(r), j.ID)
+	s, member := FindServer(Servers(r), j.ID)
 	switch {
 	case member && s.Address == j.Address:
 	case !member && !j.Fresh:
@@ -86,7 +86,7 @@ func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 			return JoinReply{}, err
 		}
 		if member {
-			m.log.InfoContext(ctx, "the address of a node has changed", obs.Member(j.ID), obs.Addr(j.Address), obs.Was(s.Address))
+			m.log.InfoContext(ctx, "the address of a node has changed", obs.Member(j.ID), obs.Addr(j.Address), obs.Previous(s.Address))
 		} else {
 			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.Member(j.ID), obs.Addr(j.Address))
 		}
@@ -96,16 +96,16 @@ func (m *Members) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 
 // checkDuplicate rejects a request from a second process that uses the ID of a running member. Two
 // voters with one ID could vote twice, and each would lack entries that the other has acknowledged.
-func (m *Members) checkDuplicate(ctx context.Context, r *raft.Raft, j JoinRequest) error {
-	if _, member := Find(Servers(r), j.ID); !member || j.Instance == "" {
+func (m *Manager) checkDuplicate(ctx context.Context, r *raft.Raft, j JoinRequest) error {
+	if _, member := FindServer(Servers(r), j.ID); !member || j.Instance == "" {
 		return nil
 	}
 	running := Report{Instance: m.instance, Address: m.cfg.Address}
 	if j.ID != m.cfg.ID {
-		limited, cancel := context.WithTimeout(ctx, PollLimit)
+		limited, cancel := context.WithTimeout(ctx, PollTimeout)
 		defer cancel()
 		var err error
-		if running, err = peers.Request[Report](limited, m.cfg.Peers, j.ID, MethodStatus, struct{}{}); err != nil {
+		if running, err = peers.CallJSON[Report](limited, m.cfg.Peers, j.ID, MethodStatus, struct{}{}); err != nil {
 			return context.Cause(ctx) // the member is down, so the sender is its successor
 		}
 	}
@@ -119,7 +119,7 @@ func (m *Members) checkDuplicate(ctx context.Context, r *raft.Raft, j JoinReques
 // pending returns why server s has not finished joining, or "" if it has. An operator who waits for a
 // new node and then replaces the next one must not lose the quorum, so s has to be a voter, and either
 // all voters are healthy or the cluster can lose one more.
-func (m *Members) pending(r *raft.Raft, c *peerHealth, s Server) string {
+func (m *Manager) pending(r *raft.Raft, c *peerHealth, s Server) string {
 	if !s.Voter {
 		return notVoter
 	}
@@ -150,7 +150,7 @@ func (m *Members) pending(r *raft.Raft, c *peerHealth, s Server) string {
 }
 
 // admissible refuses what can be refused without looking at the members.
-func (m *Members) admissible(j JoinRequest) error {
+func (m *Manager) admissible(j JoinRequest) error {
 	mine, schema := m.cfg.Machine.ClusterID(), m.cfg.Machine.SchemaVersion()
 	switch {
 	case j.ID == "" || j.Address == "":
@@ -166,7 +166,7 @@ func (m *Members) admissible(j JoinRequest) error {
 }
 
 // refuseStranger rejects a former member, after confirming with a quorum that it is not one any more.
-func (m *Members) refuseStranger(ctx context.Context, r *raft.Raft, id, address string) error {
+func (m *Manager) refuseStranger(ctx context.Context, r *raft.Raft, id, address string) error {
 	term := m.node.Term()
 	if _, err := m.node.ReadIndex(ctx); err != nil {
 		return err
@@ -181,7 +181,7 @@ func (m *Members) refuseStranger(ctx context.Context, r *raft.Raft, id, address 
 			}
 		}
 	}
-	if _, member := Find(Servers(r), id); member {
+	if _, member := FindServer(Servers(r), id); member {
 		return job.ErrNotLeader
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
@@ -194,7 +194,7 @@ func (m *Members) refuseStranger(ctx context.Context, r *raft.Raft, id, address 
 
 // place adds a server, or gives it another address. Where another server was at that
 // address it is not any more, or one of the two is wrong about its address.
-func (m *Members) place(ctx context.Context, r *raft.Raft, c *peerHealth, s Server) error {
+func (m *Manager) place(ctx context.Context, r *raft.Raft, c *peerHealth, s Server) error {
 	for _, other := range Servers(r) {
 		if other.Address != s.Address || other.ID == s.ID {
 			continue
@@ -218,7 +218,7 @@ func (m *Members) place(ctx context.Context, r *raft.Raft, c *peerHealth, s Serv
 
 // set writes a server into the configuration as it should be, and waits until that is
 // committed. It never takes a vote away.
-func (m *Members) set(r *raft.Raft, s Server) error {
+func (m *Manager) set(r *raft.Raft, s Server) error {
 	change := r.AddNonvoter
 	if s.Voter {
 		change = r.AddVoter
@@ -242,7 +242,7 @@ func changed(err error) error {
 
 // changeMembers lets one change of the members happen at a time, so that what was
 // checked before is still true when it is made.
-func (m *Members) changeMembers(ctx context.Context) (release func(), err error) {
+func (m *Manager) changeMembers(ctx context.Context) (release func(), err error) {
 	select {
 	case m.changing <- struct{}{}:
 		return func() { <-m.changing }, nil

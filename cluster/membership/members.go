@@ -32,12 +32,12 @@ type Node interface {
 	// zero: none.
 	IsLeader() bool
 	Term() uint64
-	// LeaderNow returns who leads, "" for nobody, and what is closed when that may have
+	// CurrentLeader returns who leads, "" for nobody, and what is closed when that may have
 	// changed; Leaderless for how long nobody has, false while somebody does.
-	LeaderNow() (id string, changed <-chan struct{})
-	Leaderless() (time.Duration, bool)
-	// Refusal says why the node answers nothing.
-	Refusal() error
+	CurrentLeader() (id string, changed <-chan struct{})
+	LeaderlessDuration() (time.Duration, bool)
+	// UnavailableError says why the node answers nothing.
+	UnavailableError() error
 	// Fail ends the node.
 	Fail(err error)
 	// Applied is the last command of the log that the node has applied, and ReadIndex an
@@ -74,21 +74,21 @@ type Config struct {
 	Conflicts *Conflicts
 	// Peers is nil for a node that has no others, and Contacts names who else may know the
 	// cluster.
-	Peers    peers.Peers
-	Contacts func() []string
+	Peers     peers.Peers
+	SeedNodes func() []string
 	// WasMember reports whether this node has ever seen the given one as a member. Nil means yes.
 	WasMember func(id string) bool
-	// CleanupFloor is how many voters stay at least when a silent one is removed. Cleanup is
+	// MinVotersAfterCleanup is how many voters stay at least when a silent one is removed. Cleanup is
 	// for tests, in the place of the setting node_cleanup_after.
-	CleanupFloor    int
-	Cleanup         time.Duration
-	ElectionTimeout time.Duration
-	Log             *slog.Logger
+	MinVotersAfterCleanup int
+	CleanupAfter          time.Duration
+	ElectionTimeout       time.Duration
+	Log                   *slog.Logger
 }
 
-// Members looks after the members of a cluster, as one node sees them: while it leads it
+// Manager looks after the members of a cluster, as one node sees them: while it leads it
 // decides who is one and who has a vote, and otherwise sees to it that the leader knows it.
-type Members struct {
+type Manager struct {
 	cfg      Config
 	node     Node
 	log      *slog.Logger
@@ -99,66 +99,68 @@ type Members struct {
 }
 
 // New makes Members. It starts nothing.
-func New(cfg Config) *Members {
-	return &Members{cfg: cfg, node: cfg.Node, log: cfg.Log, changing: make(chan struct{}, 1), instance: rand.Text()}
+func New(cfg Config) *Manager {
+	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, changing: make(chan struct{}, 1), instance: rand.Text()}
 }
 
 // report describes this node.
-func (m *Members) report() Report {
+func (m *Manager) report() Report {
 	rep := m.node.Report()
 	rep.Instance, rep.Conflicts = m.instance, m.cfg.Conflicts.List()
 	return rep
 }
 
-// Joining returns why this node has not finished joining the cluster, or "" if it has. servers is the
+// JoinPendingReason returns why this node has not finished joining the cluster, or "" if it has. servers is the
 // current configuration. A new node has finished when it is a voter and it is safe to replace the next node.
-func (m *Members) Joining(servers []Server) string {
+func (m *Manager) JoinPendingReason(servers []Server) string {
 	if why := m.joining.Load(); why != nil {
 		return *why
 	}
-	if s, _ := Find(servers, m.cfg.ID); !s.Voter {
+	if s, _ := FindServer(servers, m.cfg.ID); !s.Voter {
 		return notVoter
 	}
 	return ""
 }
 
 // Handlers answers other nodes.
-func (m *Members) Handlers() map[string]peers.Handler {
+func (m *Manager) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
-		MethodStatus:   peers.Answer(func(context.Context, string, struct{}) (Report, error) { return m.report(), nil }),
-		MethodMembers:  peers.Answer(func(ctx context.Context, _ string, _ struct{}) ([]Member, error) { return m.countMembers(ctx) }),
-		MethodJoin:     peers.Answer(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
-		MethodAdmit:    peers.Answer(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.admit(ctx, j) }),
-		MethodRemove:   peers.Answer(func(ctx context.Context, _ string, q Removal) (struct{}, error) { return struct{}{}, m.remove(ctx, q) }),
-		MethodTransfer: peers.Answer(func(ctx context.Context, _, to string) (string, error) { return m.transfer(ctx, to) }),
-		MethodRemoved:  peers.Answer(func(_ context.Context, _ string, id string) (struct{}, error) { return struct{}{}, m.dismissed(id) }),
+		MethodStatus:  peers.JSONHandler(func(context.Context, string, struct{}) (Report, error) { return m.report(), nil }),
+		MethodMembers: peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]Member, error) { return m.countMembers(ctx) }),
+		MethodJoin:    peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
+		MethodAdmit:   peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.admit(ctx, j) }),
+		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, q RemoveRequest) (struct{}, error) {
+			return struct{}{}, m.remove(ctx, q)
+		}),
+		MethodTransfer: peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.transfer(ctx, to) }),
+		MethodRemoved:  peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) { return struct{}{}, m.dismissed(id) }),
 	}
 }
 
-// Soon is how long it is worth to wait for a leader: not at all when none has been
+// LeaderWait is how long it is worth to wait for a leader: not at all when none has been
 // known for longer than an election takes, or while this node is in no cluster.
-func (m *Members) Soon() time.Duration {
+func (m *Manager) LeaderWait() time.Duration {
 	r := m.node.Raft()
 	if r == nil || len(Servers(r)) == 0 {
 		return 0
 	}
-	if since, unknown := m.node.Leaderless(); unknown && since > electionTime*m.cfg.ElectionTimeout {
+	if since, unknown := m.node.LeaderlessDuration(); unknown && since > electionTime*m.cfg.ElectionTimeout {
 		return 0
 	}
 	return membersWait
 }
 
 // leading returns what the leader needs for its work, or job.ErrNotLeader.
-func (m *Members) leading() (*raft.Raft, *peerHealth, error) {
+func (m *Manager) leading() (*raft.Raft, *peerHealth, error) {
 	r, c := m.node.Raft(), m.health.Load()
 	if r == nil || c == nil || !m.node.IsLeader() {
-		return nil, nil, m.node.Refusal()
+		return nil, nil, m.node.UnavailableError()
 	}
 	return r, c, nil
 }
 
 // countMembers is Members on the leader.
-func (m *Members) countMembers(ctx context.Context) ([]Member, error) {
+func (m *Manager) countMembers(ctx context.Context) ([]Member, error) {
 	r, c, err := m.leading()
 	if err != nil {
 		return nil, err
@@ -173,7 +175,7 @@ func (m *Members) countMembers(ctx context.Context) ([]Member, error) {
 			list = append(list, m.self(s, true))
 			continue
 		}
-		added := Follower{Server: s, First: time.Now()}
+		added := Follower{Server: s, FirstPolled: time.Now()}
 		m := added.member() // the answers are a moment old
 		for _, f := range others {
 			if f.ID == s.ID {
@@ -186,8 +188,8 @@ func (m *Members) countMembers(ctx context.Context) ([]Member, error) {
 }
 
 // self is this node as a member.
-func (m *Members) self(s Server, leads bool) Member {
-	f := Follower{Server: s, Report: m.report(), Heard: time.Now(), Alive: true}
+func (m *Manager) self(s Server, leads bool) Member {
+	f := Follower{Server: s, Report: m.report(), LastContact: time.Now(), Alive: true}
 	return f.member().as(leads)
 }
 
@@ -198,8 +200,8 @@ func (m Member) as(leader bool) Member {
 
 func (f *Follower) member() Member {
 	m := Member{
-		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.Heard,
-		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, Trouble: f.Report.Trouble,
+		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.LastContact,
+		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
 		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
 	}
 	m.Address = m.KnownAddress()
@@ -213,11 +215,11 @@ const greetFor = 30 * time.Second
 // state is how the server stands.
 func (f *Follower) state() MemberState {
 	switch {
-	case f.Report.Leaving && f.Alive:
+	case f.Report.Stopping && f.Alive:
 		return MemberStopping
-	case f.Report.Leaving:
+	case f.Report.Stopping:
 		return MemberStopped
-	case !f.Alive && f.Heard.IsZero() && !f.Voter && time.Since(f.First) < greetFor:
+	case !f.Alive && f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolled) < greetFor:
 		return MemberJoining
 	case !f.Alive:
 		return MemberSilent
@@ -225,7 +227,7 @@ func (f *Follower) state() MemberState {
 		return MemberInstalling
 	case f.Report.Restoring:
 		return MemberRestoring
-	case f.Report.Trouble != "", f.Report.Divergence != "", f.Report.Stuck != "", len(f.Report.Conflicts) > 0:
+	case f.Report.DiskProblem != "", f.Report.Divergence != "", f.Report.Stuck != "", len(f.Report.Conflicts) > 0:
 		return MemberTroubled
 	case f.Report.Draining:
 		return MemberDraining
@@ -235,8 +237,8 @@ func (f *Follower) state() MemberState {
 	return MemberReady
 }
 
-// Here is what this node knows without a leader.
-func (m *Members) Here() []Member {
+// LocalMembers is what this node knows without a leader.
+func (m *Manager) LocalMembers() []Member {
 	var list []Member
 	mine := Server{ID: m.cfg.ID, Address: m.cfg.Address}
 	if r := m.node.Raft(); r != nil {
@@ -287,8 +289,8 @@ type Member struct {
 	// when it last has.
 	Alive       bool      `json:"alive"`
 	LastContact time.Time `json:"last_contact,omitzero"`
-	// Trouble says what is wrong with its disk, "" when nothing is known to be.
-	Trouble string `json:"trouble,omitempty"`
+	// DiskProblem says what is wrong with its disk, "" when nothing is known to be.
+	DiskProblem string `json:"trouble,omitempty"`
 	// Divergence is set while this node's state differs from another node's and no majority agrees
 	// on either. It names the log index and each node's checksum.
 	Divergence string `json:"divergence,omitempty"`
@@ -304,7 +306,7 @@ type Member struct {
 	Applied uint64 `json:"applied"`
 	Lag     uint64 `json:"lag"`
 	// Installing is set while it receives a copy of the database.
-	Installing *Installing `json:"installing,omitempty"`
+	Installing *SnapshotProgress `json:"installing,omitempty"`
 	// Draining is true while it gives its agents away and takes no new ones.
 	Draining bool `json:"draining,omitempty"`
 	// Memory is what it may have of it and uses; nil when it has not told.
@@ -338,8 +340,8 @@ const (
 	MemberUnknown    MemberState = "unknown"  // there is no leader to ask
 )
 
-// Installing is how far a copy of the database has come.
-type Installing struct {
+// SnapshotProgress is how far a copy of the database has come.
+type SnapshotProgress struct {
 	Bytes int64 `json:"bytes"`
 	Size  int64 `json:"size"`
 }

@@ -12,19 +12,19 @@ func TestMemberState(t *testing.T) {
 		is   Follower
 		want MemberState
 	}{
-		"ready":                                   {Follower{Server: voter, Alive: true, Heard: now}, MemberReady},
-		"without a vote":                          {Follower{Alive: true, Heard: now}, MemberJoining},
-		"added a moment ago":                      {Follower{First: now}, MemberJoining},
-		"added long ago and never heard of":       {Follower{First: now.Add(-time.Hour)}, MemberSilent},
-		"joining, and silent since":               {Follower{First: now, Heard: now.Add(-time.Hour)}, MemberSilent},
-		"a voter not heard of":                    {Follower{Server: voter, First: now}, MemberSilent},
-		"receiving":                               {Follower{Alive: true, Heard: now, Report: Report{Installing: &Installing{}}}, MemberInstalling},
-		"receiving when last heard of":            {Follower{Heard: now, Report: Report{Installing: &Installing{}}}, MemberSilent},
-		"restoring":                               {Follower{Server: voter, Alive: true, Heard: now, Report: Report{Restoring: true}}, MemberRestoring},
-		"in trouble":                              {Follower{Server: voter, Alive: true, Heard: now, Report: Report{Trouble: "full", Draining: true}}, MemberTroubled},
-		"draining":                                {Follower{Server: voter, Alive: true, Heard: now, Report: Report{Draining: true}}, MemberDraining},
-		"stopping, which comes before all":        {Follower{Alive: true, Heard: now, Report: Report{Leaving: true, Draining: true}}, MemberStopping},
-		"stopped, which isn't the same as silent": {Follower{Heard: now, Report: Report{Leaving: true}}, MemberStopped},
+		"ready":                                   {Follower{Server: voter, Alive: true, LastContact: now}, MemberReady},
+		"without a vote":                          {Follower{Alive: true, LastContact: now}, MemberJoining},
+		"added a moment ago":                      {Follower{FirstPolled: now}, MemberJoining},
+		"added long ago and never heard of":       {Follower{FirstPolled: now.Add(-time.Hour)}, MemberSilent},
+		"joining, and silent since":               {Follower{FirstPolled: now, LastContact: now.Add(-time.Hour)}, MemberSilent},
+		"a voter not heard of":                    {Follower{Server: voter, FirstPolled: now}, MemberSilent},
+		"receiving":                               {Follower{Alive: true, LastContact: now, Report: Report{Installing: &SnapshotProgress{}}}, MemberInstalling},
+		"receiving when last heard of":            {Follower{LastContact: now, Report: Report{Installing: &SnapshotProgress{}}}, MemberSilent},
+		"restoring":                               {Follower{Server: voter, Alive: true, LastContact: now, Report: Report{Restoring: true}}, MemberRestoring},
+		"in trouble":                              {Follower{Server: voter, Alive: true, LastContact: now, Report: Report{DiskProblem: "full", Draining: true}}, MemberTroubled},
+		"draining":                                {Follower{Server: voter, Alive: true, LastContact: now, Report: Report{Draining: true}}, MemberDraining},
+		"stopping, which comes before all":        {Follower{Alive: true, LastContact: now, Report: Report{Stopping: true, Draining: true}}, MemberStopping},
+		"stopped, which isn't the same as silent": {Follower{LastContact: now, Report: Report{Stopping: true}}, MemberStopped},
 	} {
 		if got := test.is.member().State; got != test.want {
 			t.Errorf("%s: %s, want %s", name, got, test.want)

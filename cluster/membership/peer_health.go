@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// PollEvery is how often the leader asks every server how it stands, and PollLimit
+	// PollInterval is how often the leader asks every server how it stands, and PollTimeout
 	// how long it waits for an answer.
-	PollEvery = 250 * time.Millisecond
-	PollLimit = time.Second
-	// AliveFor is how long after its last answer a server counts as alive.
-	AliveFor = 2 * time.Second
+	PollInterval = 250 * time.Millisecond
+	PollTimeout  = time.Second
+	// LivenessTimeout is how long after its last answer a server counts as alive.
+	LivenessTimeout = 2 * time.Second
 	// pollsAtOnce bounds the questions that are under way.
 	pollsAtOnce = 32
 	// moments is how many polls ago the "moment ago" was at which a new node must have
@@ -30,15 +30,15 @@ const (
 type Follower struct {
 	Server
 	// Report is its newest answer and Heard when that came; zero: not in this term.
-	Report Report
-	Heard  time.Time
-	// First is when the leader began to ask it.
-	First time.Time
+	Report      Report
+	LastContact time.Time
+	// FirstPolled is when the leader began to ask it.
+	FirstPolled time.Time
 	// Alive is true when it has answered lately.
 	Alive bool
 	// Lag is how many entries it has yet to apply, Rate how many it applies per second.
-	Lag  uint64
-	Rate float64
+	Lag       uint64
+	ApplyRate float64
 }
 
 // peerHealth is what the leader knows of the other servers in one term. It is rebuilt by
@@ -75,7 +75,7 @@ func newPeerHealth() *peerHealth {
 
 // Followers returns what the leader knows of the other servers, by id; nil while this
 // node doesn't lead.
-func (m *Members) Followers() []Follower {
+func (m *Manager) Followers() []Follower {
 	c := m.health.Load()
 	if c == nil {
 		return nil
@@ -95,14 +95,14 @@ func (c *peerHealth) followers(applied uint64) []Follower {
 }
 
 func (w *watched) follower(applied uint64) Follower {
-	f := Follower{Server: w.Server, Report: w.report, Heard: w.heard, First: w.first, Rate: w.rate, Alive: w.alive()}
+	f := Follower{Server: w.Server, Report: w.report, LastContact: w.heard, FirstPolled: w.first, ApplyRate: w.rate, Alive: w.alive()}
 	if applied > w.report.Applied {
 		f.Lag = applied - w.report.Applied
 	}
 	return f
 }
 
-func (w *watched) alive() bool { return !w.heard.IsZero() && time.Since(w.heard) < AliveFor }
+func (w *watched) alive() bool { return !w.heard.IsZero() && time.Since(w.heard) < LivenessTimeout }
 
 // alive reports whether a server has answered lately.
 func (c *peerHealth) alive(id string) bool {
@@ -140,9 +140,9 @@ func (c *peerHealth) asked(ctx context.Context) error {
 	}
 }
 
-// poll asks all servers, as often as PollEvery, until ctx ends.
-func (m *Members) poll(ctx context.Context, r *raft.Raft, c *peerHealth) {
-	tick := time.NewTicker(PollEvery)
+// poll asks all servers, as often as PollInterval, until ctx ends.
+func (m *Manager) poll(ctx context.Context, r *raft.Raft, c *peerHealth) {
+	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	var round sync.WaitGroup
 	for first := true; ; first = false {
@@ -166,9 +166,9 @@ func (m *Members) poll(ctx context.Context, r *raft.Raft, c *peerHealth) {
 	}
 }
 
-// AskAll asks all servers how far they are. Followers doesn't tell: it may be from before
+// PollAll asks all servers how far they are. Followers doesn't tell: it may be from before
 // the log was cut, and between two terms there is none.
-func (m *Members) AskAll(ctx context.Context, r *raft.Raft) []Follower {
+func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 	c := newPeerHealth()
 	for _, id := range c.list(Servers(r), m.cfg.ID, 0) {
 		c.asks.Go(func() { m.askStatus(ctx, c, id) })
@@ -208,12 +208,12 @@ func (c *peerHealth) list(conf []Server, self string, applied uint64) (ids []str
 	return ids
 }
 
-func (m *Members) askStatus(ctx context.Context, c *peerHealth, id string) {
+func (m *Manager) askStatus(ctx context.Context, c *peerHealth, id string) {
 	rep, err := Report{}, error(job.ErrNotLeader)
 	select {
 	case c.slots <- struct{}{}:
-		limited, cancel := context.WithTimeout(ctx, PollLimit)
-		rep, err = peers.Request[Report](limited, m.cfg.Peers, id, MethodStatus, struct{}{})
+		limited, cancel := context.WithTimeout(ctx, PollTimeout)
+		rep, err = peers.CallJSON[Report](limited, m.cfg.Peers, id, MethodStatus, struct{}{})
 		cancel()
 		<-c.slots
 	case <-ctx.Done():
@@ -255,8 +255,8 @@ func Servers(r *raft.Raft) (list []Server) {
 	return list
 }
 
-// Find returns the server with an id.
-func Find(list []Server, id string) (Server, bool) {
+// FindServer returns the server with an id.
+func FindServer(list []Server, id string) (Server, bool) {
 	i := slices.IndexFunc(list, func(s Server) bool { return s.ID == id })
 	if i < 0 {
 		return Server{}, false

@@ -21,9 +21,9 @@ const (
 	logEvery = 5 * time.Second
 )
 
-// Keep looks after the members for as long as this node leads, and returns what
+// StartReconciler looks after the members for as long as this node leads, and returns what
 // ends that and waits.
-func (m *Members) Keep(ctx context.Context, r *raft.Raft) (end func()) {
+func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := newPeerHealth()
 	if m.cfg.Peers == nil {
@@ -56,7 +56,7 @@ func (m *Members) Keep(ctx context.Context, r *raft.Raft) (end func()) {
 // reconciler brings the members to what they should be, as long as this node leads: who has
 // caught up gets a vote, who has been silent for long is removed. One goroutine uses it.
 type reconciler struct {
-	m      *Members
+	m      *Manager
 	raft   *raft.Raft
 	health *peerHealth
 	logged map[string]logged // what was logged of whom
@@ -69,12 +69,12 @@ type logged struct {
 }
 
 // reconcile promotes, cleans up and migrates until ctx ends.
-func (m *Members) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
+func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
 	t := reconciler{m: m, raft: r, health: c, logged: map[string]logged{}}
 	if c.asked(ctx) != nil {
 		return
 	}
-	tick := time.NewTicker(PollEvery)
+	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	for {
 		for _, step := range []func(context.Context){t.moveSelf, t.promote, t.cleanUp, t.migrate} {
@@ -123,7 +123,7 @@ func (t *reconciler) due(id, what string) bool {
 // moveSelf brings this node's own address in the configuration up to date.
 func (t *reconciler) moveSelf(ctx context.Context) {
 	n := t.m
-	s, ok := Find(Servers(t.raft), n.cfg.ID)
+	s, ok := FindServer(Servers(t.raft), n.cfg.ID)
 	if !ok || n.cfg.Address == "" || s.Address == n.cfg.Address {
 		return
 	}
@@ -133,7 +133,7 @@ func (t *reconciler) moveSelf(ctx context.Context) {
 		if err := n.place(ctx, t.raft, t.health, s); err != nil {
 			return err
 		}
-		n.log.InfoContext(ctx, "the address of a node has changed", obs.Member(s.ID), obs.Addr(s.Address), obs.Was(was))
+		n.log.InfoContext(ctx, "the address of a node has changed", obs.Member(s.ID), obs.Addr(s.Address), obs.Previous(was))
 		return nil
 	})
 	if err != nil {
@@ -158,7 +158,7 @@ func (t *reconciler) promote(ctx context.Context) {
 			continue
 		}
 		err := t.change(ctx, func() error {
-			now, ok := Find(Servers(t.raft), s.ID)
+			now, ok := FindServer(Servers(t.raft), s.ID)
 			if !ok || now.Voter || t.health.notYet(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
 				return nil // removed, or gone, while this waited
 			}
@@ -186,7 +186,7 @@ func (t *reconciler) retireDisplaced(ctx context.Context, address string) error 
 		if old.Address != displaced(old.ID, address) || t.health.alive(old.ID) {
 			continue
 		}
-		if err := t.m.removable(t.health, Servers(t.raft), Removal{ID: old.ID}); err != nil {
+		if err := t.m.removable(t.health, Servers(t.raft), RemoveRequest{ID: old.ID}); err != nil {
 			return err
 		}
 		t.m.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
@@ -210,16 +210,16 @@ func (c *peerHealth) notYet(id, self string, schema int) string {
 		return "it does not answer any more"
 	case w.report.Installing != nil:
 		i := w.report.Installing
-		return fmt.Sprintf("%s of %s received", obs.Size(i.Bytes), obs.Size(i.Size))
-	case w.report.Leaving:
+		return fmt.Sprintf("%s of %s received", obs.FormatBytes(i.Bytes), obs.FormatBytes(i.Size))
+	case w.report.Stopping:
 		return "it was told to stop"
-	case w.report.Trouble != "":
-		return "its disk: " + w.report.Trouble
+	case w.report.DiskProblem != "":
+		return "its disk: " + w.report.DiskProblem
 	case w.report.Schema < schema:
 		return fmt.Sprintf("its version %s knows the schema only up to %d", w.report.Version, w.report.Schema)
 	case w.report.Cluster == "" || c.polls < moments || w.report.Applied < goal:
 		return fmt.Sprintf("applied %d %%", w.report.Applied*100/max(now, w.report.Applied, 1))
-	case w.report.Leader != self || w.report.Silence > AliveFor:
+	case w.report.Leader != self || w.report.SinceLeaderContact > LivenessTimeout:
 		return "it hears nothing of the leader"
 	case w.steady.IsZero() || time.Since(w.steady) < steadyFor:
 		return "it answers only since a moment ago"
@@ -240,11 +240,11 @@ func (t *reconciler) cleanUp(ctx context.Context) {
 		}
 		err := t.change(ctx, func() error {
 			conf := Servers(t.raft)
-			now, ok := Find(conf, s.ID)
+			now, ok := FindServer(conf, s.ID)
 			if !ok || !t.gone(now) {
 				return nil
 			}
-			if rest, alive, _ := n.without(t.health, conf, s.ID); now.Voter && (rest < n.cfg.CleanupFloor || alive < majority(rest)) {
+			if rest, alive, _ := n.without(t.health, conf, s.ID); now.Voter && (rest < n.cfg.MinVotersAfterCleanup || alive < majority(rest)) {
 				return nil
 			}
 			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Took(t.health.silent(s.ID)))
@@ -261,7 +261,7 @@ func (t *reconciler) cleanUp(ctx context.Context) {
 // for never.
 func (t *reconciler) cleanupAfter() time.Duration {
 	cfg := &t.m.cfg
-	return cmp.Or(cfg.Cleanup, cfg.Machine.Settings().Settings().CleanupAfter.Duration())
+	return cmp.Or(cfg.CleanupAfter, cfg.Machine.Settings().Settings().CleanupAfter.Duration())
 }
 
 // gone reports whether a server has been silent for long enough to be removed.

@@ -32,14 +32,14 @@ var ErrDuplicate = errors.New("this data directory is a copy: another process wa
 // duplicateMark is the value of logstore.KeyRemoved for a copy. Otherwise the value is a cluster ID.
 const duplicateMark = "duplicate"
 
-// Removal is the request for one.
-type Removal struct {
+// RemoveRequest is the request for one.
+type RemoveRequest struct {
 	ID    string `json:"id"`
 	Force bool   `json:"force,omitempty"`
 }
 
 // remove is Remove on the leader.
-func (m *Members) remove(ctx context.Context, q Removal) error {
+func (m *Manager) remove(ctx context.Context, q RemoveRequest) error {
 	r, c, err := m.leading()
 	if err != nil {
 		return err
@@ -56,14 +56,14 @@ func (m *Members) remove(ctx context.Context, q Removal) error {
 
 // removeHere removes another server, or hands the leadership over when this one is to
 // be removed.
-func (m *Members) removeHere(ctx context.Context, r *raft.Raft, c *peerHealth, q Removal) error {
+func (m *Manager) removeHere(ctx context.Context, r *raft.Raft, c *peerHealth, q RemoveRequest) error {
 	release, err := m.changeMembers(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
 	conf := Servers(r)
-	if _, ok := Find(conf, q.ID); !ok {
+	if _, ok := FindServer(conf, q.ID); !ok {
 		return noMember(q.ID)
 	}
 	if err := m.removable(c, conf, q); err != nil {
@@ -82,8 +82,8 @@ func noMember(id string) error {
 }
 
 // removable refuses the removal of a voter without which the cluster could not work.
-func (m *Members) removable(c *peerHealth, conf []Server, q Removal) error {
-	if s, _ := Find(conf, q.ID); !s.Voter {
+func (m *Manager) removable(c *peerHealth, conf []Server, q RemoveRequest) error {
+	if s, _ := FindServer(conf, q.ID); !s.Voter {
 		return nil
 	}
 	rest, alive, silent := m.without(c, conf, q.ID)
@@ -100,7 +100,7 @@ func (m *Members) removable(c *peerHealth, conf []Server, q Removal) error {
 
 // without counts the voters other than id, those of them that answer, and names those
 // that don't.
-func (m *Members) without(c *peerHealth, conf []Server, id string) (rest, alive int, silent []string) {
+func (m *Manager) without(c *peerHealth, conf []Server, id string) (rest, alive int, silent []string) {
 	for _, s := range conf {
 		switch {
 		case !s.Voter || s.ID == id:
@@ -119,7 +119,7 @@ func majority(voters int) int { return voters/2 + 1 }
 
 // removeServer takes another server out of the configuration, and tells it. The caller
 // holds the right to change the members.
-func (m *Members) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth, id string) error {
+func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth, id string) error {
 	there := c.alive(id)
 	if err := changed(r.RemoveServer(raft.ServerID(id), 0, changeLimit).Error()); err != nil {
 		return err
@@ -128,7 +128,7 @@ func (m *Members) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth,
 	if there {
 		limited, cancel := context.WithTimeout(ctx, tellLimit)
 		defer cancel()
-		if _, err := peers.Request[struct{}](limited, m.cfg.Peers, id, MethodRemoved, m.cfg.Machine.ClusterID()); err != nil {
+		if _, err := peers.CallJSON[struct{}](limited, m.cfg.Peers, id, MethodRemoved, m.cfg.Machine.ClusterID()); err != nil {
 			// It asks itself when it hears nothing any more.
 			m.log.DebugContext(ctx, "the removed node does not know it yet", obs.Member(id), obs.Err(err))
 		}
@@ -137,7 +137,7 @@ func (m *Members) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth,
 }
 
 // dismissed is what a removed node does when the leader of its cluster tells it.
-func (m *Members) dismissed(clusterID string) error {
+func (m *Manager) dismissed(clusterID string) error {
 	if mine := m.cfg.Machine.ClusterID(); mine != "" && mine != clusterID {
 		return job.Errorf(job.Conflict, codeForeign, "node %s belongs to cluster %s", m.cfg.ID, mine)
 	}
@@ -145,7 +145,7 @@ func (m *Members) dismissed(clusterID string) error {
 }
 
 // leave stops this node permanently. mark is the ID of the cluster that removed it, or duplicateMark.
-func (m *Members) leave(mark string) error {
+func (m *Manager) leave(mark string) error {
 	if err := m.cfg.Store.Set(logstore.KeyRemoved, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)
 	}
@@ -161,8 +161,8 @@ func removalError(mark string) error {
 }
 
 // CheckRemoved refuses to start a node that knows that it was removed.
-func (m *Members) CheckRemoved() error {
-	id, err := m.cfg.Store.Text(logstore.KeyRemoved)
+func (m *Manager) CheckRemoved() error {
+	id, err := m.cfg.Store.StringOrEmpty(logstore.KeyRemoved)
 	if err == nil && id != "" {
 		return removalError(id)
 	}

@@ -28,9 +28,9 @@ type Report struct {
 	Applied  uint64 `json:"applied"`
 	LogLast  uint64 `json:"log_last"`
 	// Leader is whom it follows, and Silence how long it has heard nothing of it.
-	Leader  string        `json:"leader,omitempty"`
-	Silence time.Duration `json:"silence,omitempty"`
-	Version string        `json:"version,omitempty"`
+	Leader             string        `json:"leader,omitempty"`
+	SinceLeaderContact time.Duration `json:"silence,omitempty"`
+	Version            string        `json:"version,omitempty"`
 	// Schema is the newest schema that the program knows.
 	Schema   int    `json:"schema"`
 	Address  string `json:"address,omitempty"`
@@ -38,26 +38,26 @@ type Report struct {
 	Draining bool   `json:"draining,omitempty"`
 	// Restoring is set while a backup takes the place of what it has.
 	Restoring bool `json:"restoring,omitempty"`
-	// Leaving is set once it was told to stop.
-	Leaving bool `json:"leaving,omitempty"`
+	// Stopping is set once it was told to stop.
+	Stopping bool `json:"leaving,omitempty"`
 	// Installing is set while it receives a copy of the database.
-	Installing *Installing `json:"installing,omitempty"`
-	// Trouble says what is wrong with its disk, "" when nothing is.
-	Trouble string `json:"trouble,omitempty"`
+	Installing *SnapshotProgress `json:"installing,omitempty"`
+	// DiskProblem says what is wrong with its disk, "" when nothing is.
+	DiskProblem string `json:"trouble,omitempty"`
 	// Divergence describes a difference between replicas that no majority can resolve.
 	Divergence string `json:"divergence,omitempty"`
 	// Stuck is the cause while the node's write path is stuck.
 	Stuck string `json:"stuck,omitempty"`
 	// Conflicts is the node's Conflicts.List.
 	Conflicts []string `json:"conflicts,omitempty"`
-	// Free is how much room its disk has, in bytes; zero when it doesn't say.
-	Free int64 `json:"free,omitempty"`
-	// Reserve is the size of the node's disk reserve in bytes. Free includes it.
-	Reserve int64 `json:"reserve,omitempty"`
+	// DiskFree is how much room its disk has, in bytes; zero when it doesn't say.
+	DiskFree int64 `json:"free,omitempty"`
+	// DiskReserve is the size of the node's disk reserve in bytes. Free includes it.
+	DiskReserve int64 `json:"reserve,omitempty"`
 	// Disk is the level of the node's disk space.
 	Disk disk.Level `json:"disk,omitempty"`
-	// Room is how much its disk can take before that level is measured again.
-	Room disk.Room `json:"room"`
+	// DiskAllowance is how much its disk can take before that level is measured again.
+	DiskAllowance disk.Allowance `json:"room"`
 	// Memory is what it may have and uses.
 	Memory *Memory `json:"memory,omitempty"`
 }

@@ -33,7 +33,7 @@ var ErrNoTarget = job.Errorf(job.Conflict, "no_successor", "no other voter answe
 	WithHint("let another node join first, or bring one back")
 
 // transfer is Transfer on the leader.
-func (m *Members) transfer(ctx context.Context, to string) (string, error) {
+func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
 	r, c, err := m.leading()
 	if err != nil {
 		return "", err
@@ -54,14 +54,14 @@ func (m *Members) transfer(ctx context.Context, to string) (string, error) {
 
 // transferTo gives the leadership to a voter, "" for the one that is most up to date, and
 // waits until it is known who leads. The caller holds the right to change the members.
-func (m *Members) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, to string) (string, error) {
+func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, to string) (string, error) {
 	limit, cancel := context.WithTimeout(ctx, offerLimit)
 	defer cancel()
 	target, err := m.handOver(limit, r, func() (Server, error) {
 		if to != "" {
 			return namedTarget(Servers(r), c, to)
 		}
-		return m.target(limit, r, PollLimit, false)
+		return m.target(limit, r, PollTimeout, false)
 	})
 	if target.ID == "" {
 		return "", err
@@ -84,7 +84,7 @@ func (m *Members) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 }
 
 // Resign gives the leadership to whoever can have it, because this node stops or is stuck.
-func (m *Members) Resign(ctx context.Context, r *raft.Raft) error {
+func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
 	_, err := m.handOver(ctx, r, func() (Server, error) { return m.target(ctx, r, targetLimit, true) })
 	return err
 }
@@ -92,7 +92,7 @@ func (m *Members) Resign(ctx context.Context, r *raft.Raft) error {
 // handOver asks another voter to lead, again when raft could not: its replication to that
 // one may just begin anew. It returns whom it asked last, and nil when this node leads no
 // longer.
-func (m *Members) handOver(ctx context.Context, r *raft.Raft, choose func() (Server, error)) (target Server, _ error) {
+func (m *Manager) handOver(ctx context.Context, r *raft.Raft, choose func() (Server, error)) (target Server, _ error) {
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		next, err := choose()
 		if err != nil {
@@ -123,9 +123,9 @@ func (m *Members) handOver(ctx context.Context, r *raft.Raft, choose func() (Ser
 
 // AwaitLeader waits until it is known that another node leads. It returns "" when ctx has
 // ended, or when this one leads.
-func (m *Members) AwaitLeader(ctx context.Context, r *raft.Raft) string {
+func (m *Manager) AwaitLeader(ctx context.Context, r *raft.Raft) string {
 	for {
-		leader, changed := m.node.LeaderNow()
+		leader, changed := m.node.CurrentLeader()
 		switch {
 		case leader != "" && leader != m.cfg.ID:
 			return leader
@@ -142,7 +142,7 @@ func (m *Members) AwaitLeader(ctx context.Context, r *raft.Raft) string {
 
 // namedTarget checks that a server can lead.
 func namedTarget(conf []Server, c *peerHealth, id string) (Server, error) {
-	s, ok := Find(conf, id)
+	s, ok := FindServer(conf, id)
 	switch {
 	case !ok:
 		return s, noMember(id)
@@ -160,7 +160,7 @@ func namedTarget(conf []Server, c *peerHealth, id string) (Server, error) {
 // limit, and rather not one that is being drained. One that stops itself or has trouble with
 // its disk is chosen only when anyone will do, because this node stops, and there is no
 // other. (Raft itself would also choose one that is dead.)
-func (m *Members) target(ctx context.Context, r *raft.Raft, limit time.Duration, anyone bool) (Server, error) {
+func (m *Manager) target(ctx context.Context, r *raft.Raft, limit time.Duration, anyone bool) (Server, error) {
 	if m.cfg.Peers == nil {
 		return Server{}, ErrNoTarget
 	}
@@ -184,12 +184,12 @@ func (m *Members) target(ctx context.Context, r *raft.Raft, limit time.Duration,
 			a := candidate{Server: s}
 			var rep Report
 			if a.last, a.err = m.node.LastEntry(ctx, s.ID); a.err == nil {
-				rep, a.err = peers.Request[Report](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
+				rep, a.err = peers.CallJSON[Report](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
 			}
 			switch {
 			case rep.Stuck != "":
 				a.err = ErrNoTarget // it would step down immediately
-			case rep.Leaving, rep.Trouble != "":
+			case rep.Stopping, rep.DiskProblem != "":
 				a.rank = unfit
 			case rep.Draining:
 				a.rank = draining

@@ -19,8 +19,8 @@ type Peers interface {
 // Handler answers a request of another node. It is called by many goroutines.
 type Handler func(ctx context.Context, from string, body []byte) ([]byte, error)
 
-// Answer makes a Handler of a function of values.
-func Answer[Q, A any](f func(ctx context.Context, from string, q Q) (A, error)) Handler {
+// JSONHandler makes a Handler of a function of values.
+func JSONHandler[Q, A any](f func(ctx context.Context, from string, q Q) (A, error)) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		var q Q
 		if len(body) > 0 {
@@ -36,8 +36,8 @@ func Answer[Q, A any](f func(ctx context.Context, from string, q Q) (A, error)) 
 	}
 }
 
-// Request asks another node.
-func Request[A any](ctx context.Context, p Peers, node, method string, q any) (a A, err error) {
+// CallJSON asks another node.
+func CallJSON[A any](ctx context.Context, p Peers, node, method string, q any) (a A, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return a, err

@@ -12,9 +12,9 @@ import (
 
 // The protocols of the cluster port.
 const (
-	Raft   = "orrery-raft/1"
-	Link   = "orrery-link/1"
-	Gossip = "orrery-gossip/1"
+	ProtoRaft   = "orrery-raft/1"
+	ProtoLink   = "orrery-link/1"
+	ProtoGossip = "orrery-gossip/1"
 )
 
 // Config describes the cluster port of a node.
@@ -53,9 +53,9 @@ type Config struct {
 	// MaxHandshakes is how many connections that others have made may be there before
 	// their handshake is done; zero means 512.
 	MaxHandshakes int
-	// MaxWaiting is how many connections of one protocol may wait for Accept; those
+	// AcceptBacklog is how many connections of one protocol may wait for Accept; those
 	// beyond are refused. Zero means 128.
-	MaxWaiting int
+	AcceptBacklog int
 
 	// Log gets what the port has to tell; nil means nowhere.
 	Log *slog.Logger
@@ -98,6 +98,6 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.HandshakeTimeout = cmp.Or(cfg.HandshakeTimeout, 5*time.Second)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 5*time.Second)
 	cfg.MaxHandshakes = cmp.Or(cfg.MaxHandshakes, 512)
-	cfg.MaxWaiting = cmp.Or(cfg.MaxWaiting, 128)
+	cfg.AcceptBacklog = cmp.Or(cfg.AcceptBacklog, 128)
 	return cfg, nil
 }

@@ -49,9 +49,9 @@ func Listen(cfg Config) (*Port, error) {
 	if p.advertise, err = advertised(cfg.Listen, cfg.Advertise, bound); err != nil {
 		return nil, errors.Join(err, p.tcp.Close(), p.udp.Close())
 	}
-	protocols := []string{Raft, Link, Gossip}
+	protocols := []string{ProtoRaft, ProtoLink, ProtoGossip}
 	for _, proto := range protocols {
-		p.listeners[proto] = newListener(address(p.advertise), cfg.MaxWaiting)
+		p.listeners[proto] = newListener(address(p.advertise), cfg.AcceptBacklog)
 	}
 	p.tls = cfg.Ring.ServerConfig(cfg.Node, protocols...)
 	p.metrics = newMetrics(p, cfg.Registerer)

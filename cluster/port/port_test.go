@@ -148,7 +148,7 @@ func TestDial(t *testing.T) {
 	ring := newRing(t)
 	inCluster := func(cfg *Config) { cfg.Cluster = func() string { return "c1" } }
 	a, b := start(t, "n1", ring, inCluster), start(t, "n2", ring, inCluster)
-	for _, proto := range []string{Raft, Link, Gossip} {
+	for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
 		t.Run(proto, func(t *testing.T) {
 			c, err := a.Dial(t.Context(), proto, b.Advertise(), "n2")
 			if err != nil {
@@ -182,15 +182,15 @@ func TestDial(t *testing.T) {
 	if b.Listener("nothing") != nil {
 		t.Error("a listener for a protocol that doesn't exist")
 	}
-	if got := b.metric(t, "orrery_port_accepted_total", Raft); got != 1 {
+	if got := b.metric(t, "orrery_port_accepted_total", ProtoRaft); got != 1 {
 		t.Errorf("%g accepted connections were counted", got)
 	}
 	if got := a.metric(t, "orrery_port_dials_total", "ok"); got != 3 {
 		t.Errorf("%g dials were counted", got)
 	}
 	// To itself, and to whoever is there.
-	a.echo(Gossip)
-	c, err := a.Dial(t.Context(), Gossip, a.Addr(), "")
+	a.echo(ProtoGossip)
+	c, err := a.Dial(t.Context(), ProtoGossip, a.Addr(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,13 +246,13 @@ func TestDial_errors(t *testing.T) {
 	}
 	target := start(t, "n2", newRing(t, key), in("c1"))
 	half := start(t, "n3", newRing(t, other, key), in("c1"))
-	full := start(t, "n4", newRing(t, key), func(cfg *Config) { cfg.MaxWaiting = 1 })
+	full := start(t, "n4", newRing(t, key), func(cfg *Config) { cfg.AcceptBacklog = 1 })
 	gone := start(t, "n5", newRing(t, key), nil)
 	gone.stop()
 	deaf := start(t, "n6", newRing(t, key), nil)
-	deaf.Listener(Raft).Close()
+	deaf.Listener(ProtoRaft).Close()
 	first := start(t, "n0", newRing(t, key), nil)
-	if c, err := first.Dial(t.Context(), Raft, full.Addr(), ""); err != nil {
+	if c, err := first.Dial(t.Context(), ProtoRaft, full.Addr(), ""); err != nil {
 		t.Fatal(err)
 	} else {
 		defer c.Close()
@@ -285,7 +285,7 @@ func TestDial_errors(t *testing.T) {
 				tt.keys = []string{key}
 			}
 			if tt.proto == "" {
-				tt.proto = Raft
+				tt.proto = ProtoRaft
 			}
 			a := start(t, "n1", newRing(t, tt.keys...), tt.change)
 			c, err := a.Dial(t.Context(), tt.proto, tt.addr, tt.node)
@@ -311,11 +311,11 @@ func TestDial_errors(t *testing.T) {
 		a := start(t, "n1", newRing(t, key), nil)
 		stop := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
-		if _, err := a.Dial(ctx, Raft, silent(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
+		if _, err := a.Dial(ctx, ProtoRaft, silent(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
 			t.Errorf("got %v", err)
 		}
 		a.stop()
-		if _, err := a.Dial(t.Context(), Raft, target.Addr(), ""); !errors.Is(err, net.ErrClosed) {
+		if _, err := a.Dial(t.Context(), ProtoRaft, target.Addr(), ""); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("after the end: %v", err)
 		}
 	})
@@ -323,14 +323,14 @@ func TestDial_errors(t *testing.T) {
 		a := start(t, "n1", newRing(t, key), nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		_, err := a.Dial(ctx, Raft, silent(t, nil), "n2")
+		_, err := a.Dial(ctx, ProtoRaft, silent(t, nil), "n2")
 		if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "node n2 can't be reached at") {
 			t.Errorf("got %v", err)
 		}
 	})
 	t.Run("no cluster yet", func(t *testing.T) {
 		a := start(t, "n1", newRing(t, key), nil)
-		c, err := a.Dial(t.Context(), Raft, target.Addr(), "n2")
+		c, err := a.Dial(t.Context(), ProtoRaft, target.Addr(), "n2")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -345,15 +345,15 @@ func TestRotation(t *testing.T) {
 	old, fresh := keyring.Generate(), keyring.Generate()
 	ringA, ringB := newRing(t, old), newRing(t, old)
 	a, b := start(t, "n1", ringA, nil), start(t, "n2", ringB, nil)
-	a.echo(Link)
-	b.echo(Link)
+	a.echo(ProtoLink)
+	b.echo(ProtoLink)
 	dial := func() (ab, ba *Conn) {
 		t.Helper()
-		ab, err := a.Dial(t.Context(), Link, b.Addr(), "n2")
+		ab, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ba, err = b.Dial(t.Context(), Link, a.Addr(), "n1"); err != nil {
+		if ba, err = b.Dial(t.Context(), ProtoLink, a.Addr(), "n1"); err != nil {
 			t.Fatal(err)
 		}
 		return ab, ba
@@ -396,12 +396,12 @@ func TestRotation(t *testing.T) {
 func TestShutdown(t *testing.T) {
 	ring := newRing(t)
 	a, b := start(t, "n1", ring, nil), start(t, "n2", ring, nil)
-	b.echo(Link)
-	kept, err := a.Dial(t.Context(), Link, b.Addr(), "n2")
+	b.echo(ProtoLink)
+	kept, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
 	}
-	waiting, err := a.Dial(t.Context(), Raft, b.Addr(), "n2") // nobody accepts it
+	waiting, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2") // nobody accepts it
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -417,7 +417,7 @@ func TestShutdown(t *testing.T) {
 			t.Errorf("a connection survives its port: %v", err)
 		}
 	}
-	if _, err := b.Listener(Raft).Accept(); !errors.Is(err, net.ErrClosed) {
+	if _, err := b.Listener(ProtoRaft).Accept(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("accept: %v", err)
 	}
 	if _, err := b.PacketConn().WriteTo([]byte("x"), a.PacketConn().LocalAddr()); !errors.Is(err, net.ErrClosed) {

@@ -16,10 +16,10 @@ func TestIncompatibleNodes(t *testing.T) {
 	for _, protocol := range []int{0, NodeProtocol + 1} {
 		var logged logText
 		node := start(t, "n1", ring, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
-		node.echo(Raft)
+		node.echo(ProtoRaft)
 		peer := hello{Node: "n2", Version: "other", Protocol: protocol}
 
-		conn, err := tls.Dial("tcp", node.Addr(), ring.ClientConfig(peer.Node, Raft))
+		conn, err := tls.Dial("tcp", node.Addr(), ring.ClientConfig(peer.Node, ProtoRaft))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,12 +40,12 @@ func TestIncompatibleNodes(t *testing.T) {
 
 		// This peer accepts every hello, as builds with protocol 1 do.
 		addr := silent(t, func(c net.Conn) {
-			server := tls.Server(c, ring.ServerConfig(peer.Node, Raft))
+			server := tls.Server(c, ring.ServerConfig(peer.Node, ProtoRaft))
 			if _, err := readHello(server); err == nil {
 				_ = writeHello(server, peer)
 			}
 		})
-		if _, err := node.Dial(t.Context(), Raft, addr, ""); !errors.Is(err, ErrIncompatible) || !strings.Contains(err.Error(), "stop all nodes") {
+		if _, err := node.Dial(t.Context(), ProtoRaft, addr, ""); !errors.Is(err, ErrIncompatible) || !strings.Contains(err.Error(), "stop all nodes") {
 			t.Errorf("protocol %d: Dial returned %v", protocol, err)
 		}
 	}

@@ -33,7 +33,7 @@ func raw(t testing.TB, addr string) net.Conn {
 // secure shakes hands as node n9.
 func secure(t *testing.T, addr string, ring *keyring.Ring, change func(*tls.Config)) *tls.Conn {
 	t.Helper()
-	cfg := ring.ClientConfig("n9", Raft)
+	cfg := ring.ClientConfig("n9", ProtoRaft)
 	if change != nil {
 		change(cfg)
 	}
@@ -145,15 +145,15 @@ func TestStrangers(t *testing.T) {
 			if total != 1 {
 				t.Errorf("%g connections were counted as refused", total)
 			}
-			for _, proto := range []string{Raft, Link, Gossip} {
+			for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
 				if n := len(b.listeners[proto].queue); n != 0 {
 					t.Errorf("%d connections came through to %s", n, proto)
 				}
 			}
 			// The port is as good as before.
-			b.echo(Raft)
+			b.echo(ProtoRaft)
 			a := start(t, "n1", ring, nil)
-			honest, err := a.Dial(t.Context(), Raft, b.Addr(), "n2")
+			honest, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -168,7 +168,7 @@ func TestStrangers(t *testing.T) {
 func record(t *testing.T, ring *keyring.Ring) []byte {
 	t.Helper()
 	c, s := net.Pipe()
-	go func() { _ = tls.Client(c, ring.ClientConfig("n9", Raft)).Handshake() }()
+	go func() { _ = tls.Client(c, ring.ClientConfig("n9", ProtoRaft)).Handshake() }()
 	defer s.Close()
 	head := make([]byte, 5)
 	if _, err := io.ReadFull(s, head); err != nil {
@@ -214,9 +214,9 @@ func TestFlood(t *testing.T) {
 		cfg.MaxHandshakes, cfg.HandshakeTimeout = most, safety
 		cfg.Log = slog.New(slog.NewTextHandler(log, nil))
 	})
-	b.echo(Raft)
+	b.echo(ProtoRaft)
 	a := start(t, "n1", ring, nil)
-	before, err := a.Dial(t.Context(), Raft, b.Addr(), "n2")
+	before, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,7 +256,7 @@ func TestFlood(t *testing.T) {
 	<-half
 	tries := 0
 	for end := time.Now().Add(safety); ; tries++ {
-		c, err := a.Dial(t.Context(), Raft, b.Addr(), "n2")
+		c, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 		if err == nil {
 			err = says(c, "meanwhile")
 			c.Close()
@@ -276,7 +276,7 @@ func TestFlood(t *testing.T) {
 	if err := says(before, "still here"); err != nil {
 		t.Errorf("a connection from before: %v", err)
 	}
-	c, err := a.Dial(t.Context(), Raft, b.Addr(), "n2")
+	c, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
 	}

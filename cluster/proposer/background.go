@@ -40,7 +40,7 @@ func (p *Proposer) firstPart(items []command.Item) (n int, weight int64) {
 			break
 		}
 	}
-	n, touch := p.cfg.Touches(items[:n], p.cfg.MaxTouchedBytes)
+	n, touch := p.cfg.EstimateTouchedRows(items[:n], p.cfg.MaxTouchedBytes)
 	size := 0
 	for i := range n {
 		size += items[i].Size()
@@ -58,11 +58,11 @@ func (p *Proposer) proposePart(ctx context.Context, items []command.Item, weight
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	err := p.background.Wait(ctx, weight)
+	err := p.background.AcquireWait(ctx, weight)
 	<-p.backgroundTurn
 	if err != nil {
 		return nil, err
 	}
-	defer p.background.Give(weight)
+	defer p.background.Release(weight)
 	return p.Propose(ctx, items)
 }

@@ -87,14 +87,14 @@ func decodeCalls(b []byte, version string) ([][]command.Item, error) {
 	return calls, nil
 }
 
-// Verdict is what became of one call: results, or the error for the whole of it.
-type Verdict struct {
+// CallResult is what became of one call: results, or the error for the whole of it.
+type CallResult struct {
 	Results []command.Result
 	Err     *job.Error
 }
 
-// AppendVerdicts encodes an answer.
-func AppendVerdicts(b []byte, applied uint64, verdicts []Verdict) (_ []byte, err error) {
+// AppendCallResults encodes an answer.
+func AppendCallResults(b []byte, applied uint64, verdicts []CallResult) (_ []byte, err error) {
 	b = msgp.AppendUint64(b, applied)
 	b = msgp.AppendArrayHeader(b, uint32(len(verdicts))) //nolint:gosec // as many as there were calls
 	for _, v := range verdicts {
@@ -117,7 +117,7 @@ func AppendVerdicts(b []byte, applied uint64, verdicts []Verdict) (_ []byte, err
 }
 
 // decodeVerdicts reads the answer to a request of that many calls.
-func decodeVerdicts(b []byte, calls int) (applied uint64, verdicts []Verdict, err error) {
+func decodeVerdicts(b []byte, calls int) (applied uint64, verdicts []CallResult, err error) {
 	if applied, b, err = msgp.ReadUint64Bytes(b); err != nil {
 		return 0, nil, err
 	}
@@ -128,7 +128,7 @@ func decodeVerdicts(b []byte, calls int) (applied uint64, verdicts []Verdict, er
 	if int(n) != calls {
 		return 0, nil, errForward
 	}
-	verdicts = make([]Verdict, n)
+	verdicts = make([]CallResult, n)
 	for i := range verdicts {
 		if b, err = verdicts[i].decode(b); err != nil {
 			return 0, nil, err
@@ -140,7 +140,7 @@ func decodeVerdicts(b []byte, calls int) (applied uint64, verdicts []Verdict, er
 	return applied, verdicts, nil
 }
 
-func (v *Verdict) decode(b []byte) ([]byte, error) {
+func (v *CallResult) decode(b []byte) ([]byte, error) {
 	ok, b, err := msgp.ReadBoolBytes(b)
 	if err != nil {
 		return nil, err

@@ -12,8 +12,8 @@ import (
 // MethodPropose is the method with which a node forwards calls to the leader.
 const MethodPropose = "cluster.propose"
 
-// Unassign takes back what Prepare has decided on a leader that could not record it.
-func Unassign(items []command.Item) {
+// ClearAssignments takes back what Prepare has decided on a leader that could not record it.
+func ClearAssignments(items []command.Item) {
 	for i := range items {
 		if c, ok := items[i].Command.(command.Assignable); ok {
 			c.Unassign()
@@ -22,7 +22,7 @@ func Unassign(items []command.Item) {
 }
 
 // sendCalls has the leader record calls.
-func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []Verdict, err error) {
+func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error) {
 	body, err := appendCalls(nil, calls, f.cfg.Version)
 	if err != nil {
 		return 0, nil, err
@@ -48,8 +48,8 @@ func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call)
 
 // sendEach is sendCalls one by one, after a leader of an older version has refused all
 // of them because of something in one.
-func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []Verdict, _ error) {
-	verdicts = make([]Verdict, len(calls))
+func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, _ error) {
+	verdicts = make([]CallResult, len(calls))
 	for i := range calls {
 		index, one, err := f.sendCalls(ctx, leader, calls[i:i+1])
 		if err != nil {
@@ -62,7 +62,7 @@ func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) 
 }
 
 // answer gives a forwarded call what the leader says.
-func (c *call) answer(applied uint64, v Verdict) {
+func (c *call) answer(applied uint64, v CallResult) {
 	if !c.state.CompareAndSwap(callTaken, callFinished) {
 		return
 	}
@@ -86,12 +86,12 @@ func (c *call) answer(applied uint64, v Verdict) {
 // ProposeForwarded records the calls that another node has forwarded, as one call. screen
 // returns the items of a call that may be recorded now, and what puts the refusals of the
 // others between their results.
-func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item, screen func([]command.Item) ([]command.Item, func([]command.Result) []command.Result, error)) ([]Verdict, error) {
-	verdicts := make([]Verdict, len(calls))
+func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item, screen func([]command.Item) ([]command.Item, func([]command.Result) []command.Result, error)) ([]CallResult, error) {
+	verdicts := make([]CallResult, len(calls))
 	fills := make([]func([]command.Result) []command.Result, len(calls))
 	var items []command.Item
 	for i, c := range calls {
-		Unassign(c)
+		ClearAssignments(c)
 		_, err := sizeOf(c)
 		if err == nil {
 			calls[i], fills[i], err = screen(c)

@@ -47,7 +47,7 @@ type ForwarderConfig struct {
 type Forwarder struct {
 	cfg      ForwarderConfig
 	requests prometheus.Counter
-	send     func(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []Verdict, err error)
+	send     func(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error)
 	calls    sync.Pool
 	senders  sync.WaitGroup
 	ctx      context.Context //nolint:containedctx // of every request; end ends it
@@ -227,9 +227,9 @@ func (f *Forwarder) makeRoom() {
 	}
 }
 
-// LeaderIs sends what waits to another leader from now on; "" stands for none, and
+// SetLeader sends what waits to another leader from now on; "" stands for none, and
 // what waits is refused then: nothing of it was recorded.
-func (f *Forwarder) LeaderIs(id string) {
+func (f *Forwarder) SetLeader(id string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if old := f.lane; old != nil {
@@ -252,8 +252,8 @@ func (f *Forwarder) LeaderIs(id string) {
 	f.refuse(job.ErrNotLeader)
 }
 
-// ThisLeads is called when this node leads.
-func (f *Forwarder) ThisLeads() {
+// SetLocalLeader is called when this node leads.
+func (f *Forwarder) SetLocalLeader() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.hurry()
@@ -276,8 +276,8 @@ func (f *Forwarder) refuse(err error) {
 	f.makeRoom()
 }
 
-// End refuses everything from now on, breaks off what is on its way, and waits for it.
-func (f *Forwarder) End() {
+// Shutdown refuses everything from now on, breaks off what is on its way, and waits for it.
+func (f *Forwarder) Shutdown() {
 	f.mu.Lock()
 	f.ended = true
 	f.refuse(job.ErrClosed)

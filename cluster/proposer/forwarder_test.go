@@ -26,12 +26,12 @@ func TestForwarder_ends_requests_to_a_leader_that_hangs(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := NewForwarder(ForwarderConfig{MaxQueuedItems: 100, MaxQueuedBytes: 1 << 20})
-				defer f.End()
-				f.send = func(ctx context.Context, _ string, _ []*call) (uint64, []Verdict, error) {
+				defer f.Shutdown()
+				f.send = func(ctx context.Context, _ string, _ []*call) (uint64, []CallResult, error) {
 					<-ctx.Done()
 					return 0, nil, context.Cause(ctx)
 				}
-				f.LeaderIs("a")
+				f.SetLeader("a")
 				done := make(chan error, 1)
 				go func() {
 					_, _, err := f.Propose(t.Context(), []command.Item{{Command: &command.Verify{}}})
@@ -41,10 +41,10 @@ func TestForwarder_ends_requests_to_a_leader_that_hangs(t *testing.T) {
 				began := time.Now()
 				for _, id := range tt.leaders {
 					if id == "this" {
-						f.ThisLeads()
+						f.SetLocalLeader()
 						continue
 					}
-					f.LeaderIs(id)
+					f.SetLeader(id)
 				}
 				if err := <-done; !errors.Is(err, job.ErrOutcomeUnknown) {
 					t.Errorf("it ends with %v", err)

@@ -44,13 +44,13 @@ type Config struct {
 	Prepare func(items []command.Item) (done func([]command.Result, error))
 	// Apply hands an entry to raft.
 	Apply func(data []byte) raft.ApplyFuture
-	// Committed is called after each entry that was recorded; it must not wait.
-	Committed func()
+	// OnCommit is called after each entry that was recorded; it must not wait.
+	OnCommit func()
 	// Fail ends the node: the state machine has not answered as it must.
 	Fail func(error)
-	// Touches returns how many leading items, at least one, belong in one entry under limit, and how
+	// EstimateTouchedRows returns how many leading items, at least one, belong in one entry under limit, and how
 	// many bytes of rows they load. That can exceed limit if the items share rows.
-	Touches func(items []command.Item, limit int) (n, bytes int)
+	EstimateTouchedRows func(items []command.Item, limit int) (n, bytes int)
 
 	// MaxEntryItems, MaxEntryBytes and MaxTouchedBytes bound an entry. A single command
 	// larger than that gets an entry of its own.
@@ -109,14 +109,14 @@ func (p *Proposer) Open() { p.queue.open() }
 // What is in flight gets its answer.
 func (p *Proposer) Close(err error) { p.queue.close(err) }
 
-// End closes the proposer for good; Run returns.
-func (p *Proposer) End(err error) { p.queue.end(err) }
+// Shutdown closes the proposer for good; Run returns.
+func (p *Proposer) Shutdown(err error) { p.queue.end(err) }
 
 // Queued returns how many commands wait.
 func (p *Proposer) Queued() int { return p.queue.waiting() }
 
-// Passage returns how many commands have ever come, and how many of them wait.
-func (p *Proposer) Passage() (came, waits uint64) { return p.queue.passage() }
+// QueueStats returns how many commands have ever come, and how many of them wait.
+func (p *Proposer) QueueStats() (came, waits uint64) { return p.queue.passage() }
 
 // InFlight returns how many entries are proposed and not answered.
 func (p *Proposer) InFlight() int {
@@ -148,7 +148,7 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 	c := p.calls.Get().(*call) //nolint:errcheck // the pool holds nothing else
 	c.items, c.size = items, size
 	for end := 0; end < len(items); {
-		n, touch := p.cfg.Touches(items[end:], p.cfg.MaxTouchedBytes)
+		n, touch := p.cfg.EstimateTouchedRows(items[end:], p.cfg.MaxTouchedBytes)
 		end += n
 		c.spans = append(c.spans, span{end: end, touch: touch})
 	}
@@ -257,13 +257,13 @@ func (p *Proposer) complete() {
 			p.answer(e, results, err)
 		}
 		if err == nil {
-			p.cfg.Committed()
+			p.cfg.OnCommit()
 		}
 	}
 }
 
-// GiveUp answers everything in flight, because raft never will.
-func (p *Proposer) GiveUp() {
+// AbortInFlight answers everything in flight, because raft never will.
+func (p *Proposer) AbortInFlight() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for e := range p.flying {

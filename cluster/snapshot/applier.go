@@ -20,12 +20,12 @@ var errStopped = errors.New("the state machine has stopped")
 type ApplierConfig struct {
 	// Fail ends the node.
 	Fail func(error)
-	// Damaged is called before that when the database was found to be damaged, and returns
+	// OnCorruption is called before that when the database was found to be damaged, and returns
 	// with which error the node ends.
-	Damaged func(error) error
-	// Fault is called between two steps of an install; an error ends the work there. It is
+	OnCorruption func(error) error
+	// Failpoint is called between two steps of an install; an error ends the work there. It is
 	// for tests, and does nothing else.
-	Fault func(step string) error
+	Failpoint func(step string) error
 }
 
 // Applier hands what raft has committed to the machine, and puts a received database in its
@@ -120,7 +120,7 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 func (a *Applier) stop(err error) {
 	if a.broken.CompareAndSwap(false, true) {
 		if fsm.Lost(err) {
-			err = a.cfg.Damaged(err)
+			err = a.cfg.OnCorruption(err)
 		}
 		a.cfg.Fail(err)
 	}
@@ -201,7 +201,7 @@ func (a *Applier) restore(r *received) error {
 		return err
 	}
 	if a.restoring.Load() {
-		if err := a.snaps.cfg.Store.SetRestored(marker.Index, r.meta.Size); err != nil {
+		if err := a.snaps.cfg.Store.SetPendingRestore(marker.Index, r.meta.Size); err != nil {
 			return err
 		}
 	}
@@ -217,7 +217,7 @@ func (a *Applier) restore(r *received) error {
 
 // step is where a test may have the node die.
 func (a *Applier) step(name string) error {
-	err := a.cfg.Fault(name)
+	err := a.cfg.Failpoint(name)
 	if err != nil {
 		a.stop(err)
 	}

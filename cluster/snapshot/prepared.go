@@ -10,22 +10,22 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 )
 
-// Prepared is a backup on its way into raft, which would copy it while it does
+// BackupFile is a backup on its way into raft, which would copy it while it does
 // nothing else: the sink takes the file itself.
-type Prepared struct {
+type BackupFile struct {
 	*os.File
 	path  string
 	taken bool
 }
 
-// NewPrepared returns the backup in f, which is at path in the folder of snapshots.
-func NewPrepared(f *os.File, path string) *Prepared { return &Prepared{File: f, path: path} }
+// NewBackupFile returns the backup in f, which is at path in the folder of snapshots.
+func NewBackupFile(f *os.File, path string) *BackupFile { return &BackupFile{File: f, path: path} }
 
 // Taken reports whether raft has taken the file.
-func (p *Prepared) Taken() bool { return p.taken }
+func (p *BackupFile) Taken() bool { return p.taken }
 
 // WriteTo implements io.WriterTo.
-func (p *Prepared) WriteTo(w io.Writer) (int64, error) {
+func (p *BackupFile) WriteTo(w io.Writer) (int64, error) {
 	s, ok := w.(*sink)
 	if !ok {
 		return 0, fmt.Errorf("restore: %T is no sink of this store", w)
@@ -45,8 +45,8 @@ func (p *Prepared) WriteTo(w io.Writer) (int64, error) {
 	return info.Size(), nil
 }
 
-// Spare makes a file for something of that size in the folder of snapshots.
-func (s *Store) Spare(size int64) (*os.File, error) {
+// CreateBackupFile makes a file for something of that size in the folder of snapshots.
+func (s *Store) CreateBackupFile(size int64) (*os.File, error) {
 	path := s.backupPath()
 	if err := fsm.CheckRoom(path, size, s.cfg.DiskReserve()); err != nil {
 		return nil, err
@@ -54,9 +54,9 @@ func (s *Store) Spare(size int64) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 }
 
-// Adopt moves a backup into the snapshot directory and returns its new path. It fails if the
+// AdoptBackup moves a backup into the snapshot directory and returns its new path. It fails if the
 // backup is on another file system.
-func (s *Store) Adopt(from string) (string, error) {
+func (s *Store) AdoptBackup(from string) (string, error) {
 	path := s.backupPath()
 	return path, os.Rename(from, path)
 }

@@ -18,9 +18,9 @@ type shortage struct {
 	at      time.Time
 }
 
-// Shortage describes the cause and the remedy while this node lacks the disk space to send or
+// DiskShortage describes the cause and the remedy while this node lacks the disk space to send or
 // receive a snapshot. Otherwise it returns "".
-func (s *Store) Shortage() string {
+func (s *Store) DiskShortage() string {
 	if last := s.shortage.Load(); last != nil && time.Since(last.at) < shortageLifetime {
 		return last.message
 	}

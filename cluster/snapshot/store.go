@@ -47,8 +47,8 @@ type Config struct {
 	Grace time.Duration
 	// Context is that of the node's Run, for work that raft asks for.
 	Context func() context.Context
-	// Gate waits for a node that needs a copy of the database; nil doesn't wait.
-	Gate func(context.Context) error
+	// AwaitDemand waits for a node that needs a copy of the database; nil doesn't wait.
+	AwaitDemand func(context.Context) error
 	// DiskLow reports whether this node is low on disk space. Nil means never.
 	DiskLow func() bool
 	// DiskReserve returns the bytes that this node reserves on its disk.
@@ -111,8 +111,8 @@ func New(cfg Config) *Store {
 	return s
 }
 
-// Prepare empties the folder: nothing in it survives a restart.
-func (s *Store) Prepare() error {
+// ResetDir empties the folder: nothing in it survives a restart.
+func (s *Store) ResetDir() error {
 	if err := os.RemoveAll(s.dir); err != nil {
 		return fmt.Errorf("empty the folder of snapshots: %w", err)
 	}
@@ -160,8 +160,8 @@ func (s *Store) TermAt(index uint64) (term uint64, ok bool) {
 	return 0, false
 }
 
-// Forget forgets the marker: the database is gone.
-func (s *Store) Forget() { s.marked.Store(nil) }
+// ClearMarker forgets the marker: the database is gone.
+func (s *Store) ClearMarker() { s.marked.Store(nil) }
 
 // note remembers the marker where it can be had without waiting, and beside the log,
 // so that a database that was lost or put back is noticed.
@@ -196,7 +196,7 @@ func (s *Store) Mark(ctx context.Context, m fsm.Marker) error {
 // installing is called before an install changes anything; undo after one that was
 // refused.
 func (s *Store) installing() (undo func() error, err error) {
-	before, err := s.store.Number(logstore.KeyInstalled)
+	before, err := s.store.Uint64OrZero(logstore.KeyInstalled)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (s *Store) installing() (undo func() error, err error) {
 func (s *Store) installed() error {
 	applied, _ := s.machine.Applied()
 	marker, _ := s.machine.Marker()
-	s.store.Installed()
+	s.store.MarkSnapshotInstalled()
 	s.shortage.Store(nil)
 	return errors.Join(s.note(marker), s.store.SetUint64(logstore.KeyInstalled, applied))
 }
@@ -400,8 +400,8 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		meta := got.meta
 		return &meta, &received{File: f, path: got.path, meta: meta, drop: func() error { return os.Remove(got.path) }}, nil
 	}
-	if s.cfg.Gate != nil {
-		if err := s.cfg.Gate(s.cfg.Context()); err != nil {
+	if s.cfg.AwaitDemand != nil {
+		if err := s.cfg.AwaitDemand(s.cfg.Context()); err != nil {
 			return nil, nil, err
 		}
 	}

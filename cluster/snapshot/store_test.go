@@ -33,7 +33,7 @@ func testSnapshots(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	store, err := logstore.New(logstore.Config{
 		Backend: file, WriteTimeout: time.Minute, Applied: func() uint64 { return 0 },
 		Marker: func() uint64 { return s.Marker() }, Trimmable: func() uint64 { return s.Trimmable() },
-		TermAt: func(i uint64) (uint64, bool) { return s.TermAt(i) }, Fail: func(error) {}, Hang: func(error) {},
+		TermAt: func(i uint64) (uint64, bool) { return s.TermAt(i) }, Fail: func(error) {}, OnHang: func(error) {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -47,10 +47,10 @@ func testSnapshots(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 		Dir: t.TempDir(), Machine: m, Store: store, Grace: time.Hour, Context: func() context.Context { return t.Context() },
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil)), DiskReserve: func() int64 { return 0 },
 	})
-	if err := s.Prepare(); err != nil {
+	if err := s.ResetDir(); err != nil {
 		t.Fatal(err)
 	}
-	return s, NewApplier(s, ApplierConfig{Fail: func(err error) { t.Error(err) }, Damaged: func(err error) error { return err }, Fault: func(string) error { return nil }}), m
+	return s, NewApplier(s, ApplierConfig{Fail: func(err error) { t.Error(err) }, OnCorruption: func(err error) error { return err }, Failpoint: func(string) error { return nil }}), m
 }
 
 // take does what raft does for a local snapshot, up to Release.
@@ -123,7 +123,7 @@ func TestSnapshots(t *testing.T) {
 		if marker, _ := m.Marker(); marker.Index != 12 {
 			t.Errorf("marker %+v", marker)
 		}
-		if n, err := s.store.Number(logstore.KeyMarker); n != 12 || err != nil {
+		if n, err := s.store.Uint64OrZero(logstore.KeyMarker); n != 12 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		if applied, _ := m.Applied(); applied != 12 {
@@ -157,12 +157,12 @@ func TestSnapshots(t *testing.T) {
 		if got := a.lastCommand.Load(); got != 60 {
 			t.Errorf("applied %d", got)
 		}
-		if n, err := s.store.Number(logstore.KeyInstalled); n != 60 || err != nil {
+		if n, err := s.store.Uint64OrZero(logstore.KeyInstalled); n != 60 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		// Raft drops the log now.
-		if err := s.store.DeleteRange(1, 20); err != nil || s.store.End() != (logstore.Position{}) {
-			t.Errorf("the log still ends at %v, %v", s.store.End(), err)
+		if err := s.store.DeleteRange(1, 20); err != nil || s.store.LastPosition() != (logstore.Position{}) {
+			t.Errorf("the log still ends at %v, %v", s.store.LastPosition(), err)
 		}
 	})
 
@@ -208,7 +208,7 @@ func TestSnapshots(t *testing.T) {
 		if applied, _ := m.Applied(); applied != 10 {
 			t.Errorf("applied %d", applied)
 		}
-		if n, err := s.store.Number(logstore.KeyInstalled); n != 0 || err != nil {
+		if n, err := s.store.Uint64OrZero(logstore.KeyInstalled); n != 0 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		if files, err := os.ReadDir(s.dir); err != nil || len(files) != 0 {
@@ -388,7 +388,7 @@ func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 		t.Errorf("with half of the reserve free: %v", err)
 	}
 	reserve = 8 * free
-	if _, err := s.Spare(1); err == nil {
+	if _, err := s.CreateBackupFile(1); err == nil {
 		t.Error("an uploaded backup may use the space of the Raft log")
 	}
 	if _, err := sink.Write([]byte("x")); err == nil {

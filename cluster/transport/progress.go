@@ -58,7 +58,7 @@ func (p *progress) move(n int) {
 		p.arrived()
 	case now.Sub(p.logged) >= progressEvery:
 		p.logged = now
-		far := slog.String("progress", obs.Size(p.bytes())+" of "+obs.Size(p.size))
+		far := slog.String("progress", obs.FormatBytes(p.bytes())+" of "+obs.FormatBytes(p.size))
 		if p.sends {
 			p.log.Info("sending the database", far)
 		} else {

@@ -90,7 +90,7 @@ func (s stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 		}
 		// Its disk may be slow.
 		if u, ok := c.(interface{ SetUserTimeout(d time.Duration) }); ok {
-			u.SetUserTimeout(s.t.cfg.SendStall)
+			u.SetUserTimeout(s.t.cfg.SendStallTimeout)
 		}
 		purpose = binary.BigEndian.AppendUint64([]byte{forDatabase}, uint64(d.sent.size)) //nolint:gosec // a size
 	}
@@ -157,7 +157,7 @@ func (d *dialed) SetDeadline(at time.Time) error {
 	return d.Conn.SetDeadline(at)
 }
 
-// sendPart is how much must get through within SendStall.
+// sendPart is how much must get through within SendStallTimeout.
 const sendPart = 16 << 10
 
 // Write implements net.Conn.
@@ -168,14 +168,14 @@ func (d *dialed) Write(b []byte) (n int, err error) {
 	for len(b) > 0 && err == nil {
 		part := b[:min(len(b), sendPart)]
 		b = b[len(part):]
-		_ = d.Conn.SetWriteDeadline(time.Now().Add(d.t.cfg.SendStall))
+		_ = d.Conn.SetWriteDeadline(time.Now().Add(d.t.cfg.SendStallTimeout))
 		var m int
 		m, err = d.Conn.Write(part)
 		n += m
 		d.sent.move(m)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("node %s takes nothing more of the database since %s: %w", d.to.node, d.t.cfg.SendStall, err)
+		err = fmt.Errorf("node %s takes nothing more of the database since %s: %w", d.to.node, d.t.cfg.SendStallTimeout, err)
 	}
 	return n, err
 }
@@ -236,7 +236,7 @@ func (a *accepted) Read(b []byte) (int, error) {
 		return n, plainEnd(err)
 	}
 	// While raft waits here for more of the database, this node can't vote.
-	_ = a.Conn.SetReadDeadline(time.Now().Add(a.t.cfg.ReceiveStall))
+	_ = a.Conn.SetReadDeadline(time.Now().Add(a.t.cfg.ReceiveStallTimeout))
 	n, err := a.Conn.Read(b)
 	a.got.move(n)
 	if err == nil {
@@ -245,7 +245,7 @@ func (a *accepted) Read(b []byte) (int, error) {
 	_ = a.Close() // raft reads on after an error
 	if errors.Is(err, os.ErrDeadlineExceeded) && !a.got.complete() {
 		err = fmt.Errorf("the rest of the database did not come within %s, %s of %s are here: %w",
-			a.t.cfg.ReceiveStall, obs.Size(a.got.bytes()), obs.Size(a.got.size), err)
+			a.t.cfg.ReceiveStallTimeout, obs.FormatBytes(a.got.bytes()), obs.FormatBytes(a.got.size), err)
 	}
 	return n, a.got.because(err)
 }

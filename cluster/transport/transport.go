@@ -34,11 +34,11 @@ type Config struct {
 	// DialTimeout is how long making a connection may take; zero means 2s. A node
 	// behind a network that was cut is found again that soon.
 	DialTimeout time.Duration
-	// ReceiveStall is how long no byte may come of a database that is received; zero
+	// ReceiveStallTimeout is how long no byte may come of a database that is received; zero
 	// means 5s. Meanwhile this node can't vote.
-	ReceiveStall time.Duration
-	// SendStall is how long no byte may go of a database that is sent; zero means 15s.
-	SendStall time.Duration
+	ReceiveStallTimeout time.Duration
+	// SendStallTimeout is how long no byte may go of a database that is sent; zero means 15s.
+	SendStallTimeout time.Duration
 
 	// Log gets what the transport has to tell; nil means nowhere.
 	Log *slog.Logger
@@ -86,8 +86,8 @@ var (
 func New(cfg Config) *Transport {
 	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Second)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 2*time.Second)
-	cfg.ReceiveStall = cmp.Or(cfg.ReceiveStall, 5*time.Second)
-	cfg.SendStall = cmp.Or(cfg.SendStall, 15*time.Second)
+	cfg.ReceiveStallTimeout = cmp.Or(cfg.ReceiveStallTimeout, 5*time.Second)
+	cfg.SendStallTimeout = cmp.Or(cfg.SendStallTimeout, 15*time.Second)
 	if cfg.Address == nil {
 		cfg.Address = func(string) string { return "" }
 	}
@@ -147,9 +147,9 @@ func (t *Transport) Interrupt() {
 	}
 }
 
-// Receiving returns how much has come of the database that this node receives, and its
+// SnapshotProgress returns how much has come of the database that this node receives, and its
 // size; both are zero when it receives none. It stays until the database is also installed.
-func (t *Transport) Receiving() (got, size int64) {
+func (t *Transport) SnapshotProgress() (got, size int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var newest *progress

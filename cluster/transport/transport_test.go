@@ -185,7 +185,7 @@ func TestProgress(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got, size := receiver.Receiving(); size != 0 {
+		if got, size := receiver.SnapshotProgress(); size != 0 {
 			t.Errorf("still receiving %d of %d", got, size)
 		}
 		for _, want := range []string{`msg="receiving the database" progress="11 MB of 20 MB"`, "the database is here", "bytes=20000000"} {
@@ -332,7 +332,7 @@ func TestTransport(t *testing.T) {
 		if err := caller.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
 			t.Error(err)
 		}
-		if got, size := receiver.Receiving(); size != 0 {
+		if got, size := receiver.SnapshotProgress(); size != 0 {
 			t.Errorf("receiving %d of %d", got, size)
 		}
 	})

@@ -12,9 +12,9 @@ import (
 // partial ends the name of a file that is being written.
 const partial = ".new"
 
-// Claim makes the folder if need be, and locks it until the result is closed or the process
+// LockDir makes the folder if need be, and locks it until the result is closed or the process
 // ends. It fails when another process has the folder, or when it was made for another owner.
-func Claim(dir, owner string) (io.Closer, error) {
+func LockDir(dir, owner string) (io.Closer, error) {
 	if err := MkdirAll(dir); err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func checkOwner(dir, owner string) error {
 	name := filepath.Join(dir, "owner")
 	was, err := os.ReadFile(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return Write(name, []byte(owner))
+		return WriteFile(name, []byte(owner))
 	}
 	if err == nil && string(was) != owner {
 		return fmt.Errorf("it belongs to %q; give %q a folder of its own", was, owner)
@@ -62,8 +62,8 @@ func List(dir, suffix string) ([]string, error) {
 	return names, err
 }
 
-// Write replaces a file, and returns when the disk has it.
-func Write(name string, data []byte) error {
+// WriteFile replaces a file, and returns when the disk has it.
+func WriteFile(name string, data []byte) error {
 	f, err := os.OpenFile(name+partial, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func Write(name string, data []byte) error {
 		_ = os.Remove(name + partial) // the disk may be full
 		return err
 	}
-	return Sync(filepath.Dir(name))
+	return SyncDir(filepath.Dir(name))
 }
 
 // MkdirAll creates dir and any missing parents with mode 0700. It syncs the parent of each
@@ -94,7 +94,7 @@ func MkdirAll(dir string) error {
 	}
 	for _, d := range missing {
 		// A parent that is writable but not readable cannot be opened for syncing.
-		if err := Sync(filepath.Dir(d)); err != nil && !errors.Is(err, os.ErrPermission) {
+		if err := SyncDir(filepath.Dir(d)); err != nil && !errors.Is(err, os.ErrPermission) {
 			return err
 		}
 	}
@@ -118,6 +118,6 @@ func MoveAside(path string) (string, error) {
 		if err := os.Rename(path, aside); err != nil {
 			return "", err
 		}
-		return aside, Sync(filepath.Dir(path))
+		return aside, SyncDir(filepath.Dir(path))
 	}
 }

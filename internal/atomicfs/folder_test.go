@@ -11,18 +11,18 @@ import (
 
 func TestClaim(t *testing.T) {
 	dir := t.TempDir()
-	first, err := Claim(dir, "a")
+	first, err := LockDir(dir, "a")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Claim(dir, "a"); err == nil {
+	if _, err := LockDir(dir, "a"); err == nil {
 		t.Error("two have the folder at once")
 	}
 	_ = first.Close()
-	if _, err := Claim(dir, "b"); err == nil {
+	if _, err := LockDir(dir, "b"); err == nil {
 		t.Error("another owner has got the folder")
 	}
-	again, err := Claim(dir, "a")
+	again, err := LockDir(dir, "a")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestMkdirAll(t *testing.T) {
 		}
 	}
 	file := filepath.Join(dir, "file")
-	if err := Write(file, nil); err != nil {
+	if err := WriteFile(file, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := MkdirAll(filepath.Join(file, "c")); !errors.Is(err, syscall.ENOTDIR) {

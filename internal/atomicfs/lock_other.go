@@ -8,4 +8,4 @@ import "os"
 func lock(*os.File) error { return nil }
 
 // Sync does nothing, because this platform cannot sync directories.
-func Sync(string) error { return nil }
+func SyncDir(string) error { return nil }

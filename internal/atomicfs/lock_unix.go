@@ -16,9 +16,9 @@ func lock(f *os.File) error {
 	return err
 }
 
-// Sync flushes the entries of a directory to disk. Call it after creating or renaming a file:
+// SyncDir flushes the entries of a directory to disk. Call it after creating or renaming a file:
 // syncing the file does not make its name durable.
-func Sync(dir string) error {
+func SyncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return err

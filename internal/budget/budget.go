@@ -25,11 +25,11 @@ type Budget struct {
 // New returns a budget of the given number of steps that also ends when ctx is canceled.
 func New(ctx context.Context, steps int) *Budget { return &Budget{limit: steps, canceled: ctx.Err} }
 
-// Of returns a budget of the given number of steps, for work that is too short to be canceled.
-func Of(steps int) *Budget { return &Budget{limit: steps} }
+// WithLimit returns a budget of the given number of steps, for work that is too short to be canceled.
+func WithLimit(steps int) *Budget { return &Budget{limit: steps} }
 
-// Meter returns a budget without a limit, for measuring work that is limited by other means.
-func Meter() *Budget { return Of(math.MaxInt) }
+// Unlimited returns a budget without a limit, for measuring work that is limited by other means.
+func Unlimited() *Budget { return WithLimit(math.MaxInt) }
 
 // Sub returns a budget with a limit of its own whose steps are also spent from b.
 func (b *Budget) Sub(steps int) *Budget { return &Budget{limit: steps, parent: b} }
@@ -59,9 +59,9 @@ func (b *Budget) Spend(steps int) bool {
 	return b.err == nil
 }
 
-// Discount takes steps from b but not from its parent, and reports whether b had them. It is for
+// SpendLocal takes steps from b but not from its parent, and reports whether b had them. It is for
 // cached work, so that whether b suffices does not depend on the state of the cache.
-func (b *Budget) Discount(steps int) bool {
+func (b *Budget) SpendLocal(steps int) bool {
 	b.limit = max(b.limit-steps, b.used-1)
 	if b.limit < b.used && b.err == nil {
 		b.err = ErrExceeded
@@ -69,13 +69,13 @@ func (b *Budget) Discount(steps int) bool {
 	return b.err == nil
 }
 
-// Left returns the number of steps that can still be spent. b must not be nil.
-func (b *Budget) Left() int {
+// Remaining returns the number of steps that can still be spent. b must not be nil.
+func (b *Budget) Remaining() int {
 	switch {
 	case b.err != nil:
 		return 0
 	case b.parent != nil:
-		return min(b.limit-b.used, b.parent.Left())
+		return min(b.limit-b.used, b.parent.Remaining())
 	}
 	return b.limit - b.used
 }

@@ -12,11 +12,11 @@ func TestSubBudgetSpendsFromParent(t *testing.T) {
 	if !first.Spend(50) || first.Spend(1000) || first.Spend(0) || !errors.Is(first.Err(), ErrExceeded) {
 		t.Fatalf("first sub-budget: used %d, error %v", first.Used(), first.Err())
 	}
-	if parent.Err() != nil || parent.Left() != 40 {
-		t.Fatalf("an exceeded sub-budget left its parent %d steps and the error %v", parent.Left(), parent.Err())
+	if parent.Err() != nil || parent.Remaining() != 40 {
+		t.Fatalf("an exceeded sub-budget left its parent %d steps and the error %v", parent.Remaining(), parent.Err())
 	}
 	second := parent.Sub(60)
-	if second.Left() != 40 || second.Spend(41) || !errors.Is(parent.Err(), ErrExceeded) {
+	if second.Remaining() != 40 || second.Spend(41) || !errors.Is(parent.Err(), ErrExceeded) {
 		t.Fatal("a sub-budget spent more than its parent had")
 	}
 }

@@ -2,11 +2,11 @@ package budget
 
 import "sync/atomic"
 
-// Gate limits how many CPU-bound operations with a large working set run at the same time. The
+// Semaphore limits how many CPU-bound operations with a large working set run at the same time. The
 // input limits allow one such operation about 64 MB, which can be a hundred times its input, so
 // limiting the size of requests is not enough. Callers are admitted in order of arrival. A Gate is
 // safe for concurrent use.
-type Gate struct {
+type Semaphore struct {
 	slots atomic.Pointer[chan struct{}]
 }
 
@@ -14,11 +14,11 @@ type Gate struct {
 // does not delay the others. A goroutine inside a gate may enter only those declared after it, and
 // must not wait for a client.
 var (
-	// Submitted is for parsing, planning and comparing definitions on behalf of a client.
-	Submitted = newGate()
-	// Stored is for parsing stored definitions and schemas that are not cached.
-	Stored = newGate()
-	// values is for decoding large JSON values; see EnterValue.
+	// ClientParsing is for parsing, planning and comparing definitions on behalf of a client.
+	ClientParsing = newGate()
+	// StoredParsing is for parsing stored definitions and schemas that are not cached.
+	StoredParsing = newGate()
+	// values is for decoding large JSON values; see AcquireForValue.
 	values = newGate()
 )
 
@@ -31,37 +31,37 @@ const (
 	largeValue = 8 << 10
 )
 
-func newGate() *Gate {
-	g := new(Gate)
+func newGate() *Semaphore {
+	g := new(Semaphore)
 	g.resize(maxGateSlots)
 	return g
 }
 
-func (g *Gate) resize(slots int64) { g.slots.Store(new(make(chan struct{}, slots))) }
+func (g *Semaphore) resize(slots int64) { g.slots.Store(new(make(chan struct{}, slots))) }
 
-// LimitGates sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
+// SizeSemaphores sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
 // affects the whole process.
-func LimitGates(heap int64) {
-	for _, g := range []*Gate{Submitted, Stored, values} {
+func SizeSemaphores(heap int64) {
+	for _, g := range []*Semaphore{ClientParsing, StoredParsing, values} {
 		g.resize(min(max(heap/gateBytes, 1), maxGateSlots))
 	}
 }
 
-// Enter waits for a slot. The caller must call leave once.
-func (g *Gate) Enter() (leave func()) {
+// Acquire waits for a slot. The caller must call leave once.
+func (g *Semaphore) Acquire() (leave func()) {
 	slots := *g.slots.Load()
 	slots <- struct{}{}
 	return func() { <-slots }
 }
 
-// EnterValue waits until a JSON value of the given size in bytes may be decoded. It returns
+// AcquireForValue waits until a JSON value of the given size in bytes may be decoded. It returns
 // immediately for a small value. The caller must call leave once, when it has dropped the result.
-func EnterValue(size int) (leave func()) {
+func AcquireForValue(size int) (leave func()) {
 	if !IsLargeValue(size) {
 		return func() {}
 	}
-	return values.Enter()
+	return values.Acquire()
 }
 
-// IsLargeValue reports whether EnterValue may wait for a value of the given size.
+// IsLargeValue reports whether AcquireForValue may wait for a value of the given size.
 func IsLargeValue(size int) bool { return size > largeValue }

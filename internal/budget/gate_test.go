@@ -6,13 +6,13 @@ import (
 )
 
 func TestGateAdmitsOneOperationOnASmallHeap(t *testing.T) {
-	defer LimitGates(maxGateSlots * gateBytes)
+	defer SizeSemaphores(maxGateSlots * gateBytes)
 	synctest.Test(t, func(t *testing.T) {
-		LimitGates(80 << 20)
-		leave := EnterValue(largeValue + 1)
+		SizeSemaphores(80 << 20)
+		leave := AcquireForValue(largeValue + 1)
 		entered := false
 		go func() {
-			defer EnterValue(largeValue + 1)()
+			defer AcquireForValue(largeValue + 1)()
 			entered = true
 		}()
 		synctest.Wait()
@@ -20,9 +20,9 @@ func TestGateAdmitsOneOperationOnASmallHeap(t *testing.T) {
 			t.Error("two large values were decoded at the same time")
 		}
 		// Small values and other kinds of work do not wait.
-		EnterValue(largeValue)()
-		Submitted.Enter()()
-		Stored.Enter()()
+		AcquireForValue(largeValue)()
+		ClientParsing.Acquire()()
+		StoredParsing.Acquire()()
 
 		leave()
 		synctest.Wait()

@@ -45,9 +45,9 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// Gather calls write, which writes about size bytes to the connection, and returns when they are all sent.
+// Batch calls write, which writes about size bytes to the connection, and returns when they are all sent.
 // One goroutine calls it at a time; others may write meanwhile. A nil Transport only calls write.
-func (t *Transport) Gather(size int, write func() error) error {
+func (t *Transport) Batch(size int, write func() error) error {
 	if t == nil || size <= small {
 		return write()
 	}

@@ -37,9 +37,9 @@ const (
 type Config struct {
 	// MaxConns is the maximum number of authenticated connections, including hijacked ones.
 	MaxConns int
-	// Spare is how many connections may be open beyond MaxConns. They cannot authenticate, so a
+	// SpareConns is how many connections may be open beyond MaxConns. They cannot authenticate, so a
 	// full server can still answer health checks and explain its rejections.
-	Spare int
+	SpareConns int
 	// MaxAnonymous is the maximum number of connections that have not authenticated.
 	MaxAnonymous int
 	// MaxBytes is the memory budget for unauthenticated input, requests and socket buffers. An
@@ -103,7 +103,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 func (l *Listener) admit(inner net.Conn) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.stats.Open >= l.cfg.MaxConns+l.cfg.Spare || len(l.anonymous) >= l.cfg.MaxAnonymous {
+	for l.stats.Open >= l.cfg.MaxConns+l.cfg.SpareConns || len(l.anonymous) >= l.cfg.MaxAnonymous {
 		victim := l.victim(func(*conn) int64 { return 1 })
 		if victim == nil {
 			l.stats.Rejected++

@@ -16,12 +16,12 @@ type parser struct {
 	anchor int64
 
 	exclusions *exclusions
-	faults     []Fault
+	faults     []FieldError
 }
 
 // fail notes a fault at a place in the text.
 func (p *parser) fail(offset int, format string, args ...any) {
-	p.faults = append(p.faults, Fault{
+	p.faults = append(p.faults, FieldError{
 		Field: FieldExpressions, Index: p.index, Offset: min(offset, len(p.text)),
 		Message: fmt.Sprintf(format, args...),
 	})

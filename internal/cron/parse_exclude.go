@@ -8,20 +8,20 @@ import (
 )
 
 // parseExclusions reads Config.Exclude.
-func parseExclusions(texts []string) (exclusions, []Fault) {
+func parseExclusions(texts []string) (exclusions, []FieldError) {
 	if len(texts) > MaxExclusions {
-		return exclusions{}, []Fault{{
+		return exclusions{}, []FieldError{{
 			Field: FieldExclude, Index: -1,
 			Message: fmt.Sprintf("%d exclusions, but a rule has at most %d", len(texts), MaxExclusions),
 		}}
 	}
-	var faults []Fault
+	var faults []FieldError
 	parts := make([]exclusion, 0, len(texts))
 	for i, text := range texts {
 		p := excludeParser{text: text}
 		e := p.exclusion()
 		if p.message != "" {
-			faults = append(faults, Fault{Field: FieldExclude, Index: i, Offset: min(p.offset, len(text)), Message: p.message})
+			faults = append(faults, FieldError{Field: FieldExclude, Index: i, Offset: min(p.offset, len(text)), Message: p.message})
 			continue
 		}
 		parts = append(parts, e)

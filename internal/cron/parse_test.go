@@ -155,14 +155,14 @@ func TestFaultsSayWhereAndWhatToWriteInstead(t *testing.T) {
 	} {
 		_, err := New(Config{Expressions: []string{"* * * * *", tt.text}})
 		f := onlyFault(t, err)
-		want := Fault{Field: FieldExpressions, Index: 1, Offset: strings.Index(tt.caret, "^"), Message: tt.want}
+		want := FieldError{Field: FieldExpressions, Index: 1, Offset: strings.Index(tt.caret, "^"), Message: tt.want}
 		if f != want {
 			t.Errorf("%q:\n got %+v\nwant %+v", tt.text, f, want)
 		}
 	}
 }
 
-func onlyFault(t *testing.T, err error) Fault {
+func onlyFault(t *testing.T, err error) FieldError {
 	t.Helper()
 	e, ok := errors.AsType[*Error](err)
 	if !ok || len(e.Faults) == 0 {
@@ -206,7 +206,7 @@ func TestFaultsOfExclusions(t *testing.T) {
 	} {
 		_, err := New(excluding("* * * * *", "sat,sun", tt.text))
 		f := onlyFault(t, err)
-		want := Fault{Field: FieldExclude, Index: 1, Offset: strings.Index(tt.caret, "^"), Message: tt.want}
+		want := FieldError{Field: FieldExclude, Index: 1, Offset: strings.Index(tt.caret, "^"), Message: tt.want}
 		if f != want {
 			t.Errorf("%q:\n got %+v\nwant %+v", tt.text, f, want)
 		}
@@ -218,19 +218,19 @@ func TestFaultsOfTheRest(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		cfg  Config
-		want Fault
+		want FieldError
 	}{
-		{"no expression", Config{}, Fault{FieldExpressions, -1, 0, `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}},
-		{"too many expressions", expr(slices.Repeat(every, 65)...), Fault{FieldExpressions, -1, 0, "65 expressions, but a rule has at most 64"}},
-		{"too many exclusions", excluding("* * * * *", slices.Repeat([]string{"sat"}, 1001)...), Fault{FieldExclude, -1, 0, "1001 exclusions, but a rule has at most 1000"}},
-		{"a zone in small letters", Config{Expressions: every, Zone: "europe/berlin"}, Fault{FieldZone, -1, 0, `"europe/berlin" is no time zone; did you mean Europe/Berlin?`}},
-		{"the end of a zone's name", Config{Expressions: every, Zone: "New York"}, Fault{FieldZone, -1, 0, `"New York" is no time zone; did you mean America/New_York?`}},
-		{"a zone that is nowhere", Config{Expressions: every, Zone: "Middle Earth"}, Fault{FieldZone, -1, 0, `"Middle Earth" is no time zone: write a name such as "Europe/Berlin"`}},
-		{"a zone that is a file", Config{Expressions: every, Zone: "../../etc/localtime"}, Fault{FieldZone, -1, 0, `"../../etc/localtime" is no time zone: write a name such as "Europe/Berlin"`}},
-		{"two zones", Config{Expressions: every, Zone: "Asia/Tokyo\nAsia/Seoul"}, Fault{FieldZone, -1, 0, `"Asia/Tokyo\nAsia/Seoul" is no time zone: write a name such as "Europe/Berlin"`}},
-		{"the zone of the machine", Config{Expressions: every, Zone: "Local"}, Fault{FieldZone, -1, 0, `"Local" differs from machine to machine: write the name of a zone, such as "Europe/Berlin"`}},
-		{"an end before the start", Config{Expressions: every, Start: instant("2027-01-01T00:00:00Z"), End: instant("2026-01-01T00:00:00Z")}, Fault{FieldEnd, -1, 0, "the end 2026-01-01T00:00:00Z is not later than the start 2027-01-01T00:00:00Z"}},
-		{"an anchor out of time", Config{Expressions: every, Anchor: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, Fault{FieldAnchor, -1, 0, "the anchor is not in the years 1 to 9999"}},
+		{"no expression", Config{}, FieldError{FieldExpressions, -1, 0, `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}},
+		{"too many expressions", expr(slices.Repeat(every, 65)...), FieldError{FieldExpressions, -1, 0, "65 expressions, but a rule has at most 64"}},
+		{"too many exclusions", excluding("* * * * *", slices.Repeat([]string{"sat"}, 1001)...), FieldError{FieldExclude, -1, 0, "1001 exclusions, but a rule has at most 1000"}},
+		{"a zone in small letters", Config{Expressions: every, Zone: "europe/berlin"}, FieldError{FieldZone, -1, 0, `"europe/berlin" is no time zone; did you mean Europe/Berlin?`}},
+		{"the end of a zone's name", Config{Expressions: every, Zone: "New York"}, FieldError{FieldZone, -1, 0, `"New York" is no time zone; did you mean America/New_York?`}},
+		{"a zone that is nowhere", Config{Expressions: every, Zone: "Middle Earth"}, FieldError{FieldZone, -1, 0, `"Middle Earth" is no time zone: write a name such as "Europe/Berlin"`}},
+		{"a zone that is a file", Config{Expressions: every, Zone: "../../etc/localtime"}, FieldError{FieldZone, -1, 0, `"../../etc/localtime" is no time zone: write a name such as "Europe/Berlin"`}},
+		{"two zones", Config{Expressions: every, Zone: "Asia/Tokyo\nAsia/Seoul"}, FieldError{FieldZone, -1, 0, `"Asia/Tokyo\nAsia/Seoul" is no time zone: write a name such as "Europe/Berlin"`}},
+		{"the zone of the machine", Config{Expressions: every, Zone: "Local"}, FieldError{FieldZone, -1, 0, `"Local" differs from machine to machine: write the name of a zone, such as "Europe/Berlin"`}},
+		{"an end before the start", Config{Expressions: every, Start: instant("2027-01-01T00:00:00Z"), End: instant("2026-01-01T00:00:00Z")}, FieldError{FieldEnd, -1, 0, "the end 2026-01-01T00:00:00Z is not later than the start 2027-01-01T00:00:00Z"}},
+		{"an anchor out of time", Config{Expressions: every, Anchor: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, FieldError{FieldAnchor, -1, 0, "the anchor is not in the years 1 to 9999"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if _, err := New(tt.cfg); onlyFault(t, err) != tt.want {

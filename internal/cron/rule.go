@@ -80,7 +80,7 @@ func New(cfg Config) (*Rule, error) {
 	terms, faults := r.parse(cfg)
 	r.terms = terms
 	if zoneFault != "" {
-		faults = append(faults, Fault{Field: FieldZone, Index: -1, Message: zoneFault})
+		faults = append(faults, FieldError{Field: FieldZone, Index: -1, Message: zoneFault})
 	}
 	faults = append(faults, r.bound(cfg)...)
 	faults = append(faults, excludeFaults...)
@@ -91,7 +91,7 @@ func New(cfg Config) (*Rule, error) {
 }
 
 // bound sets first and end.
-func (r *Rule) bound(cfg Config) (faults []Fault) {
+func (r *Rule) bound(cfg Config) (faults []FieldError) {
 	if !cfg.Start.IsZero() {
 		r.first = max(r.first, ceil(cfg.Start))
 	}
@@ -99,22 +99,22 @@ func (r *Rule) bound(cfg Config) (faults []Fault) {
 		r.end = min(r.end, ceil(cfg.End))
 	}
 	if !cfg.Start.IsZero() && !cfg.End.IsZero() && !cfg.Start.Before(cfg.End) {
-		faults = append(faults, Fault{Field: FieldEnd, Index: -1, Message: fmt.Sprintf(
+		faults = append(faults, FieldError{Field: FieldEnd, Index: -1, Message: fmt.Sprintf(
 			"the end %s is not later than the start %s", stamp(cfg.End), stamp(cfg.Start))})
 	}
 	if a := cfg.Anchor; !a.IsZero() && (a.Unix() < earliest || a.Unix() > latest) {
-		faults = append(faults, Fault{Field: FieldAnchor, Index: -1, Message: "the anchor is not in the years 1 to 9999"})
+		faults = append(faults, FieldError{Field: FieldAnchor, Index: -1, Message: "the anchor is not in the years 1 to 9999"})
 	}
 	return faults
 }
 
 // parse reads the expressions; zone and exclusions are there already.
-func (r *Rule) parse(cfg Config) (terms []term, faults []Fault) {
+func (r *Rule) parse(cfg Config) (terms []term, faults []FieldError) {
 	switch n := len(cfg.Expressions); {
 	case n == 0:
-		return nil, []Fault{{Field: FieldExpressions, Index: -1, Message: `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}}
+		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}}
 	case n > MaxExpressions:
-		return nil, []Fault{{Field: FieldExpressions, Index: -1, Message: fmt.Sprintf("%d expressions, but a rule has at most %d", n, MaxExpressions)}}
+		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: fmt.Sprintf("%d expressions, but a rule has at most %d", n, MaxExpressions)}}
 	}
 	var anchor int64
 	if !cfg.Anchor.IsZero() {
@@ -196,8 +196,8 @@ const (
 	FieldExclude     = "exclude"
 )
 
-// Fault is one thing that is wrong with a Config.
-type Fault struct {
+// FieldError is one thing that is wrong with a Config.
+type FieldError struct {
 	// Field is one of the constants above.
 	Field string
 	// Index is the place in a list, -1 when the fault is not in one of its
@@ -211,7 +211,7 @@ type Fault struct {
 }
 
 // Error lists everything that is wrong with a Config, in its order.
-type Error struct{ Faults []Fault }
+type Error struct{ Faults []FieldError }
 
 // Error returns all faults with their places.
 func (e *Error) Error() string {

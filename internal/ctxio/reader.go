@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// Reader reads from r until ctx ends; after that each Read fails with the cause.
-func Reader(ctx context.Context, r io.Reader) io.Reader { return &reader{ctx, r} }
+// NewReader reads from r until ctx ends; after that each Read fails with the cause.
+func NewReader(ctx context.Context, r io.Reader) io.Reader { return &reader{ctx, r} }
 
 type reader struct {
 	ctx context.Context //nolint:containedctx // a reader lives as long as one copy

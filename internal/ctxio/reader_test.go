@@ -12,7 +12,7 @@ import (
 
 func TestReaderEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
-	r := ctxio.Reader(ctx, strings.NewReader("onetwo"))
+	r := ctxio.NewReader(ctx, strings.NewReader("onetwo"))
 	first := make([]byte, 3)
 	if _, err := io.ReadFull(r, first); err != nil || string(first) != "one" {
 		t.Fatalf("read %q, %v before the end", first, err)
@@ -25,7 +25,7 @@ func TestReaderEndsWithItsContext(t *testing.T) {
 }
 
 func TestReaderPassesOnTheEnd(t *testing.T) {
-	all, err := io.ReadAll(ctxio.Reader(t.Context(), strings.NewReader("all")))
+	all, err := io.ReadAll(ctxio.NewReader(t.Context(), strings.NewReader("all")))
 	if err != nil || string(all) != "all" {
 		t.Fatalf("read %q, %v", all, err)
 	}

@@ -46,8 +46,8 @@ func Free(dir string) (int64, error) {
 	return free, err
 }
 
-// Database describes the space that the database needs, in bytes.
-type Database struct {
+// DatabaseUsage describes the space that the database needs, in bytes.
+type DatabaseUsage struct {
 	// Used is the size of the pages that hold data, and Reusable the size of the free pages.
 	Used, Reusable int64
 	// Unflushed estimates the rows that are about to be written.
@@ -59,11 +59,11 @@ type Database struct {
 // headroom returns the space that must stay available in addition to the reserve. It is enough for
 // a backup, and for a transaction that rewrites every row and creates the promised ones. New rows
 // are written twice: to the write-ahead log and to the database.
-func (d Database) headroom() int64 { return d.Used + d.Unflushed + 2*d.Promised }
+func (d DatabaseUsage) headroom() int64 { return d.Used + d.Unflushed + 2*d.Promised }
 
-// Room is the total size, in bytes, of the commands that can be written safely before the level is
+// Allowance is the total size, in bytes, of the commands that can be written safely before the level is
 // measured again. Without this limit, a burst could fill the disk between two measurements.
-type Room struct {
+type Allowance struct {
 	// NewWork applies to commands that are rejected at the Low level.
 	NewWork int64 `json:"new_work"`
 	// Writes applies to commands that are rejected at the Full level.
@@ -71,17 +71,17 @@ type Room struct {
 }
 
 // Unlimited is the room of a disk without a budget.
-var Unlimited = Room{NewWork: math.MaxInt64, Writes: math.MaxInt64}
+var Unlimited = Allowance{NewWork: math.MaxInt64, Writes: math.MaxInt64}
 
 // roomFor returns the room for the given space. Each limit extends a little into the level that it
 // protects, so that a steady stream of small writes reaches that level.
-func roomFor(free, available, needed, reserve int64) Room {
+func roomFor(free, available, needed, reserve int64) Allowance {
 	if reserve == 0 {
 		return Unlimited
 	}
 	// A command takes space in the Raft log, the write-ahead log and the database.
 	const copies = 3
-	return Room{
+	return Allowance{
 		NewWork: (max(min(available-needed, free-reserve/2), 0) + reserve/4) / copies,
 		Writes:  (max(min(available-reserve/2, free-reserve/4), 0) + reserve/8) / copies,
 	}
@@ -98,7 +98,7 @@ type Config struct {
 	// most 512 MiB. A negative value disables the budget.
 	Reserve int64
 	// Database measures the database. Nil means that there is none.
-	Database func(context.Context) (Database, error)
+	Database func(context.Context) (DatabaseUsage, error)
 	// Shrink returns some of the database's free pages to the file system. It may be nil.
 	Shrink func() error
 	// Reclaim deletes expendable files until the given number of bytes is free or none are left.
@@ -119,10 +119,10 @@ type Budget struct {
 	free    atomic.Int64
 	needed  atomic.Int64 // the reserve plus the database's headroom
 	level   atomic.Int32
-	room    atomic.Pointer[Room]
-	checked Level    // the result of the latest full check; used only by Run
-	scratch int64    // the size of Config.Scratch at the latest check; used only by Run
-	shrunk  Database // the database at the latest call of Shrink; used only by Run
+	room    atomic.Pointer[Allowance]
+	checked Level         // the result of the latest full check; used only by Run
+	scratch int64         // the size of Config.Scratch at the latest check; used only by Run
+	shrunk  DatabaseUsage // the database at the latest call of Shrink; used only by Run
 }
 
 // New returns a budget whose level reflects the free space of the file system, so that no work
@@ -159,8 +159,8 @@ func (b *Budget) Level() Level { return Level(b.level.Load()) }
 // Free returns the free space in bytes as of the latest check.
 func (b *Budget) Free() int64 { return b.free.Load() }
 
-// Room returns the room as of the latest check.
-func (b *Budget) Room() Room { return *b.room.Load() }
+// Allowance returns the room as of the latest check.
+func (b *Budget) Allowance() Allowance { return *b.room.Load() }
 
 // Reserve returns the reserved space in bytes, or zero if the budget is disabled.
 func (b *Budget) Reserve() int64 { return b.reserve.Load() }
@@ -209,7 +209,7 @@ func (b *Budget) check(ctx context.Context) {
 	temporary := max(previous, b.scratch)
 	free, err := b.measure()
 	reserve := b.Reserve()
-	var db Database
+	var db DatabaseUsage
 	if err == nil && reserve > 0 && b.cfg.Database != nil {
 		db, err = b.cfg.Database(ctx)
 	}
@@ -252,7 +252,7 @@ func (b *Budget) check(ctx context.Context) {
 
 // shrink calls Shrink if that is worthwhile, and reports whether it did. While the reserve is in
 // use, truncating the write-ahead log is worthwhile even without free pages.
-func (b *Budget) shrink(ctx context.Context, db Database, free int64) bool {
+func (b *Budget) shrink(ctx context.Context, db DatabaseUsage, free int64) bool {
 	if b.cfg.Shrink == nil || db == b.shrunk || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {
 		return false
 	}

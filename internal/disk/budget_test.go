@@ -11,8 +11,8 @@ func TestLevels(t *testing.T) {
 	var free, reusable, unflushed, backups int64
 	b, err := New(Config{
 		usage: func(string) (int64, int64, error) { return free, 3200, nil },
-		Database: func(context.Context) (Database, error) {
-			return Database{Reusable: reusable, Unflushed: unflushed}, nil
+		Database: func(context.Context) (DatabaseUsage, error) {
+			return DatabaseUsage{Reusable: reusable, Unflushed: unflushed}, nil
 		},
 		Reclaim: func(_ context.Context, target int64) {
 			for ; backups > 0 && free < target; backups-- {
@@ -57,11 +57,11 @@ func TestLevels(t *testing.T) {
 
 func TestDatabaseNeedsHeadroom(t *testing.T) {
 	const total = 10_000
-	var db Database
+	var db DatabaseUsage
 	b, err := New(Config{
 		Reserve:  1000,
 		usage:    func(string) (int64, int64, error) { return total - db.Used - db.Reusable, total, nil },
-		Database: func(context.Context) (Database, error) { return db, nil },
+		Database: func(context.Context) (DatabaseUsage, error) { return db, nil },
 		Shrink: func() error {
 			db.Reusable -= min(db.Reusable, 2000)
 			return nil
@@ -72,16 +72,16 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 	}
 	for _, step := range []struct {
 		name         string
-		db           Database
+		db           DatabaseUsage
 		want         Level
 		wantReusable int64
 	}{
-		{"a copy of the database and the reserve fit", Database{Used: 4400}, OK, 0},
-		{"they no longer fit", Database{Used: 4600}, Low, 0},
-		{"half of that space is used", Database{Used: 6400}, Critical, 0},
-		{"callbacks count before they are created", Database{Used: 2500, Promised: 2500}, Low, 0},
-		{"free pages that prevent a backup are released", Database{Used: 100, Reusable: 6000}, OK, 4000},
-		{"other free pages are kept", Database{Used: 100, Reusable: 2000}, OK, 2000},
+		{"a copy of the database and the reserve fit", DatabaseUsage{Used: 4400}, OK, 0},
+		{"they no longer fit", DatabaseUsage{Used: 4600}, Low, 0},
+		{"half of that space is used", DatabaseUsage{Used: 6400}, Critical, 0},
+		{"callbacks count before they are created", DatabaseUsage{Used: 2500, Promised: 2500}, Low, 0},
+		{"free pages that prevent a backup are released", DatabaseUsage{Used: 100, Reusable: 6000}, OK, 4000},
+		{"other free pages are kept", DatabaseUsage{Used: 100, Reusable: 2000}, OK, 2000},
 	} {
 		db = step.db
 		b.check(t.Context())
@@ -100,7 +100,7 @@ func TestTemporaryCopyCountsAsAvailable(t *testing.T) {
 		b, err := New(Config{
 			Scratch: dir, Reserve: 1000,
 			usage:    func(string) (int64, int64, error) { return 2000, 10_000, nil },
-			Database: func(context.Context) (Database, error) { return Database{Used: 4000}, nil },
+			Database: func(context.Context) (DatabaseUsage, error) { return DatabaseUsage{Used: 4000}, nil },
 		})
 		if err != nil {
 			t.Fatal(err)

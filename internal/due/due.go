@@ -17,7 +17,7 @@ const maxCounted = 1000
 func Ticks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	from := row.Cursor
 	if row.PausedThrough > from {
-		if paused := Span(rule, from, row.PausedThrough, job.TickPaused, "the schedule was paused"); paused != nil {
+		if paused := SkippedRange(rule, from, row.PausedThrough, job.TickPaused, "the schedule was paused"); paused != nil {
 			return paused
 		}
 		from = row.PausedThrough
@@ -31,11 +31,11 @@ func Ticks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	through := max(next, now-job.Time(row.Jitter))
 	chosen := choose(row, rule, from, through, now)
 	if len(chosen) == 0 {
-		return Span(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
+		return SkippedRange(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
 	}
 	var ticks []job.Tick
 	if chosen[0] > next {
-		ticks = Span(rule, from, chosen[0]-1, job.TickMissed, missedReason(row.CatchUp))
+		ticks = SkippedRange(rule, from, chosen[0]-1, job.TickMissed, missedReason(row.CatchUp))
 	}
 	for i, planned := range chosen {
 		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
@@ -47,8 +47,8 @@ func Ticks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	return ticks
 }
 
-// Span returns one entry for all ticks in (from, through], nil when there are none.
-func Span(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
+// SkippedRange returns one entry for all ticks in (from, through], nil when there are none.
+func SkippedRange(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
 	first := Next(rule, from)
 	if first == 0 || first > through {
 		return nil
@@ -133,9 +133,9 @@ func FireAt(row *job.Schedule, planned job.Time) job.Time {
 	return planned.Add(job.For(cron.Jitter(string(row.Key()), planned.Time(), row.Jitter.Duration())))
 }
 
-// Rule makes the rule of a schedule, of which name, anchor and definition count. The
+// CompileRule makes the rule of a schedule, of which name, anchor and definition count. The
 // error is a *cron.Error.
-func Rule(row *job.Schedule) (*cron.Rule, error) {
+func CompileRule(row *job.Schedule) (*cron.Rule, error) {
 	return cron.New(cron.Config{
 		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), Anchor: row.Anchor.Time(),
 		Start: row.Start.Time(), End: row.End.Time(), Exclude: row.Exclude,

@@ -8,7 +8,7 @@ import (
 )
 
 func TestCatchUpIsBounded(t *testing.T) {
-	rule, err := Rule(&job.Schedule{ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * * *"}}})
+	rule, err := CompileRule(&job.Schedule{ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * * *"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -16,7 +16,7 @@ func TestCatchUpIsBounded(t *testing.T) {
 	if got, want := newest(rule, 0, now, 3), []job.Time{now - 2000, now - 1000, now}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := Span(rule, 1, now-1, job.TickMissed, "")[0]; got.Count != maxCounted || !got.AtLeast || got.Through != now-1000 {
+	if got := SkippedRange(rule, 1, now-1, job.TickMissed, "")[0]; got.Count != maxCounted || !got.AtLeast || got.Through != now-1000 {
 		t.Errorf("got %+v", got)
 	}
 }

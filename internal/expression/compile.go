@@ -190,7 +190,7 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 	if all := issues.GetErrors(); len(all) > 0 {
 		err := errorAt(all[0].Location, all[0].Message)
 		if rest := text[offset(text, err):]; strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
-			err.Message = SingleEquals
+			err.Message = SingleEqualsMessage
 		}
 		return nil, err
 	}
@@ -226,8 +226,8 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 	return t, nil
 }
 
-// SingleEquals is the message of the syntax error for = in place of ==.
-const SingleEquals = "a single = is not an operator; write =="
+// SingleEqualsMessage is the message of the syntax error for = in place of ==.
+const SingleEqualsMessage = "a single = is not an operator; write =="
 
 // patternBudget is the number of steps for compiling the patterns of one expression.
 const patternBudget = 300_000
@@ -330,8 +330,8 @@ func replaceEntries(m ast.Expr, key, value func(ast.Expr) ast.Expr) {
 	}
 }
 
-// Fault is an error in the form in which the API reports it for a field.
-type Fault struct {
+// FieldError is an error in the form in which the API reports it for a field.
+type FieldError struct {
 	// Detail follows the name of the field: "can't be read: …".
 	Detail string
 	// Position is the position in the expression, in characters counted from 1. Zero is unknown.
@@ -339,14 +339,14 @@ type Fault struct {
 }
 
 // Error returns the detail.
-func (f *Fault) Error() string { return f.Detail }
+func (f *FieldError) Error() string { return f.Detail }
 
-// Fault converts an error in the expression text. The detail starts with prefix.
-func (e *Error) Fault(text, prefix string) *Fault {
+// FieldError converts an error in the expression text. The detail starts with prefix.
+func (e *Error) FieldError(text, prefix string) *FieldError {
 	if e.Line < 1 {
-		return &Fault{Detail: prefix + ": " + e.Message}
+		return &FieldError{Detail: prefix + ": " + e.Message}
 	}
-	return &Fault{
+	return &FieldError{
 		Detail:   fmt.Sprintf("%s: line %d, column %d: %s", prefix, e.Line, e.Column, e.Message),
 		Position: utf8.RuneCountInString(text[:offset(text, e)]) + 1,
 	}

@@ -209,7 +209,7 @@ func sortKeys(s *state, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Mapper); !ok {
 		return v
 	}
-	s.spend(keysCost(v, s.budget.Left()))
+	s.spend(keysCost(v, s.budget.Remaining()))
 	keys := elements(v)
 	slices.SortFunc(keys, func(a, b ref.Val) int {
 		if x, ok := a.(types.String); ok {

@@ -95,9 +95,9 @@ func parseFloat(text string) float64 {
 
 var errTooLarge = errors.New("gives more than 1 MiB")
 
-// JSON encodes the result of an expression within b, which must not be nil. Keys are sorted.
-func JSON(v ref.Val, b *budget.Budget) ([]byte, error) {
-	if !b.Spend(expandedSize(v, b.Left())) {
+// EncodeJSON encodes the result of an expression within b, which must not be nil. Keys are sorted.
+func EncodeJSON(v ref.Val, b *budget.Budget) ([]byte, error) {
+	if !b.Spend(expandedSize(v, b.Remaining())) {
 		return nil, b.Err()
 	}
 	return appendValue(nil, v, 0)

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// Vars is what an expression may name.
-type Vars struct {
+// KeyVars is what an expression may name.
+type KeyVars struct {
 	Type, Queue string
 	Priority    int
 	// Payload is valid JSON, or nothing.
@@ -34,9 +34,9 @@ const (
 // CompiledBytes estimates the heap bytes of an expression without patterns once it is compiled.
 func CompiledBytes(text string) int { return 2<<10 + 256*len(text) }
 
-// Cache has expressions as they are compiled. The zero value is ready for use, by several
+// KeyCache has expressions as they are compiled. The zero value is ready for use, by several
 // goroutines.
-type Cache struct {
+type KeyCache struct {
 	// MaxBytes limits the estimated size of the cache, 16 MiB by default. The newest expression stays
 	// even if it is larger. Set it before the first use.
 	MaxBytes int
@@ -50,7 +50,7 @@ type Cache struct {
 type program struct {
 	once  sync.Once
 	run   *Program
-	fault *Fault
+	fault *FieldError
 }
 
 // environment knows the variables. There is one for all expressions.
@@ -70,12 +70,12 @@ var environment = sync.OnceValues(func() (*Env, error) {
 })
 
 // Check returns what is wrong with an expression, as far as that can be told without a job.
-func (c *Cache) Check(text string) *Fault { return c.of(text, nil).fault }
+func (c *KeyCache) Check(text string) *FieldError { return c.of(text, nil).fault }
 
-// Text returns the text that an expression gives for a job. It reads the payload of v once for
+// Eval returns the text that an expression gives for a job. It reads the payload of v once for
 // all expressions. It spends the work, including any compilation, from b, which may be nil. The
 // result is meaningless if b.Err() is not nil afterwards.
-func (c *Cache) Text(text string, v *Vars, b *budget.Budget) (string, *Fault) {
+func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *FieldError) {
 	p := c.of(text, b)
 	if p.fault != nil {
 		return "", p.fault
@@ -86,12 +86,12 @@ func (c *Cache) Text(text string, v *Vars, b *budget.Budget) (string, *Fault) {
 	}
 	s, ok := out.(types.String)
 	if !ok {
-		return "", &Fault{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", out.Type().TypeName())}
+		return "", &FieldError{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", out.Type().TypeName())}
 	}
 	return string(s), nil
 }
 
-func (c *Cache) of(text string, b *budget.Budget) *program {
+func (c *KeyCache) of(text string, b *budget.Budget) *program {
 	c.mu.Lock()
 	p := c.ready[text]
 	if p == nil {
@@ -104,7 +104,7 @@ func (c *Cache) of(text string, b *budget.Budget) *program {
 	c.mu.Unlock()
 	p.once.Do(func() {
 		// The result is cached, so it must not depend on b's remaining steps.
-		work := budget.Meter()
+		work := budget.Unlimited()
 		p.compile(text, work)
 		b.Spend(work.Used())
 	})
@@ -114,7 +114,7 @@ func (c *Cache) of(text string, b *budget.Budget) *program {
 func (p *program) compile(text string, b *budget.Budget) {
 	env, err := environment()
 	if err != nil {
-		p.fault = &Fault{Detail: "can't be used: " + err.Error()} // a test would see it
+		p.fault = &FieldError{Detail: "can't be used: " + err.Error()} // a test would see it
 		return
 	}
 	tree, invalid := env.Parse(text, b)
@@ -122,20 +122,20 @@ func (p *program) compile(text string, b *budget.Budget) {
 		invalid = env.Check(tree)
 	}
 	if invalid != nil {
-		p.fault = invalid.Fault(text, "can't be read")
+		p.fault = invalid.FieldError(text, "can't be read")
 		return
 	}
 	// What a payload gives is seen when there is one: the compiler only guesses.
 	if t := tree.Type(); !t.IsExactType(types.StringType) && !t.IsExactType(types.DynType) && !strings.Contains(text, "payload") {
-		p.fault = &Fault{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", t)}
+		p.fault = &FieldError{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", t)}
 		return
 	}
 	if p.run, invalid = env.Plan(tree); invalid != nil {
-		p.fault = invalid.Fault(text, "can't be used")
+		p.fault = invalid.FieldError(text, "can't be used")
 	}
 }
 
-func evaluationFault(text string, err error) *Fault {
+func evaluationFault(text string, err error) *FieldError {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		e = &Error{Message: fmt.Sprintf("it exceeds the limit of %d work units; use fewer loops or smaller values", maxKeySteps)}
@@ -143,12 +143,12 @@ func evaluationFault(text string, err error) *Fault {
 	if strings.Contains(e.Message, "no such overload") {
 		e.Message = "its parts don't fit together; string(x) makes text of a number"
 	}
-	return e.Fault(text, "can't be computed")
+	return e.FieldError(text, "can't be computed")
 }
 
 // lookup implements Variables. Decoding the payload is not charged: it happens once per job and
 // takes linear time.
-func (v *Vars) lookup(name string) (any, bool) {
+func (v *KeyVars) lookup(name string) (any, bool) {
 	if v.values == nil {
 		v.values = map[string]any{
 			"job.type": v.Type, "queue": v.Queue, "priority": v.Priority, "payload": Decode(v.Payload, types.DynType), "tags": v.Tags, "metadata": v.Metadata,

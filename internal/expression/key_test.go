@@ -6,15 +6,15 @@ import (
 	"testing"
 )
 
-func vars() *Vars {
-	return &Vars{
+func vars() *KeyVars {
+	return &KeyVars{
 		Type: "report", Queue: "slow", Priority: 4, Payload: []byte(`{"tenant":"acme","id":12345678901,"of":{"region":"eu"},"list":[1,2,3],"x":1.5}`),
 		Tags: []string{"a", "b"}, Metadata: map[string]string{"team": "blue"},
 	}
 }
 
 func TestText(t *testing.T) {
-	var c Cache
+	var c KeyCache
 	for text, want := range map[string]string{
 		`"tenant:" + payload.tenant`:                   "tenant:acme",
 		`payload.tenant`:                               "acme",
@@ -28,17 +28,17 @@ func TestText(t *testing.T) {
 		"payload.tenant +\n  payload['of']['region']":  "acmeeu",
 		`payload.list.exists(n, n > 2) ? "big" : "sm"`: "big",
 	} {
-		if got, fault := c.Text(text, vars(), nil); got != want || fault != nil {
+		if got, fault := c.Eval(text, vars(), nil); got != want || fault != nil {
 			t.Errorf("%s: %q, %v, want %q", text, got, fault, want)
 		}
 	}
-	if got, fault := c.Text(`payload == null ? "none" : "some"`, &Vars{}, nil); got != "none" || fault != nil {
+	if got, fault := c.Eval(`payload == null ? "none" : "some"`, &KeyVars{}, nil); got != "none" || fault != nil {
 		t.Errorf("without a payload: %q, %v", got, fault)
 	}
 }
 
 func TestFaults(t *testing.T) {
-	var c Cache
+	var c KeyCache
 	long := `"` + strings.Repeat("a", 50) + `"`
 	for _, tt := range []struct {
 		text, want string
@@ -60,7 +60,7 @@ func TestFaults(t *testing.T) {
 		if early := c.Check(tt.text); (early != nil) != tt.early {
 			t.Errorf("%s: without a job %v", tt.text, early)
 		}
-		got, fault := c.Text(tt.text, vars(), nil)
+		got, fault := c.Eval(tt.text, vars(), nil)
 		if fault == nil || !strings.Contains(fault.Detail, tt.want) || fault.Position != tt.position {
 			t.Errorf("%s: %q, %+v, want %q at %d", tt.text, got, fault, tt.want, tt.position)
 		}
@@ -68,11 +68,11 @@ func TestFaults(t *testing.T) {
 }
 
 func TestCache_is_bounded(t *testing.T) {
-	c := Cache{MaxBytes: 1 << 20}
+	c := KeyCache{MaxBytes: 1 << 20}
 	const length = 400
 	for i := range 30 {
 		want := fmt.Sprintf("%0*d", length, i)
-		if got, fault := c.Text(`"`+want+`"`, vars(), nil); got != want || fault != nil {
+		if got, fault := c.Eval(`"`+want+`"`, vars(), nil); got != want || fault != nil {
 			t.Fatalf("%q, %v", got, fault)
 		}
 		if len(c.ready) > 10 {
@@ -82,9 +82,9 @@ func TestCache_is_bounded(t *testing.T) {
 }
 
 func BenchmarkText(b *testing.B) {
-	var c Cache
+	var c KeyCache
 	for b.Loop() {
-		if _, fault := c.Text(`"tenant:" + payload.tenant`, vars(), nil); fault != nil {
+		if _, fault := c.Eval(`"tenant:" + payload.tenant`, vars(), nil); fault != nil {
 			b.Fatal(fault)
 		}
 	}

@@ -261,7 +261,7 @@ func argument(function string, slot, i, n int) hook {
 		}
 		s.slots[slot+i] = v
 		if i == n-1 {
-			s.spend(callCost(function, s.slots[slot:slot+n], s.budget.Left()))
+			s.spend(callCost(function, s.slots[slot:slot+n], s.budget.Remaining()))
 		}
 		return v
 	}

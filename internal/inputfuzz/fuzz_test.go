@@ -88,7 +88,7 @@ func (c *checker) workflow(source, input string) {
 
 func (c *checker) key(text, payload string) {
 	c.run("key", func() string {
-		if _, fault := new(expression.Cache).Text(text, &expression.Vars{Payload: []byte(payload)}, nil); fault != nil {
+		if _, fault := new(expression.KeyCache).Eval(text, &expression.KeyVars{Payload: []byte(payload)}, nil); fault != nil {
 			return fault.Detail
 		}
 		return ""
@@ -97,7 +97,7 @@ func (c *checker) key(text, payload string) {
 
 func (c *checker) schema(text, value string) {
 	c.subject = abbreviate(text) + "\nvalue: " + abbreviate(value)
-	first := func(faults []schema.Fault) string {
+	first := func(faults []schema.FieldError) string {
 		if len(faults) == 0 {
 			return ""
 		}
@@ -105,7 +105,7 @@ func (c *checker) schema(text, value string) {
 	}
 	var s *schema.Schema
 	if c.run("compile schema", func() string {
-		var faults []schema.Fault
+		var faults []schema.FieldError
 		s, faults = schema.New([]byte(text))
 		return first(faults)
 	}) {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// Least is the smallest budget that a node can work with, in bytes.
-	Least = 128 << 20
+	// MinBudget is the smallest budget that a node can work with, in bytes.
+	MinBudget = 128 << 20
 	// A process needs memory outside of Go's heap: SQLite's pages and the rows in its hands,
 	// of which a node under the worst input had 60 MiB, what the kernel counts, and a little
 	// because the heap may pass its limit for a moment. leastReserve is the least, and reserve
@@ -39,14 +39,14 @@ func New(bytes int64) *Budget {
 	if bytes <= 0 {
 		bytes = Available()
 	}
-	return &Budget{limit: max(bytes, Least)}
+	return &Budget{limit: max(bytes, MinBudget)}
 }
 
 // Limit is the whole budget in bytes.
 func (b *Budget) Limit() int64 { return b.limit }
 
-// Heap is what of it Go's heap may have: the limit for the collector (GOMEMLIMIT).
-func (b *Budget) Heap() int64 {
+// HeapLimit is what of it Go's heap may have: the limit for the collector (GOMEMLIMIT).
+func (b *Budget) HeapLimit() int64 {
 	return b.limit - max(leastReserve, min(reserve, b.limit/8*3), b.limit/8)
 }
 
@@ -67,9 +67,9 @@ func (b *Budget) Pool(name string, bytes int64) *Pool {
 // refused.
 func (b *Budget) Full() bool { return b.full.Load() }
 
-// Live is the heap in use after the newest collection, in bytes, as Watch has seen it; all
+// LiveHeap is the heap in use after the newest collection, in bytes, as Watch has seen it; all
 // of the heap before the first one.
-func (b *Budget) Live() int64 { return b.live.Load() }
+func (b *Budget) LiveHeap() int64 { return b.live.Load() }
 
 // Watch looks at the heap until ctx ends.
 func (b *Budget) Watch(ctx context.Context) error {
@@ -104,10 +104,10 @@ func (b *Budget) Watch(ctx context.Context) error {
 func (b *Budget) look(live int64) {
 	b.live.Store(live)
 	switch full := b.full.Load(); {
-	case !full && live > b.Heap()/5*4:
+	case !full && live > b.HeapLimit()/5*4:
 		b.full.Store(true)
 		b.held.Add(1)
-	case full && live < b.Heap()/4*3:
+	case full && live < b.HeapLimit()/4*3:
 		b.full.Store(false)
 	}
 }

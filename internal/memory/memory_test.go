@@ -14,35 +14,35 @@ import (
 func TestPool(t *testing.T) {
 	t.Run("has a bound", func(t *testing.T) {
 		p := NewPool("x", 100)
-		if !p.Take(60) || p.Take(41) || !p.Take(40) || p.Used() != 100 {
+		if !p.Acquire(60) || p.Acquire(41) || !p.Acquire(40) || p.Used() != 100 {
 			t.Errorf("%d are taken", p.Used())
 		}
-		p.Give(40)
-		if !p.Take(40) || p.refused.Load() != 1 {
+		p.Release(40)
+		if !p.Acquire(40) || p.refused.Load() != 1 {
 			t.Errorf("%d are taken, %d were refused", p.Used(), p.refused.Load())
 		}
 	})
 	t.Run("lets one in that is too large", func(t *testing.T) {
 		p := NewPool("x", 100)
-		if !p.Take(1000) || p.Take(1) {
+		if !p.Acquire(1000) || p.Acquire(1) {
 			t.Error("wrong")
 		}
 	})
 	t.Run("that is nil has none", func(t *testing.T) {
 		var p *Pool
-		if !p.Take(1<<50) || p.Wait(t.Context(), 1<<50) != nil || p.Used() != 0 {
+		if !p.Acquire(1<<50) || p.AcquireWait(t.Context(), 1<<50) != nil || p.Used() != 0 {
 			t.Error("wrong")
 		}
-		p.Give(1 << 50)
+		p.Release(1 << 50)
 	})
 	t.Run("lets wait", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := NewPool("x", 100)
-			p.Take(100)
+			p.Acquire(100)
 			var got atomic.Int32
 			for range 5 {
 				go func() {
-					if p.Wait(t.Context(), 50) == nil {
+					if p.AcquireWait(t.Context(), 50) == nil {
 						got.Add(1)
 					}
 				}()
@@ -51,24 +51,24 @@ func TestPool(t *testing.T) {
 			if got.Load() != 0 {
 				t.Fatalf("%d did not wait", got.Load())
 			}
-			p.Give(100)
+			p.Release(100)
 			synctest.Wait()
 			if got.Load() != 2 {
 				t.Fatalf("%d have it", got.Load())
 			}
-			p.Give(50)
+			p.Release(50)
 			synctest.Wait()
-			p.Give(50)
+			p.Release(50)
 			synctest.Wait()
-			p.Give(50)
+			p.Release(50)
 			synctest.Wait()
 			if got.Load() != 5 {
 				t.Fatalf("%d have it", got.Load())
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
-			p.Take(100)
-			if p.Take(1) || p.Wait(ctx, 1) == nil {
+			p.Acquire(100)
+			if p.Acquire(1) || p.AcquireWait(ctx, 1) == nil {
 				t.Error("nothing was left")
 			}
 		})
@@ -83,11 +83,11 @@ func TestBudget(t *testing.T) {
 	if b.Share(16, 20<<20, 1<<40) != 20<<20 || b.Share(2, 1, 1000) != 1000 {
 		t.Error("the bounds of a share do not count")
 	}
-	full := b.Heap() / 5 * 4
+	full := b.HeapLimit() / 5 * 4
 	for _, step := range []struct {
 		live int64
 		want bool
-	}{{1, false}, {full, false}, {full + 1, true}, {full, true}, {b.Heap()/4*3 + 1, true}, {b.Heap()/4*3 - 1, false}, {full, false}} {
+	}{{1, false}, {full, false}, {full + 1, true}, {full, true}, {b.HeapLimit()/4*3 + 1, true}, {b.HeapLimit()/4*3 - 1, false}, {full, false}} {
 		if b.look(step.live); b.Full() != step.want {
 			t.Errorf("with %d live: full is %v", step.live, b.Full())
 		}
@@ -99,7 +99,7 @@ func TestBudget(t *testing.T) {
 	if all, err := reg.Gather(); err != nil || len(all) != 5 {
 		t.Errorf("%d metrics, %v", len(all), err)
 	}
-	if n := New(0).Limit(); n < Least {
+	if n := New(0).Limit(); n < MinBudget {
 		t.Errorf("by default %d", n)
 	}
 }

@@ -23,18 +23,18 @@ type Pool struct {
 // NewPool makes a pool of so many bytes. Its name is for the metrics.
 func NewPool(name string, bytes int64) *Pool { return &Pool{name: name, limit: bytes} }
 
-// Take takes n bytes; false means that there is no room. Whoever finds the pool empty
+// Acquire takes n bytes; false means that there is no room. Whoever finds the pool empty
 // gets what it asks for, so that nothing valid is refused for ever.
-func (p *Pool) Take(n int64) bool {
-	ok := p.Try(n)
+func (p *Pool) Acquire(n int64) bool {
+	ok := p.TryAcquire(n)
 	if !ok {
 		p.refused.Add(1)
 	}
 	return ok
 }
 
-// Try is Take for who waits when there is no room: it is not counted as refused.
-func (p *Pool) Try(n int64) bool {
+// TryAcquire is Take for who waits when there is no room: it is not counted as refused.
+func (p *Pool) TryAcquire(n int64) bool {
 	if p == nil || n <= 0 {
 		return true
 	}
@@ -49,9 +49,9 @@ func (p *Pool) Try(n int64) bool {
 	}
 }
 
-// Wait takes n bytes as soon as there is room. Its error is the cause of ctx's end.
-func (p *Pool) Wait(ctx context.Context, n int64) error {
-	if p.Try(n) {
+// AcquireWait takes n bytes as soon as there is room. Its error is the cause of ctx's end.
+func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
+	if p.TryAcquire(n) {
 		return nil
 	}
 	p.waiting.Add(1)
@@ -63,7 +63,7 @@ func (p *Pool) Wait(ctx context.Context, n int64) error {
 		}
 		room := p.room
 		p.mu.Unlock()
-		if p.Try(n) { // what was given back before room was there
+		if p.TryAcquire(n) { // what was given back before room was there
 			return nil
 		}
 		select {
@@ -75,8 +75,8 @@ func (p *Pool) Wait(ctx context.Context, n int64) error {
 	}
 }
 
-// Give gives n bytes back.
-func (p *Pool) Give(n int64) {
+// Release gives n bytes back.
+func (p *Pool) Release(n int64) {
 	if p == nil || n <= 0 {
 		return
 	}

@@ -62,8 +62,8 @@ func Took(d time.Duration) slog.Attr { return slog.Duration("took", d) }
 // Err is the error.
 func Err(err error) slog.Attr { return slog.Any("error", err) }
 
-// Part is one of the services that a node consists of.
-func Part(name string) slog.Attr { return slog.String("part", name) }
+// Component is one of the services that a node consists of.
+func Component(name string) slog.Attr { return slog.String("part", name) }
 
 // Reason is a sentence.
 func Reason(s string) slog.Attr { return slog.String("reason", s) }
@@ -80,8 +80,8 @@ func Cluster(id string) slog.Attr { return slog.String("cluster", id) }
 // Schema is a version of the database's schema.
 func Schema(v int) slog.Attr { return slog.Int("schema", v) }
 
-// Was is a value before it changed.
-func Was(s string) slog.Attr { return slog.String("was", s) }
+// Previous is a value before it changed.
+func Previous(s string) slog.Attr { return slog.String("was", s) }
 
 // Draining is whether a node gives its agents away.
 func Draining(on bool) slog.Attr { return slog.Bool("draining", on) }

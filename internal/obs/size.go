@@ -2,8 +2,8 @@ package obs
 
 import "fmt"
 
-// Size writes a number of bytes for people: "1.2 GB", "20 MB", "3 kB".
-func Size(b int64) string {
+// FormatBytes writes a number of bytes for people: "1.2 GB", "20 MB", "3 kB".
+func FormatBytes(b int64) string {
 	switch {
 	case b >= 1e9:
 		return fmt.Sprintf("%.1f GB", float64(b)/1e9)

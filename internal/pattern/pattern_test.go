@@ -17,7 +17,7 @@ func TestBudgetCoversRetainedMemory(t *testing.T) {
 		return int(m.HeapAlloc)
 	}
 	for _, text := range []string{`^(){300}\pLx$`, `^(?:\b){900}\pL$`, `^(?:\pL?x){100}$`, `[a-z]{1000}[a-y]{1000}`, `^[\pL\pN]{300}$`} {
-		b, before := budget.Meter(), heap()
+		b, before := budget.Unlimited(), heap()
 		var kept []*Pattern
 		for range 10 {
 			p, err := Compile(text, b)
@@ -39,7 +39,7 @@ func FuzzMatchesLikeRegexp(f *testing.F) {
 		f.Add(text, "aa")
 	}
 	f.Fuzz(func(t *testing.T, text, s string) {
-		p, err := Compile(text, budget.Of(100_000))
+		p, err := Compile(text, budget.WithLimit(100_000))
 		if err != nil {
 			return
 		}

@@ -14,10 +14,10 @@ import (
 // duplicate keys, and some match keys case-insensitively, so both kinds of key are rejected.
 
 // duplicateKey reports the first key that appears twice in one object.
-func duplicateKey(value []byte) []Fault {
+func duplicateKey(value []byte) []FieldError {
 	err := jsontext.NewDecoder(bytes.NewBuffer(value), jsontext.AllowInvalidUTF8(true)).SkipValue()
 	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
-		return []Fault{{string(e.JSONPointer), "appears twice; remove the duplicate key"}}
+		return []FieldError{{string(e.JSONPointer), "appears twice; remove the duplicate key"}}
 	}
 	return nil
 }

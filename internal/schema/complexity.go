@@ -51,17 +51,17 @@ func isSchema(v any) bool {
 
 // compileCost returns the number of steps that compiling a schema document takes, or the limit that
 // it exceeds.
-func compileCost(doc any) (int, *Fault) {
+func compileCost(doc any) (int, *FieldError) {
 	var c complexity
 	c.measure(doc, "", 0, 0)
 	steps := 500 + c.steps + c.subschemas*(c.subschemas/8+c.refs) + c.validation*min(c.irregularRefs, c.depth)
 	switch {
 	case c.depth > maxDepth:
-		return 0, &Fault{"", fmt.Sprintf("is nested more than %d levels deep", maxDepth)}
+		return 0, &FieldError{"", fmt.Sprintf("is nested more than %d levels deep", maxDepth)}
 	case c.subschemas > maxSubschemas:
-		return 0, &Fault{"", fmt.Sprintf("has %d objects and booleans; the limit is %d", c.subschemas, maxSubschemas)}
+		return 0, &FieldError{"", fmt.Sprintf("has %d objects and booleans; the limit is %d", c.subschemas, maxSubschemas)}
 	case steps > maxCompileSteps:
-		return 0, &Fault{"", "is too complex; use fewer or shallower subschemas, or shorter enums"}
+		return 0, &FieldError{"", "is too complex; use fewer or shallower subschemas, or shorter enums"}
 	}
 	return steps, nil
 }

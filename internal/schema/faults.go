@@ -13,18 +13,18 @@ import (
 )
 
 // faultsOf says in sentences what the validator has found, in the order of the places.
-func faultsOf(e *jsonschema.ValidationError) []Fault {
+func faultsOf(e *jsonschema.ValidationError) []FieldError {
 	list := gather(nil, e)
 	if len(list) == 0 {
-		return []Fault{{"", "does not fit its schema"}}
+		return []FieldError{{"", "does not fit its schema"}}
 	}
-	slices.SortStableFunc(list, func(a, b Fault) int {
+	slices.SortStableFunc(list, func(a, b FieldError) int {
 		return cmp.Or(strings.Compare(a.Pointer, b.Pointer), strings.Compare(a.Detail, b.Detail))
 	})
 	return slices.Compact(list)
 }
 
-func gather(list []Fault, e *jsonschema.ValidationError) []Fault {
+func gather(list []FieldError, e *jsonschema.ValidationError) []FieldError {
 	if e == errOmitted || len(list) >= maxErrors { //nolint:errorlint // never wrapped
 		return list
 	}
@@ -33,10 +33,10 @@ func gather(list []Fault, e *jsonschema.ValidationError) []Fault {
 		place.WriteString("/" + escape(name))
 	}
 	at := place.String()
-	say := func(format string, args ...any) { list = append(list, Fault{at, fmt.Sprintf(format, args...)}) }
+	say := func(format string, args ...any) { list = append(list, FieldError{at, fmt.Sprintf(format, args...)}) }
 	fields := func(names []string, detail string) {
 		for _, name := range names[:min(len(names), maxErrors/(1+len(at)/maxQuoted))] {
-			list = append(list, Fault{at + "/" + escape(name), detail})
+			list = append(list, FieldError{at + "/" + escape(name), detail})
 		}
 	}
 	switch k := e.ErrorKind.(type) {
@@ -45,10 +45,10 @@ func gather(list []Fault, e *jsonschema.ValidationError) []Fault {
 			list = gather(list, cause)
 		}
 	case *kind.AnyOf:
-		return append(append(list, Fault{at, "fits none of the forms that it may have"}), nearest(e.Causes)...)
+		return append(append(list, FieldError{at, "fits none of the forms that it may have"}), nearest(e.Causes)...)
 	case *kind.OneOf:
 		if k.Subschemas == nil {
-			return append(append(list, Fault{at, "fits none of the forms that it may have"}), nearest(e.Causes)...)
+			return append(append(list, FieldError{at, "fits none of the forms that it may have"}), nearest(e.Causes)...)
 		}
 		say("fits two of the forms that it may have, and must fit one")
 	case *kind.Type:
@@ -118,7 +118,7 @@ func bound(e jsonschema.ErrorKind) string {
 }
 
 // nearest are the faults of the form that has the fewest of them.
-func nearest(forms []*jsonschema.ValidationError) (best []Fault) {
+func nearest(forms []*jsonschema.ValidationError) (best []FieldError) {
 	for i, form := range forms {
 		if list := gather(nil, form); i == 0 || len(list) > 0 && len(list) < len(best) {
 			best = list

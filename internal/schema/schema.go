@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/pattern"
 )
 
-// Fault is one thing that is wrong.
-type Fault struct {
+// FieldError is one thing that is wrong.
+type FieldError struct {
 	// Pointer is a JSON pointer into what was checked; "" is all of it.
 	Pointer string
 	// Detail goes on after the name of the place: "must be a string, not a number".
@@ -63,23 +63,23 @@ type alone struct{}
 func (alone) Load(string) (any, error) { return nil, errors.New("nothing is loaded") }
 
 // New compiles a schema, which must be valid JSON. Faults are what is wrong with it.
-func New(text []byte) (*Schema, []Fault) {
-	defer budget.Submitted.Enter()()
+func New(text []byte) (*Schema, []FieldError) {
+	defer budget.ClientParsing.Acquire()()
 	return NewWithin(text, nil)
 }
 
 // NewWithin is like New and spends the work from b, which may be nil.
-func NewWithin(text []byte, b *budget.Budget) (*Schema, []Fault) {
+func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	doc, faults := decode(text)
 	if len(faults) > 0 {
 		return nil, faults
 	}
 	cost, fault := compileCost(doc)
 	if fault != nil {
-		return nil, []Fault{*fault}
+		return nil, []FieldError{*fault}
 	}
 	if !b.Spend(cost) {
-		return nil, []Fault{{"", "is too complex together with the rest of the definition"}}
+		return nil, []FieldError{{"", "is too complex together with the rest of the definition"}}
 	}
 	c := jsonschema.NewCompiler()
 	c.UseLoader(alone{})
@@ -87,54 +87,58 @@ func NewWithin(text []byte, b *budget.Budget) (*Schema, []Fault) {
 	patterns := patterns{ready: make(map[string]*pattern.Pattern), budget: b.Sub(maxPatternSteps)}
 	c.UseRegexpEngine(patterns.compile)
 	if err := c.AddResource(base, doc); err != nil {
-		return nil, []Fault{{"", "is no JSON Schema: " + err.Error()}}
+		return nil, []FieldError{{"", "is no JSON Schema: " + err.Error()}}
 	}
 	root, err := c.Compile(base)
 	if patterns.fault != nil {
-		return nil, []Fault{*patterns.fault}
+		return nil, []FieldError{*patterns.fault}
 	}
 	if err != nil {
 		return nil, unfit(err)
 	}
 	s := &Schema{root: root}
 	if fault := s.instrument(); fault != nil {
-		return nil, []Fault{*fault}
+		return nil, []FieldError{*fault}
 	}
 	return s, nil
 }
 
 // unfit says why a schema can't be compiled.
-func unfit(err error) []Fault {
+func unfit(err error) []FieldError {
 	if e, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
 		if v, ok := errors.AsType[*jsonschema.ValidationError](e.Err); ok {
 			return faultsOf(v)
 		}
 	}
 	if e, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
-		return []Fault{{"", fmt.Sprintf("refers to %s; it can only refer to itself, such as #/$defs/name", strings.TrimPrefix(e.URL, "orrery://type/"))}}
+		return []FieldError{{"", fmt.Sprintf("refers to %s; it can only refer to itself, such as #/$defs/name", strings.TrimPrefix(e.URL, "orrery://type/"))}}
 	}
-	return []Fault{{"", "can't be used: " + strings.ReplaceAll(err.Error(), base, "")}}
+	return []FieldError{{"", "can't be used: " + strings.ReplaceAll(err.Error(), base, "")}}
 }
 
 // Check returns what is wrong with a value, which must be valid JSON.
-func (s *Schema) Check(value []byte) []Fault { return s.CheckWithin(value, nil) }
+func (s *Schema) Check(value []byte) []FieldError { return s.CheckWithin(value, nil) }
 
 // CheckWithin is like Check and spends the work from b, which may be nil.
-func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []Fault { return s.check(value, b, true) }
+func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []FieldError {
+	return s.check(value, b, true)
+}
 
 // TryCheck is like CheckWithin, but exhausts b instead of waiting for another check: one with the
 // same schema, or any if the value is large. b must not be nil.
-func (s *Schema) TryCheck(value []byte, b *budget.Budget) []Fault { return s.check(value, b, false) }
+func (s *Schema) TryCheck(value []byte, b *budget.Budget) []FieldError {
+	return s.check(value, b, false)
+}
 
-func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fault) {
+func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []FieldError) {
 	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjects {
 		return tooLong()
 	}
 	if !wait && budget.IsLargeValue(len(value)) {
-		b.Spend(b.Left() + 1)
+		b.Spend(b.Remaining() + 1)
 		return tooLong()
 	}
-	defer budget.EnterValue(len(value))()
+	defer budget.AcquireForValue(len(value))()
 	v, faults := decode(value)
 	if len(faults) > 0 {
 		return faults
@@ -145,7 +149,7 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Faul
 	if wait {
 		s.mu.Lock()
 	} else if !s.mu.TryLock() {
-		b.Spend(b.Left() + 1)
+		b.Spend(b.Remaining() + 1)
 		return tooLong()
 	}
 	defer s.mu.Unlock()
@@ -165,13 +169,13 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Faul
 		return faultsOf(e)
 	}
 	if s.caseVariant != "" {
-		return []Fault{{"", s.caseVariant}}
+		return []FieldError{{"", s.caseVariant}}
 	}
 	return nil
 }
 
-func tooLong() []Fault {
-	return []Fault{{"", "takes too long to be checked against its schema; use a smaller value or a simpler schema"}}
+func tooLong() []FieldError {
+	return []FieldError{{"", "takes too long to be checked against its schema; use a smaller value or a simpler schema"}}
 }
 
 // maxNumber bounds the text of a number, and maxExponent what stands behind its e: the
@@ -182,15 +186,15 @@ const (
 )
 
 // decode reads JSON with its numbers as they are written.
-func decode(text []byte) (any, []Fault) {
+func decode(text []byte) (any, []FieldError) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	var v any
 	if err := d.Decode(&v); err != nil {
-		return nil, []Fault{{"", "is no JSON: " + err.Error()}}
+		return nil, []FieldError{{"", "is no JSON: " + err.Error()}}
 	}
 	if at, bad := hugeNumber(v, ""); bad {
-		return nil, []Fault{{at, "has too many digits, or an exponent of more than three, to be checked"}}
+		return nil, []FieldError{{at, "has too many digits, or an exponent of more than three, to be checked"}}
 	}
 	return v, nil
 }
@@ -242,7 +246,7 @@ const maxPatternSteps = 500_000
 type patterns struct {
 	ready  map[string]*pattern.Pattern
 	budget *budget.Budget
-	fault  *Fault // the first that can't be used
+	fault  *FieldError // the first that can't be used
 }
 
 // compile implements jsonschema.RegexpEngine.
@@ -253,7 +257,7 @@ func (p *patterns) compile(text string) (jsonschema.Regexp, error) {
 	re, err := pattern.Compile(text, p.budget)
 	if err != nil {
 		if p.fault == nil {
-			p.fault = &Fault{"", fmt.Sprintf("has the pattern %q, which can't be used: %s", clip(text), clip(err.Error()))}
+			p.fault = &FieldError{"", fmt.Sprintf("has the pattern %q, which can't be used: %s", clip(text), clip(err.Error()))}
 		}
 		return nil, err
 	}

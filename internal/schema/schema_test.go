@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func texts(faults []Fault) (list []string) {
+func texts(faults []FieldError) (list []string) {
 	for _, f := range faults {
 		list = append(list, f.Pointer+" "+f.Detail)
 	}

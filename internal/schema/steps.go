@@ -56,16 +56,16 @@ type part struct {
 }
 
 // instrument replaces all subschemas by parts.
-func (s *Schema) instrument() *Fault {
+func (s *Schema) instrument() *FieldError {
 	seen := map[*jsonschema.Schema]bool{s.root: true}
 	all := []*jsonschema.Schema{s.root}
 	for i := 0; i < len(all); i++ {
 		x := all[i]
 		if x.DynamicRef != nil || x.RecursiveRef != nil {
-			return &Fault{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
+			return &FieldError{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
 		}
 		if !strings.HasPrefix(x.Location, base+"#") { // the library shares its metaschemas between schemas
-			return &Fault{"", "refers to " + clip(x.Location) + "; it can only refer to itself, such as #/$defs/name"}
+			return &FieldError{"", "refers to " + clip(x.Location) + "; it can only refer to itself, such as #/$defs/name"}
 		}
 		s.tracksEvaluated = s.tracksEvaluated || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
 		for _, below := range parts(reflect.ValueOf(x).Elem()) {
@@ -76,7 +76,7 @@ func (s *Schema) instrument() *Fault {
 		}
 	}
 	if hasCycle(all) {
-		return &Fault{"", "has a $ref cycle that never descends into a property or an item"}
+		return &FieldError{"", "has a $ref cycle that never descends into a property or an item"}
 	}
 	replacements := make([]*part, len(all))
 	for i, x := range all { // newPart reads other subschemas, so none is replaced yet

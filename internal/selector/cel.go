@@ -72,7 +72,7 @@ func (s *Selector) compile(b *budget.Budget) error {
 	}
 	if invalid != nil {
 		invalid.Message = explain(invalid.Message)
-		return invalid.Fault(s.text, "can't be read")
+		return invalid.FieldError(s.text, "can't be read")
 	}
 	if t := tree.Type(); !t.IsExactType(types.BoolType) {
 		return fault(0, "gives a value of type %s, and must be true or false for an agent", t)
@@ -85,7 +85,7 @@ func (s *Selector) compile(b *budget.Budget) error {
 	}
 	s.facts = factsIn(tree.Expr())
 	if s.cel, invalid = env.Plan(tree); invalid != nil {
-		return invalid.Fault(s.text, "can't be used")
+		return invalid.FieldError(s.text, "can't be used")
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func explain(message string) string {
 		return "there is no \"" + m[1] + "\"; a label is labels." + m[1] + ", a gauge gauges." + m[1]
 	case m != nil:
 		return "there is no \"" + m[1] + "\"" + spelling.DidYouMean(m[1], variables)
-	case message == expression.SingleEquals:
+	case message == expression.SingleEqualsMessage:
 		return "a single = is for the short form, as in env=prod,group=web; write == here"
 	case strings.Contains(message, "(double, int)"), strings.Contains(message, "(int, double)"):
 		return "a gauge is equal to a number with a point only; write 50.0"

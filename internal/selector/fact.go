@@ -7,45 +7,45 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Fact is something that an agent is, such as the label env being prod. Agents that are kept by
+// IndexKey is something that an agent is, such as the label env being prod. Agents that are kept by
 // their facts need not all be looked at to find those that a selector takes.
-type Fact struct {
-	// Of is "id", "name", "group" or, with a dot, "labels.env".
-	Of, Is string
+type IndexKey struct {
+	// Field is "id", "name", "group" or, with a dot, "labels.env".
+	Field, Value string
 }
 
 const ofLabel = "labels."
 
-// Facts are true for every agent that the selector takes. There may be none.
-func (s *Selector) Facts() []Fact {
+// IndexKeys are true for every agent that the selector takes. There may be none.
+func (s *Selector) IndexKeys() []IndexKey {
 	if s == nil {
 		return nil
 	}
 	return s.facts
 }
 
-// EachFact calls f for each fact of an agent that a selector may name.
-func EachFact(a *job.Agent, f func(Fact)) {
-	f(Fact{"id", a.ID})
-	f(Fact{"name", a.Name})
+// EachIndexKey calls f for each fact of an agent that a selector may name.
+func EachIndexKey(a *job.Agent, f func(IndexKey)) {
+	f(IndexKey{"id", a.ID})
+	f(IndexKey{"name", a.Name})
 	if a.Group != "" {
-		f(Fact{"group", a.Group})
+		f(IndexKey{"group", a.Group})
 	}
 	for _, l := range a.AllLabels() {
-		f(Fact{ofLabel + l.Key, l.Value})
+		f(IndexKey{ofLabel + l.Key, l.Value})
 	}
 }
 
 // fact returns what the term says of every agent that it takes.
-func (t *term) fact() (f Fact, ok bool) {
+func (t *term) fact() (f IndexKey, ok bool) {
 	if t.op != equal || len(t.values) != 1 || !t.values[0].exact() {
 		return f, false
 	}
 	switch t.source {
 	case theID, theName, theGroup:
-		return Fact{fields[t.source-theID], t.values[0].text}, t.values[0].text != ""
+		return IndexKey{fields[t.source-theID], t.values[0].text}, t.values[0].text != ""
 	case aLabel:
-		return Fact{ofLabel + t.name, t.values[0].text}, true
+		return IndexKey{ofLabel + t.name, t.values[0].text}, true
 	default:
 		return f, false
 	}
@@ -53,7 +53,7 @@ func (t *term) fact() (f Fact, ok bool) {
 
 // factsIn returns what an expression says of every agent for which it is true: comparisons that
 // are joined by nothing but &&.
-func factsIn(e ast.Expr) []Fact {
+func factsIn(e ast.Expr) []IndexKey {
 	if e.Kind() != ast.CallKind {
 		return nil
 	}
@@ -68,10 +68,10 @@ func factsIn(e ast.Expr) []Fact {
 				continue
 			}
 			if group, name := member(side); group == "labels" {
-				return []Fact{{ofLabel + name, is}}
+				return []IndexKey{{ofLabel + name, is}}
 			}
 			if side.Kind() == ast.IdentKind && (side.AsIdent() == "id" || side.AsIdent() == "name" || side.AsIdent() == "group") {
-				return []Fact{{side.AsIdent(), is}}
+				return []IndexKey{{side.AsIdent(), is}}
 			}
 		}
 	}

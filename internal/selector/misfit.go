@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// Misfits says in a clause why the selector doesn't take agents, those together that differ in the
+// DescribeMismatches says in a clause why the selector doesn't take agents, those together that differ in the
 // same: "env is dev (web-1, web-2)". Of an expression it knows only the comparisons that are joined
 // by &&; it is "" when they all fit.
-func (s *Selector) Misfits(agents []Agent) string {
+func (s *Selector) DescribeMismatches(agents []Agent) string {
 	by := make(map[string][]string)
 	for _, a := range agents {
 		if s == nil {
@@ -82,13 +82,13 @@ func (t *term) found(a Agent) string {
 // differs says which fact of an expression is not one of an agent; "" is none.
 func (s *Selector) differs(a Agent) string {
 	has := make(map[string]string)
-	EachFact(a.Agent, func(f Fact) { has[f.Of] = f.Is })
+	EachIndexKey(a.Agent, func(f IndexKey) { has[f.Field] = f.Value })
 	for _, f := range s.facts {
-		name := strings.TrimPrefix(f.Of, ofLabel)
-		switch is, ok := has[f.Of]; {
+		name := strings.TrimPrefix(f.Field, ofLabel)
+		switch is, ok := has[f.Field]; {
 		case !ok:
 			return name + " is not there"
-		case is != f.Is:
+		case is != f.Value:
 			return fmt.Sprintf("%s is %q", name, clip(is))
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/spelling"
 )
 
-// MaxText is how long a selector may be, in bytes.
-const MaxText = 2000
+// MaxLength is how long a selector may be, in bytes.
+const MaxLength = 2000
 
 const (
 	// maxSteps limits the evaluation of a selector for one agent. An agent for which the selector
@@ -27,8 +27,8 @@ const (
 	maxSimpleText = 256
 )
 
-// Simple reports whether text is a small selector in the short form. Parsing one takes microseconds.
-func Simple(text string) bool { return len(text) <= maxSimpleText && !isCEL(text) }
+// IsSimple reports whether text is a small selector in the short form. Parsing one takes microseconds.
+func IsSimple(text string) bool { return len(text) <= maxSimpleText && !isCEL(text) }
 
 // Agent is what is known of an agent.
 type Agent struct {
@@ -44,7 +44,7 @@ type Selector struct {
 	cel   *expression.Program // nil for the short form
 	// labels and gauges are the names that it looks at.
 	labels, gauges []string
-	facts          []Fact
+	facts          []IndexKey
 	// allGauges means that it goes through them.
 	allGauges bool
 }
@@ -58,8 +58,8 @@ func parse(text string, b *budget.Budget) (*Selector, error) {
 		return nil, nil //nolint:nilnil // nil takes every agent
 	}
 	switch {
-	case len(text) > MaxText:
-		return nil, fault(0, "is %d bytes long; the limit is %d", len(text), MaxText)
+	case len(text) > MaxLength:
+		return nil, fault(0, "is %d bytes long; the limit is %d", len(text), MaxLength)
 	case !utf8.ValidString(text):
 		return nil, fault(0, "is not valid UTF-8")
 	}
@@ -88,12 +88,12 @@ func (s *Selector) String() string {
 // NeedsGauges reports whether it depends on what agents say in their heartbeats.
 func (s *Selector) NeedsGauges() bool { return s != nil && (len(s.gauges) > 0 || s.allGauges) }
 
-// Fits reports whether an agent is chosen.
-func (s *Selector) Fits(a Agent) bool { return s.FitsWithin(a, nil) }
+// Matches reports whether an agent is chosen.
+func (s *Selector) Matches(a Agent) bool { return s.MatchesWithin(a, nil) }
 
-// FitsWithin is like Fits and spends the work from b, which may be nil. The result is meaningless if
+// MatchesWithin is like Fits and spends the work from b, which may be nil. The result is meaningless if
 // b.Err() is not nil afterwards.
-func (s *Selector) FitsWithin(a Agent, b *budget.Budget) bool {
+func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
 	if s == nil {
 		return true
 	}
@@ -115,7 +115,7 @@ func (s *Selector) Select(ctx context.Context, agents []Agent) ([]Agent, error) 
 	var matches []Agent
 	b := budget.New(ctx, maxSelectSteps)
 	for _, a := range agents {
-		if s.FitsWithin(a, b) {
+		if s.MatchesWithin(a, b) {
 			matches = append(matches, a)
 		}
 		if errors.Is(b.Err(), budget.ErrExceeded) {
@@ -128,9 +128,9 @@ func (s *Selector) Select(ctx context.Context, agents []Agent) ([]Agent, error) 
 	return matches, nil
 }
 
-// Unknown says in a sentence which label or gauge of the selector none of the agents has, with
+// DescribeUnknownNames says in a sentence which label or gauge of the selector none of the agents has, with
 // the nearest that there is; "" when each is there. It tells why nobody fits.
-func (s *Selector) Unknown(agents []Agent) string {
+func (s *Selector) DescribeUnknownNames(agents []Agent) string {
 	if s == nil {
 		return ""
 	}

@@ -117,7 +117,7 @@ func TestFits(t *testing.T) {
 		s, err := Parse(tt.text)
 		if err != nil {
 			t.Errorf("%s: %v", tt.text, err)
-		} else if got := s.Fits(web()); got != tt.want {
+		} else if got := s.Matches(web()); got != tt.want {
 			t.Errorf("%s: %v", tt.text, got)
 		}
 	}
@@ -151,11 +151,11 @@ func TestParse_says_what_is_wrong(t *testing.T) {
 		`(labels.env == `:          "can't be read: line 1, column 16: ",
 		`name.matches("(a+)+b")`:   "matches is not available here",
 		"[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)": "a selector can't build lists or maps",
-		`{"a": 1}.a == 1`:              "a selector can't build lists or maps",
-		deep:                           "would make too much work with each agent",
-		strings.Repeat("(", 50) + "a":  "can't be read: ",
-		strings.Repeat("a", MaxText+1): "is 2001 bytes long; the limit is 2000",
-		"env=\xff":                     "is not valid UTF-8",
+		`{"a": 1}.a == 1`:                "a selector can't build lists or maps",
+		deep:                             "would make too much work with each agent",
+		strings.Repeat("(", 50) + "a":    "can't be read: ",
+		strings.Repeat("a", MaxLength+1): "is 2001 bytes long; the limit is 2000",
+		"env=\xff":                       "is not valid UTF-8",
 	} {
 		if s, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: %v, %v, want %q", text, s, err, want)
@@ -199,7 +199,7 @@ func TestUnknown(t *testing.T) {
 		if err != nil {
 			t.Fatal(text, err)
 		}
-		if got := s.Unknown([]Agent{web()}); got != want {
+		if got := s.DescribeUnknownNames([]Agent{web()}); got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}
@@ -265,11 +265,11 @@ func FuzzParse(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, a := range agents {
-			if s.Fits(a) != again.Fits(a) {
+			if s.Matches(a) != again.Matches(a) {
 				t.Fatalf("%q fits and doesn't", text)
 			}
 		}
-		s.Unknown(agents)
+		s.DescribeUnknownNames(agents)
 	})
 }
 
@@ -296,7 +296,7 @@ func BenchmarkFits(b *testing.B) {
 			}
 			b.ReportAllocs()
 			for b.Loop() {
-				if !s.Fits(a) {
+				if !s.Matches(a) {
 					b.Fatal("doesn't fit")
 				}
 			}

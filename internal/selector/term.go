@@ -415,8 +415,8 @@ func (r *reader) fault(at int, format string, args ...any) error {
 }
 
 // fault says what is wrong at a character, counted from 1; zero is the whole.
-func fault(at int, format string, args ...any) *expression.Fault {
-	f := &expression.Fault{Detail: fmt.Sprintf(format, args...), Position: at}
+func fault(at int, format string, args ...any) *expression.FieldError {
+	f := &expression.FieldError{Detail: fmt.Sprintf(format, args...), Position: at}
 	if at > 0 {
 		f.Detail = fmt.Sprintf("can't be read: character %d: %s", at, f.Detail)
 	}

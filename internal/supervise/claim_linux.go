@@ -28,7 +28,7 @@ func (p *Pool) Claim(name string, most time.Duration) bool {
 	}
 	// An abstract name (unix(7)) is free when nobody has the socket any more.
 	sum := sha256.Sum256([]byte(name))
-	addr := &unix.SockaddrUnix{Name: "@" + Title + "/" + hex.EncodeToString(sum[:16])}
+	addr := &unix.SockaddrUnix{Name: "@" + ProcessTitle + "/" + hex.EncodeToString(sum[:16])}
 	for deadline := time.Now().Add(most); ; time.Sleep(5 * time.Millisecond) {
 		err := unix.Bind(fd, addr)
 		if err == nil {

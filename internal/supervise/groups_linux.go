@@ -13,15 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Groups are the control groups (version 2) that commands get, one each, below one folder.
-type Groups struct {
+// Cgroups are the control groups (version 2) that commands get, one each, below one folder.
+type Cgroups struct {
 	dir string
 	// has are the controllers that can limit something: memory, cpu, pids.
 	has map[string]bool
 }
 
-// GroupLimits are what a control group may use; zero is without a limit.
-type GroupLimits struct {
+// CgroupLimits are what a control group may use; zero is without a limit.
+type CgroupLimits struct {
 	Memory    int64   // bytes, swap included
 	CPUs      float64 // processors
 	Processes int64   // threads count
@@ -30,10 +30,10 @@ type GroupLimits struct {
 // groupPrefix begins the names of the groups.
 const groupPrefix = "orrery-"
 
-// OpenGroups returns the groups below a folder, which is made unless it is there. For "" that is
+// OpenCgroups returns the groups below a folder, which is made unless it is there. For "" that is
 // the group of this process, if systemd has delegated it (Delegate=yes): the process moves into one
 // below it, since only such may have processes that have none below them.
-func OpenGroups(dir string) (*Groups, error) {
+func OpenCgroups(dir string) (*Cgroups, error) {
 	if dir == "" {
 		own, err := delegated()
 		if err != nil {
@@ -50,7 +50,7 @@ func OpenGroups(dir string) (*Groups, error) {
 	if fs.Type != unix.CGROUP2_SUPER_MAGIC {
 		return nil, fmt.Errorf("%s is no control group of version 2", dir)
 	}
-	g := &Groups{dir: dir, has: make(map[string]bool)}
+	g := &Cgroups{dir: dir, has: make(map[string]bool)}
 	g.sweep()
 	return g, g.enable()
 }
@@ -112,7 +112,7 @@ func ownGroup() (string, error) {
 }
 
 // enable has the controllers work in the groups below.
-func (g *Groups) enable() error {
+func (g *Cgroups) enable() error {
 	all, err := os.ReadFile(filepath.Join(g.dir, "cgroup.controllers"))
 	if err != nil {
 		return err
@@ -130,15 +130,15 @@ func (g *Groups) enable() error {
 }
 
 // sweep removes groups that were left behind and have no process any more.
-func (g *Groups) sweep() {
+func (g *Cgroups) sweep() {
 	old, _ := filepath.Glob(filepath.Join(g.dir, groupPrefix+"*"))
 	for _, dir := range old {
 		_ = unix.Rmdir(dir)
 	}
 }
 
-// Lacks returns the controller that the limits need and the groups don't have, "" for none.
-func (g *Groups) Lacks(l GroupLimits) string {
+// MissingController returns the controller that the limits need and the groups don't have, "" for none.
+func (g *Cgroups) MissingController(l CgroupLimits) string {
 	switch {
 	case l.Memory > 0 && (g == nil || !g.has["memory"]):
 		return "memory"
@@ -150,8 +150,8 @@ func (g *Groups) Lacks(l GroupLimits) string {
 	return ""
 }
 
-// New makes a group with these limits, for Command.Group. RemoveGroup removes it.
-func (g *Groups) New(l GroupLimits) (string, error) {
+// New makes a group with these limits, for Command.Group. RemoveCgroup removes it.
+func (g *Cgroups) New(l CgroupLimits) (string, error) {
 	dir, err := os.MkdirTemp(g.dir, groupPrefix)
 	if err != nil {
 		return "", err
@@ -176,7 +176,7 @@ func (g *Groups) New(l GroupLimits) (string, error) {
 		set("pids.max", strconv.FormatInt(l.Processes, 10))
 	}
 	if err != nil {
-		RemoveGroup(dir)
+		RemoveCgroup(dir)
 		return "", err
 	}
 	return dir, nil
@@ -196,8 +196,8 @@ func OutOfMemory(group string) bool {
 	return false
 }
 
-// RemoveGroup kills what is in a group, and removes it. "" is none.
-func RemoveGroup(group string) {
+// RemoveCgroup kills what is in a group, and removes it. "" is none.
+func RemoveCgroup(group string) {
 	if group == "" {
 		return
 	}

@@ -11,11 +11,11 @@ import (
 )
 
 func TestGroupLimitsAreWritten(t *testing.T) {
-	g := &Groups{dir: t.TempDir(), has: map[string]bool{"memory": true, "cpu": true}}
-	if lacks := g.Lacks(GroupLimits{Memory: 1, CPUs: 1, Processes: 1}); lacks != "pids" {
+	g := &Cgroups{dir: t.TempDir(), has: map[string]bool{"memory": true, "cpu": true}}
+	if lacks := g.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); lacks != "pids" {
 		t.Errorf("it lacks %q", lacks)
 	}
-	dir, err := g.New(GroupLimits{Memory: 64 << 20, CPUs: 1.5, Processes: 7})
+	dir, err := g.New(CgroupLimits{Memory: 64 << 20, CPUs: 1.5, Processes: 7})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestGroupLimitsAreWritten(t *testing.T) {
 }
 
 func TestOnlyControlGroupsAreGroups(t *testing.T) {
-	if _, err := OpenGroups(t.TempDir()); err == nil || !strings.Contains(err.Error(), "no control group") {
+	if _, err := OpenCgroups(t.TempDir()); err == nil || !strings.Contains(err.Error(), "no control group") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -49,7 +49,7 @@ func TestCommandInItsGroup(t *testing.T) {
 		t.Skip(err)
 	}
 	dir := filepath.Join(own, "orrery-test-"+strconv.Itoa(os.Getpid()))
-	g, err := OpenGroups(dir)
+	g, err := OpenCgroups(dir)
 	if err != nil {
 		t.Skipf("control groups can't be written here: %v", err)
 	}
@@ -58,7 +58,7 @@ func TestCommandInItsGroup(t *testing.T) {
 			t.Errorf("something is left: %v", err)
 		}
 	}()
-	group, err := g.New(GroupLimits{})
+	group, err := g.New(CgroupLimits{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,20 +68,20 @@ func TestCommandInItsGroup(t *testing.T) {
 	}
 	defer out.Close()
 	exit, err := new(Pool).Run(&Command{
-		Path: "/bin/sh", Argv: []string{"sh", "-c", `cat /proc/self/cgroup; setsid sleep 3600 & :`}, Dir: "/", Stdout: out, Stderr: out, Group: group,
+		Path: "/bin/sh", Argv: []string{"sh", "-c", `cat /proc/self/cgroup; setsid sleep 3600 & :`}, Dir: "/", Stdout: out, Stderr: out, Cgroup: group,
 		Limits: map[string]uint64{"nofile": 100},
-	}, Life{
-		Until:   func() (Time, <-chan struct{}) { return forever, nil },
-		Started: func() {},
+	}, Lifetime{
+		Deadline: func() (Time, <-chan struct{}) { return forever, nil },
+		Started:  func() {},
 	})
-	if err != nil || exit.Code != 0 || !exit.Left {
+	if err != nil || exit.Code != 0 || !exit.LeftChildren {
 		t.Errorf("got %+v, %v", exit, err)
 	}
 	said, err := os.ReadFile(out.Name())
 	if err != nil || !strings.Contains(string(said), filepath.Base(dir)+"/"+filepath.Base(group)+"\n") {
 		t.Errorf("it was in %s, %v", said, err)
 	}
-	RemoveGroup(group)
+	RemoveCgroup(group)
 	if _, err := os.Stat(group); err == nil {
 		t.Error("the group is still there")
 	}

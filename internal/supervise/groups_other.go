@@ -5,22 +5,22 @@ package supervise
 import "errors"
 
 // Groups are control groups, which only Linux has.
-type Groups struct{}
+type Cgroups struct{}
 
-// GroupLimits are what a control group may use.
-type GroupLimits struct {
+// CgroupLimits are what a control group may use.
+type CgroupLimits struct {
 	Memory    int64
 	CPUs      float64
 	Processes int64
 }
 
-// OpenGroups is not possible here.
-func OpenGroups(string) (*Groups, error) {
+// OpenCgroups is not possible here.
+func OpenCgroups(string) (*Cgroups, error) {
 	return nil, errors.New("only Linux has control groups")
 }
 
 // Lacks returns the controller that the limits need.
-func (*Groups) Lacks(l GroupLimits) string {
+func (*Cgroups) MissingController(l CgroupLimits) string {
 	switch {
 	case l.Memory > 0:
 		return "memory"
@@ -33,12 +33,12 @@ func (*Groups) Lacks(l GroupLimits) string {
 }
 
 // New is not possible here.
-func (*Groups) New(GroupLimits) (string, error) {
+func (*Cgroups) New(CgroupLimits) (string, error) {
 	return "", errors.New("only Linux has control groups")
 }
 
 // OutOfMemory is not known here.
 func OutOfMemory(string) bool { return false }
 
-// RemoveGroup has nothing to remove.
-func RemoveGroup(string) {}
+// RemoveCgroup has nothing to remove.
+func RemoveCgroup(string) {}

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Title is the argument by which a process of this program knows that it is a
+// ProcessTitle is the argument by which a process of this program knows that it is a
 // supervisor, and what a list of processes shows.
-const Title = "orrery-exec"
+const ProcessTitle = "orrery-exec"
 
 // socket is the file by which the supervisor speaks with the agent.
 const socket = 3
@@ -30,11 +30,11 @@ func Main() {
 	if len(os.Args) > 0 && os.Args[0] == starterTitle {
 		startLimited()
 	}
-	if len(os.Args) != 1 || os.Args[0] != Title {
+	if len(os.Args) != 1 || os.Args[0] != ProcessTitle {
 		return
 	}
 	if kind, err := unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM {
-		fmt.Fprintln(os.Stderr, Title+": this is a part of an agent, which starts it itself")
+		fmt.Fprintln(os.Stderr, ProcessTitle+": this is a part of an agent, which starts it itself")
 		os.Exit(2)
 	}
 	// The command gets its parent's death as a signal, and parent means thread.
@@ -68,7 +68,7 @@ func warnf(format string, args ...any) {
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		fmt.Fprintf(os.Stderr, "%s: %s\n", Title, fmt.Sprintf(format, args...))
+		fmt.Fprintf(os.Stderr, "%s: %s\n", ProcessTitle, fmt.Sprintf(format, args...))
 	}()
 	select {
 	case <-written:

@@ -50,7 +50,7 @@ func (l *link) cleanUp(group int) Exit {
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
 	}
-	exit := Exit{Lost: true, Unseen: true}
+	exit := Exit{SupervisorLost: true, MayHaveOrphans: true}
 	if !adopt() {
 		return exit
 	}
@@ -62,11 +62,11 @@ func (l *link) cleanUp(group int) Exit {
 	case <-late.C:
 		return exit
 	}
-	exit.Unseen = false
+	exit.MayHaveOrphans = false
 	for end := Now().Add(killTimeout); ; time.Sleep(time.Millisecond) {
 		left, none := killOrphans(l.began)
 		if none || Now() >= end {
-			exit.Alive = left
+			exit.Survivors = left
 			return exit
 		}
 	}

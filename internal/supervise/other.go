@@ -9,7 +9,7 @@ import (
 )
 
 // Title is the name of supervisors, where there are any.
-const Title = "orrery-exec"
+const ProcessTitle = "orrery-exec"
 
 // Main returns at once: there are no supervisors here.
 func Main() {}
@@ -28,7 +28,7 @@ type Pool struct{}
 
 // Run runs a command until its own process has ended; others that it starts are not
 // known here.
-func (p *Pool) Run(c *Command, life Life) (Exit, error) {
+func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
 	if c.User != nil || len(c.Limits) > 0 {
 		return Exit{}, errors.New("commands can have neither another user nor limits on this system")
 	}
@@ -36,7 +36,7 @@ func (p *Pool) Run(c *Command, life Life) (Exit, error) {
 	if c.Stdin != nil {
 		cmd.Stdin = c.Stdin
 	}
-	until, moved := life.Until()
+	until, moved := life.Deadline()
 	if err := cmd.Start(); err != nil {
 		return Exit{}, err
 	}
@@ -51,7 +51,7 @@ func (p *Pool) Run(c *Command, life Life) (Exit, error) {
 		deadline := time.NewTimer(time.Duration(until - Now()))
 		select {
 		case <-moved:
-			until, moved = life.Until()
+			until, moved = life.Deadline()
 		case <-stop: // there is no way to ask it
 			stop, stopped = nil, true
 			_ = cmd.Process.Kill()
@@ -59,10 +59,10 @@ func (p *Pool) Run(c *Command, life Life) (Exit, error) {
 			late = true
 			_ = cmd.Process.Kill()
 			<-ended
-			return Exit{Code: cmd.ProcessState.ExitCode(), Late: late, Stopped: stopped}, nil
+			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
 		case <-ended:
 			deadline.Stop()
-			return Exit{Code: cmd.ProcessState.ExitCode(), Late: late, Stopped: stopped}, nil
+			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
 		}
 		deadline.Stop()
 	}

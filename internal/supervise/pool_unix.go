@@ -51,9 +51,9 @@ type link struct {
 
 // Run runs a command until none of its processes is left. The error says why it was not
 // started. Exit names processes that could not be killed.
-func (p *Pool) Run(c *Command, life Life) (Exit, error) {
+func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
 	for {
-		until, moved := life.Until()
+		until, moved := life.Deadline()
 		l, fresh, err := p.take()
 		if err != nil {
 			return Exit{}, err
@@ -62,7 +62,7 @@ func (p *Pool) Run(c *Command, life Life) (Exit, error) {
 		if err == nil {
 			life.Started()
 			exit := (&process{link: l, pid: pid, life: life, moved: moved}).wait()
-			if exit.Lost || len(exit.Alive) > 0 {
+			if exit.SupervisorLost || len(exit.Survivors) > 0 {
 				l.end()
 			} else {
 				p.put(l)
@@ -71,7 +71,7 @@ func (p *Pool) Run(c *Command, life Life) (Exit, error) {
 		}
 		if errno := syscall.Errno(0); errors.As(err, &errno) {
 			p.put(l)
-			return Exit{Late: errno == errLate}, &os.PathError{Op: "start", Path: c.Path, Err: errno}
+			return Exit{DeadlineExceeded: errno == errLate}, &os.PathError{Op: "start", Path: c.Path, Err: errno}
 		}
 		l.end()
 		if errors.Is(err, errSilent) {
@@ -138,7 +138,7 @@ func newLink(claim *os.File) (*link, error) {
 	l := &link{conn: conn.(*net.UnixConn), events: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // it was made so
 	// It ends with the socket; a context would only kill it.
 	l.process = exec.Command(path) //nolint:noctx // see above
-	l.process.Args = []string{Title}
+	l.process.Args = []string{ProcessTitle}
 	l.process.Env = []string{"GOMAXPROCS=1"} // nothing of the agent's, which may be secret
 	l.process.Stderr = os.Stderr
 	l.process.ExtraFiles = []*os.File{theirs} // file 3: socket
@@ -148,7 +148,7 @@ func newLink(claim *os.File) (*link, error) {
 	l.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := l.launch(); err != nil {
 		_ = l.conn.Close()
-		return nil, fmt.Errorf("start %s as %s: %w", path, Title, err)
+		return nil, fmt.Errorf("start %s as %s: %w", path, ProcessTitle, err)
 	}
 	go l.listen()
 	return l, nil

@@ -8,7 +8,7 @@ import "time"
 type process struct {
 	link *link
 	pid  int
-	life Life
+	life Lifetime
 	// moved is closed when the deadline may have changed.
 	moved <-chan struct{}
 	// ended means that its own process has; stopped that it was told to before.
@@ -78,7 +78,7 @@ func (p *process) handle(f frame) bool {
 
 // sendDeadline sends the supervisor the new deadline. It returns false when it has passed.
 func (p *process) sendDeadline() bool {
-	until, moved := p.life.Until()
+	until, moved := p.life.Deadline()
 	p.moved = moved
 	if Now() >= until {
 		return false

@@ -15,7 +15,7 @@ func FuzzCutFrame(f *testing.F) {
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 's'})
 	f.Add(appendFrame(appendFrame(nil, cmdKill, nil), cmdUntil, []byte("12")))
 	f.Add(appendFrame(nil, cmdStart, encodeStart(&Command{Path: "/bin/ls", Argv: []string{"ls", "-l"}, Env: []string{"A=b"}, Dir: "/"}, 77)))
-	f.Add(appendFrame(nil, eventGone, encodeExit(Exit{Code: 3, Left: true, Alive: []string{"1 (init)"}})))
+	f.Add(appendFrame(nil, eventGone, encodeExit(Exit{Code: 3, LeftChildren: true, Survivors: []string{"1 (init)"}})))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		got, rest, ok, err := cutFrame(in)
 		if err != nil || !ok {

@@ -73,7 +73,7 @@ func encodeStart(c *Command, until Time) []byte {
 	if c.Stdin != nil {
 		stdin = "1"
 	}
-	parts := append([]string{number(int64(until)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.Group, strconv.Itoa(len(c.Argv))}, c.Argv...)
+	parts := append([]string{number(int64(until)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.Cgroup, strconv.Itoa(len(c.Argv))}, c.Argv...)
 	return join(append(parts, c.Env...)...)
 }
 
@@ -96,7 +96,7 @@ func decodeStart(body []byte) (c Command, stdin bool, until Time, err error) {
 	if c.Limits, err1 = decodeLimits(parts[5]); err1 != nil {
 		return c, false, 0, errFrame
 	}
-	c.Path, c.Dir, c.Group = parts[2], parts[3], parts[6]
+	c.Path, c.Dir, c.Cgroup = parts[2], parts[3], parts[6]
 	c.Argv, c.Env = parts[startParts:startParts+args], parts[startParts+args:]
 	return c, parts[1] == "1", Time(u), nil
 }
@@ -163,13 +163,13 @@ func decodeLimits(text string) (map[string]uint64, error) {
 
 func encodeExit(e Exit) []byte {
 	flags := 0
-	if e.Left {
+	if e.LeftChildren {
 		flags |= 1
 	}
-	if e.Late {
+	if e.DeadlineExceeded {
 		flags |= 2
 	}
-	return join(append([]string{strconv.Itoa(e.Code), strconv.Itoa(e.Signal), strconv.Itoa(flags)}, e.Alive...)...)
+	return join(append([]string{strconv.Itoa(e.Code), strconv.Itoa(e.Signal), strconv.Itoa(flags)}, e.Survivors...)...)
 }
 
 func decodeExit(body []byte) (e Exit, err error) {
@@ -183,7 +183,7 @@ func decodeExit(body []byte) (e Exit, err error) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return e, err
 	}
-	return Exit{Code: code, Signal: signal, Left: flags&1 != 0, Late: flags&2 != 0, Alive: parts[3:]}, nil
+	return Exit{Code: code, Signal: signal, LeftChildren: flags&1 != 0, DeadlineExceeded: flags&2 != 0, Survivors: parts[3:]}, nil
 }
 
 func decodeNumber(body []byte) (int64, error) { return strconv.ParseInt(string(body), 10, 64) }

@@ -18,7 +18,7 @@ import (
 // starterTitle is the first argument of a process that sets limits for itself and then becomes
 // the command. Limits that the supervisor set afterwards would come too late for a command that
 // is quick.
-const starterTitle = Title + "-start"
+const starterTitle = ProcessTitle + "-start"
 
 // startWithin bounds how long such a process may take. Its user may be able to stop it.
 const startWithin = 5 * time.Second
@@ -32,7 +32,7 @@ func startCommand(c *Command, files []uintptr, pidfd *int, until Time) (pid int,
 	if c.User != nil {
 		sys.Credential = &syscall.Credential{Uid: c.User.UID, Gid: c.User.GID, Groups: c.User.Groups}
 	}
-	leave, err := enterGroup(sys, c.Group)
+	leave, err := enterGroup(sys, c.Cgroup)
 	if err != nil {
 		return 0, err
 	}

@@ -35,9 +35,9 @@ type Command struct {
 	// Limits are those that the kernel puts on the command and on each process that it starts,
 	// by their names in limits.conf(5): data and fsize in bytes, cpu in seconds, nofile.
 	Limits map[string]uint64
-	// Group is the control group that it runs in: a folder that Groups.New has made, "" for
+	// Cgroup is the control group that it runs in: a folder that Groups.New has made, "" for
 	// that of this process.
-	Group string
+	Cgroup string
 }
 
 // User is a user with the groups that it belongs to.
@@ -52,25 +52,25 @@ type Exit struct {
 	Code int
 	// Signal is that signal; zero for none.
 	Signal int
-	// Left means that it left processes behind, which had to be killed.
-	Left bool
-	// Late means that it was killed because the deadline had passed.
-	Late bool
+	// LeftChildren means that it left processes behind, which had to be killed.
+	LeftChildren bool
+	// DeadlineExceeded means that it was killed because the deadline had passed.
+	DeadlineExceeded bool
 	// Stopped means that it was told to stop before it had ended.
 	Stopped bool
-	// Lost means that the supervisor itself has gone, and how the command ended is not
+	// SupervisorLost means that the supervisor itself has gone, and how the command ended is not
 	// known. Everything was killed nevertheless; Unseen means that some of it may live on,
 	// because it could not be found.
-	Lost, Unseen bool
-	// Alive names the processes that could not be ended.
-	Alive []string
+	SupervisorLost, MayHaveOrphans bool
+	// Survivors names the processes that could not be ended.
+	Survivors []string
 }
 
-// Life says for how long a command may run.
-type Life struct {
-	// Until returns the deadline, and a channel that is closed when it may have changed.
+// Lifetime says for how long a command may run.
+type Lifetime struct {
+	// Deadline returns the deadline, and a channel that is closed when it may have changed.
 	// The time must not be later than what is true: read Now first.
-	Until func() (Time, <-chan struct{})
+	Deadline func() (Time, <-chan struct{})
 	// Stop is closed when the command shall end. Grace then says how long it has after
 	// SIGTERM; zero means that it is killed at once. The deadline counts nevertheless.
 	Stop  <-chan struct{}

@@ -41,13 +41,13 @@ func start(t *testing.T, p *Pool, grace time.Duration, until Time, script string
 	r := &running{t: t, lines: bufio.NewReader(out), stop: make(chan struct{}), drained: make(chan struct{}), grace: grace, ended: make(chan Exit, 1)}
 	go func() {
 		defer in.Close()
-		exit, err := p.Run(&Command{Path: "/bin/sh", Argv: []string{"sh", "-c", script}, Env: os.Environ(), Dir: "/", Stdout: in, Stderr: in}, Life{
-			Until:   func() (Time, <-chan struct{}) { return until, nil },
-			Stop:    r.stop,
-			Grace:   func() time.Duration { return r.grace },
-			Started: func() { _ = in.Close() },
-			Drained: r.drained,
-			Linger:  time.Hour,
+		exit, err := p.Run(&Command{Path: "/bin/sh", Argv: []string{"sh", "-c", script}, Env: os.Environ(), Dir: "/", Stdout: in, Stderr: in}, Lifetime{
+			Deadline: func() (Time, <-chan struct{}) { return until, nil },
+			Stop:     r.stop,
+			Grace:    func() time.Duration { return r.grace },
+			Started:  func() { _ = in.Close() },
+			Drained:  r.drained,
+			Linger:   time.Hour,
 		})
 		if err != nil {
 			t.Errorf("Run: %v", err)
@@ -95,8 +95,8 @@ func TestRun(t *testing.T) {
 		{name: "stopped with a grace that it uses", script: "trap 'exit 3' TERM; sh -c 'echo there; exec sleep 3600' & wait", lines: 1, grace: time.Hour, end: func(r *running) { close(r.stop) }, want: Exit{Code: 3, Stopped: true}},
 		{name: "stopped with a grace that it doesn't care for", script: hidden + "wait", lines: 1, grace: time.Millisecond, end: func(r *running) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
 		{name: "stopped without a grace", script: hidden + "wait", lines: 1, end: func(r *running) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
-		{name: "what it leaves behind", script: hidden + "exit 2", lines: 1, want: Exit{Code: 2, Left: true}, end: func(r *running) { close(r.drained) }},
-		{name: "past the deadline", script: hidden + "wait", lines: 1, within: 3 * time.Second, want: Exit{Code: 128 + 9, Signal: 9, Late: true}},
+		{name: "what it leaves behind", script: hidden + "exit 2", lines: 1, want: Exit{Code: 2, LeftChildren: true}, end: func(r *running) { close(r.drained) }},
+		{name: "past the deadline", script: hidden + "wait", lines: 1, within: 3 * time.Second, want: Exit{Code: 128 + 9, Signal: 9, DeadlineExceeded: true}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -128,11 +128,11 @@ func TestRunStartsNothingPastTheDeadline(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	exit, err := p.Run(&Command{Path: "/bin/echo", Argv: []string{"echo", "started"}, Dir: "/", Stdout: in, Stderr: in}, Life{
-		Until: func() (Time, <-chan struct{}) { return Now(), nil },
+	exit, err := p.Run(&Command{Path: "/bin/echo", Argv: []string{"echo", "started"}, Dir: "/", Stdout: in, Stderr: in}, Lifetime{
+		Deadline: func() (Time, <-chan struct{}) { return Now(), nil },
 	})
 	_ = in.Close()
-	if text, _ := bufio.NewReader(out).ReadString('\n'); text != "" || !exit.Late || !errors.Is(err, errLate) {
+	if text, _ := bufio.NewReader(out).ReadString('\n'); text != "" || !exit.DeadlineExceeded || !errors.Is(err, errLate) {
 		t.Errorf("it wrote %q, %+v, %v", text, exit, err)
 	}
 }
@@ -147,10 +147,10 @@ func TestRunUsesASupervisorAgainButNoneThatWasKilled(t *testing.T) {
 	if second, _ := parent(""); second != first {
 		t.Errorf("the second command had the supervisor %s, the first %s", second, first)
 	}
-	if third, exit := parent("kill -9 $PPID; sleep 3600"); third != first || !exit.Lost || exit.Unseen || len(exit.Alive) > 0 {
+	if third, exit := parent("kill -9 $PPID; sleep 3600"); third != first || !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.Survivors) > 0 {
 		t.Errorf("when it is killed: %s, %+v", third, exit)
 	}
-	if fourth, exit := parent(""); fourth == first || exit.Code != 0 || exit.Lost {
+	if fourth, exit := parent(""); fourth == first || exit.Code != 0 || exit.SupervisorLost {
 		t.Errorf("the next one: %s, %+v", fourth, exit)
 	}
 }
@@ -166,7 +166,7 @@ func TestKilledSupervisorTakesNoOthersWithIt(t *testing.T) {
 	other := start(t, &p, 0, forever, hidden+"wait")
 	other.line()
 	killed := start(t, &p, 0, forever, hidden+"sleep 0.01; kill -9 $PPID; wait")
-	if exit := <-killed.ended; !exit.Lost || exit.Unseen || len(exit.Alive) > 0 {
+	if exit := <-killed.ended; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.Survivors) > 0 {
 		t.Errorf("got %+v", exit)
 	}
 	var status syscall.WaitStatus

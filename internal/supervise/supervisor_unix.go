@@ -229,7 +229,7 @@ func (s *supervisor) start(body []byte) error {
 		s.send(eventFailed, []byte(number(int64(errno))))
 		return nil
 	}
-	s.cmd = &supervised{pid: pid, pidfd: pidfd, until: until, group: c.Group}
+	s.cmd = &supervised{pid: pid, pidfd: pidfd, until: until, group: c.Cgroup}
 	s.send(eventStarted, []byte(number(int64(pid))))
 	return nil
 }
@@ -244,7 +244,7 @@ func (s *supervisor) check() {
 	case s.agentGone:
 		c.kill(now)
 	case now >= c.until:
-		c.exit.Late = !c.ended
+		c.exit.DeadlineExceeded = !c.ended
 		c.kill(now)
 	case c.killAt != 0 && now >= c.killAt:
 		c.kill(now)
@@ -271,9 +271,9 @@ func (s *supervisor) finish(survivors []string) {
 		warnf("the agent has ended, and of the command %d what cannot be killed lives on: %s", s.cmd.pid, strings.Join(survivors, ", "))
 	}
 	if s.agentGone {
-		RemoveGroup(s.cmd.group)
+		RemoveCgroup(s.cmd.group)
 	}
-	s.cmd.exit.Left, s.cmd.exit.Alive = s.cmd.left, survivors
+	s.cmd.exit.LeftChildren, s.cmd.exit.Survivors = s.cmd.left, survivors
 	s.send(eventGone, encodeExit(s.cmd.exit))
 	if s.cmd.pidfd >= 0 {
 		_ = unix.Close(s.cmd.pidfd)

@@ -37,8 +37,8 @@ func (t Token) GoString() string { return t.Name }
 // LogValue implements slog.LogValuer.
 func (t Token) LogValue() slog.Value { return slog.StringValue(t.Name) }
 
-// First returns the first token of a file: that which a client sends.
-func First(path string) (string, error) {
+// ReadFirst returns the first token of a file: that which a client sends.
+func ReadFirst(path string) (string, error) {
 	all, err := ReadFile(path)
 	if err != nil {
 		return "", err
@@ -131,9 +131,9 @@ func goodName(name string) bool {
 	})
 }
 
-// OpenToAll reports whether every user of the machine may read or write a file with a
+// IsWorldAccessible reports whether every user of the machine may read or write a file with a
 // secret. A group may: that is how orchestrators hand out secrets.
-func OpenToAll(path string) bool {
+func IsWorldAccessible(path string) bool {
 	if runtime.GOOS == "windows" {
 		return false // these bits mean nothing there
 	}

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 )
 
-// ErrWithdrawn is why what a token had begun ends when the token is taken out of its
+// ErrRevoked is why what a token had begun ends when the token is taken out of its
 // file.
-var ErrWithdrawn = errors.New("the token was withdrawn")
+var ErrRevoked = errors.New("the token was withdrawn")
 
 // Set is the tokens that are in force. Safe for concurrent use.
 type Set struct {
@@ -23,7 +23,7 @@ type Set struct {
 // Grant is a token in force, without the token.
 type Grant struct {
 	Name string
-	// Valid ends with ErrWithdrawn when the token is withdrawn.
+	// Valid ends with ErrRevoked when the token is withdrawn.
 	Valid    context.Context //nolint:containedctx // it is the life of the token
 	withdraw context.CancelCauseFunc
 	sum      [sha256.Size]byte
@@ -84,7 +84,7 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 	changed = changed || len(before) > 0
 	s.known.Store(&all)
 	for _, g := range before {
-		g.withdraw(ErrWithdrawn)
+		g.withdraw(ErrRevoked)
 	}
 	return changed
 }

@@ -108,20 +108,20 @@ func TestSet(t *testing.T) {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 	set("b: "+two, true)
-	if s.Find(one) != nil || !errors.Is(context.Cause(a.Valid), ErrWithdrawn) {
+	if s.Find(one) != nil || !errors.Is(context.Cause(a.Valid), ErrRevoked) {
 		t.Fatal("the token is still in force")
 	}
 }
 
 func TestOpenToAll(t *testing.T) {
 	path := file(t, one)
-	if OpenToAll(path) {
+	if IsWorldAccessible(path) {
 		t.Error("only its owner may read it")
 	}
 	if err := os.Chmod(path, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if !OpenToAll(path) {
+	if !IsWorldAccessible(path) {
 		t.Error("everybody may read it")
 	}
 }

@@ -117,25 +117,25 @@ func Pin(c *x509.Certificate) string {
 	return "sha256/" + base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// CheckPlain refuses to send a token to an address where others can read it.
-func CheckPlain(addr string) error {
+// CheckPlaintext refuses to send a token to an address where others can read it.
+func CheckPlaintext(addr string) error {
 	u, err := url.Parse(addr)
-	if err != nil || u.Scheme != "http" || Loopback(u.Hostname()) {
+	if err != nil || u.Scheme != "http" || IsLoopback(u.Hostname()) {
 		return err
 	}
 	return fmt.Errorf("everybody on the way to %s could read the token: use https://%s, or allow it with --insecure (Insecure in Go) in a network that nobody else is in", addr, u.Host)
 }
 
-// Loopback reports whether only this machine has the host. A name counts only when it is
+// IsLoopback reports whether only this machine has the host. A name counts only when it is
 // localhost, because what others resolve to may change.
-func Loopback(host string) bool {
+func IsLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
 }
 
-// Direct returns a client that follows no redirect: nodes have none, and whoever has one
+// WithoutRedirects returns a client that follows no redirect: nodes have none, and whoever has one
 // must not get the token. A client that decides itself is kept.
-func Direct(c *http.Client) *http.Client {
+func WithoutRedirects(c *http.Client) *http.Client {
 	if c.CheckRedirect != nil {
 		return c
 	}
@@ -144,9 +144,9 @@ func Direct(c *http.Client) *http.Client {
 	return &d
 }
 
-// Explain says what is wrong with a connection to addr, and what to do; "" for what is
+// ExplainTLSError says what is wrong with a connection to addr, and what to do; "" for what is
 // not about TLS.
-func Explain(addr string, err error) (text, hint string) {
+func ExplainTLSError(addr string, err error) (text, hint string) {
 	host := addr
 	if u, perr := url.Parse(addr); perr == nil && u.Host != "" {
 		host = u.Host
@@ -202,9 +202,9 @@ func speaksTLS(err error) bool {
 // maxSaid bounds what is shown of what a stranger says, in bytes.
 const maxSaid = 200
 
-// Said returns the first line of an answer in plain text, for what answers is no node and
+// ResponseSummary returns the first line of an answer in plain text, for what answers is no node and
 // may say what it is; "" for any other answer.
-func Said(contentType string, body []byte) string {
+func ResponseSummary(contentType string, body []byte) string {
 	kind, _, _ := strings.Cut(contentType, ";")
 	line, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
 	if strings.TrimSpace(kind) != "text/plain" || len(line) > maxSaid || !utf8.ValidString(line) {
@@ -213,8 +213,8 @@ func Said(contentType string, body []byte) string {
 	return strings.TrimSpace(line)
 }
 
-// WantsTLS reports whether the answer to a plain request is that of a port for https.
-func WantsTLS(status int, body []byte) bool {
+// RequiresTLS reports whether the answer to a plain request is that of a port for https.
+func RequiresTLS(status int, body []byte) bool {
 	text := strings.ToLower(string(body[:min(len(body), 1024)]))
 	return status == http.StatusBadRequest && strings.Contains(text, "http request") && strings.Contains(text, "to") &&
 		strings.Contains(text, "https") && !strings.HasPrefix(strings.TrimSpace(text), "{")

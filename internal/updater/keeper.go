@@ -28,19 +28,19 @@ type Config struct {
 	// Path is the program's file, Args are its arguments without its name.
 	Path string
 	Args []string
-	// ReadyWithin is how long a new version has until it is ready. Zero means a minute.
-	ReadyWithin time.Duration
+	// ReadyTimeout is how long a new version has until it is ready. Zero means a minute.
+	ReadyTimeout time.Duration
 	// Log is told of updates. Nil means slog.Default().
 	Log *slog.Logger
 	// Stdout and Stderr are those of the child; nil means none.
 	Stdout, Stderr io.Writer
 }
 
-// Next is the file in which the keeper of a program expects its new version.
-func Next(path string) string { return path + ".next" }
+// NextPath is the file in which the keeper of a program expects its new version.
+func NextPath(path string) string { return path + ".next" }
 
-// Refused is the last new version that was no good.
-func Refused(path string) string { return path + ".refused" }
+// RejectedPath is the last new version that was no good.
+func RejectedPath(path string) string { return path + ".refused" }
 
 // old is the version before, while the new one is on trial.
 func old(path string) string { return path + ".old" }
@@ -66,7 +66,7 @@ type keeper struct {
 // Run keeps the program running until it ends by itself, and returns its exit code. When ctx ends it
 // is told to stop. Should this process end before it, it ends at once.
 func Run(ctx context.Context, cfg Config) (code int, err error) {
-	cfg.ReadyWithin, cfg.Log = cmp.Or(cfg.ReadyWithin, time.Minute), cmp.Or(cfg.Log, slog.Default())
+	cfg.ReadyTimeout, cfg.Log = cmp.Or(cfg.ReadyTimeout, time.Minute), cmp.Or(cfg.Log, slog.Default())
 	if _, err := os.Stat(old(cfg.Path)); err == nil {
 		cfg.Log.Warn("the keeper before this one ended during a trial; the old version is put back", "path", cfg.Path)
 		if err := restore(cfg.Path); err != nil {
@@ -131,7 +131,7 @@ func (k *keeper) next(stopping bool) (err error) {
 		if err := swap(k.Path); err != nil {
 			k.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
 		} else {
-			k.trial = time.After(k.ReadyWithin)
+			k.trial = time.After(k.ReadyTimeout)
 		}
 	}
 	k.then = ""
@@ -153,8 +153,8 @@ func (k *keeper) next(stopping bool) (err error) {
 
 // restore puts the old version back in place, and remembers the new one as refused.
 func restore(path string) error {
-	_ = os.Remove(Refused(path))
-	_ = os.Link(path, Refused(path)) // it is there to be looked at, and not to be tried again
+	_ = os.Remove(RejectedPath(path))
+	_ = os.Link(path, RejectedPath(path)) // it is there to be looked at, and not to be tried again
 	if err := os.Rename(old(path), path); err != nil {
 		return fmt.Errorf("put the old version back: %w", err)
 	}
@@ -169,7 +169,7 @@ func swap(path string) error {
 		return err
 	}
 	syncParent(path) // the rollback copy must be durable before the binary is replaced
-	if err := os.Rename(Next(path), path); err != nil {
+	if err := os.Rename(NextPath(path), path); err != nil {
 		return errors.Join(err, os.Remove(old(path)))
 	}
 	syncParent(path)

@@ -36,9 +36,9 @@ func TestUpdate(t *testing.T) {
 			file, log := filepath.Join(dir, "program"), filepath.Join(dir, "log")
 			// The old one asks for the update the first time.
 			version(t, file, "old", `[ -e "$1.asked" ] || { touch "$1.asked"; echo update >&4; }`+"\n"+serves)
-			version(t, Next(file), "new", tt.does)
+			version(t, NextPath(file), "new", tt.does)
 			if tt.does == "" {
-				if err := os.WriteFile(Next(file), []byte("\x7fELF"), 0o755); err != nil {
+				if err := os.WriteFile(NextPath(file), []byte("\x7fELF"), 0o755); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -46,7 +46,7 @@ func TestUpdate(t *testing.T) {
 			defer cancel()
 			ended := make(chan error, 1)
 			go func() {
-				_, err := Run(ctx, Config{Path: file, Args: []string{log}, ReadyWithin: 2 * time.Second, Log: slog.New(slog.DiscardHandler)})
+				_, err := Run(ctx, Config{Path: file, Args: []string{log}, ReadyTimeout: 2 * time.Second, Log: slog.New(slog.DiscardHandler)})
 				ended <- err
 			}()
 			names := func() string {
@@ -73,7 +73,7 @@ func TestUpdate(t *testing.T) {
 			if b, err := os.ReadFile(file); err != nil || !strings.Contains(string(b), "echo "+tt.runs+" ") {
 				t.Errorf("the file has %s, %v", b, err)
 			}
-			if _, err := os.Stat(Refused(file)); (err == nil) != (tt.runs == "old") {
+			if _, err := os.Stat(RejectedPath(file)); (err == nil) != (tt.runs == "old") {
 				t.Errorf("refused: %v", err)
 			}
 		})

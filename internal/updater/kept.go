@@ -6,16 +6,16 @@ import (
 	"os"
 )
 
-// Kept is this process as the child of a keeper.
-type Kept struct {
+// Client is this process as the child of a keeper.
+type Client struct {
 	// Path is the file that an update replaces.
 	Path  string
 	words *os.File
 }
 
-// Child returns nil when this process has no keeper. Otherwise stop is called when it shall end, and
+// Connect returns nil when this process has no keeper. Otherwise stop is called when it shall end, and
 // gone when the keeper has ended. Programs that it starts are to get neither the variable nor the files.
-func Child(stop, gone func()) *Kept {
+func Connect(stop, gone func()) *Client {
 	path := os.Getenv(env)
 	if path == "" {
 		return nil
@@ -29,20 +29,20 @@ func Child(stop, gone func()) *Kept {
 		}
 		gone()
 	}()
-	return &Kept{Path: path, words: os.NewFile(wordsFile, "words")}
+	return &Client{Path: path, words: os.NewFile(wordsFile, "words")}
 }
 
 // Ready says that this version does what it should.
-func (k *Kept) Ready() { _, _ = io.WriteString(k.words, "ready\n") }
+func (k *Client) Ready() { _, _ = io.WriteString(k.words, "ready\n") }
 
 // Update has the keeper start the version in Next(Path), when this one has ended.
-func (k *Kept) Update() error {
+func (k *Client) Update() error {
 	_, err := io.WriteString(k.words, "update\n")
 	return err
 }
 
 // Restart has the keeper start this version again, when this process has ended.
-func (k *Kept) Restart() error {
+func (k *Client) Restart() error {
 	_, err := io.WriteString(k.words, "restart\n")
 	return err
 }

@@ -18,7 +18,7 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 		out: &Turn{RunTurn: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}},
 	}
 	if t.total == nil {
-		t.total = budget.Of(maxTransitionSteps)
+		t.total = budget.WithLimit(maxTransitionSteps)
 	}
 	t.head = &t.out.Head
 	before := r.RunHead.State

@@ -278,7 +278,7 @@ func said(message string) string {
 		}
 		return "\"" + operator + "\" can't be used with " + m[2]
 	}
-	if message == expr.SingleEquals {
+	if message == expr.SingleEqualsMessage {
 		return "a single = means nothing here; write =="
 	}
 	if strings.HasPrefix(message, "the ") { // already a sentence
@@ -306,7 +306,7 @@ func (e *expression) value(sc *scope) (job.JSON, *fault) {
 	if wrong != nil {
 		return nil, wrong
 	}
-	out, err := expr.JSON(v, sc.budget)
+	out, err := expr.EncodeJSON(v, sc.budget)
 	if sc.budget.Err() != nil {
 		return nil, e.overBudget(sc)
 	}

@@ -100,7 +100,7 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *input {
 }
 
 // schema compiles a schema, once for all steps that have the same one.
-func (p *parser) schema(text job.JSON) (*schema.Schema, []schema.Fault) {
+func (p *parser) schema(text job.JSON) (*schema.Schema, []schema.FieldError) {
 	if s := p.schemas[string(text)]; s != nil {
 		return s, nil
 	}

@@ -100,7 +100,7 @@ func (s *source) aborted() []Problem {
 const compileCostPerByte = 30
 
 func selectorCost(text string) int {
-	if selector.Simple(text) {
+	if selector.IsSimple(text) {
 		return len(text)
 	}
 	return 200 + compileCostPerByte*len(text)

@@ -67,8 +67,8 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 			fail(expressionKind, wrong.text)
 			return
 		}
-		if len(text) > selector.MaxText {
-			fail(expressionKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxText))
+		if len(text) > selector.MaxLength {
+			fail(expressionKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxLength))
 			return
 		}
 		agents := t.w.Agents(text)

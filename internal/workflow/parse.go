@@ -303,7 +303,7 @@ func (d *Definition) Key(input job.JSON, b *budget.Budget) (string, *job.RunErro
 	if d.key == nil {
 		return d.Name, nil
 	}
-	defer budget.EnterValue(len(input))()
+	defer budget.AcquireForValue(len(input))()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	v := viewOf(d, r, nil)
 	v.total = b

@@ -29,7 +29,7 @@ const (
 // Plan says which steps a run with an input would do, if all of them succeed. The input must have been checked.
 // The result is incomplete if ctx is canceled.
 func (d *Definition) Plan(ctx context.Context, input job.JSON) []Planned {
-	defer budget.Submitted.Enter()()
+	defer budget.ClientParsing.Acquire()()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	p := planner{sc: &scope{view: viewOf(d, r, nil)}}
 	p.sc.total = budget.New(ctx, maxTransitionSteps)

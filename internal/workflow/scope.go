@@ -225,7 +225,7 @@ func (sc *scope) native(v *variable) (any, *fault) {
 		x = at.values[v]
 	}
 	if x.cost > 0 {
-		sc.budget.Discount(x.cost)
+		sc.budget.SpendLocal(x.cost)
 	} else if x.cost = expr.DecodeCost(raw); sc.budget.Spend(x.cost) {
 		if lasting && (at.values == nil || at.valuesCost+x.cost > maxValueSteps) {
 			at.values, at.valuesCost = make(map[*variable]decoded), 0

@@ -30,7 +30,7 @@ type Admitter struct {
 
 type caches struct {
 	schemas     schemaCache
-	expressions expression.Cache
+	expressions expression.KeyCache
 	selectors   selector.Cache
 }
 
@@ -41,7 +41,7 @@ func New(types Types) *Admitter { return NewSized(types, 96<<20) }
 func NewSized(types Types, cacheBytes int) *Admitter {
 	return &Admitter{types: types, caches: &caches{
 		schemas:     schemaCache{memory.NewCache[job.Key, readySchema](cacheBytes / 3 * 2)},
-		expressions: expression.Cache{MaxBytes: cacheBytes / 6},
+		expressions: expression.KeyCache{MaxBytes: cacheBytes / 6},
 		selectors:   selector.Cache{MaxBytes: cacheBytes / 6},
 	}}
 }

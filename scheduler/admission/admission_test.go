@@ -98,7 +98,7 @@ func TestJobsShareABudget(t *testing.T) {
 		"checking payloads": {oneType{Schema: job.JSON(`{"items":{"type":"integer"}}`)}, func(string) job.Spec { return job.Spec{Payload: list} }},
 	} {
 		a := New(tt.typ)
-		limited := a.Within(budget.Of(20_000))
+		limited := a.Within(budget.WithLimit(20_000))
 		var rejection *Rejection
 		var template job.Template
 		admitted := 0
@@ -125,7 +125,7 @@ func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
 	line := `{"sku":"abc-123456","count":3,"note":"` + strings.Repeat("n", 30) + `"}`
 	payload := job.JSON(`{"tenant":"acme","lines":[` + strings.Repeat(line+",", 19) + line + `]}`)
 	const sample = 200
-	b := budget.Meter()
+	b := budget.Unlimited()
 	for i := range sample {
 		spec := job.Spec{
 			Type: "t", Payload: payload, Requires: `labels.host == "h` + strconv.Itoa(i) + `" && labels.env in ["dev", "test"]`,

@@ -26,7 +26,7 @@ type editTarget struct {
 
 // Edit returns an Edit for the change c. All its validation shares MaxRequestSteps.
 func (a *Admitter) Edit(c *job.Change) *Edit {
-	return &Edit{admitter: a.Within(budget.Of(MaxRequestSteps)), change: c, results: make(map[editTarget]*Rejection)}
+	return &Edit{admitter: a.Within(budget.WithLimit(MaxRequestSteps)), change: c, results: make(map[editTarget]*Rejection)}
 }
 
 // Admit returns nil if the change may be applied to j.
@@ -76,12 +76,12 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 	if len(stored.KeyExpressions) == 0 {
 		return nil
 	}
-	defer budget.EnterValue(len(before.Payload) + len(after.Payload))()
+	defer budget.AcquireForValue(len(before.Payload) + len(after.Payload))()
 	oldVars, newVars := keyVars(&before), keyVars(&after)
 	for _, text := range stored.KeyExpressions {
 		// An expression that fails returns "", which is not a valid key.
-		old, _ := e.admitter.expressions.Text(text, oldVars, nil)
-		if key, _ := e.admitter.expressions.Text(text, newVars, nil); key != old {
+		old, _ := e.admitter.expressions.Eval(text, oldVars, nil)
+		if key, _ := e.admitter.expressions.Eval(text, newVars, nil); key != old {
 			return changes("the key " + strconv.Quote(clip(old)) + ", which is computed from " + clip(text))
 		}
 	}

@@ -63,8 +63,8 @@ func (a *Admitter) computeKeys(s *job.Spec, fairness string) []job.FieldError {
 }
 
 // keyVars returns the variables that key expressions see for s.
-func keyVars(s *job.Spec) *expression.Vars {
-	vars := &expression.Vars{Type: s.Type, Queue: s.Queue, Priority: s.Priority, Payload: s.Payload, Tags: s.Tags}
+func keyVars(s *job.Spec) *expression.KeyVars {
+	vars := &expression.KeyVars{Type: s.Type, Queue: s.Queue, Priority: s.Priority, Payload: s.Payload, Tags: s.Tags}
 	for _, l := range s.Metadata {
 		if vars.Metadata == nil {
 			vars.Metadata = make(map[string]string, len(s.Metadata))
@@ -76,13 +76,13 @@ func keyVars(s *job.Spec) *expression.Vars {
 
 // evaluate sets the keys that expressions over s give.
 func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldError) {
-	defer budget.EnterValue(len(s.Payload))()
+	defer budget.AcquireForValue(len(s.Payload))()
 	vars := keyVars(s)
 	for _, x := range list {
-		key, fault := a.expressions.Text(*x.text, vars, a.work)
+		key, fault := a.expressions.Eval(*x.text, vars, a.work)
 		if fault == nil {
 			if wrong := job.CheckLimitKey(key); wrong != "" {
-				fault = &expression.Fault{Detail: fmt.Sprintf("gives %q, which %s", clip(key), wrong)}
+				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", clip(key), wrong)}
 			}
 		}
 		if fault != nil {

@@ -66,9 +66,9 @@ func (c *schemaCache) of(row *job.Type, b *budget.Budget) *schema.Schema {
 		c.ready.Put(row.Key(), x, size)
 	}
 	x.once.Do(func() {
-		defer budget.Stored.Enter()()
+		defer budget.StoredParsing.Acquire()()
 		// The result is cached, so it must not depend on b's remaining steps.
-		work := budget.Meter()
+		work := budget.Unlimited()
 		x.schema, _ = schema.NewWithin(x.text, work)
 		b.Spend(work.Used())
 		c.ready.Put(row.Key(), x, size+schemaBytesPerStep*work.Used())

@@ -200,9 +200,9 @@ func (t *term) do(ctx context.Context, a *act) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
 	size := int64(max(payloadSize(&a.what)-freePayloadBytes, 0))
-	fits := t.Payloads.Take(size)
+	fits := t.Payloads.Acquire(size)
 	if fits {
-		defer t.Payloads.Give(size)
+		defer t.Payloads.Release(size)
 	}
 	switch {
 	case a.what.Failed != nil:

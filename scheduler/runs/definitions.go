@@ -69,7 +69,7 @@ func (d *Definitions) Prune() {
 
 // Parse reads a definition that need not be recorded.
 func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Definition, []workflow.Problem) {
-	defer budget.Submitted.Enter()()
+	defer budget.ClientParsing.Acquire()()
 	if err := ctx.Err(); err != nil {
 		return nil, []workflow.Problem{{Message: err.Error()}}
 	}
@@ -110,7 +110,7 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*def
 	if known := lookUp(); known != nil {
 		return known, known.err
 	}
-	defer budget.Stored.Enter()()
+	defer budget.StoredParsing.Acquire()()
 	if known := lookUp(); known != nil { // parsed while this caller waited
 		return known, known.err
 	}
@@ -216,7 +216,7 @@ func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error)
 	if err != nil {
 		return nil, err
 	}
-	defer budget.Submitted.Enter()()
+	defer budget.ClientParsing.Acquire()()
 	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.At(wallclock.Now())}
 	reasons := workflow.Explain(def, r, w)
 	return reasons, w.fault

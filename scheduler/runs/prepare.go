@@ -38,7 +38,7 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 		return func([]command.Result, error) {}
 	}
 	var made []prepared
-	b := budget.Of(prepareSteps + prepareStepsPerItem*len(items))
+	b := budget.WithLimit(prepareSteps + prepareStepsPerItem*len(items))
 	size := 0
 	for i := range items {
 		var x *turn

@@ -52,7 +52,7 @@ type sizeLimit struct {
 }
 
 func sizeLimitFor(w *world, starts int) sizeLimit {
-	limit := sizeLimit{total: maxTransitionBytes, left: startBytes, work: budget.Meter(), maxWork: admissionSteps}
+	limit := sizeLimit{total: maxTransitionBytes, left: startBytes, work: budget.Unlimited(), maxWork: admissionSteps}
 	switch {
 	case w.quick:
 		limit.total, limit.left = preparedBytes, preparedBytes

@@ -54,7 +54,7 @@ func (w *triggerWork) next(workflow job.Key, e *job.Event) *budget.Budget {
 	if w.spent == nil || e.Time.Sub(w.periodStart) >= reservePeriod {
 		w.periodStart, w.spent = e.Time, make(map[job.Key]int)
 	}
-	w.current, w.workflow, w.event, w.refunded = budget.Of(eventSteps+reserveSteps-w.spent[workflow]), workflow, e.ID, 0
+	w.current, w.workflow, w.event, w.refunded = budget.WithLimit(eventSteps+reserveSteps-w.spent[workflow]), workflow, e.ID, 0
 	return w.current
 }
 

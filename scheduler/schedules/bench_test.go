@@ -77,7 +77,7 @@ func BenchmarkLoadPlans(b *testing.B) {
 func BenchmarkDecide(b *testing.B) {
 	row := &job.Schedule{Name: "s", Rev: 1, ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin"}}
 	row.Normalize()
-	rule, err := due.Rule(row)
+	rule, err := due.CompileRule(row)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -305,7 +305,7 @@ func (x *plan) ruleOf(row *job.Schedule) (*cron.Rule, error) {
 	if x.rule != nil && x.rev == row.Rev {
 		return x.rule, nil
 	}
-	rule, err := due.Rule(row)
+	rule, err := due.CompileRule(row)
 	if err != nil {
 		return nil, err
 	}

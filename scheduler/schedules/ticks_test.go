@@ -28,7 +28,7 @@ func (b *bundle) schedule(name, expression string, change func(*job.ScheduleSpec
 		row = new(*old)
 		row.ScheduleSpec = s
 	}
-	rule, err := due.Rule(row)
+	rule, err := due.CompileRule(row)
 	if err != nil {
 		b.t.Fatal(err)
 	}

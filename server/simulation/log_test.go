@@ -210,11 +210,11 @@ func newConsensus(cfg cluster.Config, log *recordedLog) *consensus {
 	c := &consensus{cfg: cfg, log: log, settled: make(chan struct{}), interrupts: make(chan func(func()))}
 	c.proposer = proposer.New(proposer.Config{
 		Version: cfg.Version, Prepare: cfg.Prepare,
-		Apply:         func(data []byte) raft.ApplyFuture { return &future{c: c, data: data} },
-		Committed:     func() {},
-		Fail:          func(err error) { log.fail("proposer: %v", err) },
-		Touches:       func(items []command.Item, _ int) (int, int) { return len(items), 0 },
-		MaxEntryItems: 4000, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 32 << 20,
+		Apply:               func(data []byte) raft.ApplyFuture { return &future{c: c, data: data} },
+		OnCommit:            func() {},
+		Fail:                func(err error) { log.fail("proposer: %v", err) },
+		EstimateTouchedRows: func(items []command.Item, _ int) (int, int) { return len(items), 0 },
+		MaxEntryItems:       4000, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 32 << 20,
 		MaxQueuedItems: 1 << 16, MaxQueuedBytes: 64 << 20,
 	})
 	return c
@@ -250,7 +250,7 @@ func (c *consensus) Run(ctx context.Context) error {
 	var proposing sync.WaitGroup
 	proposing.Go(c.proposer.Run)
 	defer proposing.Wait()
-	defer c.proposer.End(job.ErrClosed)
+	defer c.proposer.Shutdown(job.ErrClosed)
 	close(c.settled)
 	term := c.log.nextTerm()
 	if err := c.bootstrap(); err != nil {
@@ -292,7 +292,7 @@ func (c *consensus) lead(ctx context.Context, term uint64) (end func()) {
 	c.onLeader(c.cfg.ID)
 	var leading sync.WaitGroup
 	leading.Go(func() {
-		if err := c.cfg.Lead(ctx, term); err != nil && ctx.Err() == nil {
+		if err := c.cfg.OnLeadership(ctx, term); err != nil && ctx.Err() == nil {
 			c.log.fail("lead term %d: %v", term, err)
 		}
 	})
@@ -370,7 +370,7 @@ func (c *consensus) ReadIndex(context.Context) (uint64, error) {
 	return index, nil
 }
 
-func (c *consensus) ConfirmLead(_ context.Context, term uint64) error {
+func (c *consensus) ConfirmLeadership(_ context.Context, term uint64) error {
 	if c.term.Load() != term {
 		return job.ErrNotLeader
 	}
@@ -395,10 +395,10 @@ func (c *consensus) Leader() string {
 }
 
 func (c *consensus) IsLeader() bool                                    { return c.term.Load() != 0 }
-func (c *consensus) OnLeader(f func(id string))                        { c.onLeader = f }
-func (c *consensus) Settled() <-chan struct{}                          { return c.settled }
+func (c *consensus) OnLeaderChange(f func(id string))                  { c.onLeader = f }
+func (c *consensus) StartupChecked() <-chan struct{}                   { return c.settled }
 func (c *consensus) Members(context.Context) ([]cluster.Member, error) { return nil, nil }
-func (c *consensus) Damaged(err error)                                 { c.log.fail("the database is damaged: %v", err) }
+func (c *consensus) ReportCorruption(err error)                        { c.log.fail("the database is damaged: %v", err) }
 func (c *consensus) DiskLevel() disk.Level                             { return c.cfg.DiskLevel() }
 func (c *consensus) Close()                                            {}
 

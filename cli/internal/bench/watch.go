@@ -79,7 +79,7 @@ func (n *watched) mark(s sampled, begin bool) {
 }
 
 func newWatcher(targets []target, token string) *watcher {
-	w := &watcher{token: token, http: trust.Direct(&http.Client{Timeout: 10 * time.Second})}
+	w := &watcher{token: token, http: trust.WithoutRedirects(&http.Client{Timeout: 10 * time.Second})}
 	for _, t := range targets {
 		w.nodes = append(w.nodes, &watched{to: t})
 	}

@@ -185,7 +185,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrain)
 	if c.Token+c.TokenFile != "" && !c.Insecure {
 		for _, addr := range c.Addrs {
-			if err := trust.CheckPlain(addr); err != nil {
+			if err := trust.CheckPlaintext(addr); err != nil {
 				bad("%w", err)
 			}
 		}
@@ -207,7 +207,7 @@ func (c *Config) client() (*http.Client, error) {
 		if c.CAFile != "" || len(c.Pins) > 0 {
 			return nil, errors.New("CAFile and Pins are for a nil HTTP; give its transport what they say")
 		}
-		return trust.Direct(c.HTTP), nil
+		return trust.WithoutRedirects(c.HTTP), nil
 	}
 	secure, err := trust.Config{CAFile: c.CAFile, Pins: c.Pins}.TLS()
 	if err != nil {
@@ -219,7 +219,7 @@ func (c *Config) client() (*http.Client, error) {
 	}
 	t = t.Clone()
 	t.TLSClientConfig = secure
-	return trust.Direct(&http.Client{Transport: t}), nil
+	return trust.WithoutRedirects(&http.Client{Transport: t}), nil
 }
 
 // trusts reports whether an address that a node told over a connection to another one
@@ -231,7 +231,7 @@ func (c *Config) trusts(told, over string) bool {
 	if isTLS(over) || slices.ContainsFunc(c.Addrs, isTLS) {
 		return isTLS(told) && isTLS(over)
 	}
-	return isTLS(told) || c.Token+c.TokenFile == "" || c.Insecure || trust.CheckPlain(told) == nil
+	return isTLS(told) || c.Token+c.TokenFile == "" || c.Insecure || trust.CheckPlaintext(told) == nil
 }
 
 // normalizeAddr turns what a person writes into the base address of a node. Nodes

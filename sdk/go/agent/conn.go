@@ -93,7 +93,7 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (conn, error) {
 // unanswered says why a handshake got no answer, without the words of each layer that it
 // went through.
 func unanswered(addr string, err error) error {
-	if text, hint := trust.Explain(addr, err); text != "" {
+	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
 		return fmt.Errorf("%s; %s", text, hint)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
@@ -123,7 +123,7 @@ func explainHandshake(addr string, resp *http.Response, err error) error {
 	said := resp.Status
 	if resp.Body != nil {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-		if trust.WantsTLS(resp.StatusCode, body) {
+		if trust.RequiresTLS(resp.StatusCode, body) {
 			return fmt.Errorf("%s speaks https; use https%s", addr, strings.TrimPrefix(addr, "http"))
 		}
 		if json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != "" {
@@ -131,7 +131,7 @@ func explainHandshake(addr string, resp *http.Response, err error) error {
 			if problem.Hint != "" {
 				said += "; " + problem.Hint
 			}
-		} else if words := trust.Said(resp.Header.Get("Content-Type"), body); words != "" {
+		} else if words := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); words != "" {
 			said += ", not as a node does: " + words
 		}
 	}
@@ -171,7 +171,7 @@ func (c *webSocket) write(frame []byte) error {
 	if c.fmt.Binary() {
 		typ = websocket.MessageBinary
 	}
-	return c.cork.Gather(len(frame), func() error { return c.ws.Write(context.Background(), typ, frame) })
+	return c.cork.Batch(len(frame), func() error { return c.ws.Write(context.Background(), typ, frame) })
 }
 
 func (c *webSocket) leave() {

@@ -20,7 +20,7 @@ const maxLocalLog = 64 << 10
 // and the local schedules in it.
 func (a *Agent) openFolder() (io.Closer, error) {
 	dir := a.cfg.Outbox
-	claim, err := atomicfs.Claim(dir, cmp.Or(a.cfg.Namespace, job.DefaultNamespace)+"/"+a.cfg.ID)
+	claim, err := atomicfs.LockDir(dir, cmp.Or(a.cfg.Namespace, job.DefaultNamespace)+"/"+a.cfg.ID)
 	if err != nil {
 		return nil, err
 	}

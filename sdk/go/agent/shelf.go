@@ -51,7 +51,7 @@ func (s shelf) write(at *attempt) error {
 	if err != nil {
 		return err
 	}
-	return atomicfs.Write(s.file(at), b)
+	return atomicfs.WriteFile(s.file(at), b)
 }
 
 // read returns an attempt that has its result.

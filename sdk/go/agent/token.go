@@ -36,7 +36,7 @@ func (s *tokenSource) get(ctx context.Context, log *slog.Logger) (string, error)
 		return last, nil
 	}
 	read := func() (string, error) {
-		secret, err := token.First(s.file)
+		secret, err := token.ReadFirst(s.file)
 		if err == nil {
 			s.last.Store(&secret) // a late result still serves the next attempt
 		}

@@ -93,7 +93,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	if c.token != "" && !cfg.Insecure {
 		for _, addr := range c.addrs {
-			if err := trust.CheckPlain(addr); err != nil {
+			if err := trust.CheckPlaintext(addr); err != nil {
 				return nil, err
 			}
 		}
@@ -102,7 +102,7 @@ func New(cfg Config) (*Client, error) {
 		if cfg.CAFile != "" || len(cfg.Pins) > 0 {
 			return nil, fmt.Errorf("CAFile and Pins are for a client of our own; give HTTP a transport with them instead")
 		}
-		c.http = trust.Direct(c.http)
+		c.http = trust.WithoutRedirects(c.http)
 		return c, nil
 	}
 	secure, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}.TLS()
@@ -118,7 +118,7 @@ func (c *Client) Addrs() []string { return slices.Clone(c.addrs) }
 
 func newHTTP(secure *tls.Config) *http.Client {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
-	return trust.Direct(&http.Client{
+	return trust.WithoutRedirects(&http.Client{
 		Transport: &http.Transport{
 			Proxy:               http.ProxyFromEnvironment,
 			DialContext:         dialer.DialContext,

@@ -165,7 +165,7 @@ func refusal(addr string, resp *http.Response) *Error {
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	isProblem := kind == "application/problem+json" || kind == "application/json"
-	if trust.WantsTLS(resp.StatusCode, body) {
+	if trust.RequiresTLS(resp.StatusCode, body) {
 		return &Error{
 			Code: CodeUnreachable, Status: resp.StatusCode, Detail: addr + " speaks https",
 			Hint: "use https" + strings.TrimPrefix(addr, "http"),
@@ -177,7 +177,7 @@ func refusal(addr string, resp *http.Response) *Error {
 			Detail: fmt.Sprintf("%s answered %s, not as a node does", addr, resp.Status),
 			Hint:   "check that the address is that of an Orrery node",
 		}
-		if said := trust.Said(resp.Header.Get("Content-Type"), body); said != "" {
+		if said := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); said != "" {
 			e.Detail += ": " + said
 		}
 	}
@@ -194,7 +194,7 @@ func refusal(addr string, resp *http.Response) *Error {
 // unanswered makes an Error of a request that failed before an answer came.
 func unanswered(addr string, err error) *Error {
 	e := &Error{Code: CodeNoAnswer, cause: err}
-	if text, hint := trust.Explain(addr, err); text != "" {
+	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
 		e.Code, e.Detail, e.Hint = CodeUntrusted, text, hint
 		return e
 	}

@@ -14,18 +14,18 @@ import (
 type Node interface {
 	Run(ctx context.Context) error
 	Close()
-	Settled() <-chan struct{}
+	StartupChecked() <-chan struct{}
 	Status() cluster.Status
-	Damaged(err error)
+	ReportCorruption(err error)
 	DiskLevel() disk.Level
 
 	Propose(ctx context.Context, items ...command.Item) ([]command.Result, error)
 	ReadIndex(ctx context.Context) (uint64, error)
-	ConfirmLead(ctx context.Context, term uint64) error
+	ConfirmLeadership(ctx context.Context, term uint64) error
 
 	IsLeader() bool
 	Leader() string
-	OnLeader(f func(id string))
+	OnLeaderChange(f func(id string))
 	Transfer(ctx context.Context, to string) (leader string, err error)
 
 	Handlers() map[string]cluster.Handler

@@ -95,7 +95,7 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, 256<<10), cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), plainEnv...)
 	r := &runner{cfg: cfg, where: whereabouts(a)}
-	if r.groups, r.noGroups = supervise.OpenGroups(cfg.Groups); r.noGroups != nil && cfg.Groups != "" {
+	if r.groups, r.noGroups = supervise.OpenCgroups(cfg.Groups); r.noGroups != nil && cfg.Groups != "" {
 		cfg.Log.Warn("programs of jobs get no control groups", "error", r.noGroups)
 	}
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
@@ -128,7 +128,7 @@ type runner struct {
 	pool  supervise.Pool
 	where []string // variables for every program
 	// groups is nil when there are none; noGroups says why.
-	groups   *supervise.Groups
+	groups   *supervise.Cgroups
 	noGroups error
 }
 
@@ -162,7 +162,7 @@ func (r *runner) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, err
 		return nil, err
 	}
 	err := r.supervise(ctx, &c, &p)
-	if p.exit.Late {
+	if p.exit.DeadlineExceeded {
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
@@ -183,7 +183,7 @@ type program struct {
 
 // close removes what was made for the program.
 func (p *program) close() {
-	supervise.RemoveGroup(p.group)
+	supervise.RemoveCgroup(p.group)
 	if p.folder != nil {
 		p.folder.remove()
 	}
@@ -213,7 +213,7 @@ func (r *runner) supervise(ctx context.Context, c *command, p *program) error {
 	if err := c.Limits.apply(cmd, r.groups, r.noGroups); err != nil {
 		return err
 	}
-	p.group = cmd.Group
+	p.group = cmd.Cgroup
 	var stdin io.Reader
 	if c.Stdin != "" || p.job.Called() {
 		stdin = io.MultiReader(strings.NewReader(c.Stdin), p.job.Input())
@@ -226,8 +226,8 @@ func (r *runner) supervise(ctx context.Context, c *command, p *program) error {
 	if err != nil {
 		return err
 	}
-	p.exit, err = r.pool.Run(cmd, supervise.Life{
-		Until: func() (supervise.Time, <-chan struct{}) {
+	p.exit, err = r.pool.Run(cmd, supervise.Lifetime{
+		Deadline: func() (supervise.Time, <-chan struct{}) {
 			now := supervise.Now()
 			left, changed := p.job.Lease()
 			return now.Add(left), changed
@@ -255,18 +255,18 @@ func graceAfter(cause error, grace time.Duration) time.Duration {
 
 // conclude makes the result or the failure.
 func (r *runner) conclude(ctx context.Context, c *command, p *program) (job.JSON, error) {
-	if alive := p.exit.Alive; len(alive) > 0 {
+	if alive := p.exit.Survivors; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.Line("error", "processes that the program started cannot be killed and live on: "+names)
 		r.cfg.Log.Error("processes of a program cannot be killed and live on", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
 	}
-	if p.exit.Lost {
-		text := "the process " + supervise.Title + " that looked after the program has been killed; "
+	if p.exit.SupervisorLost {
+		text := "the process " + supervise.ProcessTitle + " that looked after the program has been killed; "
 		switch {
-		case p.exit.Unseen:
+		case p.exit.MayHaveOrphans:
 			text += "what the program had started may live on, and could not be looked for"
-		case len(p.exit.Alive) > 0:
-			text += "what the agent could not kill lives on: " + strings.Join(p.exit.Alive, ", ")
+		case len(p.exit.Survivors) > 0:
+			text += "what the agent could not kill lives on: " + strings.Join(p.exit.Survivors, ", ")
 		default:
 			text += "the agent has killed the program and all that it had started"
 		}
@@ -283,7 +283,7 @@ func (r *runner) conclude(ctx context.Context, c *command, p *program) (job.JSON
 		}
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
-	if p.exit.Left {
+	if p.exit.LeftChildren {
 		p.job.Line("warn", "the program has ended, but left others behind; they were killed")
 	}
 	if p.exit.Code != 0 && supervise.OutOfMemory(p.group) {

@@ -374,7 +374,7 @@ func TestExecNamesWhatCannotBeKilled(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
 	r := &runner{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
-	p := &program{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newStream(100, new(written)), stderr: newStream(100, new(written)), exit: supervise.Exit{Alive: []string{"12 (su)", "15 (sleep)"}}}
+	p := &program{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newStream(100, new(written)), stderr: newStream(100, new(written)), exit: supervise.Exit{Survivors: []string{"12 (su)", "15 (sleep)"}}}
 	if _, err := r.conclude(t.Context(), &command{}, p); err != nil || !strings.Contains(log.String(), "live on") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
 		t.Errorf("%v, the log is %s", err, &log)
 	}

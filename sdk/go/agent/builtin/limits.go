@@ -86,19 +86,19 @@ func lower[T Size | float64 | int64 | job.Duration](asked *T, most T, name strin
 
 // apply gives the command its limits, and a control group if there can be one. The group is to be
 // removed afterwards.
-func (l Limits) apply(c *supervise.Command, groups *supervise.Groups, none error) error {
-	all := supervise.GroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
+func (l Limits) apply(c *supervise.Command, groups *supervise.Cgroups, none error) error {
+	all := supervise.CgroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
 	c.Limits = make(map[string]uint64)
 	each := func(name string, most int64) {
 		if most > 0 {
 			c.Limits[name] = uint64(most)
 		}
 	}
-	if groups.Lacks(supervise.GroupLimits{Memory: all.Memory}) != "" {
+	if groups.MissingController(supervise.CgroupLimits{Memory: all.Memory}) != "" {
 		each("data", all.Memory)
 		all.Memory = 0
 	}
-	if lacks := groups.Lacks(all); lacks != "" {
+	if lacks := groups.MissingController(all); lacks != "" {
 		why := "the agent's control group doesn't have it"
 		if none != nil {
 			why = none.Error()
@@ -115,6 +115,6 @@ func (l Limits) apply(c *supervise.Command, groups *supervise.Groups, none error
 	if err != nil {
 		return fmt.Errorf("make a control group: %w", err)
 	}
-	c.Group = group
+	c.Cgroup = group
 	return nil
 }

@@ -122,15 +122,15 @@ func (u *selfUpdate) run(ctx context.Context, j *agent.Job[job.JSON]) (*updated,
 		r.Running = true
 		return r, nil
 	}
-	if same(updater.Refused(path), program) {
-		return nil, agent.Permanent(failure("rolled_back", "this version was tried on this agent and did not connect in time; the one before runs again, and %s has the other", updater.Refused(path)))
+	if same(updater.RejectedPath(path), program) {
+		return nil, agent.Permanent(failure("rolled_back", "this version was tried on this agent and did not connect in time; the one before runs again, and %s has the other", updater.RejectedPath(path)))
 	}
-	if err := install(updater.Next(path), program); err != nil {
+	if err := install(updater.NextPath(path), program); err != nil {
 		return nil, failure("update", "the new version cannot be written: %s; the agent's user needs a program in a folder that it may write", err)
 	}
 	if u.cfg.Older != nil && !p.Older {
-		if err := u.cfg.Older(ctx, updater.Next(path)); err != nil {
-			return nil, errors.Join(agent.Permanent(failure("older", "%s; \"older\":true in the payload installs it all the same", err)), os.Remove(updater.Next(path)))
+		if err := u.cfg.Older(ctx, updater.NextPath(path)); err != nil {
+			return nil, errors.Join(agent.Permanent(failure("older", "%s; \"older\":true in the payload installs it all the same", err)), os.Remove(updater.NextPath(path)))
 		}
 	}
 	if err := u.cfg.Restart(); err != nil {

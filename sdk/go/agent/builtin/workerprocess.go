@@ -71,8 +71,8 @@ func (w *Worker) start(ctx context.Context) (*workerProcess, error) {
 	}()
 	failed := make(chan error, 1)
 	go func() {
-		exit, err := w.pool.Run(cmd, supervise.Life{
-			Until: p.lease, Stop: p.stop, Grace: func() time.Duration { return termGrace },
+		exit, err := w.pool.Run(cmd, supervise.Lifetime{
+			Deadline: p.lease, Stop: p.stop, Grace: func() time.Duration { return termGrace },
 			Started: pipes.handedOver, Drained: pipes.drained, Linger: time.Second,
 		})
 		pipes.close(time.Second)
@@ -201,7 +201,7 @@ func (p *workerProcess) do(ctx context.Context, j *agent.RawJob) (any, error) {
 			}
 			return word.outcome()
 		case <-p.ended:
-			if p.exit.Late {
+			if p.exit.DeadlineExceeded {
 				return nil, fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)
 			}
 			if cause := context.Cause(ctx); cause != nil {

@@ -55,7 +55,7 @@ func (s *schedule) fireAt() job.Time {
 // due returns the ticks that can be decided now.
 func (s *schedule) due(now job.Time) []job.Tick {
 	const reason = "it was planned before the agent had the schedule in its present folder"
-	if before := due.Span(s.rule, s.from(), s.Adopted, job.TickUnknown, reason); before != nil {
+	if before := due.SkippedRange(s.rule, s.from(), s.Adopted, job.TickUnknown, reason); before != nil {
 		return before
 	}
 	if until := s.Row.PausedUntil; s.Row.Paused && until != 0 && until <= now {
@@ -161,7 +161,7 @@ func (r *Runner) replace(m *wire.Schedules) error {
 
 // set adds a schedule, or gives it the definition that the leader has sent at a moment.
 func (r *Runner) set(row *job.Schedule, sent job.Time) error {
-	rule, err := due.Rule(row)
+	rule, err := due.CompileRule(row)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (r *Runner) set(row *job.Schedule, sent job.Time) error {
 	s.Cursor = max(s.Cursor, row.Cursor) // the folder may be an old copy
 	changed := !s.Row.SameTimes(&row.ScheduleSpec)
 	if changed {
-		for _, t := range due.Span(s.rule, s.from(), sent, job.TickChanged, "the schedule got other times before it fired") {
+		for _, t := range due.SkippedRange(s.rule, s.from(), sent, job.TickChanged, "the schedule got other times before it fired") {
 			if err := r.enqueue(s, t); err != nil {
 				return err
 			}

@@ -137,7 +137,7 @@ func (r *Runner) load() error {
 	for _, name := range names {
 		s := new(schedule)
 		if _, err = read(name, &s.definition); err == nil {
-			s.rule, err = due.Rule(&s.Row)
+			s.rule, err = due.CompileRule(&s.Row)
 		}
 		if err != nil {
 			r.cfg.Log.Error("a local schedule can't be read; it goes on when there is a connection", "file", name, "error", err)
@@ -201,7 +201,7 @@ func write(name string, v any) (int, error) {
 		return 0, err
 	}
 	data := binary.BigEndian.AppendUint32(text.Bytes(), crc32.ChecksumIEEE(text.Bytes()))
-	return len(data), atomicfs.Write(name, data)
+	return len(data), atomicfs.WriteFile(name, data)
 }
 
 // read is the reverse of write.
