@@ -120,8 +120,8 @@ func checkStep(m *wire.Step) string {
 		m.Result = job.JSON("null") // the JSON format decodes null as absent
 	}
 	switch {
-	case job.CheckStep(m.Name) != "":
-		return "step.name " + job.CheckStep(m.Name)
+	case job.ValidateStepName(m.Name) != "":
+		return "step.name " + job.ValidateStepName(m.Name)
 	case len(m.Result) > job.MaxStepsSize:
 		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepsSize)
 	case !m.Result.Valid() || m.Result.Depth() > job.MaxDepth:
@@ -133,7 +133,7 @@ func checkStep(m *wire.Step) string {
 // checkTwin looks at what an agent reports of itself.
 func checkTwin(m *wire.Twin) *ending {
 	m.Error = bound(m.Error, maxTwinError)
-	if wrong := job.CheckTwinState(m.Reported); wrong != "" && len(m.Reported) > 0 {
+	if wrong := job.ValidateTwinState(m.Reported); wrong != "" && len(m.Reported) > 0 {
 		return fault("invalid_message", "twin.reported "+wrong, websocket.StatusPolicyViolation, true)
 	}
 	return nil
@@ -153,7 +153,7 @@ func (s *session) knows(version uint64) {
 // boundResult turns a result that cannot be recorded into a failure and returns
 // the rule that it broke, "" for a good one.
 func boundResult(r *wire.Result) string {
-	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || job.CheckStep(w.Step) != "" || w.Signal != "" && job.CheckName(w.Signal) != "") {
+	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || job.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
 		fail(r, resultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
 		r.Wait = nil
 		return resultInvalid
@@ -235,7 +235,7 @@ func boundGauges(h *wire.Heartbeat) {
 		h.Gauges = nil
 	}
 	for k, v := range h.Gauges {
-		if job.CheckName(k) != "" || math.IsNaN(v) || math.IsInf(v, 0) {
+		if job.ValidateName(k) != "" || math.IsNaN(v) || math.IsInf(v, 0) {
 			delete(h.Gauges, k)
 		}
 	}

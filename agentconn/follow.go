@@ -40,7 +40,7 @@ func UpdateOf(m *wire.Message) Update {
 	u := Update{Job: m.Log.Job, Fence: m.Log.Fence, Lines: make([]job.LogLine, len(m.Log.Lines))}
 	for i, x := range m.Log.Lines {
 		u.Lines[i] = job.LogLine{
-			Seq: x.Seq, Time: job.Time(x.Time), Level: x.Level, Text: x.Text, More: x.More, Cut: x.Cut, CutBytes: x.CutBytes,
+			Seq: x.Seq, Time: job.Time(x.Time), Level: x.Level, Text: x.Text, Continued: x.More, DroppedLines: x.Cut, DroppedBytes: x.CutBytes,
 		}
 	}
 	return u
@@ -56,7 +56,7 @@ func (u Update) Message() wire.Message {
 	l := &wire.Log{Job: u.Job, Fence: u.Fence, Lines: make([]wire.LogLine, len(u.Lines))}
 	for i, x := range u.Lines {
 		l.Lines[i] = wire.LogLine{
-			Seq: x.Seq, Time: int64(x.Time), Level: x.Level, Text: x.Text, More: x.More, Cut: x.Cut, CutBytes: x.CutBytes,
+			Seq: x.Seq, Time: int64(x.Time), Level: x.Level, Text: x.Text, More: x.Continued, Cut: x.DroppedLines, CutBytes: x.DroppedBytes,
 		}
 	}
 	return wire.Message{Log: l}

@@ -44,21 +44,21 @@ func helloFault(h *wire.Hello) string {
 		if n.field == "group" && n.value == "" {
 			continue
 		}
-		if wrong := job.CheckName(n.value); wrong != "" {
+		if wrong := job.ValidateName(n.value); wrong != "" {
 			return n.field + " " + wrong
 		}
 	}
 	if h.Slots < 1 || h.Slots > job.MaxSlots {
 		return fmt.Sprintf("slots is %d; it must be 1 to %d", h.Slots, job.MaxSlots)
 	}
-	if wrong := job.CheckLabels("labels", job.LabelsOf(h.Labels)); len(wrong) > 0 {
+	if wrong := job.ValidateLabels("labels", job.LabelsOf(h.Labels)); len(wrong) > 0 {
 		return wrong[0].Pointer + " " + wrong[0].Detail
 	}
 	if n := len(h.Capabilities); n > maxCapabilities {
 		return fmt.Sprintf("capabilities has %d entries; the limit is %d", n, maxCapabilities)
 	}
 	for i, c := range h.Capabilities {
-		if wrong := job.CheckName(c.Type); wrong != "" {
+		if wrong := job.ValidateName(c.Type); wrong != "" {
 			return fmt.Sprintf("capabilities[%d].type %s", i, wrong)
 		}
 		if !isVersion(c.Version) {
@@ -69,7 +69,7 @@ func helloFault(h *wire.Hello) string {
 		return fmt.Sprintf("queues has %d entries; the limit is %d", n, maxQueues)
 	}
 	for i, q := range h.Queues {
-		if wrong := job.CheckName(q); wrong != "" {
+		if wrong := job.ValidateName(q); wrong != "" {
 			return fmt.Sprintf("queues[%d] %s", i, wrong)
 		}
 	}

@@ -17,7 +17,7 @@ func isMoment(ms int64) bool { return ms >= 0 && ms <= lastMoment }
 // checkTicks bounds a report of ticks, and returns how to end the session when it is none.
 func checkTicks(m *wire.Ticks) *ending {
 	wrong := ""
-	if len(m.Ticks) > wire.MaxTicks || job.CheckName(m.Schedule) != "" || !isMoment(m.Next) {
+	if len(m.Ticks) > wire.MaxTicks || job.ValidateName(m.Schedule) != "" || !isMoment(m.Next) {
 		wrong = fmt.Sprintf("must name a schedule, and have a time in next_ms and at most %d ticks", wire.MaxTicks)
 	}
 	for i := 0; i < len(m.Ticks) && wrong == ""; i++ {
@@ -50,7 +50,7 @@ func checkTickJob(j *wire.TickJob) string {
 	spec := job.Spec{Type: j.Type, Payload: j.Payload, PayloadBytes: j.PayloadBytes, MaxAttempts: j.MaxAttempts}
 	spec.Normalize()
 	j.MaxAttempts = spec.MaxAttempts
-	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(spec.Check()) > 0 {
+	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(spec.Validate()) > 0 {
 		return "has a job that no local schedule makes"
 	}
 	if len(j.Attempts) == 0 || len(j.Attempts) > wire.MaxTickAttempts {

@@ -51,8 +51,8 @@ slots. It is less than its slots while the agent is held back; see "orrery agent
 	cmd.Flags().StringVar(&selector, "select", "", selectHelp)
 	list.Flags().AddFlagSet(cmd.Flags())
 	cmd.AddCommand(list, newAgentsShow(a), newAgentsLabel(a), newAgentsCordon(a), newAgentsUncordon(a),
-		newAgentsOrder(a, job.ToShutDown, "Have agents finish and end", ""),
-		newAgentsOrder(a, job.ToRestart, "Have agents finish and begin anew", `
+		newAgentsOrder(a, job.OrderShutdown, "Have agents finish and end", ""),
+		newAgentsOrder(a, job.OrderRestart, "Have agents finish and begin anew", `
 
 "orrery agent" begins with the program as it is on disk then, so this is also how agents
 are upgraded.`),
@@ -164,10 +164,10 @@ func busy(ag client.Agent) string {
 // standing is the agent's status, and whether it is held back.
 func standing(ag client.Agent) string {
 	switch {
-	case ag.Order != nil && !ag.Status.Gone():
-		return job.AgentDraining.String() + ", " + ag.Order.To.String()
+	case ag.Order != nil && !ag.Status.Offline():
+		return job.AgentDraining.String() + ", " + ag.Order.Action.String()
 	case ag.Order != nil:
-		return ag.Status.String() + ", " + ag.Order.To.String()
+		return ag.Status.String() + ", " + ag.Order.Action.String()
 	case ag.Cordoned != nil:
 		return ag.Status.String() + ", cordoned"
 	}
@@ -188,7 +188,7 @@ func orderText(o *job.Order) string {
 	if o == nil {
 		return ""
 	}
-	return saidText(o.To.String()+", since "+o.At.String(), o.By, o.Reason)
+	return saidText(o.Action.String()+", since "+o.At.String(), o.By, o.Reason)
 }
 
 func saidText(text, by, reason string) string {

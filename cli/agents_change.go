@@ -127,7 +127,7 @@ func newAgentsUncordon(a *app) *cobra.Command {
 	})
 }
 
-func newAgentsOrder(a *app, to job.Ordered, short, then string) *cobra.Command {
+func newAgentsOrder(a *app, to job.OrderAction, short, then string) *cobra.Command {
 	var o client.AgentOrder
 	return newAgentVerb(a, agentVerb{
 		use: to.String() + " [ID...]", short: short,
@@ -152,7 +152,7 @@ that is away is told when it comes back, unless its process has ended by then.` 
 			switch {
 			case ag.Order != nil && ag.Load != nil && ag.Load.Held > 0:
 				return "does so after its last job; it has " + count(ag.Load.Held, "job") + " left"
-			case ag.Order != nil && ag.Status.Gone():
+			case ag.Order != nil && ag.Status.Offline():
 				return "is away; it is told when it comes back"
 			case ag.Status == job.AgentLeft:
 				return "has left"
@@ -211,7 +211,7 @@ have said nothing are forgotten by themselves after a while (the setting agent_r
 				return err
 			}
 			for _, id := range args {
-				if err := c.ForgetAgent(cmd.Context(), id); err != nil {
+				if err := c.DeleteAgent(cmd.Context(), id); err != nil {
 					return err
 				}
 				a.done("agent %s is forgotten\n", id)

@@ -12,7 +12,7 @@ import (
 
 func newAgentsDrain(a *app) *cobra.Command {
 	var wait bool
-	cmd := newAgentsOrder(a, job.ToDrain, "Take agents out of service", `
+	cmd := newAgentsOrder(a, job.OrderDrain, "Take agents out of service", `
 
 Drained agents are cordoned as well: a process that comes back gets no jobs until
 "orrery agents uncordon". What an agent has not finished within --within, and not while it
@@ -66,7 +66,7 @@ func (a *app) awaitDrained(ctx context.Context, ids []string) error {
 // drainingOf counts the agents that are to be gone, and their jobs.
 func drainingOf(agents []client.Agent) (left, jobs int) {
 	for _, ag := range agents {
-		if ag.Order == nil || ag.Order.To != job.ToDrain || ag.Status.Gone() {
+		if ag.Order == nil || ag.Order.Action != job.OrderDrain || ag.Status.Offline() {
 			continue
 		}
 		left++
@@ -97,7 +97,7 @@ func newAgentsHistory(a *app) *cobra.Command {
 			now := time.Now()
 			t := newTable(a.out, "WHEN", "WHAT", "DETAIL", "NODE", "BY")
 			for _, x := range changes {
-				t.row(age(x.At, now), x.What, x.Detail, x.Node, x.By)
+				t.row(age(x.At, now), x.Event, x.Detail, x.Node, x.By)
 			}
 			return t.end()
 		},

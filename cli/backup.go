@@ -131,7 +131,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 	const look = "look at it before you try again: `orrery cluster status` and `orrery job ls`"
 	e, ok := errors.AsType[*client.Error](err)
 	switch {
-	case ok && (e.Code == client.CodeNoAnswer || e.Code == job.ErrOutcomeUnknown.Code):
+	case ok && (e.Code == client.CodeNoResponse || e.Code == job.ErrOutcomeUnknown.Code):
 		return failuref(look, "%s; the cluster may be restored, or as it was", e.Message())
 	case err != nil && ctx.Err() != nil:
 		return &exitError{code: exitInterrupted, text: "interrupted; the cluster may be restored, or as it was", hint: look}

@@ -174,7 +174,7 @@ func progressOf(b *client.Batch) string {
 }
 
 // statesText is "3 completed, 1 failed".
-func statesText(c *job.Counts) string {
+func statesText(c *job.StateCounts) string {
 	var parts []string
 	for _, s := range job.States {
 		if c[s] > 0 {
@@ -217,7 +217,7 @@ succeeded, and 3 when it ended in any other way.`,
 			}
 			ctx := cmd.Context()
 			if timeout > 0 {
-				late := failuref(fmt.Sprintf("`orrery batch show %d` says why", id), "batch %d has not ended within %s", id, job.For(timeout))
+				late := failuref(fmt.Sprintf("`orrery batch show %d` says why", id), "batch %d has not ended within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, late)
 				defer cancel()

@@ -31,9 +31,9 @@ func (f *callFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.all, "all", false, "all of them, as --target all")
 	flags.IntVar(&f.opts.Enough, "enough", 0, "end when so `many` have answered")
 	flags.StringVar(&f.sentinel, "sentinel", "", "end when an agent sends or returns this `JSON`")
-	flags.BoolVar(&f.opts.Forget, "forget", false, "return as soon as the agents have the call")
+	flags.BoolVar(&f.opts.FireAndForget, "forget", false, "return as soon as the agents have the call")
 	flags.DurationVar(&f.opts.Timeout, "timeout", 0, "how `long` they have (default 30s)")
-	flags.DurationVar(&f.opts.Stall, "stall", 0, "end when nobody has said anything for so `long`")
+	flags.DurationVar(&f.opts.IdleTimeout, "stall", 0, "end when nobody has said anything for so `long`")
 	flags.StringVar(&f.input, "input", "", "what the handlers read while they run: a `file`, or - for stdin")
 	cmd.MarkFlagsMutuallyExclusive("on", "select")
 	cmd.MarkFlagsMutuallyExclusive("target", "all")
@@ -46,7 +46,7 @@ func (f *callFlags) options() client.CallOptions {
 	if f.all {
 		opts.Target = "all"
 	}
-	if opts.Agent != "" && job.CheckName(opts.Agent) != "" { // what can't be an id is a selector
+	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // what can't be an id is a selector
 		opts.Agent, opts.Selector, opts.Target = "", opts.Agent, cmp.Or(opts.Target, "all")
 	}
 	return opts
@@ -113,7 +113,7 @@ The exit code is that of the program, or 1 when it has failed on one of several 
   tar c site | orrery exec --on web-1 -- tar x -C /srv`,
 		Args: takes(1, -1, "a program after --"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.input == "" && !f.opts.Forget && piped(a.in) {
+			if f.input == "" && !f.opts.FireAndForget && piped(a.in) {
 				f.input = "-"
 			}
 			payload := map[string]any{"argv": args}

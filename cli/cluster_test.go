@@ -59,7 +59,7 @@ func TestConcerns(t *testing.T) {
 		}
 		return m
 	}
-	dead := func(m *client.Member) { m.Alive, m.LastContact = false, job.At(now.Add(-90*time.Second)) }
+	dead := func(m *client.Member) { m.Alive, m.LastContact = false, job.TimeOf(now.Add(-90*time.Second)) }
 	stale := func(m *client.Member) { m.Stale = true }
 	for _, tt := range []struct {
 		name    string

@@ -126,7 +126,7 @@ func passing(err error) bool {
 		return e.Answer == nil || e.Answer.Outcome == "cancelled" // the agent has lost its connection
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		return e.Code == client.CodeNoAnswer || e.Status >= 500
+		return e.Code == client.CodeNoResponse || e.Status >= 500
 	}
 	return false
 }

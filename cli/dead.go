@@ -105,7 +105,7 @@ func (f *deadFlags) declare(cmd *cobra.Command) {
 }
 
 // bulkDead does something to the dead letters that a filter selects.
-func (a *app) bulkDead(ctx context.Context, f *deadFlags, sel client.Selection, done string) error {
+func (a *app) bulkDead(ctx context.Context, f *deadFlags, sel client.DeadLetterSelection, done string) error {
 	b := client.Bulk{Action: f.action}
 	if f.action == job.BulkRedrive {
 		b.Set = client.Change{Payload: sel.Payload, Queue: sel.Queue}
@@ -153,7 +153,7 @@ func newDeadPurge(a *app) *cobra.Command {
 	return cmd
 }
 
-type deadAction func(*client.Client, context.Context, client.Selection) (client.Affected, error)
+type deadAction func(*client.Client, context.Context, client.DeadLetterSelection) (client.Affected, error)
 
 // changeDead does something to dead letters: those with the ids given, or those
 // that the flags select, after having shown how many they are and asked.
@@ -166,7 +166,7 @@ func (a *app) changeDead(cmd *cobra.Command, f deadFlags, args []string, done st
 	for _, name := range []string{"queue", "type", "tag", "meta", "error-kind", "error-group", "since"} {
 		filtered = filtered || cmd.Flags().Changed(name)
 	}
-	sel := client.Selection{IDs: ids, Queue: f.queue}
+	sel := client.DeadLetterSelection{IDs: ids, Queue: f.queue}
 	if sel.Payload, err = a.readPayload(cmd, f.payload); err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ goes on behind one, without a gap and without a repetition.`,
 			case !follow:
 				opts.After = &job.EventID{}
 			}
-			opts.Stored = !follow
+			opts.NoFollow = !follow
 			if name := a.within(); name != "" && len(opts.Namespaces) == 0 {
 				opts.Namespaces = []string{name}
 			}
@@ -84,9 +84,9 @@ goes on behind one, without a gap and without a repetition.`,
 func eventTypes(names []string) (list []job.EventType, err error) {
 	for _, name := range names {
 		t, err := job.ParseEventType(name)
-		if w, ok := errors.AsType[*job.WordError](err); ok {
+		if w, ok := errors.AsType[*job.EnumError](err); ok {
 			near := cmp.Or(spelling.Nearest(name, w.Known), spelling.Nearest("job."+name, w.Known))
-			return nil, usagef("--type: %s", w.Text(near))
+			return nil, usagef("--type: %s", w.MessageWithSuggestion(near))
 		}
 		list = append(list, t)
 	}

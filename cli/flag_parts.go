@@ -46,7 +46,7 @@ func (f partsFlag) Set(s string) error {
 		}
 		i := slices.Index(names, name)
 		if i < 0 {
-			return &job.WordError{Word: name, What: "a part of it", Known: names}
+			return &job.EnumError{Value: name, Description: "a part of it", Known: names}
 		}
 		if first, ok := f.given[name]; ok && first != value {
 			return fmt.Errorf("%s: %w", name, errRepeated(first, value))

@@ -24,7 +24,7 @@ func (f durationFlag) String() string {
 	if f.d == nil || *f.d == 0 {
 		return ""
 	}
-	return job.For(*f.d).String()
+	return job.DurationOf(*f.d).String()
 }
 
 func (f durationFlag) Set(s string) error {
@@ -65,7 +65,7 @@ func (f timeFlag) String() string {
 	if f.t == nil {
 		return ""
 	}
-	return job.At(*f.t).String()
+	return job.TimeOf(*f.t).String()
 }
 
 func (f timeFlag) Set(s string) error {
@@ -74,7 +74,7 @@ func (f timeFlag) Set(s string) error {
 		if f.ago {
 			d = -d
 		}
-		t = job.At(time.Now()).Add(d)
+		t = job.TimeOf(time.Now()).Add(d)
 	} else if err := t.UnmarshalText([]byte(s)); err != nil {
 		return fmt.Errorf("%w, nor a duration such as 2h", err)
 	}
@@ -122,7 +122,7 @@ func (f wordFlag) String() string {
 
 func (f wordFlag) Set(s string) error {
 	if !slices.Contains(f.words, s) {
-		return &job.WordError{Word: s, What: f.what, Known: f.words}
+		return &job.EnumError{Value: s, Description: f.what, Known: f.words}
 	}
 	*f.to = s
 	return nil
@@ -200,7 +200,7 @@ func (f boundedFlag) Set(s string) error {
 }
 
 // durationText writes a duration as job.ParseDuration reads it.
-func durationText(d time.Duration) string { return job.For(d).String() }
+func durationText(d time.Duration) string { return job.DurationOf(d).String() }
 
 // notZero refuses flags that were given as zero where that would mean the default, which is
 // something else.

@@ -51,7 +51,7 @@ func cutKey(s string) (key, rest string, err error) {
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
 		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", clipText(s, 60))
 	}
-	if wrong := job.CheckLimitKey(key); wrong != "" {
+	if wrong := job.ValidateLimitKey(key); wrong != "" {
 		return "", "", fmt.Errorf("the key of %q %s", clipText(s, 60), wrong)
 	}
 	return key, rest, nil
@@ -83,7 +83,7 @@ func (f concurrencyFlag) Set(s string) error {
 }
 
 // parsePace reads N/DURATION.
-func parsePace(s string) (p job.Pace, err error) {
+func parsePace(s string) (p job.RateLimit, err error) {
 	n, per, ok := strings.Cut(s, "/")
 	if p.N, err = strconv.Atoi(n); err == nil && ok {
 		if per != "" && (per[0] < '0' || per[0] > '9') {
@@ -128,14 +128,14 @@ func (f rateFlag) Set(s string) error {
 const none = "none"
 
 // paceFlag is N/DURATION with ,burst=N, or none.
-type paceFlag struct{ p **job.Pace }
+type paceFlag struct{ p **job.RateLimit }
 
 func (f paceFlag) String() string { return "" }
 func (f paceFlag) Type() string   { return "N/DURATION" }
 
 func (f paceFlag) Set(s string) error {
 	if s == none {
-		*f.p = new(job.Pace)
+		*f.p = new(job.RateLimit)
 		return nil
 	}
 	var burst int

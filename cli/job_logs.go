@@ -55,7 +55,7 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 }
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
-	opts.OnCut = func(cut client.LogCut) {
+	opts.OnGap = func(cut client.LogCut) {
 		a.notef("… %s of %d bytes are missing here\n", count(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
@@ -74,7 +74,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 			}
 		case raw:
 			a.printf("%s", l.Text)
-			if !l.More {
+			if !l.Continued {
 				a.printf("\n")
 			}
 		default:
@@ -83,7 +83,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 			}
 			attempt = l.Attempt
 			more := ""
-			if l.More {
+			if l.Continued {
 				more = " …"
 			}
 			a.printf("%s %-6s %s\n", l.Time.Time().Local().Format("15:04:05.000"), l.Level, printable(l.Text)+more)

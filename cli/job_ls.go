@@ -146,7 +146,7 @@ func note(j *job.Job, now time.Time) string {
 	switch {
 	case j.Paused != nil:
 		return "paused " + pauseText(j.Paused.At, j.Paused.By, j.Paused.Until, j.Paused.Reason, now)
-	case j.State == job.Scheduled && j.Steps.Waits():
+	case j.State == job.Scheduled && j.Steps.Waiting():
 		return waitText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		return waitsFor(j)

@@ -34,7 +34,7 @@ or raw bytes.`,
 			case checkpoint:
 				part = client.CheckpointPart
 			}
-			data, err := c.Read(cmd.Context(), ids[0], part)
+			data, err := c.ReadPart(cmd.Context(), ids[0], part)
 			if err != nil {
 				return err
 			}

@@ -67,7 +67,7 @@ func newJobSet(a *app) *cobra.Command {
 			if byFilter {
 				return a.bulk(cmd.Context(), &many, client.Bulk{Action: job.BulkSet, Set: f.Change}, "changed")
 			}
-			var opts []client.ActOption
+			var opts []client.ActionOption
 			if rev != 0 {
 				opts = append(opts, client.AtRevision(rev))
 			}

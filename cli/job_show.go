@@ -78,7 +78,7 @@ func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
 		"note", note(j, now),
 		"waits", strings.Join(why, "; "),
 		"schedule", scheduleText(j),
-		"step", stepOfRun(j.Of),
+		"step", stepOfRun(j.RunStep),
 		"batch", orDash(int(j.Batch)),
 		"callback of", orDash(int(j.CallbackOf)),
 		"priority", j.Priority,

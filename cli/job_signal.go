@@ -48,7 +48,7 @@ begins to wait later.`,
 
 // waitText says what a job waits for between two steps, "" for nothing.
 func waitText(s *job.Steps, now time.Time) string {
-	if !s.Waits() {
+	if !s.Waiting() {
 		return ""
 	}
 	w, text := s.Wait, "sleeps"

@@ -96,7 +96,7 @@ func (a *app) submit(ctx context.Context, s client.Submission, f submitFlags) er
 	if err != nil {
 		return err
 	}
-	j, how, err := c.SubmitOrJoin(ctx, s)
+	j, how, err := c.SubmitWithOutcome(ctx, s)
 	if err != nil {
 		return unsubmitted(ctx, s, err)
 	}
@@ -107,13 +107,13 @@ func (a *app) submit(ctx context.Context, s client.Submission, f submitFlags) er
 }
 
 // joinedText says of a job that was there what a submission has made of it.
-func joinedText(how job.Joined) string {
+func joinedText(how job.DedupOutcome) string {
 	switch how {
-	case job.JoinedReplaced:
+	case job.DedupReplaced:
 		return "is the same, and has got what this one says"
-	case job.JoinedDebounced:
+	case job.DedupDebounced:
 		return "has got what this one says, and is put off"
-	case job.JoinedCollected:
+	case job.DedupCollected:
 		return "has got this payload, too"
 	default:
 		return "is the same"

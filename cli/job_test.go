@@ -220,8 +220,8 @@ func TestNote(t *testing.T) {
 		job  job.Job
 		want string
 	}{
-		{"delayed", job.Job{State: job.Scheduled, ReadyAt: job.At(now.Add(5 * time.Minute))}, "runs in 5m"},
-		{"between attempts", job.Job{State: job.Scheduled, ReadyAt: job.At(now.Add(9 * time.Second)), Error: &job.Failure{Message: "no"}}, "runs again in 9s; no"},
+		{"delayed", job.Job{State: job.Scheduled, ReadyAt: job.TimeOf(now.Add(5 * time.Minute))}, "runs in 5m"},
+		{"between attempts", job.Job{State: job.Scheduled, ReadyAt: job.TimeOf(now.Add(9 * time.Second)), Error: &job.Failure{Message: "no"}}, "runs again in 9s; no"},
 		{"asked to stop", job.Job{State: job.Running, CancelRequested: true}, "asked to stop"},
 		{"step", job.Job{State: job.Running, Progress: &job.Progress{Step: 2, Steps: 5, Message: "copy"}}, "step 2 of 5: copy"},
 		{"percent", job.Job{State: job.Running, Progress: &job.Progress{Percent: 42}}, "42 %"},

@@ -153,7 +153,7 @@ func newTypeShow(a *app) *cobra.Command {
 			}
 			var policies []string
 			for _, p := range t.Errors {
-				text := p.Match + ": " + p.Do.String()
+				text := p.Match + ": " + p.Action.String()
 				if p.Delay != 0 {
 					text += " after " + p.Delay.String()
 				}
@@ -187,7 +187,7 @@ leaves out is said no longer; pauses stay.`,
 				return err
 			}
 			for i, d := range list {
-				t, err := c.PutTypeBody(cmd.Context(), d.name, d.body, client.Condition{})
+				t, err := c.PutTypeBody(cmd.Context(), d.name, d.body, client.Precondition{})
 				if err != nil {
 					if i > 0 {
 						a.notef("%d of %d types are set; the file can be applied again\n", i, len(list))
@@ -285,7 +285,7 @@ func newTypeRm(a *app) *cobra.Command {
 		Args:    takes(1, -1, "the names of types"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
-				if err := c.DeleteType(ctx, name, client.Condition{}); err != nil {
+				if err := c.DeleteType(ctx, name, client.Precondition{}); err != nil {
 					return err
 				}
 				a.done("nothing is said of type %s any more\n", name)

@@ -30,7 +30,7 @@ completed, and 3 when it ended in any other way.`,
 			}
 			ctx := cmd.Context()
 			if timeout > 0 {
-				late := failuref(fmt.Sprintf("`orrery job show %d` says more", ids[0]), "job %d has not ended within %s", ids[0], job.For(timeout))
+				late := failuref(fmt.Sprintf("`orrery job show %d` says more", ids[0]), "job %d has not ended within %s", ids[0], job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, late)
 				defer cancel()

@@ -65,7 +65,7 @@ when the job completed, and 3 when it ended in any other way.`,
 	flags := cmd.Flags()
 	flags.IntVar(&opts.Attempt, "attempt", 0, "begin with this attempt instead of the newest")
 	flags.StringVar(&opts.After, "after", "", "go on after the part with this `id`, as --json shows it")
-	flags.BoolVar(&opts.Skip, "skip", false, "have the handler not wait, and miss what is read too slowly")
+	flags.BoolVar(&opts.DropIfSlow, "skip", false, "have the handler not wait, and miss what is read too slowly")
 	flags.BoolVar(&raw, "raw", false, "only the output of one attempt, unchanged")
 	return cmd
 }

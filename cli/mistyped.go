@@ -77,7 +77,7 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 // valueText says why a flag can't have a value.
 func valueText(invalid *pflag.InvalidValueError) string {
 	err, value := invalid.Unwrap(), clipText(invalid.GetValue(), 40)
-	if w, ok := errors.AsType[*job.WordError](err); ok {
+	if w, ok := errors.AsType[*job.EnumError](err); ok {
 		return wordText(w)
 	}
 	// What strconv says is meant for programmers.
@@ -98,8 +98,8 @@ func valueText(invalid *pflag.InvalidValueError) string {
 }
 
 // wordText names the word that was meant, or all that there are.
-func wordText(e *job.WordError) string {
-	return e.Text(spelling.Nearest(e.Word, e.Known))
+func wordText(e *job.EnumError) string {
+	return e.MessageWithSuggestion(spelling.Nearest(e.Value, e.Known))
 }
 
 // notCommand is the error of a word that is no command of cmd.

@@ -71,7 +71,7 @@ func newNamespaceCreate(a *app) *cobra.Command {
 		Example: `  orrery namespace create team-a --description "everything of team A"`,
 		Args:    takes(1, 1, "the name of a namespace"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if wrong := job.CheckNamespace(args[0]); wrong != "" {
+			if wrong := job.ValidateNamespace(args[0]); wrong != "" {
 				return usagef("the name of the namespace %s", wrong)
 			}
 			c, err := a.client()

@@ -63,7 +63,7 @@ func operationState(o *client.Operation) string {
 
 // total is how many jobs an operation was about at its start.
 func total(o *client.Operation) string {
-	if o.AtLeast {
+	if o.TotalIsLowerBound {
 		return fmt.Sprintf("%d+", o.Total)
 	}
 	return fmt.Sprint(o.Total)

@@ -126,7 +126,7 @@ func age(t job.Time, now time.Time) string {
 	if t == 0 {
 		return ""
 	}
-	d := job.At(now).Sub(t)
+	d := job.TimeOf(now).Sub(t)
 	if d < -2*job.Second {
 		return "in " + (-d).Short()
 	}

@@ -72,11 +72,11 @@ func TestAge(t *testing.T) {
 		{-5 * time.Minute, "in 5m"},
 	}
 	for _, tt := range tests {
-		if got := age(job.At(now.Add(-tt.ago)), now); got != tt.want {
+		if got := age(job.TimeOf(now.Add(-tt.ago)), now); got != tt.want {
 			t.Errorf("%v ago: %q, want %q", tt.ago, got, tt.want)
 		}
 	}
-	if got := age(job.At(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)), now); got != "in 172745d" {
+	if got := age(job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)), now); got != "in 172745d" {
 		t.Errorf("the year 2500: %q", got)
 	}
 	if got := age(0, now); got != "" {

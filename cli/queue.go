@@ -88,7 +88,7 @@ func newQueuePause(a *app) *cobra.Command {
 				if err := c.PauseQueueUntil(cmd.Context(), name, f.reason, until); err != nil {
 					return err
 				}
-				a.done("queue %s is paused%s\n", name, untilText(job.At(until)))
+				a.done("queue %s is paused%s\n", name, untilText(job.TimeOf(until)))
 				if before != "" {
 					a.notef("warning: it is paused for the jobs that may come: %s\n", before)
 				}

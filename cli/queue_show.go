@@ -44,7 +44,7 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 	if q.OldestWaitingAt != 0 {
 		oldest = "since " + moment(q.OldestWaitingAt, now)
 	}
-	var counts job.Counts
+	var counts job.StateCounts
 	for state, n := range q.Counts {
 		counts[state] = n
 	}

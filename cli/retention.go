@@ -101,7 +101,7 @@ func parseRetention(args []string) (none client.Retention, err error) {
 		if err != nil {
 			return none, usagef("%s", err)
 		}
-		at := keep.At(s)
+		at := keep.Field(s)
 		if at == nil {
 			return none, usagef("jobs that are %s have not ended", s)
 		}
@@ -117,7 +117,7 @@ func parseRetention(args []string) (none client.Retention, err error) {
 func retentionText(r *job.Retention) string {
 	var parts []string
 	for _, s := range job.States {
-		if d := r.Of(s); d != 0 {
+		if d := r.ForState(s); d != 0 {
 			parts = append(parts, s.String()+"="+(&job.Setting{Unit: job.UnitDuration}).Format(int64(d)))
 		}
 	}

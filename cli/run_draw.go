@@ -43,9 +43,9 @@ func drawGraph(steps []client.WorkflowStep, r *client.Run, now time.Time) string
 		var inner *job.Steps
 		if r != nil {
 			if x := r.Step(s.ID); x != nil {
-				mark, text, inner = stepMarks[x.State], stepText(x, now), x.Inner
+				mark, text, inner = stepMarks[x.State], stepText(x, now), x.JobSteps
 			}
-			if x := r.Step(job.UndoPrefix + s.ID); x != nil {
+			if x := r.Step(job.CompensationPrefix + s.ID); x != nil {
 				text += "; undone: " + x.State.String()
 			}
 		} else {
@@ -110,7 +110,7 @@ func kindText(s *client.WorkflowStep, before string) string {
 func stepText(x *job.RunStep, now time.Time) string {
 	parts := []string{x.State.String()}
 	if x.StartedAt != 0 {
-		end := cmp.Or(x.EndedAt, job.At(now))
+		end := cmp.Or(x.EndedAt, job.TimeOf(now))
 		if d := end.Sub(x.StartedAt).Duration(); d >= time.Millisecond {
 			parts[0] += " " + took(d)
 		}
@@ -122,8 +122,8 @@ func stepText(x *job.RunStep, now time.Time) string {
 		}
 		parts = append(parts, text)
 	}
-	if x.Times > 1 {
-		parts = append(parts, fmt.Sprintf("begun %d times", x.Times))
+	if x.StartCount > 1 {
+		parts = append(parts, fmt.Sprintf("begun %d times", x.StartCount))
 	}
 	switch {
 	case x.Error != nil:

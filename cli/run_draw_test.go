@@ -26,7 +26,7 @@ func TestDrawGraph_with_steps_in_code(t *testing.T) {
 		})
 	})
 	ctx := t.Context()
-	if _, err := node.PutWorkflow(ctx, "shop", []byte("workflow: shop\nsteps: [{id: buy, job: order}]\n"), client.Condition{}); err != nil {
+	if _, err := node.PutWorkflow(ctx, "shop", []byte("workflow: shop\nsteps: [{id: buy, job: order}]\n"), client.Precondition{}); err != nil {
 		t.Fatal(err)
 	}
 	r, err := node.StartRun(ctx, "shop", nil, client.RunOptions{})

@@ -129,7 +129,7 @@ func checksum(r *client.Run) (sum uint64) {
 	sum = uint64(r.State)
 	for i := range r.Steps {
 		s := &r.Steps[i]
-		sum = sum*31 + uint64(s.State)<<32 + uint64(s.Times)
+		sum = sum*31 + uint64(s.State)<<32 + uint64(s.StartCount)
 		if s.Loop != nil {
 			sum = sum*31 + uint64(s.Loop.Completed+s.Loop.Failed) //nolint:gosec // counts
 		}

@@ -73,7 +73,7 @@ none is changed. Dates, versions and long numbers stay as they are written.`,
 				}
 			}
 			for i, d := range list {
-				s, err := c.PutScheduleBody(cmd.Context(), d.name, d.body, client.Condition{})
+				s, err := c.PutScheduleBody(cmd.Context(), d.name, d.body, client.Precondition{})
 				if err != nil {
 					if i > 0 {
 						a.notef("%d of %d schedules are set; the file can be applied again\n", i, len(list))

@@ -99,7 +99,7 @@ func newScheduleRm(a *app) *cobra.Command {
 		Args:    takes(1, -1, "the names of schedules"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
-				if err := c.DeleteSchedule(ctx, name, client.Condition{}); err != nil {
+				if err := c.DeleteSchedule(ctx, name, client.Precondition{}); err != nil {
 					return err
 				}
 				a.done("schedule %s is gone\n", name)

@@ -91,7 +91,7 @@ func (a *app) createSchedule(ctx context.Context, name string, d client.Schedule
 	if err != nil {
 		return err
 	}
-	s, err := c.PutSchedule(ctx, name, d, client.Condition{Absent: !replace})
+	s, err := c.PutSchedule(ctx, name, d, client.Precondition{Absent: !replace})
 	switch {
 	case isThere(err) && keep:
 		if s, err = c.Schedule(ctx, name); err != nil {

@@ -37,7 +37,7 @@ counting from now on.`,
 			if err != nil {
 				return err
 			}
-			s, err := c.PatchSchedule(cmd.Context(), args[0], patch, client.Condition{})
+			s, err := c.PatchSchedule(cmd.Context(), args[0], patch, client.Precondition{})
 			if err != nil {
 				return faulty(err, d.Expressions, d.Exclude)
 			}

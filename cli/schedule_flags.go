@@ -74,7 +74,7 @@ func (f *scheduleFlags) fill(a *app, cmd *cobra.Command, d *client.ScheduleDefin
 	}
 	for _, text := range f.at {
 		if after, err := job.ParseDuration(text); err == nil {
-			text = job.At(time.Now()).Add(after).Time().Format(time.RFC3339)
+			text = job.TimeOf(time.Now()).Add(after).Time().Format(time.RFC3339)
 		}
 		d.Expressions = append(d.Expressions, "@at "+text)
 	}

@@ -139,7 +139,7 @@ and count from when the search is used.`,
 		Args: takes(2, -1, "a name, and parameters such as state=failed"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := args[0]
-			if detail := job.CheckName(name); detail != "" {
+			if detail := job.ValidateName(name); detail != "" {
 				return usagef("the name of the search %s", detail)
 			}
 			var parts []string

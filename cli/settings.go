@@ -70,7 +70,7 @@ func newSettingsLimits(a *app) *cobra.Command {
 			}
 			t := newTable(a.out, "LIMIT", "VALUE", "MEANING")
 			for _, x := range all {
-				t.row(x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Doc)
+				t.row(x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description)
 			}
 			return t.end()
 		},

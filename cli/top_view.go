@@ -69,7 +69,7 @@ func (v *topView) page(width, height int, now time.Time) []topLine {
 // status is the last line: the keys, or how old the reading is.
 func (v *topView) status(now time.Time) topLine {
 	if v.err != nil || now.Sub(v.At) > topStale {
-		text := fmt.Sprintf("this is %s old, reconnecting", age(job.At(v.At), now))
+		text := fmt.Sprintf("this is %s old, reconnecting", age(job.TimeOf(v.At), now))
 		if v.err != nil {
 			text += ": " + strings.Join(strings.Fields(printable(v.err.Error())), " ")
 		}

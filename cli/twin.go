@@ -95,8 +95,8 @@ func (a *app) showTwin(t *client.Twin) error {
 		as = "no"
 	}
 	seen := ""
-	if t.Seen != 0 {
-		seen = fmt.Sprintf("version %d", t.Seen)
+	if t.SeenVersion != 0 {
+		seen = fmt.Sprintf("version %d", t.SeenVersion)
 	}
 	err := fields(a.out, "agent", t.Agent, "as desired", as, "desired", version(&t.Desired), "seen", seen, "reported", version(&t.Reported), "error", t.Error)
 	a.block("desired", pretty(t.Desired.State))
@@ -108,7 +108,7 @@ func (a *app) showTwin(t *client.Twin) error {
 func newTwinSet(a *app) *cobra.Command {
 	var replace, dry bool
 	var selector string
-	var when client.Condition
+	var when client.Precondition
 	cmd := &cobra.Command{
 		Use:   "set AGENT FIELD=VALUE...",
 		Short: "Change what an agent should be",
@@ -201,7 +201,7 @@ func (a *app) twinPatch(args []string) (job.JSON, error) {
 			return nil, err
 		}
 	}
-	if wrong := job.CheckTwinState(text); wrong != "" {
+	if wrong := job.ValidateTwinState(text); wrong != "" {
 		return nil, usagef("what is desired %s", wrong)
 	}
 	return text, nil

@@ -132,7 +132,7 @@ wrong, none is set.`,
 			}
 			for _, f := range list {
 				before, _ := c.Workflow(cmd.Context(), f.name, 0)
-				w, err := c.PutWorkflow(cmd.Context(), f.name, f.source, client.Condition{})
+				w, err := c.PutWorkflow(cmd.Context(), f.name, f.source, client.Precondition{})
 				switch {
 				case err != nil:
 					return fmt.Errorf("workflow %s: %w", f.name, err)
@@ -333,7 +333,7 @@ func newWorkflowRm(a *app) *cobra.Command {
 				return err
 			}
 			for _, name := range args {
-				if err := c.DeleteWorkflow(cmd.Context(), name, client.Condition{}); err != nil {
+				if err := c.DeleteWorkflow(cmd.Context(), name, client.Precondition{}); err != nil {
 					return err
 				}
 				a.done("workflow %s is removed\n", name)

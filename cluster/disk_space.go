@@ -63,7 +63,7 @@ func attachedPayload(c command.Command) int {
 	case *command.SignalJob:
 		return len(c.Payload)
 	case *command.TellRun:
-		if w := c.Message.Word; w == job.RunSignal || w == job.RunVote || w == job.RunRetry {
+		if w := c.Message.Kind; w == job.RunSignal || w == job.RunVote || w == job.RunRetry {
 			return len(c.Message.Payload)
 		}
 	}

@@ -246,7 +246,7 @@ func (n *Node) begin(ctx context.Context, rec *Recovery) error {
 		return err
 	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
-	e := command.Entry{Time: job.At(wallclock.Now()), Version: n.cfg.Version, Items: []command.Item{
+	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: n.cfg.Version, Items: []command.Item{
 		{Command: &command.Init{ClusterID: rec.ClusterID, Replaces: n.cfg.Machine.ClusterID(), Recovered: true}},
 	}}
 	data, err := e.Append(nil)

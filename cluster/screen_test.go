@@ -116,14 +116,14 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 			&command.StartOperation{Set: job.Change{PayloadBytes: payload}},
 			&command.Redrive{Jobs: []job.ID{1}, Payload: payload},
 			&command.SignalJob{Payload: payload},
-			&command.TellRun{Message: job.RunMessage{Word: job.RunSignal, Payload: payload}},
+			&command.TellRun{Message: job.RunMessage{Kind: job.RunSignal, Payload: payload}},
 		} {
 			rejected := screen{full: errDiskLow, diskLow: true}.refusal(&command.Item{Command: c}) != nil
 			if rejected != (size > maxPayloadOnLowDisk) {
 				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
 			}
 		}
-		result := &command.TellRun{Message: job.RunMessage{Word: job.RunStepEnded, Payload: payload}}
+		result := &command.TellRun{Message: job.RunMessage{Kind: job.RunStepEnded, Payload: payload}}
 		if err := (screen{full: errDiskLow, diskLow: true}).refusal(&command.Item{Command: result}); err != nil {
 			t.Errorf("a step's result of %d bytes: %v", size, err)
 		}

@@ -147,7 +147,7 @@ func (t *terms) prepareCluster(ctx context.Context, r *raft.Raft) error {
 	if len(items) == 0 {
 		return nil
 	}
-	e := command.Entry{Time: job.At(wallclock.Now()), Version: t.cfg.Version, Items: items}
+	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: t.cfg.Version, Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ func TestAgentHistory(t *testing.T) {
 	b.do(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk"})
 	b.do(&command.AgentGone{ID: "a", Session: "2", Status: job.AgentLost})
 	here("3", "n2", "1.1", job.AgentReady)
-	b.do(&command.OrderAgents{IDs: []string{"a"}, To: job.ToDrain, Reason: "old"})
+	b.do(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderDrain, Reason: "old"})
 	here("3", "n2", "1.1", job.AgentDraining)
 	b.do(&command.AgentGone{ID: "a", Session: "3", Status: job.AgentLeft})
 	history := func() []job.AgentChange {
@@ -34,7 +34,7 @@ func TestAgentHistory(t *testing.T) {
 	}
 	var got []string
 	for _, x := range history() {
-		got = append(got, strings.TrimSpace(fmt.Sprint(x.What, " ", x.Node, " ", x.Detail)))
+		got = append(got, strings.TrimSpace(fmt.Sprint(x.Event, " ", x.Node, " ", x.Detail)))
 	}
 	want := []string{
 		"connected n1 for the first time", "moved n2 from node n1", "cordoned n2 disk", "lost n2 nothing was heard of it for longer than its lease",

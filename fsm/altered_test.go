@@ -263,11 +263,11 @@ func TestAlteredBackups(t *testing.T) {
 			j.Fence = 1 << 40
 			j.Attempts[len(j.Attempts)-1].Fence = 1 << 40
 		}},
-		{name: "a job changed in the future", want: refused, job: func(j *job.Job) { j.Trail = []uint64{1 << 40} }},
+		{name: "a job changed in the future", want: refused, job: func(j *job.Job) { j.EventIndexes = []uint64{1 << 40} }},
 		{name: "a job has another id", want: refused, job: func(j *job.Job) { j.ID = 1 << 40 }},
 		{name: "a job has a log that is not there", want: refused, job: func(j *job.Job) {
 			at := &j.Attempts[len(j.Attempts)-1]
-			at.Logged = !at.Logged
+			at.HasLog = !at.HasLog
 		}},
 		{name: "a job is in another queue", want: reported, job: func(j *job.Job) { j.Queue = "other" }},
 		{name: "a job's priority is none", want: refused, job: func(j *job.Job) { j.Priority = 1 << 40 }},

@@ -122,12 +122,12 @@ func (a *apply) attempt(id job.ID, fence job.Fence) (*job.Job, error) {
 // store makes next the newest version of the job that was old.
 func (a *apply) store(old, next *job.Job) {
 	next.Rev = a.nextRev(old.ID, old.Rev)
-	next.Trail = trail(old.Trail, a.index)
+	next.EventIndexes = trail(old.EventIndexes, a.index)
 	if next.State != job.Scheduled {
 		next.Paused = nil
 	}
 	if old.Queue != next.Queue && a.schema >= schemaPolicies {
-		next.Moved = true
+		next.QueueChanged = true
 	}
 	if old.Spec != next.Spec {
 		a.replaced += specWeight(old.Spec)
@@ -140,10 +140,10 @@ func (a *apply) store(old, next *job.Job) {
 			a.countJob(old, next)
 		}
 	}
-	if next.Of != nil && next.State.Terminal() && !old.State.Terminal() {
+	if next.RunStep != nil && next.State.Terminal() && !old.State.Terminal() {
 		a.stepEnded(next)
 	}
-	if old.State != next.State && (next.Ties != nil || next.Unique != nil || len(old.WaitingFor) > 0) {
+	if old.State != next.State && (next.Relations != nil || next.Unique != nil || len(old.WaitingFor) > 0) {
 		a.retie(old, next)
 	}
 	a.jobs.Put(next.ID, next)

@@ -21,16 +21,16 @@ func (a *apply) setAgent(c *command.SetAgent) error {
 	}
 	next := c.Agent
 	next.SessionIndex = a.index
-	next.Instruct(new(job.Agent)) // that is not the leader's to say
+	next.CopyOperatorSettings(new(job.Agent)) // that is not the leader's to say
 	t := job.AgentConnected
 	if old != nil {
 		if old.Session == next.Session {
 			next.SessionIndex = old.SessionIndex
 		}
 		next.FirstSeenAt = old.FirstSeenAt
-		next.Instruct(old)
+		next.CopyOperatorSettings(old)
 		next.History = old.History
-		if old.Session == next.Session && !old.Status.Gone() {
+		if old.Session == next.Session && !old.Status.Offline() {
 			t = job.AgentChanged
 		}
 		if reflect.DeepEqual(*old, next) {
@@ -54,7 +54,7 @@ func (a *apply) came(old, next *job.Agent) {
 	switch {
 	case old == nil:
 		a.remember(next, "connected", "for the first time")
-	case old.Session == next.Session && !old.Status.Gone():
+	case old.Session == next.Session && !old.Status.Offline():
 		if old.Status != next.Status {
 			a.remember(next, next.Status.String(), "the agent said so")
 		}
@@ -68,7 +68,7 @@ func (a *apply) came(old, next *job.Agent) {
 // remember adds to the history of an agent. Nodes of a version before that schema don't know it.
 func (a *apply) remember(next *job.Agent, what, why string) {
 	if a.schema >= schemaPlacement {
-		next.History = job.Remember(next.History, job.AgentChange{At: a.now, What: what, Detail: detail(why), Node: next.Node, By: a.actor})
+		next.History = job.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: detail(why), Node: next.Node, By: a.actor})
 	}
 }
 
@@ -110,7 +110,7 @@ func (a *apply) forgetAgents(c *command.ForgetAgents, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || !old.Status.Gone() {
+		if old == nil || !old.Status.Offline() {
 			continue
 		}
 		a.agents.Remove(key)

@@ -13,8 +13,8 @@ func (a *apply) dispatch(c *command.Dispatch, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.Allowed(old.State, job.ActDispatch, job.Dispatched) {
-		return refuse(job.Refusal(c.Job, old.State, job.ActDispatch))
+	if !job.TransitionAllowed(old.State, job.ActDispatch, job.Dispatched) {
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActDispatch))
 	}
 	if why := a.held(old); why != nil {
 		return refuse(why)
@@ -84,7 +84,7 @@ func (a *apply) assign(j *job.Job, to *command.Assign) {
 		a.charge(m)
 	}
 	a.stick(j)
-	j.Moved = false
+	j.QueueChanged = false
 }
 
 // start records that an attempt has been running for a while.
@@ -93,8 +93,8 @@ func (a *apply) start(c *command.Start, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.Allowed(old.State, job.ActStart, job.Running) {
-		return refuse(job.Refusal(c.Job, old.State, job.ActStart))
+	if !job.TransitionAllowed(old.State, job.ActStart, job.Running) {
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActStart))
 	}
 	j := new(*old)
 	j.State = job.Running
@@ -110,8 +110,8 @@ func (a *apply) progress(c *command.Progress, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.Allowed(old.State, job.ActReport, old.State) {
-		return refuse(job.Refusal(c.Job, old.State, job.ActReport))
+	if !job.TransitionAllowed(old.State, job.ActReport, old.State) {
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActReport))
 	}
 	j := new(*old)
 	p := c.Progress
@@ -166,8 +166,8 @@ func (a *apply) finish(c *command.Finish, r *command.Result) error {
 		// The request came after the leader had decided: there is no next attempt.
 		action, next = job.ActConfirmCancel, job.Cancelled
 	}
-	if !job.Allowed(old.State, action, next) {
-		return refuse(job.Refusal(c.Job, old.State, action))
+	if !job.TransitionAllowed(old.State, action, next) {
+		return refuse(job.WrongStateError(c.Job, old.State, action))
 	}
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)
@@ -184,7 +184,7 @@ func (a *apply) finish(c *command.Finish, r *command.Result) error {
 	default:
 		j.FinishedAt = a.now
 		if next == job.Completed {
-			j.Checkpoint, j.Steps = nil, j.Steps.Shown()
+			j.Checkpoint, j.Steps = nil, j.Steps.WithoutResults()
 		}
 	}
 	a.outcome(j, c)
@@ -195,10 +195,10 @@ func (a *apply) finish(c *command.Finish, r *command.Result) error {
 		e.Detail = detail(c.Error.Message)
 	}
 	r.Job = j.ID
-	if j.Of == nil {
+	if j.RunStep == nil {
 		return nil
 	}
-	return a.turnNow(c.Then, j.Of.Run, r)
+	return a.turnNow(c.Then, j.RunStep.Run, r)
 }
 
 func (a *apply) closeAttempt(j *job.Job, c *command.Finish) {
@@ -206,7 +206,7 @@ func (a *apply) closeAttempt(j *job.Job, c *command.Finish) {
 	last.FinishedAt = a.now
 	last.Outcome = c.Outcome
 	last.Error = c.Error
-	last.Sent = c.Sent
+	last.OutputBytes = c.Sent
 	shortenOldErrors(j.Attempts)
 	if c.Outcome != job.OutcomeSnoozed || c.Wait == nil {
 		countOutcome(j, c.Outcome)

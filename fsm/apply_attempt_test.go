@@ -80,17 +80,17 @@ func TestSaveCheckpoint(t *testing.T) {
 	save(1, "one")
 	save(2, "two")
 	save(1, "one") // it comes late, a second time
-	if j := b.job(id); string(j.Saved()) != "two" || j.Checkpoint.Bytes != 3 || j.Rev != before {
+	if j := b.job(id); string(j.CheckpointData()) != "two" || j.Checkpoint.Bytes != 3 || j.Rev != before {
 		t.Errorf("%+v, revision %d after %d", j.Checkpoint, j.Rev, before)
 	}
 	b.finish(id, job.OutcomeFailed, job.Pending, nil)
 	b.dispatch(id)
-	if s := b.job(id).Saved(); string(s) != "two" {
+	if s := b.job(id).CheckpointData(); string(s) != "two" {
 		t.Errorf("the next attempt has %q", s)
 	}
 	save(1, "three") // each attempt counts anew
 	b.finish(id, job.OutcomeFailed, job.Failed, nil)
-	if s := b.job(id).Saved(); string(s) != "three" {
+	if s := b.job(id).CheckpointData(); string(s) != "three" {
 		t.Errorf("a dead letter has %q, for a retry", s)
 	}
 	b.do(&command.Retry{Job: id})
@@ -140,7 +140,7 @@ func TestFinish(t *testing.T) {
 		id := b.do(submission(nil)).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
-		if j := b.job(id); j.Lost != 0 || j.Failures != 0 || j.Begun() {
+		if j := b.job(id); j.Lost != 0 || j.Failures != 0 || j.EverStarted() {
 			t.Errorf("got %+v", j)
 		}
 		if e := b.lastEvent(id); e.Type != job.JobRevoked {
@@ -225,8 +225,8 @@ func TestAttemptsAreBounded(t *testing.T) {
 	if len(j.Attempts) != job.MaxAttemptsKept || j.AttemptsDropped != more || j.Attempt() != job.MaxAttemptsKept+more || j.Attempts[0].Number != more+1 {
 		t.Errorf("kept %d, dropped %d, newest %d", len(j.Attempts), j.AttemptsDropped, j.Attempt())
 	}
-	if len(j.Trail) != job.MaxTrail {
-		t.Errorf("trail of %d", len(j.Trail))
+	if len(j.EventIndexes) != job.MaxEventIndexes {
+		t.Errorf("trail of %d", len(j.EventIndexes))
 	}
 	b.flush()
 	var n int

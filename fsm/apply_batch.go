@@ -157,7 +157,7 @@ func (a *apply) sameBatch(c *command.Submit, id job.ID) error {
 	if err != nil || j != nil && j.Batch == c.Spec.Batch {
 		return err
 	}
-	return refuse(job.Errorf(job.Mismatch, "idempotency_key_reused", "the idempotency key %q is that of job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
+	return refuse(job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused", "the idempotency key %q is that of job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
 		WithHint("use a new key for a new job"))
 }
 

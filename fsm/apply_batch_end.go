@@ -100,7 +100,7 @@ func (a *apply) endBatch(id job.ID) error {
 		next = job.BatchCancelled
 	case old.State == job.BatchSucceeded || old.State == job.BatchCancelled:
 		return nil
-	case old.Good():
+	case old.NoFailures():
 		next = job.BatchSucceeded
 	}
 	if next == old.State {
@@ -148,7 +148,7 @@ func (a *apply) due(b *job.Batch, first bool) (list []*job.Template) {
 // what the callback does, and the callback may add to it.
 func (a *apply) callBack(b *job.Batch, c *job.Template) {
 	j := a.newFrom(b.Namespace, c)
-	j.CallbackOf, j.OwnSpec().Batch = b.ID, b.Parent
+	j.CallbackOf, j.MutableSpec().Batch = b.ID, b.Parent
 	a.move(nil, j)
 	if j.Batch != 0 {
 		a.countJob(nil, j)

@@ -15,8 +15,8 @@ func (a *apply) setJob(c *command.SetJob, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.Accepts(old.State, job.ActChange) {
-		return refuse(job.Refusal(c.Job, old.State, job.ActChange).WithHint("only jobs that wait can be changed; cancel it, or wait until it has ended"))
+	if !job.ActionAllowed(old.State, job.ActChange) {
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActChange).WithHint("only jobs that wait can be changed; cancel it, or wait until it has ended"))
 	}
 	if old.Collected != nil && c.Set.SetsPayload() {
 		return refuse(job.Errorf(job.Conflict, "collecting", "job %d still collects its payload", c.Job).
@@ -47,15 +47,15 @@ func (a *apply) change(j *job.Job, c *job.Change) (what []string) {
 	say := func(format string, args ...any) { what = append(what, fmt.Sprintf(format, args...)) }
 	if c.Priority != nil && *c.Priority != j.Priority {
 		say("priority %d, was %d", *c.Priority, j.Priority)
-		j.OwnSpec().Priority = *c.Priority
+		j.MutableSpec().Priority = *c.Priority
 	}
 	if c.Queue != "" && c.Queue != j.Queue {
 		say("queue %s, was %s", c.Queue, j.Queue)
-		j.OwnSpec().Queue = c.Queue
+		j.MutableSpec().Queue = c.Queue
 	}
 	if c.SetsPayload() {
 		say("another payload")
-		own := j.OwnSpec()
+		own := j.MutableSpec()
 		own.Payload, own.PayloadBytes = c.Payload, c.PayloadBytes
 	}
 	at := c.RunAt
@@ -67,14 +67,14 @@ func (a *apply) change(j *job.Job, c *job.Change) (what []string) {
 	case len(j.WaitingFor) > 0: // it has no time before that is over
 		if at != j.RunAt {
 			say("runs at %s at the earliest", at)
-			j.OwnSpec().RunAt = at
+			j.MutableSpec().RunAt = at
 		}
 	case at > a.clock && at != j.ReadyAt:
 		say("runs at %s", at)
-		j.State, j.OwnSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
+		j.State, j.MutableSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
 	case at <= a.clock && j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.now):
 		say("runs now")
-		j.OwnSpec().RunAt = at
+		j.MutableSpec().RunAt = at
 		a.makeReady(j)
 	}
 	return what
@@ -83,5 +83,5 @@ func (a *apply) change(j *job.Job, c *job.Change) (what []string) {
 // movedAway reports whether a job has been put into another queue than the one for which
 // the leader has chosen an agent.
 func movedAway(j *job.Job, c *command.Dispatch) bool {
-	return j.Moved && j.Queue != cmp.Or(c.Queue, job.DefaultQueue)
+	return j.QueueChanged && j.Queue != cmp.Or(c.Queue, job.DefaultQueue)
 }

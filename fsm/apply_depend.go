@@ -51,7 +51,7 @@ type parting struct {
 // retie keeps what binds a job to others when its state changes. next is not stored yet.
 func (a *apply) retie(old, next *job.Job) {
 	if next.Collected != nil && next.State != job.Scheduled {
-		next.OwnSpec().Payload, next.Collected = listOf(next.Collected), nil
+		next.MutableSpec().Payload, next.Collected = listOf(next.Collected), nil
 	}
 	switch {
 	case claimed(next) && !holds(next):
@@ -65,13 +65,13 @@ func (a *apply) retie(old, next *job.Job) {
 			next.WaitingFor = nil
 		}
 	}
-	if next.Awaited() && old.State.Terminal() != next.State.Terminal() {
+	if next.HasDependents() && old.State.Terminal() != next.State.Terminal() {
 		if next.State.Terminal() {
 			a.ended = append(a.ended, next.ID)
 		} else { // those that know of its failure hear of the next end, too
-			ties := next.Tie()
-			ties.Dependents, ties.Patient = slices.Concat(ties.Patient, ties.Dependents), nil
-			next.SetTies(ties)
+			ties := next.CopyRelations()
+			ties.Dependents, ties.AwaitingRetry = slices.Concat(ties.AwaitingRetry, ties.Dependents), nil
+			next.SetRelations(ties)
 		}
 	}
 }
@@ -109,11 +109,11 @@ func (a *apply) part(x parting) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || !old.Awaited() {
+		if old == nil || !old.HasDependents() {
 			continue
 		}
-		ties := old.Tie()
-		ties.Dependents, ties.Patient = without(ties.Dependents, x.job), without(ties.Patient, x.job)
+		ties := old.CopyRelations()
+		ties.Dependents, ties.AwaitingRetry = without(ties.Dependents, x.job), without(ties.AwaitingRetry, x.job)
 		a.bind(old, ties)
 		if old.Unique != nil {
 			a.free = append(a.free, id) // x was its successor, and had its key
@@ -123,9 +123,9 @@ func (a *apply) part(x parting) error {
 }
 
 // bind stores the ties of a job, of which nothing else has changed.
-func (a *apply) bind(old *job.Job, ties job.Ties) {
+func (a *apply) bind(old *job.Job, ties job.Relations) {
 	j := new(*old)
-	j.SetTies(ties)
+	j.SetRelations(ties)
 	a.jobs.Put(j.ID, j)
 }
 
@@ -156,10 +156,10 @@ func (a *apply) successor(j *job.Job) (job.ID, error) {
 // tell tells the jobs that wait for one that it has ended.
 func (a *apply) tell(id job.ID) error {
 	done, err := a.find(id)
-	if err != nil || done == nil || !done.Telling() {
+	if err != nil || done == nil || !done.NotifyingDependents() {
 		return err
 	}
-	ties := done.Tie()
+	ties := done.CopyRelations()
 	a.end = id
 	for len(ties.Dependents) > 0 && a.told < toldMost && a.parted.Related <= partedBytes {
 		next := ties.Dependents[0]
@@ -172,15 +172,15 @@ func (a *apply) tell(id job.ID) error {
 			return err
 		}
 		if waits {
-			ties.Patient = append(ties.Patient, next)
+			ties.AwaitingRetry = append(ties.AwaitingRetry, next)
 		}
 	}
 	a.end = 0
 	j := new(*done)
-	j.SetTies(ties)
+	j.SetRelations(ties)
 	if rest := len(ties.Dependents); rest > 0 {
-		j.Trail = trail(j.Trail, a.index)
-		a.emitJob(job.JobReleasing, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
+		j.EventIndexes = trail(j.EventIndexes, a.index)
+		a.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
 	}
 	a.jobs.Put(id, j)
 	return nil
@@ -190,7 +190,7 @@ func (a *apply) tell(id job.ID) error {
 // waiting for the same one.
 func (a *apply) hear(id job.ID, done *job.Job) (waits bool, err error) {
 	old, err := a.find(id)
-	if err != nil || old == nil || !job.Allowed(old.State, job.ActReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
+	if err != nil || old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
 		return false, err
 	}
 	a.told += 1 + jobWeight(old)/toldBytes
@@ -263,9 +263,9 @@ func judge(on *job.Job, s *job.Spec) ending {
 		return endMet // its successor: any end will do
 	}
 	switch s.DependsOn.OnFailure {
-	case job.FailurePasses:
+	case job.DependencyFailureContinue:
 		return endMet
-	case job.FailureWaits:
+	case job.DependencyFailureWait:
 		return endAwaited
 	default:
 		return endFatal
@@ -339,9 +339,9 @@ func (a *apply) depend(j *job.Job, on []job.ID, again bool) error {
 		return nil
 	}
 	for _, x := range waits {
-		ties := x.Tie()
+		ties := x.CopyRelations()
 		if x.State.Terminal() {
-			ties.Patient = append(ties.Patient, j.ID)
+			ties.AwaitingRetry = append(ties.AwaitingRetry, j.ID)
 		} else {
 			ties.Dependents = append(ties.Dependents, j.ID)
 		}
@@ -365,7 +365,7 @@ func (a *apply) tie(j *job.Job, behind job.ID, done []job.ID) error {
 		return err
 	}
 	a.linger(j)
-	if j.Meets() && holds(j) {
+	if j.Deduplicates() && holds(j) {
 		a.claim(j)
 	}
 	return nil
@@ -421,7 +421,7 @@ func (a *apply) mayDepend(c *command.Submit, place int) error {
 		case x == nil || x.Namespace != a.namespace:
 			return refuse(job.Errorf(job.Invalid, "unknown_dependency", "depends_on names job %d, which is not there", id).
 				WithHint("submit the jobs that others depend on first, or all of them in one atomic batch; jobs are deleted some time after they ended"))
-		case x.Ties != nil && len(x.Ties.Dependents)+len(x.Ties.Patient) >= job.MaxDependents:
+		case x.Relations != nil && len(x.Relations.Dependents)+len(x.Relations.AwaitingRetry) >= job.MaxDependents:
 			return refuse(job.Errorf(job.Overloaded, "too_many_dependents", "%d jobs wait for job %d already, which is the limit", job.MaxDependents, id).
 				WithHint("have one job wait for it, and the others for that one"))
 		}

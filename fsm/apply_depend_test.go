@@ -11,9 +11,9 @@ import (
 )
 
 // after is a submission that waits for the end of other jobs.
-func after(on ...job.ID) *command.Submit { return afterOr(job.FailureFails, on...) }
+func after(on ...job.ID) *command.Submit { return afterOr(job.DependencyFailureFail, on...) }
 
-func afterOr(f job.OnFailure, on ...job.ID) *command.Submit {
+func afterOr(f job.DependencyFailurePolicy, on ...job.ID) *command.Submit {
 	return submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: on, OnFailure: f} })
 }
 
@@ -91,7 +91,7 @@ func TestDependsOn(t *testing.T) {
 		id := b.do(after(x)).Job
 		b.do(&command.Cancel{Job: id})
 		b.is(id, job.Cancelled, x)
-		if b.job(x).Awaited() {
+		if b.job(x).HasDependents() {
 			t.Error("somebody still waits")
 		}
 		b.do(&command.Retry{Job: id})
@@ -134,7 +134,7 @@ func TestDependsOn_failures(t *testing.T) {
 		if j.Error == nil || j.Error.Kind != "dependency" || !strings.Contains(j.Error.Message, "job 1,") || j.FinishedAt != b.now || b.lastEvent(id).Type != job.JobFailed {
 			t.Errorf("it failed as %+v", j)
 		}
-		if b.job(y).Awaited() {
+		if b.job(y).HasDependents() {
 			t.Error("a job that has failed still waits")
 		}
 		b.sound()
@@ -157,20 +157,20 @@ func TestDependsOn_failures(t *testing.T) {
 	t.Run("go on", func(t *testing.T) {
 		b := setupNewest(t)
 		x := b.do(submission(nil)).Job
-		id := b.do(afterOr(job.FailurePasses, x)).Job
+		id := b.do(afterOr(job.DependencyFailureContinue, x)).Job
 		b.endAs(x, job.OutcomeFailed, job.Failed)
 		b.is(id, job.Pending)
-		b.is(b.do(afterOr(job.FailurePasses, x)).Job, job.Pending)
+		b.is(b.do(afterOr(job.DependencyFailureContinue, x)).Job, job.Pending)
 		b.sound()
 	})
 	t.Run("wait", func(t *testing.T) {
 		b := setupNewest(t)
 		x := b.do(submission(nil)).Job
-		id := b.do(afterOr(job.FailureWaits, x)).Job
+		id := b.do(afterOr(job.DependencyFailureWait, x)).Job
 		for range 2 {
 			b.endAs(x, job.OutcomeFailed, job.Failed)
 			b.is(id, job.Scheduled, x)
-			late := b.do(afterOr(job.FailureWaits, x)).Job
+			late := b.do(afterOr(job.DependencyFailureWait, x)).Job
 			b.is(late, job.Scheduled, x)
 			b.reopen()
 			if r := b.do(&command.Delete{Jobs: []job.ID{x}}); r.Count != 0 {
@@ -181,8 +181,8 @@ func TestDependsOn_failures(t *testing.T) {
 		}
 		b.endAs(x, job.OutcomeCompleted, job.Completed)
 		b.is(id, job.Pending)
-		if b.job(x).Ties != nil {
-			t.Errorf("left are %+v", b.job(x).Ties)
+		if b.job(x).Relations != nil {
+			t.Errorf("left are %+v", b.job(x).Relations)
 		}
 		b.sound()
 	})
@@ -220,7 +220,7 @@ func TestDependsOn_many(t *testing.T) {
 			if len(ids) == 0 {
 				return steps
 			}
-			if !b.job(ids[0]).Telling() || b.lastReleasing() != ids[0] {
+			if !b.job(ids[0]).NotifyingDependents() || b.lastReleasing() != ids[0] {
 				b.t.Fatalf("the leader is to look at job %d, and the feed tells of %d", ids[0], b.lastReleasing())
 			}
 			b.reopen()
@@ -278,7 +278,7 @@ func (b *bundle) lastReleasing() (id job.ID) {
 		b.t.Fatal(err)
 	}
 	for _, e := range events {
-		if e.Type == job.JobReleasing {
+		if e.Type == job.JobReleasingDependents {
 			id = e.Job
 		}
 	}

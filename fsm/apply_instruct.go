@@ -111,7 +111,7 @@ func (a *apply) orderAgents(c *command.OrderAgents, r *command.Result) error {
 			if next.Order == nil || next.Order.Index != c.Done {
 				return "", false
 			}
-			told := "has carried out: " + next.Order.To.String()
+			told := "has carried out: " + next.Order.Action.String()
 			next.Order = nil
 			return told, true
 		})
@@ -122,14 +122,14 @@ func (a *apply) orderAgents(c *command.OrderAgents, r *command.Result) error {
 	}
 	told = detail(told)
 	return a.instruct(c.IDs, r, job.AgentOrdered, func(next *job.Agent) (string, bool) {
-		changed := c.To == job.ToDrain && next.Cordoned == nil
+		changed := c.To == job.OrderDrain && next.Cordoned == nil
 		if changed {
 			next.Cordoned = &job.Pause{At: a.now, By: a.actor, Reason: cmp.Or(c.Reason, "drained")}
 		}
 		if next.Status == job.AgentLeft {
 			return told, changed // there is no process
 		}
-		next.Order = &job.Order{To: c.To, Now: c.Now, Until: c.Until, At: a.now, By: a.actor, Reason: c.Reason, Index: a.index}
+		next.Order = &job.Order{Action: c.To, Immediate: c.Now, Deadline: c.Until, At: a.now, By: a.actor, Reason: c.Reason, Index: a.index}
 		return told, true
 	})
 }

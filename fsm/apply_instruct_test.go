@@ -29,14 +29,14 @@ func TestInstructions_stay(t *testing.T) {
 		return x
 	}
 	b.do(here("1", job.AgentReady))
-	if x := row(); x.Instructed() {
+	if x := row(); x.HasOperatorSettings() {
 		t.Fatalf("an agent gives itself labels of the server: %+v", x)
 	}
 	if r := b.do(&command.LabelAgents{IDs: []string{"a", "nobody"}, Set: job.LabelsOf(map[string]string{"env": "prod", "m": "1"})}); r.Count != 1 {
 		t.Errorf("%d agents have changed", r.Count)
 	}
 	b.do(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk", Until: 5})
-	b.do(&command.OrderAgents{IDs: []string{"a"}, To: job.ToRestart})
+	b.do(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderRestart})
 	b.do(&command.AgentGone{ID: "a", Session: "1", Status: job.AgentLost})
 	b.do(here("2", job.AgentReady))
 	x := row()
@@ -59,11 +59,11 @@ func TestInstructions_stay(t *testing.T) {
 		t.Errorf("after its end it is cordoned: %+v, and told %+v", x.Cordoned, x.Order)
 	}
 	b.do(&command.AgentGone{ID: "a", Session: "2", Status: job.AgentLeft})
-	if r := b.do(&command.OrderAgents{IDs: []string{"a"}, To: job.ToShutDown}); r.Count != 0 || row().Order != nil {
+	if r := b.do(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderShutdown}); r.Count != 0 || row().Order != nil {
 		t.Error("an agent that has left is told to go")
 	}
 	b.do(&command.LabelAgents{IDs: []string{"a"}, Reset: []string{"env", "m"}})
-	if x := row(); x.Instructed() {
+	if x := row(); x.HasOperatorSettings() {
 		t.Errorf("something is left: %+v", x)
 	}
 	many := make(map[string]string)

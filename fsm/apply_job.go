@@ -13,7 +13,7 @@ func (a *apply) ready(c *command.Ready, r *command.Result) error {
 			return err
 		}
 		// A job may have been scheduled anew, for later, since the leader looked.
-		if old == nil || !job.Allowed(old.State, job.ActReady, job.Pending) || readyAt(old) > a.now {
+		if old == nil || !job.TransitionAllowed(old.State, job.ActReady, job.Pending) || readyAt(old) > a.now {
 			continue
 		}
 		if old.Paused != nil {
@@ -54,11 +54,11 @@ func (a *apply) cancel(c *command.Cancel, r *command.Result) error {
 	j := new(*old)
 	j.CancelReason = c.Reason
 	switch {
-	case job.Allowed(old.State, job.ActCancel, job.Cancelled):
+	case job.TransitionAllowed(old.State, job.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
 		a.store(old, j)
 		a.emitJob(job.JobCancelled, j).Detail = detail(c.Reason)
-	case job.Allowed(old.State, job.ActCancel, old.State):
+	case job.TransitionAllowed(old.State, job.ActCancel, old.State):
 		if old.CancelRequested {
 			return nil // once is enough
 		}
@@ -66,7 +66,7 @@ func (a *apply) cancel(c *command.Cancel, r *command.Result) error {
 		a.store(old, j)
 		a.emitAttempt(job.JobCancelRequested, j).Detail = detail(c.Reason)
 	default:
-		return refuse(job.Refusal(c.Job, old.State, job.ActCancel))
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActCancel))
 	}
 	return nil
 }
@@ -77,8 +77,8 @@ func (a *apply) expire(c *command.Expire, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.Allowed(old.State, job.ActExpire, job.Expired) {
-		return refuse(job.Refusal(c.Job, old.State, job.ActExpire))
+	if !job.TransitionAllowed(old.State, job.ActExpire, job.Expired) {
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActExpire))
 	}
 	if d := deadline(old); d == 0 || d > a.now {
 		return refuse(job.Errorf(job.Conflict, "not_expired", "job %d has no deadline that has passed", c.Job))
@@ -97,13 +97,13 @@ func (a *apply) retry(c *command.Retry, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.Allowed(old.State, job.ActRetry, job.Pending) {
-		return refuse(job.Refusal(c.Job, old.State, job.ActRetry))
+	if !job.TransitionAllowed(old.State, job.ActRetry, job.Pending) {
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActRetry))
 	}
 	if err := notPaused(old); err != nil {
 		return err
 	}
-	if old.Of != nil && old.State.Terminal() {
+	if old.RunStep != nil && old.State.Terminal() {
 		return errStepOfRun(old)
 	}
 	if old.Unadmitted {
@@ -139,7 +139,7 @@ func (a *apply) again(old *job.Job) (*job.Job, error) {
 	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
 	j.CancelReason = ""
 	if j.ExpiresAt != 0 && j.ExpiresAt <= a.clock {
-		j.OwnSpec().ExpiresAt = 0 // else it would expire at once
+		j.MutableSpec().ExpiresAt = 0 // else it would expire at once
 	}
 	if len(old.WaitingFor) == 0 {
 		return j, nil
@@ -153,8 +153,8 @@ func (a *apply) promote(c *command.Promote, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if !job.Allowed(old.State, job.ActPromote, job.Pending) {
-		return refuse(job.Refusal(c.Job, old.State, job.ActPromote))
+	if !job.TransitionAllowed(old.State, job.ActPromote, job.Pending) {
+		return refuse(job.WrongStateError(c.Job, old.State, job.ActPromote))
 	}
 	if err := notPaused(old); err != nil {
 		return err
@@ -176,7 +176,7 @@ func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || old.Namespace != a.namespace || old.Of != nil || old.Unadmitted || !job.Allowed(old.State, job.ActRedrive, job.Pending) {
+		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.Unadmitted || !job.TransitionAllowed(old.State, job.ActRedrive, job.Pending) {
 			continue
 		}
 		if other, err := a.successor(old); err != nil || other != 0 {
@@ -190,11 +190,11 @@ func (a *apply) redrive(c *command.Redrive, r *command.Result) error {
 			return err
 		}
 		if len(c.Payload) > 0 {
-			own := j.OwnSpec()
+			own := j.MutableSpec()
 			own.Payload, own.PayloadBytes = c.Payload, nil
 		}
 		if c.Queue != "" {
-			j.OwnSpec().Queue = c.Queue
+			j.MutableSpec().Queue = c.Queue
 		}
 		a.store(old, j)
 		a.emitJob(job.JobRedriven, j)
@@ -214,10 +214,10 @@ func (a *apply) delete(c *command.Delete, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || !job.Allowed(old.State, job.ActDelete, 0) || c.OnlyDead && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
+		if old == nil || !job.TransitionAllowed(old.State, job.ActDelete, 0) || c.OnlyDead && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
 			continue
 		}
-		if old.Awaited() {
+		if old.HasDependents() {
 			continue // others wait until it has been run again
 		}
 		for i := range old.Attempts {

@@ -117,7 +117,7 @@ func (a *apply) localJob(s *job.Schedule, c *command.LocalTick) (*job.Job, error
 			return nil, err
 		}
 	}
-	last.Logged = w.save(j.ID)
+	last.HasLog = w.save(j.ID)
 	a.groupError(j, c.Pattern)
 	a.move(born, j)
 	a.jobs.Insert(j.ID, j)

@@ -39,13 +39,13 @@ func (a *apply) appendLog(c *command.AppendLog, r *command.Result) error {
 		}
 	}
 	r.Job, r.LogSeq = c.Job, head.LastSeq
-	if !w.save(c.Job) || at.Logged {
+	if !w.save(c.Job) || at.HasLog {
 		return nil // all of them came again, or the row says already that there is a log
 	}
 	j := old.Clone()
 	for i := range j.Attempts {
 		if j.Attempts[i].Fence == c.Fence {
-			j.Attempts[i].Logged = true
+			j.Attempts[i].HasLog = true
 		}
 	}
 	a.jobs.Put(j.ID, j) // nothing that a listener would want to know
@@ -60,8 +60,8 @@ func (a *apply) logged(c *command.AppendLog) (*job.Job, *job.Attempt, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if !job.Allowed(j.State, job.ActReport, j.State) {
-			return nil, nil, refuse(job.Refusal(c.Job, j.State, job.ActReport))
+		if !job.TransitionAllowed(j.State, job.ActReport, j.State) {
+			return nil, nil, refuse(job.WrongStateError(c.Job, j.State, job.ActReport))
 		}
 		return j, &j.Attempts[len(j.Attempts)-1], nil
 	}
@@ -81,7 +81,7 @@ func (a *apply) logged(c *command.AppendLog) (*job.Job, *job.Attempt, error) {
 // headOf returns a copy of the head of an attempt's log, an empty one when there is
 // none yet.
 func (a *apply) headOf(id job.ID, at *job.Attempt) (*logHead, error) {
-	if !at.Logged {
+	if !at.HasLog {
 		return new(logHead), nil
 	}
 	h, err := a.heads.Get(context.Background(), attemptKey{id, at.Fence})
@@ -106,12 +106,12 @@ func (a *apply) endLog(j *job.Job, last int64) error {
 	}
 	w := logWriter{apply: a, head: head, fence: at.Fence}
 	err = w.add(job.LogLine{
-		Seq: last + 1, Time: a.now, Level: "warn", Text: "[the last lines did not arrive]", Cut: last - head.LastSeq,
+		Seq: last + 1, Time: a.now, Level: "warn", Text: "[the last lines did not arrive]", DroppedLines: last - head.LastSeq,
 	})
 	if err != nil {
 		return err
 	}
-	at.Logged = w.save(j.ID)
+	at.HasLog = w.save(j.ID)
 	return nil
 }
 
@@ -143,12 +143,12 @@ func (w *logWriter) add(line job.LogLine) error {
 		line.Seq = h.LastSeq + 1
 	}
 	missing := line.Seq - h.LastSeq - 1
-	if missing < 0 || missing > line.Cut {
+	if missing < 0 || missing > line.DroppedLines {
 		return nil
 	}
-	if missing < line.Cut { // some of them came, before their sender left them out
-		line.CutBytes = int64(float64(line.CutBytes) * float64(missing) / float64(line.Cut))
-		line.Cut = missing
+	if missing < line.DroppedLines { // some of them came, before their sender left them out
+		line.DroppedBytes = int64(float64(line.DroppedBytes) * float64(missing) / float64(line.DroppedLines))
+		line.DroppedLines = missing
 	}
 	h.LastSeq = line.Seq
 	w.lines++
@@ -164,8 +164,8 @@ func (w *logWriter) add(line job.LogLine) error {
 	w.open.Lines = append(w.open.Lines, line)
 	w.ref.Lines++
 	w.ref.Bytes += int(size)
-	w.ref.Cut += line.Cut
-	w.ref.CutBytes += line.CutBytes
+	w.ref.Cut += line.DroppedLines
+	w.ref.CutBytes += line.DroppedBytes
 	if !h.HeadFull {
 		h.HeadBytes += size
 		return nil
@@ -241,7 +241,7 @@ func (w *logWriter) cut() {
 
 // dropLog removes the log of an attempt.
 func (a *apply) dropLog(id job.ID, t *job.Attempt) error {
-	if !t.Logged {
+	if !t.HasLog {
 		return nil
 	}
 	key := attemptKey{id, t.Fence}

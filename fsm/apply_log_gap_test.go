@@ -14,8 +14,8 @@ import (
 func gapsOf(rows []LogRow) string {
 	var s strings.Builder
 	for _, r := range rows {
-		if r.Cut > 0 {
-			s.WriteString(fmt.Sprintf("+%d ", r.Cut))
+		if r.DroppedLines > 0 {
+			s.WriteString(fmt.Sprintf("+%d ", r.DroppedLines))
 		}
 		s.WriteString(fmt.Sprintf("%d ", r.Seq))
 	}
@@ -30,7 +30,7 @@ func TestLogGaps(t *testing.T) {
 		return b, id, b.dispatch(id)
 	}
 	cut := func(l []job.LogLine, n int64) []job.LogLine {
-		l[0].Cut, l[0].CutBytes = n, 10*n
+		l[0].DroppedLines, l[0].DroppedBytes = n, 10*n
 		return l
 	}
 	want := func(t *testing.T, b *bundle, id job.ID, want string) {
@@ -65,8 +65,8 @@ func TestLogGaps(t *testing.T) {
 		if rows := b.logOf(id, LogQuery{Before: 10, Tail: 1}); len(rows) != 1 || rows[0].Seq != 4 {
 			t.Errorf("before the last line: %v", rows)
 		}
-		if rows := b.logOf(id, LogQuery{After: 4}); rows[0].CutBytes != 50 {
-			t.Errorf("%d bytes are said to be missing", rows[0].CutBytes)
+		if rows := b.logOf(id, LogQuery{After: 4}); rows[0].DroppedBytes != 50 {
+			t.Errorf("%d bytes are said to be missing", rows[0].DroppedBytes)
 		}
 	})
 	t.Run("gaps in what is left out of the middle are counted", func(t *testing.T) {
@@ -80,8 +80,8 @@ func TestLogGaps(t *testing.T) {
 		}
 		last := int64(0)
 		for _, r := range b.logOf(id, LogQuery{}) {
-			if r.Seq != last+r.Cut+1 {
-				t.Fatalf("line %d after %d, cut %d", r.Seq, last, r.Cut)
+			if r.Seq != last+r.DroppedLines+1 {
+				t.Fatalf("line %d after %d, cut %d", r.Seq, last, r.DroppedLines)
 			}
 			last = r.Seq
 		}
@@ -98,7 +98,7 @@ func TestLogGaps(t *testing.T) {
 		b.finish(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LogSeq = 2 })
 		b.reopen()
 		want(t, b, id, "+2 3 ")
-		if b.job(id).Attempts[1].Logged != true {
+		if b.job(id).Attempts[1].HasLog != true {
 			t.Error("the attempt is said to have no log")
 		}
 	})

@@ -61,7 +61,7 @@ func TestLog(t *testing.T) {
 				t.Fatalf("%d lines", len(rows))
 			}
 			for i, r := range rows {
-				if r.Seq != int64(i+1) || r.Cut != 0 || r.Attempt != 1 || r.Fence != f {
+				if r.Seq != int64(i+1) || r.DroppedLines != 0 || r.Attempt != 1 || r.Fence != f {
 					t.Fatalf("line %d: %+v", i, r)
 				}
 			}
@@ -100,15 +100,15 @@ func TestLog(t *testing.T) {
 		kept, gaps := int64(0), 0
 		for i, r := range rows {
 			kept += int64(len(r.Text)) + lineBytes
-			if r.Cut == 0 {
+			if r.DroppedLines == 0 {
 				if i > 0 && r.Seq != rows[i-1].Seq+1 {
 					t.Fatalf("a gap before line %d that is not stated", r.Seq)
 				}
 				continue
 			}
 			gaps++
-			if missing := r.Seq - rows[i-1].Seq - 1; r.Cut != missing || r.CutBytes != 100*missing {
-				t.Errorf("%d lines and %d bytes are stated as cut, %d lines are missing", r.Cut, r.CutBytes, missing)
+			if missing := r.Seq - rows[i-1].Seq - 1; r.DroppedLines != missing || r.DroppedBytes != 100*missing {
+				t.Errorf("%d lines and %d bytes are stated as cut, %d lines are missing", r.DroppedLines, r.DroppedBytes, missing)
 			}
 		}
 		if gaps != 1 || rows[0].Seq != 1 || rows[len(rows)-1].Seq != total {
@@ -130,8 +130,8 @@ func TestLog(t *testing.T) {
 		f := b.dispatch(id)
 		b.do(&command.AppendLog{Job: id, Fence: f, Lines: lines(1, 3, 6<<10)})
 		rows := b.logOf(id, LogQuery{})
-		if len(rows) != 1 || rows[0].Seq != 3 || rows[0].Cut != 2 {
-			t.Errorf("got lines %v, cut %d", seqs(rows), rows[0].Cut)
+		if len(rows) != 1 || rows[0].Seq != 3 || rows[0].DroppedLines != 2 {
+			t.Errorf("got lines %v, cut %d", seqs(rows), rows[0].DroppedLines)
 		}
 	})
 	t.Run("each attempt has its own", func(t *testing.T) {

@@ -48,31 +48,31 @@ func heldUntil(j *job.Job) job.Time {
 // holds reports whether a job that has a claim keeps it in the state that it is in.
 func holds(j *job.Job) bool {
 	if u := j.Unique; u != nil {
-		return u.Period > 0 || u.Holds(j.State)
+		return u.Period > 0 || u.BlocksDuplicatesIn(j.State)
 	}
 	return j.State == job.Scheduled
 }
 
-func claimed(j *job.Job) bool { return j.Ties != nil && j.Ties.Claim != "" }
+func claimed(j *job.Job) bool { return j.Relations != nil && j.Relations.DedupKey != "" }
 
 // claim gives a job that is not stored yet the key by which others meet it.
 func (a *apply) claim(j *job.Job) {
-	ties := j.Tie()
-	ties.Claim = claimOf(j.Spec)
-	j.SetTies(ties)
+	ties := j.CopyRelations()
+	ties.DedupKey = claimOf(j.Spec)
+	j.SetRelations(ties)
 	row := &keyRow{Job: j.ID}
 	if until := heldUntil(j); until != 0 {
 		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}
-	a.keys.Put(job.KeyOf(j.Namespace, ties.Claim), row)
+	a.keys.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
 }
 
 // unclaim takes the key from a job that is not stored yet.
 func (a *apply) unclaim(j *job.Job) {
-	ties := j.Tie()
-	a.keys.Remove(job.KeyOf(j.Namespace, ties.Claim))
-	ties.Claim = ""
-	j.SetTies(ties)
+	ties := j.CopyRelations()
+	a.keys.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
+	ties.DedupKey = ""
+	j.SetRelations(ties)
 }
 
 // forgetClaim frees the key of a job that is deleted. One that was unique for a period may
@@ -81,7 +81,7 @@ func (a *apply) forgetClaim(j *job.Job) error {
 	if !claimed(j) {
 		return nil
 	}
-	key := job.KeyOf(j.Namespace, j.Ties.Claim)
+	key := job.KeyOf(j.Namespace, j.Relations.DedupKey)
 	row, err := a.keys.Get(context.Background(), key)
 	if err == nil && row != nil && row.Job == j.ID {
 		a.keys.Remove(key)
@@ -124,7 +124,7 @@ func (a *apply) clash(s *job.Spec) error {
 		return err
 	case j.State.Terminal():
 		return errNotUnique(id, "can't be replaced any more: it has ended as %s", j.State)
-	case j.State == job.Pending && j.ClaimKey() != s.ClaimKey():
+	case j.State == job.Pending && j.ConstraintKey() != s.ConstraintKey():
 		return errNotUnique(id, "waits by other limits: one can replace it that names the same")
 	}
 	return nil
@@ -135,7 +135,7 @@ type meeting struct {
 	id job.ID // zero when it meets none
 	// how says how it becomes a part of that job; zero when it becomes one that begins after
 	// the end of that one. old is the job, nil when nothing of it changes.
-	how job.Joined
+	how job.DedupOutcome
 	old *job.Job
 }
 
@@ -146,20 +146,20 @@ func (a *apply) meet(s *job.Spec) (m meeting, err error) {
 		return m, err
 	}
 	if u := s.Unique; u != nil && u.OnConflict != job.ConflictReplace {
-		return meeting{id: id, how: job.JoinedReturned}, nil
+		return meeting{id: id, how: job.DedupReturned}, nil
 	}
 	old, err := a.find(id)
 	switch {
 	case err != nil || old == nil || s.Collect != nil && old.Collected == nil:
 		return m, err
 	case s.Collect != nil:
-		return meeting{id, job.JoinedCollected, old}, nil
-	case !job.Accepts(old.State, job.ActReplace):
+		return meeting{id, job.DedupCollected, old}, nil
+	case !job.ActionAllowed(old.State, job.ActReplace):
 		return meeting{id: id, old: old}, nil
 	case s.Debounce != nil:
-		return meeting{id, job.JoinedDebounced, old}, nil
+		return meeting{id, job.DedupDebounced, old}, nil
 	}
-	return meeting{id, job.JoinedReplaced, old}, nil
+	return meeting{id, job.DedupReplaced, old}, nil
 }
 
 // join makes a submission that was not refused a part of the job that it meets. When r has
@@ -170,12 +170,12 @@ func (a *apply) join(c *command.Submit, r *command.Result) (behind job.ID, err e
 		return 0, err
 	}
 	switch m.how {
-	case job.JoinedReturned:
-	case job.JoinedCollected:
+	case job.DedupReturned:
+	case job.DedupCollected:
 		if !a.gather(m.old, c.Spec.Payload) {
 			return 0, nil
 		}
-	case job.JoinedReplaced, job.JoinedDebounced:
+	case job.DedupReplaced, job.DedupDebounced:
 		a.replace(m.old, c)
 	default:
 		j := new(*m.old)
@@ -236,7 +236,7 @@ func (a *apply) gather(old *job.Job, payload job.JSON) bool {
 	if full {
 		if a.makeReady(j); j.Paused != nil { // it gathers no more
 			a.unclaim(j)
-			j.OwnSpec().Payload, j.Collected = listOf(j.Collected), nil
+			j.MutableSpec().Payload, j.Collected = listOf(j.Collected), nil
 		}
 	}
 	a.store(old, j)
@@ -262,7 +262,7 @@ func gathered(j *job.Job, payload job.JSON) (size int, fits bool) {
 func (a *apply) collect(j *job.Job) {
 	first := orNullText(j.Payload)
 	j.Collected = &job.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + 2}
-	j.OwnSpec().Payload = nil
+	j.MutableSpec().Payload = nil
 	j.State, j.ReadyAt = job.Scheduled, a.clock.Add(j.Collect.Wait)
 }
 

@@ -39,7 +39,7 @@ func TestUnique(t *testing.T) {
 		b := setupNewest(t)
 		first := b.do(unique("a", nil)).Job
 		for range 2 {
-			if r := b.do(unique("a", nil)); r.Job != first || !r.Existing || r.Joined != job.JoinedReturned {
+			if r := b.do(unique("a", nil)); r.Job != first || !r.Existing || r.Joined != job.DedupReturned {
 				t.Errorf("a second one gave %+v", r)
 			}
 			b.reopen()
@@ -203,7 +203,7 @@ func TestUnique_replace(t *testing.T) {
 		was := b.job(first)
 		r := b.do(replace(`2`, func(s *job.Spec) { s.IdempotencyKey, s.Tags = "other", []string{"new"} }))
 		j := b.job(first)
-		if r.Job != first || r.Joined != job.JoinedReplaced || string(j.Payload) != "2" || len(j.Tags) != 1 || j.IdempotencyKey != "k" || j.ReadyAt != was.ReadyAt || j.Rev != was.Rev+1 {
+		if r.Job != first || r.Joined != job.DedupReplaced || string(j.Payload) != "2" || len(j.Tags) != 1 || j.IdempotencyKey != "k" || j.ReadyAt != was.ReadyAt || j.Rev != was.Rev+1 {
 			t.Errorf("got %+v, %+v", r, j)
 		}
 		if e := b.lastEvent(first); e.Type != job.JobMerged || e.Detail == "" {
@@ -219,7 +219,7 @@ func TestUnique_replace(t *testing.T) {
 			t.Errorf("without one it is %+v", j)
 		}
 		b.do(replace(`5`, func(s *job.Spec) { s.Queue = "other" }))
-		if j, e := b.job(first), b.lastEvent(first); j.Queue != "other" || !j.Moved || e.FromQueue != "default" {
+		if j, e := b.job(first), b.lastEvent(first); j.Queue != "other" || !j.QueueChanged || e.FromQueue != "default" {
 			t.Errorf("in another queue it is %+v, and the event %+v", j, e)
 		}
 		b.refused(replace(`6`, func(s *job.Spec) { s.FairnessKey = "x" }), "not_unique")
@@ -234,7 +234,7 @@ func TestUnique_replace(t *testing.T) {
 			t.Fatalf("got %+v, %+v", second, j)
 		}
 		third := b.do(replace(`3`, nil))
-		if j := b.job(second.Job); third.Job != second.Job || third.Joined != job.JoinedReplaced || j.State != job.Scheduled || string(j.Payload) != "3" {
+		if j := b.job(second.Job); third.Job != second.Job || third.Joined != job.DedupReplaced || j.State != job.Scheduled || string(j.Payload) != "3" {
 			t.Errorf("the newest does not take the place of the one that waits: %+v, %+v", third, j)
 		}
 		b.sound()
@@ -329,7 +329,7 @@ func TestDebounce(t *testing.T) {
 	for i, want := range []job.Time{1900, 2500, 2500} { // never later than max_wait after the first
 		b.now = began + job.Time(i+1)*900 - 1
 		r := b.do(debounced(fmt.Sprint(i)))
-		if j := b.job(first); r.Job != first || r.Joined != job.JoinedDebounced || j.ReadyAt != began+want || string(j.Payload) != fmt.Sprint(i) {
+		if j := b.job(first); r.Job != first || r.Joined != job.DedupDebounced || j.ReadyAt != began+want || string(j.Payload) != fmt.Sprint(i) {
 			t.Errorf("submission %d: %+v, ready at %d, payload %s", i, r, j.ReadyAt-began, j.Payload)
 		}
 		b.reopen()
@@ -363,7 +363,7 @@ func TestCollect(t *testing.T) {
 		if j := b.job(first); j.State != job.Scheduled || j.ReadyAt != b.now+1000 || len(j.Payload) != 0 {
 			t.Fatalf("got %+v", j)
 		}
-		if r := b.do(collected(``, 3)); r.Job != first || r.Joined != job.JoinedCollected {
+		if r := b.do(collected(``, 3)); r.Job != first || r.Joined != job.DedupCollected {
 			t.Errorf("got %+v", r)
 		}
 		b.sound()

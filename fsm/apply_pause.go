@@ -22,8 +22,8 @@ func (a *apply) pauseJob(c *command.PauseJob, r *command.Result) error {
 	if c.Paused {
 		action = job.ActPause
 	}
-	if !job.Accepts(old.State, action) {
-		why := job.Refusal(c.Job, old.State, action)
+	if !job.ActionAllowed(old.State, action) {
+		why := job.WrongStateError(c.Job, old.State, action)
 		if old.State.Active() {
 			why = why.WithHint("cancel it, or pause its queue or its type: then it waits before a next attempt")
 		}

@@ -43,7 +43,7 @@ func (a *apply) keepInNamespace(keep *job.Retention) error {
 func kept(r *job.Retention) string {
 	var parts []string
 	for _, s := range job.States {
-		if d := r.Of(s); d != 0 {
+		if d := r.ForState(s); d != 0 {
 			parts = append(parts, s.String()+" jobs are kept for "+d.String())
 		}
 	}

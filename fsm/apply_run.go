@@ -97,7 +97,7 @@ func (a *apply) turnNow(c *command.AdvanceRun, id job.ID, r *command.Result) err
 		return nil
 	}
 	run, err := a.runs.Get(context.Background(), id)
-	if err != nil || run == nil || run.Turn != c.Turn || len(run.Inbox) != c.Change.Seen || a.reopensOrphan(run, c) {
+	if err != nil || run == nil || run.TransitionCount != c.Turn || len(run.Inbox) != c.Change.Consumed || a.reopensOrphan(run, c) {
 		return err
 	}
 	c.Run = id
@@ -135,7 +135,7 @@ func (a *apply) newRun(spec *job.RunSpec, key string) *job.Run {
 		state = job.RunPending
 	}
 	return &job.Run{
-		ID: a.lastID, Namespace: a.namespace, RunSpec: *spec, RunHead: job.RunHead{State: state},
+		ID: a.lastID, Namespace: a.namespace, RunSpec: *spec, RunStatus: job.RunStatus{State: state},
 		CreatedAt: a.now, CreatedBy: a.actor, IdempotencyKey: key,
 	}
 }
@@ -147,10 +147,10 @@ func (a *apply) storeRun(old, next *job.Run) {
 		if w := a.workflowOf(run); w != nil {
 			w = new(*w)
 			if old != nil {
-				w.Count(old, -1)
+				w.AddToCounts(old, -1)
 			}
 			if next != nil {
-				w.Count(next, 1)
+				w.AddToCounts(next, 1)
 			}
 			a.workflows.Put(w.Key(), w)
 		}
@@ -171,7 +171,7 @@ func (a *apply) storeRun(old, next *job.Run) {
 
 // workflowOf returns the workflow of a run, or nil if it was deleted.
 func (a *apply) workflowOf(r *job.Run) *job.Workflow {
-	if w, _ := a.workflows.Peek(job.KeyOf(r.Namespace, r.Workflow)); w != nil && w.Has(r) {
+	if w, _ := a.workflows.Peek(job.KeyOf(r.Namespace, r.Workflow)); w != nil && w.OwnsRun(r) {
 		return w
 	}
 	return nil
@@ -180,7 +180,7 @@ func (a *apply) workflowOf(r *job.Run) *job.Workflow {
 // reopensOrphan reports whether c would reopen a finished run whose workflow was deleted after the
 // leader computed c.
 func (a *apply) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
-	return r.State.Ended() && !c.Change.Head.State.Ended() && a.workflowOf(r) == nil
+	return r.State.Ended() && !c.Change.Status.State.Ended() && a.workflowOf(r) == nil
 }
 
 // checkAncestors returns a rejection if an ancestor of r was deleted. Descendants are deleted in the
@@ -220,26 +220,26 @@ func (a *apply) emitRun(t job.EventType, r *job.Run, text string) {
 // inform appends a message to the inbox of a run. It does nothing if the run was deleted.
 func (a *apply) inform(id job.ID, m *job.RunMessage, text string) error {
 	old, err := a.runs.Get(context.Background(), id)
-	if err != nil || old == nil || redundant(old.Inbox, m.Word) {
+	if err != nil || old == nil || redundant(old.Inbox, m.Kind) {
 		return err
 	}
 	next := new(*old)
 	m.At = a.now
-	if m.Word == job.RunStepEnded && spills(len(m.Payload), len(old.Inbox)) {
+	if m.Kind == job.RunStepEnded && spills(len(m.Payload), len(old.Inbox)) {
 		m = a.spill(old, *m)
 	}
-	if m.Word == job.RunStepEnded && len(old.Inbox) >= longInbox {
+	if m.Kind == job.RunStepEnded && len(old.Inbox) >= longInbox {
 		m = shortened(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
 	a.runs.Put(id, next)
-	a.emitRun(job.RunTold, next, text)
+	a.emitRun(job.RunNotified, next, text)
 	return nil
 }
 
 // shortened returns m with a short error message and without its durable steps, which are only displayed.
 func shortened(m job.RunMessage) *job.RunMessage {
-	m.Inner = nil
+	m.JobSteps = nil
 	if m.Error != nil {
 		m.Error = new(*m.Error)
 		m.Error.Message = detail(m.Error.Message)
@@ -249,15 +249,15 @@ func shortened(m job.RunMessage) *job.RunMessage {
 
 // redundant reports whether word is a cancellation or pause that is already in the inbox, with no
 // later message that could resume the run.
-func redundant(inbox []job.RunMessage, word job.RunWord) bool {
+func redundant(inbox []job.RunMessage, word job.RunMessageKind) bool {
 	if word != job.RunCancel && word != job.RunPause {
 		return false
 	}
 	for i := range slices.Backward(inbox) {
-		switch inbox[i].Word {
+		switch inbox[i].Kind {
 		case word:
 			return true
-		case job.RunResume, job.RunRetry, job.RunUndo, job.RunAdmit:
+		case job.RunResume, job.RunRetry, job.RunCompensate, job.RunAdmit:
 			return false
 		default:
 		}
@@ -267,8 +267,8 @@ func redundant(inbox []job.RunMessage, word job.RunWord) bool {
 
 // limited reports whether a message counts toward maxInbox. The others have bounds of their own:
 // a step ends once, a run is admitted once, and redundant cancellations and pauses are dropped.
-func limited(word job.RunWord) bool {
-	return word == job.RunSignal || word == job.RunVote || word == job.RunResume || word == job.RunRetry || word == job.RunUndo
+func limited(word job.RunMessageKind) bool {
+	return word == job.RunSignal || word == job.RunVote || word == job.RunResume || word == job.RunRetry || word == job.RunCompensate
 }
 
 // inboxFull reports whether the inbox has no room for another client message with a payload of the
@@ -276,7 +276,7 @@ func limited(word job.RunWord) bool {
 func inboxFull(inbox []job.RunMessage, size int) bool {
 	n := 0
 	for i := range inbox {
-		if limited(inbox[i].Word) {
+		if limited(inbox[i].Kind) {
 			n, size = n+1, size+len(inbox[i].Payload)
 		}
 	}
@@ -301,19 +301,19 @@ func (a *apply) tellRun(c *command.TellRun, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if c.Message.Word == job.RunRetry {
+	if c.Message.Kind == job.RunRetry {
 		if err := a.checkAncestors(old); err != nil {
 			return err
 		}
 	}
-	if limited(c.Message.Word) && inboxFull(old.Inbox, len(c.Message.Payload)) {
+	if limited(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
 		return refuse(job.Errorf(job.Overloaded, "run_busy", "run %d has not heard yet what it was told before", old.ID).
 			WithHint("try again in a moment"))
 	}
 	m := c.Message
 	m.By = a.actor
 	r.Job = old.ID
-	return a.inform(old.ID, &m, m.Word.String())
+	return a.inform(old.ID, &m, m.Kind.String())
 }
 
 // advanceRun records a turn with all that it begins and stops.
@@ -322,13 +322,13 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if old.Turn != c.Turn {
+	if old.TransitionCount != c.Turn {
 		return refuse(job.Errorf(job.Conflict, "run_advanced", "run %d has had another turn since", old.ID))
 	}
 	if a.reopensOrphan(old, c) {
 		return refuse(ErrNoWorkflow(old.Workflow))
 	}
-	if old.State.Ended() && !c.Change.Head.State.Ended() {
+	if old.State.Ended() && !c.Change.Status.State.Ended() {
 		if err := a.checkAncestors(old); err != nil {
 			return err
 		}
@@ -336,15 +336,15 @@ func (a *apply) advanceRun(c *command.AdvanceRun, r *command.Result) error {
 	if err := a.resolveOutputs(old, c); err != nil {
 		return err
 	}
-	next := old.After(&c.Change)
+	next := old.WithTransition(&c.Change)
 	for i := range len(old.Inbox) - len(next.Inbox) {
 		if n := old.Inbox[i].Spilled; n != 0 {
 			a.items.Remove(job.SpillRef(old.ID, n))
 		}
 	}
 	for i := range next.Steps {
-		if s := &next.Steps[i]; s.State == job.StepWaiting && s.Since == 0 {
-			s.Since = a.index
+		if s := &next.Steps[i]; s.State == job.StepWaiting && s.WaitIndex == 0 {
+			s.WaitIndex = a.index
 		}
 	}
 	for i := range c.Change.Items {
@@ -459,7 +459,7 @@ func (a *apply) stopSteps(c *command.AdvanceRun) error {
 		if err := a.goesOn(x); err != nil {
 			return err
 		}
-		if err := a.inform(x.Run, &job.RunMessage{Word: x.Word, Text: x.Text, By: a.actor}, x.Word.String()); err != nil {
+		if err := a.inform(x.Run, &job.RunMessage{Kind: x.Word, Text: x.Text, By: a.actor}, x.Word.String()); err != nil {
 			return err
 		}
 	}
@@ -486,7 +486,7 @@ func (a *apply) tellParentRun(r *job.Run) error {
 	if r.Parent == nil {
 		return nil
 	}
-	m := &job.RunMessage{Word: job.RunStepEnded, Step: r.Parent.Step, Item: r.Parent.Item, Run: r.ID, Payload: r.Output, Error: r.Error}
+	m := &job.RunMessage{Kind: job.RunStepEnded, Step: r.Parent.Step, Item: r.Parent.Item, Run: r.ID, Payload: r.Output, Error: r.Error}
 	switch r.State { //nolint:exhaustive // those that are ends
 	case job.RunCompleted:
 		m.State = job.StepCompleted
@@ -530,7 +530,7 @@ func (a *apply) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 		if run == nil || !c.Anywhere && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.Anywhere && !a.hasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.Caused != nil && run.Caused.Open > 0) {
+		if orphan := c.Anywhere && !a.hasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.Open > 0) {
 			continue
 		}
 		if run.Parent != nil {

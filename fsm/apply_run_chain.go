@@ -37,8 +37,8 @@ func (a *apply) chainOf(origin *job.Run) (*chain, error) {
 		link.Workflows = append(slices.Clip(link.Workflows), origin.Workflow)
 	}
 	c := &chain{origin: origin, link: link}
-	if root.Caused != nil {
-		c.totals = *root.Caused
+	if root.ChainTotals != nil {
+		c.totals = *root.ChainTotals
 	}
 	return c, nil
 }
@@ -56,7 +56,7 @@ func (c *chain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Erro
 		return job.Errorf(job.Conflict, job.CodeChainLimit, "workflow %s was not started: the chain caused by run %d reached its limit of %d %s",
 			spec.Workflow, c.link.Root, limit, what)
 	}
-	recursive := spec.Body == "" && slices.Contains(c.link.Workflows, spec.Workflow)
+	recursive := spec.LoopStep == "" && slices.Contains(c.link.Workflows, spec.Workflow)
 	switch {
 	case c.link.Depth > job.MaxChainDepth:
 		return nil, exceeds(job.MaxChainDepth, "runs in sequence; "+cycleAdvice)
@@ -118,11 +118,11 @@ func (a *apply) updateTotals(root job.ID, change func(*job.ChainTotals)) {
 		return
 	}
 	next := new(*old)
-	next.Caused = new(job.ChainTotals)
-	if old.Caused != nil {
-		*next.Caused = *old.Caused
+	next.ChainTotals = new(job.ChainTotals)
+	if old.ChainTotals != nil {
+		*next.ChainTotals = *old.ChainTotals
 	}
-	change(next.Caused)
+	change(next.ChainTotals)
 	a.runs.Put(root, next)
 }
 
@@ -137,7 +137,7 @@ func (a *apply) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
 	}
 	if origin == nil {
 		if c.AfterFault {
-			link = &job.RunChain{AfterFault: true}
+			link = &job.RunChain{AfterTriggerError: true}
 		}
 		return link, nil
 	}
@@ -193,7 +193,7 @@ func failStart(ended []job.RunMessage, spec *job.RunSpec, kind, message string) 
 		ended = slices.DeleteFunc(ended, func(m job.RunMessage) bool { return m.Step == ref.Step })
 	}
 	return append(ended, job.RunMessage{
-		Word: job.RunStepEnded, Step: ref.Step, Item: ref.Item, State: job.StepFailed,
+		Kind: job.RunStepEnded, Step: ref.Step, Item: ref.Item, State: job.StepFailed,
 		Error: &job.RunError{Step: ref.Step, Item: ref.Item, Kind: kind, Message: message},
 	})
 }

@@ -10,7 +10,7 @@ import (
 func TestChainSizeIsBounded(t *testing.T) {
 	t.Parallel()
 	c := &chain{origin: &job.Run{ID: 1}, link: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{Runs: job.MaxChainRuns - 1}}
-	spec := &job.RunSpec{Workflow: "w", Body: "each"}
+	spec := &job.RunSpec{Workflow: "w", LoopStep: "each"}
 	if _, err := c.admit(spec, 0); err != nil {
 		t.Errorf("last run: %v", err)
 	}
@@ -22,7 +22,7 @@ func TestChainSizeIsBounded(t *testing.T) {
 func TestOpenRunsOfChainAreBounded(t *testing.T) {
 	t.Parallel()
 	c := &chain{origin: &job.Run{ID: 1}, link: &job.RunChain{Root: 1, Depth: 2}, totals: job.ChainTotals{Open: job.MaxChainOpen - 1}}
-	spec := &job.RunSpec{Workflow: "w", Body: "each"}
+	spec := &job.RunSpec{Workflow: "w", LoopStep: "each"}
 	if _, err := c.admit(spec, 0); err != nil {
 		t.Errorf("last run: %v", err)
 	}
@@ -34,7 +34,7 @@ func TestOpenRunsOfChainAreBounded(t *testing.T) {
 func TestOpenStepsOfChainAreBounded(t *testing.T) {
 	t.Parallel()
 	c := &chain{origin: &job.Run{ID: 1}, link: &job.RunChain{Root: 1, Depth: 2}}
-	spec := &job.RunSpec{Workflow: "w", Body: "each", StepCount: job.MaxChainOpenSteps / 2}
+	spec := &job.RunSpec{Workflow: "w", LoopStep: "each", StepCount: job.MaxChainOpenSteps / 2}
 	for i := range 3 {
 		if _, err := c.admit(spec, 0); (err != nil) != (i == 2) {
 			t.Errorf("run %d: %v", i, err)

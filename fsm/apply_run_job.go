@@ -11,14 +11,14 @@ import (
 // stepEnded tells a run that a job has ended which does a step of it.
 func (a *apply) stepEnded(j *job.Job) {
 	m := StepEnded(j)
-	if err := a.inform(j.Of.Run, m, stepText(m)); err != nil {
+	if err := a.inform(j.RunStep.Run, m, stepText(m)); err != nil {
 		a.fault = err
 	}
 }
 
 // StepEnded is what a run is told when a job has ended that does a step of it.
 func StepEnded(j *job.Job) *job.RunMessage {
-	m := &job.RunMessage{Word: job.RunStepEnded, Step: j.Of.Step, Item: j.Of.Item, Job: j.ID, State: job.StepFailed}
+	m := &job.RunMessage{Kind: job.RunStepEnded, Step: j.RunStep.Step, Item: j.RunStep.Item, Job: j.ID, State: job.StepFailed}
 	switch j.State { //nolint:exhaustive // those that are ends
 	case job.Completed:
 		m.State, m.Payload = job.StepCompleted, outputOf(j)
@@ -39,10 +39,10 @@ func StepEnded(j *job.Job) *job.RunMessage {
 		}
 	}
 	if m.Error != nil {
-		m.Error.Step, m.Error.Item = j.Of.Step, j.Of.Item
+		m.Error.Step, m.Error.Item = j.RunStep.Step, j.RunStep.Item
 	}
 	if m.Item == 0 { // a run could not keep those of a million items
-		m.Inner = j.Steps.Summary()
+		m.JobSteps = j.Steps.Summary()
 	}
 	return m
 }
@@ -68,6 +68,6 @@ func stepText(m *job.RunMessage) string {
 // errStepOfRun refuses to run a job again whose run has recorded its end. The run would neither see the
 // new result nor undo it, and would do the step once more when it is retried itself.
 func errStepOfRun(j *job.Job) error {
-	return refuse(job.Errorf(job.Conflict, "step_of_run", "job %d did step %s of run %d, which has recorded its end", j.ID, j.Of.Step, j.Of.Run).
-		WithHint("`orrery run retry %d` does the step again", j.Of.Run))
+	return refuse(job.Errorf(job.Conflict, "step_of_run", "job %d did step %s of run %d, which has recorded its end", j.ID, j.RunStep.Step, j.RunStep.Run).
+		WithHint("`orrery run retry %d` does the step again", j.RunStep.Run))
 }

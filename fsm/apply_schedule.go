@@ -42,7 +42,7 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 			return refuse(job.ErrScheduleNotFound)
 		}
 		a.lastID++
-		next = &job.Schedule{ID: a.lastID, Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, Anchor: c.Anchor}
+		next = &job.Schedule{ID: a.lastID, Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, IntervalAnchor: c.Anchor}
 	} else {
 		if c.Rev != old.Rev {
 			return refuse(errRevision(old))
@@ -52,7 +52,7 @@ func (a *apply) setSchedule(c *command.SetSchedule, r *command.Result) error {
 			// due from now on would be told by nobody.
 			return refuse(errRevision(old))
 		}
-		if c.Cursor == 0 && old.Same(&c.Spec) {
+		if c.Cursor == 0 && old.Equal(&c.Spec) {
 			r.Existing = true
 			return nil // recorded only for the sake of its request id
 		}

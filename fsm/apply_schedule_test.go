@@ -346,7 +346,7 @@ func TestSetSchedule(t *testing.T) {
 		b.do(b.tick("s", 10, job.TickFired))
 		old := b.row("s")
 		s := b.set("s", job.OverlapSkip)
-		if s.ID != old.ID || s.Cursor != old.Cursor || s.Next != old.Next || s.Open != 1 || s.CreatedAt != old.CreatedAt || s.Anchor != old.Anchor || s.Rev <= old.Rev {
+		if s.ID != old.ID || s.Cursor != old.Cursor || s.Next != old.Next || s.Open != 1 || s.CreatedAt != old.CreatedAt || s.IntervalAnchor != old.IntervalAnchor || s.Rev <= old.Rev {
 			t.Errorf("row %+v, before %+v", s, old)
 		}
 	})

@@ -14,8 +14,8 @@ func (a *apply) saveStep(c *command.SaveStep) error {
 	if err != nil {
 		return err
 	}
-	steps := job.StepsOf(old)
-	if steps.Ended(c.Name) {
+	steps := job.CopySteps(old)
+	if steps.HasFinished(c.Name) {
 		return nil // it was sent again
 	}
 	steps.Done = append(steps.Done, job.Step{Name: c.Name, Result: c.Result, At: a.now})
@@ -45,7 +45,7 @@ func (a *apply) signalJob(c *command.SignalJob, r *command.Result) error {
 		return refuse(job.Errorf(job.Conflict, "wrong_state", "job %d is %s and hears no signals", old.ID, old.State))
 	}
 	j := new(*old)
-	j.Steps = job.StepsOf(old)
+	j.Steps = job.CopySteps(old)
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
 	if err := fits(j.Steps); err != nil {
 		return err
@@ -62,7 +62,7 @@ func (a *apply) signalJob(c *command.SignalJob, r *command.Result) error {
 // takeSignal ends the step in which a job waits for a signal, if the signal is there. j is not stored
 // yet, and its steps are its own.
 func (a *apply) takeSignal(j *job.Job) {
-	if !j.Steps.Waits() || j.Steps.Wait.Signal == "" {
+	if !j.Steps.Waiting() || j.Steps.Wait.Signal == "" {
 		return
 	}
 	i := slices.IndexFunc(j.Steps.Signals, func(s job.Signal) bool { return s.Name == j.Steps.Wait.Signal })
@@ -76,8 +76,8 @@ func (a *apply) takeSignal(j *job.Job) {
 }
 
 // suspend has a job wait for what a step names, between two attempts.
-func (a *apply) suspend(j *job.Job, w *job.Wait) {
-	j.Steps = job.StepsOf(j)
+func (a *apply) suspend(j *job.Job, w *job.StepWait) {
+	j.Steps = job.CopySteps(j)
 	j.Steps.Wait = w
 	j.ReadyAt = w.Until
 	a.takeSignal(j) // it may have come before anybody waited
@@ -85,10 +85,10 @@ func (a *apply) suspend(j *job.Job, w *job.Wait) {
 
 // awake ends the step in which a job has waited: its time has come, or somebody runs it now.
 func (a *apply) awake(j *job.Job) {
-	if !j.Steps.Waits() {
+	if !j.Steps.Waiting() {
 		return
 	}
-	j.Steps = job.StepsOf(j)
+	j.Steps = job.CopySteps(j)
 	j.Steps.Done = append(j.Steps.Done, job.Step{Name: j.Steps.Wait.Step, At: a.now})
 	j.Steps.Wait = nil
 }

@@ -11,7 +11,7 @@ func TestSteps(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	id := b.do(submission(nil)).Job
-	suspend := func(w job.Wait) {
+	suspend := func(w job.StepWait) {
 		t.Helper()
 		b.do(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeSnoozed, Next: job.Scheduled, Wait: &w})
 	}
@@ -32,21 +32,21 @@ func TestSteps(t *testing.T) {
 	// A signal that nobody waits for yet is kept, and ends the wait at once that comes later.
 	b.do(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`"one"`)})
 	b.do(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON(`"two"`)})
-	suspend(job.Wait{Step: "w1", Signal: "go"})
+	suspend(job.StepWait{Step: "w1", Signal: "go"})
 	again()
 	b.refused(&command.SaveStep{Job: id, Fence: first, Name: "late", Result: job.JSON(`1`)}, "stale_fence")
 
 	// One that waits without an end goes on with a signal of the right name.
-	suspend(job.Wait{Step: "w2", Signal: "stop"})
+	suspend(job.StepWait{Step: "w2", Signal: "stop"})
 	b.do(&command.SignalJob{Job: id, Name: "other", Payload: job.JSON(`0`)})
-	if j := b.job(id); j.ReadyAt != 0 || !j.Steps.Waits() {
+	if j := b.job(id); j.ReadyAt != 0 || !j.Steps.Waiting() {
 		t.Errorf("%+v, ready at %d", j.Steps, j.ReadyAt)
 	}
 	b.do(&command.SignalJob{Job: id, Name: "stop", Payload: job.JSON(`null`)})
 	again()
 
 	// A sleep is over when the job is dispatched.
-	suspend(job.Wait{Step: "sleep", Until: b.now + 5})
+	suspend(job.StepWait{Step: "sleep", Until: b.now + 5})
 	b.now += 5
 	again()
 	j := b.job(id)
@@ -86,7 +86,7 @@ func TestTwins(t *testing.T) {
 
 	for _, seen := range []uint64{now.Version, 1 << 32} {
 		b.do(&command.ChangeTwin{Agents: []job.Key{"a"}, Side: job.TwinReported, Patch: job.JSON(`{"a":1}`), Seen: seen})
-		if got := b.m.Twin("a").Seen; got != now.Version {
+		if got := b.m.Twin("a").SeenVersion; got != now.Version {
 			t.Errorf("after the agent reported version %d, Seen = %d, want %d", seen, got, now.Version)
 		}
 	}

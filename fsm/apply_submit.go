@@ -38,10 +38,10 @@ func (a *apply) mayRecord(c *command.Submit) (first job.ID, err error) {
 // mayTie refuses a submission for what it says of other jobs. place is where it stands in
 // its batch.
 func (a *apply) mayTie(c *command.Submit, place int) error {
-	if !c.Spec.Meets() && !c.Spec.Waits() {
+	if !c.Spec.Deduplicates() && !c.Spec.Deferred() {
 		return nil
 	}
-	if s := &c.Spec; s.Batch != 0 && s.Meets() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject) {
+	if s := &c.Spec; s.Batch != 0 && s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject) {
 		return refuse(job.Errorf(job.Invalid, "shared_in_batch", "a job of a batch can't become a part of another one, for which the batch would not wait").
 			WithHint("leave out debounce and collect, and say on_conflict: reject with unique"))
 	}
@@ -55,7 +55,7 @@ func (a *apply) mayTie(c *command.Submit, place int) error {
 // meets.
 func (a *apply) record(c *command.Submit, r *command.Result) (err error) {
 	var behind job.ID
-	if c.Spec.Meets() {
+	if c.Spec.Deduplicates() {
 		if behind, err = a.join(c, r); err != nil || r.Existing {
 			return err
 		}
@@ -189,14 +189,14 @@ func (a *apply) existing(c *command.Submit) (job.ID, error) {
 }
 
 func errKeyReused(key string) *job.Error {
-	return job.Errorf(job.Mismatch, "idempotency_key_reused",
+	return job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused",
 		"the idempotency key %q was used before with a different body", key).
 		WithHint("use a new key for a new job, or send exactly the same body again")
 }
 
 // times makes moments of what counts from the entry.
 func (a *apply) times(c *command.Submit) {
-	c.Spec.Count(a.clock, c.Delay, c.ExpiresIn)
+	c.Spec.ResolveDelays(a.clock, c.Delay, c.ExpiresIn)
 }
 
 // add makes the row of a new job. With an assignment it is dispatched at once,
@@ -205,12 +205,12 @@ func (a *apply) times(c *command.Submit) {
 func (a *apply) add(c *command.Submit, behind job.ID) (id job.ID, dispatched bool, err error) {
 	a.times(c)
 	j := a.newJob(a.namespace, &c.Spec)
-	if c.Spec.Meets() || c.Spec.Waits() {
+	if c.Spec.Deduplicates() || c.Spec.Deferred() {
 		if err := a.tie(j, behind, c.Done); err != nil {
 			return 0, false, err
 		}
 	}
-	j.Of = c.Of
+	j.RunStep = c.Of
 	if j.IdempotencyKey != "" {
 		a.keys.Put(a.named(j.IdempotencyKey), &keyRow{Job: j.ID, Hash: c.BodyHash})
 	}
@@ -239,7 +239,7 @@ func (a *apply) add(c *command.Submit, behind job.ID) (id job.ID, dispatched boo
 func (a *apply) newJob(namespace string, spec *job.Spec) *job.Job {
 	a.lastID++
 	j := a.unborn(namespace, spec)
-	j.ID, j.Trail = a.lastID, trail(nil, a.index)
+	j.ID, j.EventIndexes = a.lastID, trail(nil, a.index)
 	return j
 }
 

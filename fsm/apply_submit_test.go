@@ -100,7 +100,7 @@ func TestIdempotencyKey(t *testing.T) {
 			if r := b.do(keyed("k", "h")); r.Job != first || !r.Existing {
 				t.Errorf("the same key and body gave %+v", r)
 			}
-			if err := b.refused(keyed("k", "other"), "idempotency_key_reused"); err.Kind != job.Mismatch {
+			if err := b.refused(keyed("k", "other"), "idempotency_key_reused"); err.Kind != job.IdempotencyMismatch {
 				t.Errorf("kind %v", err.Kind)
 			}
 			if r := b.do(keyed("k2", "h")); r.Job == first {

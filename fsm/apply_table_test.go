@@ -152,9 +152,9 @@ func (b *bundle) step(s job.State, a job.Action, next job.State) {
 		j = b.job(j.ID)
 	}
 	r := b.apply(act(b, a, j, next))[0]
-	allowed := job.Accepts(s, a)
+	allowed := job.ActionAllowed(s, a)
 	if next != 0 {
-		allowed = job.Allowed(s, a, next)
+		allowed = job.TransitionAllowed(s, a, next)
 	}
 	after, err := b.m.Job(b.t.Context(), j.ID)
 	if !allowed {
@@ -184,7 +184,7 @@ func (b *bundle) step(s job.State, a job.Action, next job.State) {
 	if after.Rev != j.Rev+1 {
 		b.t.Errorf("revision %d after %d", after.Rev, j.Rev)
 	}
-	if !job.Allowed(s, a, after.State) || next != 0 && after.State != next {
+	if !job.TransitionAllowed(s, a, after.State) || next != 0 && after.State != next {
 		b.t.Errorf("ended up %s", after.State)
 	}
 	if after.State.Terminal() != (after.FinishedAt != 0) {

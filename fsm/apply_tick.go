@@ -228,7 +228,7 @@ func (a *apply) newFrom(namespace string, t *job.Template) *job.Job {
 	if of := a.typeOf(job.KeyOf(namespace, t.Type)); of != nil {
 		defaults = of.Defaults
 	}
-	spec := t.Job(a.clock, defaults)
+	spec := t.Instantiate(a.clock, defaults)
 	return a.newJob(namespace, &spec)
 }
 

@@ -10,7 +10,7 @@ import (
 
 // changeTwin changes one document of some twins. All are computed before one is stored.
 func (a *apply) changeTwin(c *command.ChangeTwin, r *command.Result) error {
-	if wrong := job.CheckTwinState(c.Patch); wrong != "" {
+	if wrong := job.ValidateTwinState(c.Patch); wrong != "" {
 		return refuse(job.Errorf(job.Invalid, "invalid_twin", "the state %s", wrong))
 	}
 	changed := make([]*job.Twin, 0, len(c.Agents))
@@ -59,7 +59,7 @@ func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) 
 	if c.Replace {
 		before = nil
 	}
-	state := before.Patch(c.Patch)
+	state := before.MergePatch(c.Patch)
 	if len(state) > job.MaxTwin {
 		return nil, refuse(job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwin))
 	}
@@ -68,8 +68,8 @@ func (a *apply) nextTwin(key job.Key, c *command.ChangeTwin) (*job.Twin, error) 
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}
 	if c.Seen != 0 && c.Seen <= a.index { // the agent supplies Seen, so ignore a version that was never issued
-		same = same && next.Seen == c.Seen && next.Error == c.Error
-		next.Seen, next.Error = c.Seen, c.Error
+		same = same && next.SeenVersion == c.Seen && next.Error == c.Error
+		next.SeenVersion, next.Error = c.Seen, c.Error
 	}
 	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
 		return nil, nil //nolint:nilnil // nothing to store is no fault

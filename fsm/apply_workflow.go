@@ -45,7 +45,7 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	next := &job.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, Since: a.lastID}
+	next := &job.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, CreatedAfterID: a.lastID}
 	if r.Existing = old != nil; old != nil {
 		newest, err := a.definitions.Get(context.Background(), job.VersionKey(old.Key(), old.Version))
 		if err != nil {
@@ -59,11 +59,11 @@ func (a *apply) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 		return refuse(job.Errorf(job.Overloaded, "too_many_workflows", "there are %d workflows, and there can't be more", job.MaxWorkflows).
 			WithHint("remove one that is not needed any more"))
 	}
-	next.AddVersion(int(a.inForce.Base)) //nolint:gosec // see maxKnown
-	if !next.Triggered {
-		next.Seen = a.index // what happened before it listened doesn't count
+	next.AddVersion(int(a.inForce.RestoreIndex)) //nolint:gosec // see maxKnown
+	if !next.HasTriggers {
+		next.TriggerIndex = a.index // what happened before it listened doesn't count
 	}
-	next.Description, next.Triggered, next.TriggerBytes = c.Description, c.Triggered, c.TriggerBytes
+	next.Description, next.HasTriggers, next.TriggerBytes = c.Description, c.Triggered, c.TriggerBytes
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
 	a.workflows.Put(next.Key(), next)
 	v := &job.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor}
@@ -101,13 +101,13 @@ func (a *apply) deleteWorkflow(c *command.DeleteWorkflow) error {
 func (a *apply) seenEvents(c *command.SeenEvents) error {
 	var behind []*job.Workflow
 	a.workflows.Each(func(_ job.Key, w *job.Workflow) {
-		if w.Triggered && w.Seen < c.Through {
+		if w.HasTriggers && w.TriggerIndex < c.Through {
 			behind = append(behind, w)
 		}
 	})
 	for _, w := range behind {
 		next := new(*w)
-		next.Seen = c.Through
+		next.TriggerIndex = c.Through
 		a.workflows.Put(next.Key(), next)
 	}
 	for _, x := range c.Faults {
@@ -116,10 +116,10 @@ func (a *apply) seenEvents(c *command.SeenEvents) error {
 			continue
 		}
 		next := new(*w)
-		next.Fault, next.FaultAt = detail(x.Text), a.now
+		next.TriggerError, next.TriggerErrorAt = detail(x.Text), a.now
 		a.workflows.Put(next.Key(), next)
 		if !x.Quiet {
-			a.emit(job.WorkflowUntriggered, next.Key(), x.Text)
+			a.emit(job.WorkflowTriggerFailed, next.Key(), x.Text)
 		}
 	}
 	return nil

@@ -107,7 +107,7 @@ func (a *author) spec() job.Spec {
 		if a.one(3) {
 			s.Tags, s.CorrelationID, s.Traceparent = []string{"a", "b"}, a.key(), "00-1-2-3"
 			s.Metadata = job.Labels{{Key: "k", Value: fmt.Sprint(a.r.IntN(5))}}
-			s.Retry = job.Retry{Backoff: job.List, Delays: []job.Duration{1, 2}}
+			s.Retry = job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{1, 2}}
 			s.Timeout, s.Lease, s.Retention = a.moments(), job.Minute, a.moments()
 		}
 		if a.one(4) {
@@ -117,7 +117,7 @@ func (a *author) spec() job.Spec {
 			a.meet(&s)
 		}
 		if a.one(4) {
-			s.DependsOn = &job.DependsOn{Jobs: []job.ID{a.some()}, OnFailure: job.OnFailure(a.r.IntN(3))}
+			s.DependsOn = &job.DependsOn{Jobs: []job.ID{a.some()}, OnFailure: job.DependencyFailurePolicy(a.r.IntN(3))}
 			if other := a.some(); other != s.DependsOn.Jobs[0] {
 				s.DependsOn.Jobs = append(s.DependsOn.Jobs, other)
 			}
@@ -125,7 +125,7 @@ func (a *author) spec() job.Spec {
 		if a.one(4) {
 			s.Batch = a.batch()
 		}
-		if len(s.Check()) == 0 {
+		if len(s.Validate()) == 0 {
 			return s
 		}
 	}
@@ -169,7 +169,7 @@ func (a *author) meet(s *job.Spec) {
 
 // template is a job that is made later.
 func (a *author) template() job.Template {
-	t := job.Template{Spec: a.spec(), Delay: job.Duration(a.r.IntN(2)), ExpiresIn: job.Duration(a.r.IntN(2) * 20), Unsaid: job.Fields(a.r.UintN(128))}
+	t := job.Template{Spec: a.spec(), Delay: job.Duration(a.r.IntN(2)), ExpiresIn: job.Duration(a.r.IntN(2) * 20), Omitted: job.FieldSet(a.r.UintN(128))}
 	t.RunAt, t.ExpiresAt, t.IdempotencyKey, t.Batch, t.Debounce, t.Collect, t.DependsOn = 0, 0, "", 0, nil, nil, nil
 	return t
 }
@@ -204,7 +204,7 @@ func (a *author) together() (list []command.Submit) {
 	for i := range a.r.IntN(5) {
 		c := a.submit()
 		if i > 0 && a.one(4) && c.Spec.Debounce == nil && c.Spec.Collect == nil {
-			c.Spec.DependsOn = &job.DependsOn{Items: []int{a.r.IntN(i)}, OnFailure: job.OnFailure(a.r.IntN(3))}
+			c.Spec.DependsOn = &job.DependsOn{Items: []int{a.r.IntN(i)}, OnFailure: job.DependencyFailurePolicy(a.r.IntN(3))}
 			if u := c.Spec.Unique; u != nil && u.OnConflict == job.ConflictReplace {
 				u.OnConflict = job.ConflictReturn
 			}
@@ -460,7 +460,7 @@ func (a *author) declaring() command.Command {
 	case 0, 1, 2:
 		return &command.SetType{Name: a.typ(), Spec: job.TypeSpec{
 			Defaults:  &job.Defaults{Queue: a.queue(), Priority: new(a.r.IntN(10)), Timeout: a.moments(), Tags: []string{a.key()}},
-			Errors:    []job.ErrorPolicy{{Match: "smtp", Do: job.ErrorSnooze}},
+			Errors:    []job.ErrorPolicy{{Match: "smtp", Action: job.ErrorSnooze}},
 			Retention: keep,
 		}}
 	case 3:
@@ -527,7 +527,7 @@ func (a *author) rare() command.Command {
 		return pick[command.Command](a,
 			&command.LabelAgents{IDs: []string{agent}, Set: job.Labels{{Key: a.key(), Value: "v"}}, Reset: []string{a.key()}},
 			&command.CordonAgents{IDs: []string{agent}, Cordoned: a.one(2), Reason: "why", Until: a.soon()},
-			&command.OrderAgents{IDs: []string{agent}, To: job.ToRestart},
+			&command.OrderAgents{IDs: []string{agent}, To: job.OrderRestart},
 			&command.OrderAgents{IDs: []string{agent}, Done: a.b.index},
 		)
 	default:

@@ -175,7 +175,7 @@ func RoomFor(size, reserve int64) int64 {
 }
 
 func makeBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
-	return rewrite(ctx, path, sqlMakeBackup, int64(job.At(madeAt)), version)
+	return rewrite(ctx, path, sqlMakeBackup, int64(job.TimeOf(madeAt)), version)
 }
 
 // rewrite runs statements on a file that nobody else has open, in one transaction.
@@ -342,7 +342,7 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 	if err := os.Truncate(path, size); err != nil {
 		return err
 	}
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	silent, err := m.silentFor(ctx)
 	if err != nil {
 		return err
@@ -351,7 +351,7 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 	cluster, id, chunk, last := m.state.clusterID, m.state.lastID, m.state.lastChunk, m.state.lastTime
 	schema, longest := m.state.schema, m.state.inForce.LongestLease
 	m.applyMu.Unlock()
-	silent = max(silent, m.Settings().HoldLeft(now))
+	silent = max(silent, m.Settings().RestoreHoldRemaining(now))
 	err = edit(ctx, path, func(tx *sql.Tx) error {
 		var foreign bool
 		if err := tx.QueryRowContext(ctx, "SELECT cluster_id <> ? FROM meta", cluster).Scan(&foreign); err != nil {
@@ -370,7 +370,7 @@ func (m *Machine) useBackup(ctx context.Context, path string, at Marker) error {
 			if longest > own { // agents may hold a lease that was granted after the backup
 				row.LongestLease = longest
 			}
-			row.Base, row.RestoredAt, row.SilentFor = at.Index, now, silent
+			row.RestoreIndex, row.RestoredAt, row.RestoreHold = at.Index, now, silent
 		}))
 	})
 	if err != nil {

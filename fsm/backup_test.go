@@ -381,7 +381,7 @@ func TestPauseSchedules(t *testing.T) {
 func TestRestoreResetsTime(t *testing.T) {
 	t.Parallel()
 	from := setup(t, Config{})
-	from.now = job.At(time.Now().Add(24 * time.Hour))
+	from.now = job.TimeOf(time.Now().Add(24 * time.Hour))
 	from.do(submission(nil))
 	path := from.backup()
 	b := setup(t, Config{})
@@ -390,8 +390,8 @@ func TestRestoreResetsTime(t *testing.T) {
 	if _, err := b.m.Install(t.Context(), path, Marker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.m.LastTime(); got > job.At(time.Now()) {
-		t.Errorf("the log is still %d ms ahead", got-job.At(time.Now()))
+	if got := b.m.LastTime(); got > job.TimeOf(time.Now()) {
+		t.Errorf("the log is still %d ms ahead", got-job.TimeOf(time.Now()))
 	}
 }
 
@@ -448,7 +448,7 @@ func TestRestoreRemembersLeases(t *testing.T) {
 		if _, err := b.m.Install(t.Context(), path, Marker{Index: b.index, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
-		return b.m.Settings().SilentFor
+		return b.m.Settings().RestoreHold
 	}
 	if got := silent(); got != 0 {
 		t.Errorf("nobody had anything, and agents may be silent for %s", got)
@@ -460,7 +460,7 @@ func TestRestoreRemembersLeases(t *testing.T) {
 		t.Errorf("an agent has a job for a minute, and may be silent for %s", got)
 	}
 	b.configure("cancel_grace", 20_000)
-	if got := b.m.Settings().SilentFor; got != job.Minute {
+	if got := b.m.Settings().RestoreHold; got != job.Minute {
 		t.Errorf("after a change of the settings agents may be silent for %s", got)
 	}
 }

@@ -54,7 +54,7 @@ func (m *Machine) LastID() job.ID {
 // nextRev returns the revision that follows rev for the job or operation with the given ID. A row
 // from before the base skips the revisions that it may have had in a discarded history.
 func (s *state) nextRev(id job.ID, rev uint64) uint64 {
-	if base := s.inForce.Base; uint64(id) <= base { //nolint:gosec // IDs are positive
+	if base := s.inForce.RestoreIndex; uint64(id) <= base { //nolint:gosec // IDs are positive
 		return max(rev+1, base)
 	}
 	return rev + 1
@@ -69,9 +69,9 @@ func (a *apply) startRecovered() {
 		return
 	}
 	next := new(*a.settingsRow())
-	next.Base = a.index
+	next.RestoreIndex = a.index
 	// Agents may still run attempts that only the lost nodes knew about.
-	next.RestoredAt, next.SilentFor = a.clock, max(a.inForce.LongestLease, next.HoldLeft(a.clock))
+	next.RestoredAt, next.RestoreHold = a.clock, max(a.inForce.LongestLease, next.RestoreHoldRemaining(a.clock))
 	a.settings.Put(settingsKey, next)
 	a.inForce = next.Settings()
 }

@@ -12,7 +12,7 @@ func TestNextBase(t *testing.T) {
 	next := func(known uint64, now time.Time) uint64 {
 		t.Helper()
 		base, err := NextBase(known, now)
-		if err != nil || base <= known || job.ID(base).Group() != 0 {
+		if err != nil || base <= known || job.ID(base).RaftGroup() != 0 {
 			t.Fatalf("NextBase(%d, %s) = %d, %v", known, now, base, err)
 		}
 		return base
@@ -60,8 +60,8 @@ func TestRecoveredInit(t *testing.T) {
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("triggers get %v, %v; want the submission of job %d", events, err, id)
 	}
-	if row := b.m.Settings(); row.SilentFor != row.Settings().Lease {
-		t.Errorf("dispatch is on hold for %s, want one lease", row.SilentFor)
+	if row := b.m.Settings(); row.RestoreHold != row.Settings().Lease {
+		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHold)
 	}
 	fresh := b.do(submission(nil)).Job
 	if fresh <= base {

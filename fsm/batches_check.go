@@ -76,10 +76,10 @@ func (c *crossCheck) batchCorruption(b *job.Batch) string {
 
 // batchAnomaly is like jobAnomaly, for a batch.
 func batchAnomaly(b *job.Batch) string {
-	contradicts := b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.Good()) ||
+	contradicts := b.State.Ended() != (b.EndedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures()) ||
 		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
 	return cmp.Or(
-		invalidInput(b.Check()),
+		invalidInput(b.Validate()),
 		when(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
 		when(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
 		when(contradicts, "is "+b.State.String()+", which contradicts its counts"),
@@ -104,7 +104,7 @@ func (c *crossCheck) balanceBatches() {
 				excess[state] = min(excess[state], 0)
 			}
 		}
-		if excess == (job.Counts{}) {
+		if excess == (job.StateCounts{}) {
 			continue
 		}
 		c.report("batch "+id.String(), "has wrong job counts", repairByRestore)

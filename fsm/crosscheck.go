@@ -23,12 +23,12 @@ type crossCheck struct {
 
 	queues    map[job.Key]*[10]int64 // jobs by state
 	schedules map[job.Key]*openCount
-	batches   map[job.ID]*job.Counts    // what each counts
-	workflows map[job.Key]*job.Workflow // with what they count and was not found yet
-	keys      tally                     // of the jobs that have one, and the table
-	ties      tally                     // of the jobs that others wait for, and those others
-	heads     tally                     // of the attempts that have a log, and the table
-	chunks    tally                     // of the heads, and the table
+	batches   map[job.ID]*job.StateCounts // what each counts
+	workflows map[job.Key]*job.Workflow   // with what they count and was not found yet
+	keys      tally                       // of the jobs that have one, and the table
+	ties      tally                       // of the jobs that others wait for, and those others
+	heads     tally                       // of the attempts that have a log, and the table
+	chunks    tally                       // of the heads, and the table
 	counters
 	findings
 }
@@ -81,7 +81,7 @@ type chunkSum struct {
 // inspect checks the rows as of a log index. It returns their anomalies, or an error if they are
 // corrupt.
 func (s *contents) inspect(ctx context.Context, index uint64) (*findings, error) {
-	c := &crossCheck{index: index, queues: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*openCount), batches: make(map[job.ID]*job.Counts)}
+	c := &crossCheck{index: index, queues: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*openCount), batches: make(map[job.ID]*job.StateCounts)}
 	if err := c.run(ctx, s); err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (c *crossCheck) run(ctx context.Context, s *contents) error {
 	if err := s.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
 		return err
 	}
-	if c.lastID.Group() != 0 {
+	if c.lastID.RaftGroup() != 0 {
 		return fmt.Errorf("the newest id is %d, which is of another group of nodes", c.lastID)
 	}
 	if err := s.checkKeys(ctx); err != nil {
@@ -191,7 +191,7 @@ func (c *crossCheck) readJobs(ctx context.Context, s *contents) error {
 		}
 		c.readTies(j)
 		for i := range j.Attempts {
-			if j.Attempts[i].Logged {
+			if j.Attempts[i].HasLog {
 				add(&c.heads, attemptKey{j.ID, j.Attempts[i].Fence})
 			}
 		}
@@ -214,14 +214,14 @@ func (c *crossCheck) readTies(j *job.Job) {
 			subtract(&c.ties, tie{id, j.ID})
 		}
 	}
-	if j.Ties == nil {
+	if j.Relations == nil {
 		return
 	}
-	for _, id := range slices.Concat(j.Ties.Dependents, j.Ties.Patient) {
+	for _, id := range slices.Concat(j.Relations.Dependents, j.Relations.AwaitingRetry) {
 		add(&c.ties, tie{j.ID, id})
 	}
-	if j.Ties.Claim != "" && heldUntil(j) == 0 {
-		add(&c.keys, keyOfJob{job.KeyOf(j.Namespace, j.Ties.Claim), j.ID})
+	if j.Relations.DedupKey != "" && heldUntil(j) == 0 {
+		add(&c.keys, keyOfJob{job.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID})
 	}
 }
 
@@ -238,7 +238,7 @@ func (c *crossCheck) readQueues(ctx context.Context, s *contents) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q has another name", key)
 		}
-		c.reportKey("queue", key, invalidInput(q.Retention.Check("/retention")), "set it again with `orrery queue retention`")
+		c.reportKey("queue", key, invalidInput(q.Retention.Validate("/retention")), "set it again with `orrery queue retention`")
 		c.reportKey("queue", key, when(!areTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
 		if counts := cmp.Or(c.queues[key], new([10]int64)); q.Counts != *counts {
 			recount(key, *counts)
@@ -328,14 +328,14 @@ func (c *crossCheck) readChunks(ctx context.Context, s *contents) error {
 		for i := range x.Lines {
 			line := &x.Lines[i]
 			if i == 0 {
-				sum.before = line.Seq - 1 - line.Cut
-			} else if line.Seq != sum.last+1+line.Cut {
+				sum.before = line.Seq - 1 - line.DroppedLines
+			} else if line.Seq != sum.last+1+line.DroppedLines {
 				return fmt.Errorf("chunk %d of a log lacks lines before line %d", id, line.Seq)
 			}
 			sum.last = line.Seq
 			sum.bytes += len(line.Text) + lineBytes
-			sum.cut += line.Cut
-			sum.cutBytes += line.CutBytes
+			sum.cut += line.DroppedLines
+			sum.cutBytes += line.DroppedBytes
 		}
 		subtract(&c.chunks, sum)
 		return nil

@@ -164,7 +164,7 @@ func (c *crossCheck) readCounters(ctx context.Context, s *contents) error {
 
 // take takes a job off what is counted.
 func (c *counters) take(j *job.Job) {
-	if key := (typeKey{j.QueueKey(), j.Type}); j.ID > c.after && !j.Uncounted && key != (typeKey{}) {
+	if key := (typeKey{j.QueueKey(), j.Type}); j.ID > c.after && !j.ExcludedFromTypeCounts && key != (typeKey{}) {
 		if c.types[key] == nil {
 			c.types[key] = new([10]int64)
 		}

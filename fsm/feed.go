@@ -324,7 +324,7 @@ func errTrimmed(after job.EventID, trimmed uint64) error {
 // CheckCursor returns an "events_trimmed" error if an event ID is from before the last restore or
 // recovery.
 func (m *Machine) CheckCursor(after job.EventID) error {
-	base := m.Settings().Base
+	base := m.Settings().RestoreIndex
 	if after.Index >= base {
 		return nil
 	}

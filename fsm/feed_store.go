@@ -68,7 +68,7 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error)
 			}
 		}
 	}
-	trail := slices.Compact(slices.Clone(j.Trail))
+	trail := slices.Compact(slices.Clone(j.EventIndexes))
 	for _, index := range trail {
 		if index <= m.trimmed.Load() {
 			continue
@@ -132,8 +132,8 @@ func (m *Machine) TriggersSeen() uint64 {
 	defer m.gate.RUnlock()
 	seen := uint64(math.MaxUint64)
 	m.state.workflows.Each(func(_ job.Key, w *job.Workflow) {
-		if w.Triggered {
-			seen = min(seen, w.Seen)
+		if w.HasTriggers {
+			seen = min(seen, w.TriggerIndex)
 		}
 	})
 	return seen

@@ -204,7 +204,7 @@ func (m *Machine) take(f *flush, why flushReason) bool {
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
 	f.before = m.stored.Load()
 	f.lastID, f.lastChunk, f.clusterID, f.trimmed = s.lastID, s.lastChunk, s.clusterID, s.trimmed
-	f.conf, f.digest, f.base = s.conf, s.digest, s.inForce.Base
+	f.conf, f.digest, f.base = s.conf, s.digest, s.inForce.RestoreIndex
 	f.marker, f.migrate = why.marker, s.migrate
 	s.migrate = 0
 	f.kinds = s.rows

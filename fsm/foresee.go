@@ -14,7 +14,7 @@ type Prospect struct {
 	// when there would be a new one. Joined says how it becomes a part of it, and is zero when
 	// its idempotency key stands for it.
 	Found  job.ID
-	Joined job.Joined
+	Joined job.DedupOutcome
 	// Job is the new one as it would be recorded, without an id; nil when there is none.
 	Job *job.Job
 }
@@ -48,11 +48,11 @@ func (a *apply) foresee(c *command.Submit) (*Prospect, error) {
 		return &Prospect{Found: first}, err
 	}
 	behind := job.ID(0)
-	if c.Spec.Meets() {
+	if c.Spec.Deduplicates() {
 		switch m, err := a.meet(&c.Spec); {
 		case err != nil:
 			return nil, err
-		case m.how == job.JoinedCollected:
+		case m.how == job.DedupCollected:
 			if _, fits := gathered(m.old, c.Spec.Payload); fits {
 				return &Prospect{Found: m.id, Joined: m.how}, nil
 			}

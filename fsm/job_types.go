@@ -81,7 +81,7 @@ func (a *apply) setType(c *command.SetType, r *command.Result) error {
 	r.Existing = old != nil
 	if old == nil {
 		what = "created"
-	} else if old.Same(&c.Spec) {
+	} else if old.Equal(&c.Spec) {
 		return nil
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
@@ -155,7 +155,7 @@ func (c *crossCheck) readTypes(ctx context.Context, s *contents) error {
 		case x.Rev > c.index:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
-		problem := cmp.Or(invalidInput(x.Check()), when(job.CheckName(x.Name) != "", problemName),
+		problem := cmp.Or(invalidInput(x.Validate()), when(job.ValidateName(x.Name) != "", problemName),
 			when(!areTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
 		c.reportKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil

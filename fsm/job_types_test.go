@@ -73,7 +73,7 @@ func TestDefaultsOfAType(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	s := nightly()
-	s.Spec.Template.Priority, s.Spec.Template.Unsaid = 2, job.FieldQueue|job.FieldTimeout
+	s.Spec.Template.Priority, s.Spec.Template.Omitted = 2, job.FieldQueue|job.FieldTimeout
 	b.do(s)
 	run := func() *job.Job { return b.job(b.do(&command.RunSchedule{Schedule: "nightly"}).Job) }
 	if j := run(); j.Queue != "default" || j.Timeout != 0 {
@@ -95,7 +95,7 @@ func TestQueuePausedUntil(t *testing.T) {
 	b.do(&command.SetQueue{Queue: "mail", Paused: true, Until: until})
 	b.do(&command.SetQueue{Queue: "mail", Until: until + 1})
 	b.reopen()
-	if q, err := b.m.Queue("mail"); err != nil || !q.Paused || q.PausedUntil != until || q.Retention.Of(job.Completed) != job.Hour {
+	if q, err := b.m.Queue("mail"); err != nil || !q.Paused || q.PausedUntil != until || q.Retention.ForState(job.Completed) != job.Hour {
 		t.Errorf("%+v, %v", q, err)
 	}
 	b.do(&command.SetQueue{Queue: "mail", Until: until})
@@ -114,7 +114,7 @@ func TestSetRetention(t *testing.T) {
 	b.within("team-a", &command.SetRetention{Retention: keep})
 	b.do(&command.SetNamespace{Name: "team-a", Description: "of team A"})
 	b.reopen()
-	if n := b.m.Namespaces()[1]; n.Retention.Of(job.Failed) != job.Day || n.Description != "of team A" {
+	if n := b.m.Namespaces()[1]; n.Retention.ForState(job.Failed) != job.Day || n.Description != "of team A" {
 		t.Errorf("%+v", n)
 	}
 	b.within("team-a", &command.SetRetention{Retention: &job.Retention{}})

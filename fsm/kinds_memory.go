@@ -130,8 +130,8 @@ func versionWeight(j *job.Job) int {
 	if j.Checkpoint != nil {
 		n += 100 + len(j.Checkpoint.Data)
 	}
-	if j.Ties != nil {
-		n += 100 + 8*(len(j.Ties.Dependents)+len(j.Ties.Patient))
+	if j.Relations != nil {
+		n += 100 + 8*(len(j.Relations.Dependents)+len(j.Relations.AwaitingRetry))
 	}
 	return n
 }

@@ -87,7 +87,7 @@ func (a *apply) forgetRates(c *command.ForgetRates) error {
 func (a *apply) setLimit(c *command.SetLimit, r *command.Result) error {
 	next := c.Limit
 	next.Namespace = a.namespace
-	if faults := next.Check(); len(faults) > 0 {
+	if faults := next.Validate(); len(faults) > 0 {
 		return refuse(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.limits.Peek(next.ID())
@@ -135,7 +135,7 @@ func (a *apply) putLimit(l *job.Limit) {
 // pauseLimit has nothing start that names a key, or ends that.
 func (a *apply) pauseLimit(c *command.PauseLimit) error {
 	probe := job.Limit{Namespace: a.namespace, Key: c.Key}
-	if faults := probe.Check(); len(faults) > 0 {
+	if faults := probe.Validate(); len(faults) > 0 {
 		return refuse(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
 	}
 	old, _ := a.limits.Peek(probe.ID())
@@ -177,7 +177,7 @@ func (a *apply) keyPaused(j *job.Job) *job.Limit {
 	if a.pausedKeys == nil {
 		a.pausedKeys = new(job.PausedKeysOf(a.allLimits()))
 	}
-	return a.pausedKeys.OfSpec(j.Namespace, j.Spec)
+	return a.pausedKeys.ForSpec(j.Namespace, j.Spec)
 }
 
 // deleteLimit takes back a declaration: what jobs carry counts again. A pause stays.
@@ -224,7 +224,7 @@ func (c *crossCheck) readLimits(ctx context.Context, s *contents) error {
 		if l.ID() != id || l.Rev > c.index {
 			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
-		problem := cmp.Or(invalidInput(l.Check()), when(!areTimes(l.UpdatedAt) || l.Paused != nil && !areTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
+		problem := cmp.Or(invalidInput(l.Validate()), when(!areTimes(l.UpdatedAt) || l.Paused != nil && !areTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
 		c.reportKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})

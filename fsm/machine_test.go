@@ -29,7 +29,7 @@ func TestMachine(t *testing.T) {
 		b.do(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, Next: job.Completed, Result: job.JSON(`1`)})
 		for range 2 {
 			j := b.job(id)
-			if j.State != job.Completed || string(j.Result) != "1" || j.Rev != 4 || len(j.Attempts) != 1 || len(j.Trail) != 4 {
+			if j.State != job.Completed || string(j.Result) != "1" || j.Rev != 4 || len(j.Attempts) != 1 || len(j.EventIndexes) != 4 {
 				t.Errorf("got %+v", j)
 			}
 			q, err := b.m.Queue("default")

@@ -92,7 +92,7 @@ func (s *state) hold(list []Namespace) {
 		}
 	})
 	s.agents.Each(func(_ job.Key, x *job.Agent) {
-		if n := byName[x.Namespace]; n != nil && !x.Status.Gone() {
+		if n := byName[x.Namespace]; n != nil && !x.Status.Offline() {
 			n.Agents++
 		}
 	})
@@ -198,9 +198,9 @@ func (c *crossCheck) readNamespaces(ctx context.Context, s *contents) error {
 		if job.Key(x.Name) != key || x.Name == "" || x.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has another name", key)
 		}
-		problem := cmp.Or(when(job.CheckNamespace(x.Name) != "", problemName), when(!areTimes(x.CreatedAt), problemTimestamp))
+		problem := cmp.Or(when(job.ValidateNamespace(x.Name) != "", problemName), when(!areTimes(x.CreatedAt), problemTimestamp))
 		c.reportKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportKey("namespace", key, invalidInput(x.Retention.Check("/retention")), "set it again with `orrery namespace retention`")
+		c.reportKey("namespace", key, invalidInput(x.Retention.Validate("/retention")), "set it again with `orrery namespace retention`")
 		return nil
 	})
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func operationWeight(o *job.Operation) int {
-	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Again) + 300*len(o.Errors)
+	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Revisit) + 300*len(o.Errors)
 }
 
 // Operations returns all operations, the newest first.
@@ -55,7 +55,7 @@ func (a *apply) startOperation(c *command.StartOperation, r *command.Result) err
 	a.lastID++
 	o := &job.Operation{
 		ID: a.lastID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.Set, Reason: c.Reason, PerSecond: c.PerSecond,
-		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, Through: a.lastID - 1, Total: c.Total, AtLeast: c.AtLeast,
+		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastID - 1, Total: c.Total, TotalIsLowerBound: c.AtLeast,
 	}
 	a.operations.Put(o.Key(), o)
 	a.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
@@ -86,12 +86,12 @@ func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error
 	if err != nil {
 		return err
 	}
-	if old.Rev != c.Rev || len(c.Jobs) != len(c.Revs) || len(c.Jobs) > job.MaxStep {
+	if old.Rev != c.Rev || len(c.Jobs) != len(c.Revs) || len(c.Jobs) > job.MaxOperationStepJobs {
 		return refuse(job.Errorf(job.Conflict, "revision_conflict", "operation %d has gone on, its revision is %d", old.ID, old.Rev))
 	}
 	o := new(*old)
 	o.Rev = a.nextRev(o.ID, o.Rev)
-	o.Position, o.Again = min(max(old.Position, c.Position), old.Through), nil
+	o.Position, o.Revisit = min(max(old.Position, c.Position), old.MaxJobID), nil
 	for _, x := range c.Rejected {
 		countFailure(o, x.Job, x.Message)
 	}
@@ -101,7 +101,7 @@ func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error
 			return err
 		}
 		if j != nil && j.Rev != c.Revs[i] {
-			o.Again = append(o.Again, id)
+			o.Revisit = append(o.Revisit, id)
 			continue
 		}
 		if err := a.operate(o, id); err != nil {
@@ -112,7 +112,7 @@ func (a *apply) stepOperation(c *command.StepOperation, r *command.Result) error
 		}
 	}
 	r.Job, r.Count = o.ID, int(o.Done-old.Done)
-	if c.Last && len(o.Again) == 0 {
+	if c.Last && len(o.Revisit) == 0 {
 		a.endWith(o, job.OperationCompleted)
 	}
 	a.operations.Put(o.Key(), o)
@@ -127,7 +127,7 @@ func (a *apply) operate(o *job.Operation, id job.ID) error {
 	switch o.Action {
 	case job.BulkCancel:
 		before := len(a.events)
-		err = a.cancel(&command.Cancel{Job: id, Reason: job.ShortReason(o.Reason)}, &r)
+		err = a.cancel(&command.Cancel{Job: id, Reason: job.TruncateReason(o.Reason)}, &r)
 		r.Count = len(a.events) - before // it may have been asked to stop already
 	case job.BulkRetry:
 		err = a.retry(&command.Retry{Job: id}, &r)
@@ -169,7 +169,7 @@ const maxEndedPayload = 1 << 10
 // endWith ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
 // keeps only a small payload.
 func (a *apply) endWith(o *job.Operation, s job.OperationState) {
-	o.State, o.FinishedAt, o.Again = s, a.now, nil
+	o.State, o.FinishedAt, o.Revisit = s, a.now, nil
 	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedPayload {
 		o.Set.Payload, o.Set.PayloadBytes = nil, nil
 	}
@@ -217,14 +217,14 @@ func (c *crossCheck) readOperations(ctx context.Context, s *contents) error {
 	return named(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
 		_, err := job.ParseFilter(o.Filter)
 		switch {
-		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.Through >= o.ID || o.Position > o.Through:
+		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
 			return fmt.Errorf("operation %.40q is about jobs that never were", key)
 		case o.Action < job.BulkCancel || o.Action > job.BulkSet || o.State < job.OperationRunning || o.State > job.OperationFailed,
-			len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.Again) > job.MaxStep,
+			len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.Revisit) > job.MaxOperationStepJobs,
 			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
 		}
-		problem := cmp.Or(when(err != nil, "has a filter that is no longer valid"), invalidInput(o.Set.Check()), when(!areTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
+		problem := cmp.Or(when(err != nil, "has a filter that is no longer valid"), invalidInput(o.Set.Validate()), when(!areTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
 		c.reportKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})

@@ -38,7 +38,7 @@ func TestOperation(t *testing.T) {
 	r := b.items(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", Total: 6}})[0]
 	id := r.Job
 	o := b.operation(id)
-	if o.ID != 7 || o.Through != 6 || o.State != job.OperationRunning || o.Rev != 1 || o.CreatedBy != "ops" || o.Total != 6 {
+	if o.ID != 7 || o.MaxJobID != 6 || o.State != job.OperationRunning || o.Rev != 1 || o.CreatedBy != "ops" || o.Total != 6 {
 		t.Fatalf("it is %+v", o)
 	}
 
@@ -49,7 +49,7 @@ func TestOperation(t *testing.T) {
 		t.Errorf("the step has changed %d jobs", r.Count)
 	}
 	o = b.operation(id)
-	if o.Done != 2 || !slices.Equal(o.Again, []job.ID{ids[1]}) || o.Position != ids[2] || o.Rev != 2 {
+	if o.Done != 2 || !slices.Equal(o.Revisit, []job.ID{ids[1]}) || o.Position != ids[2] || o.Rev != 2 {
 		t.Errorf("it is %+v", o)
 	}
 	if j := b.job(ids[0]); j.State != job.Cancelled || j.CancelReason != "why" {
@@ -67,7 +67,7 @@ func TestOperation(t *testing.T) {
 	b.do(&command.Cancel{Job: ids[5]})
 	b.do(last)
 	o = b.operation(id)
-	if o.State != job.OperationRunning || o.Done != 5 || len(o.Again) != 1 {
+	if o.State != job.OperationRunning || o.Done != 5 || len(o.Revisit) != 1 {
 		t.Errorf("with a job to be looked at again it is %+v", o)
 	}
 	b.do(&command.StepOperation{Operation: id, Rev: o.Rev, Position: ids[5], Last: true})

@@ -36,7 +36,7 @@ func jobCorruption(j *job.Job, index uint64) string {
 		return "has an unknown priority"
 	case len(j.Payload) > 0 && !j.Payload.Valid(), len(j.Result) > 0 && !j.Result.Valid(), j.Collected != nil && !listOf(j.Collected).Valid():
 		return "has a payload or result that is not JSON"
-	case len(j.Trail) > 0 && j.Trail[len(j.Trail)-1] > index, uint64(j.Fence) > index:
+	case len(j.EventIndexes) > 0 && j.EventIndexes[len(j.EventIndexes)-1] > index, uint64(j.Fence) > index:
 		return "changed after the backup was made"
 	case j.State.Active() && (n == 0 || j.Attempts[n-1].Fence != j.Fence), j.AttemptsDropped < 0:
 		return "has lost its newest attempt"
@@ -57,16 +57,16 @@ func jobAnomaly(j *job.Job) string {
 		spec.Unique = new(*u) // a submission that has replaced one which depends on others
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
-	switch problem := invalidInput(spec.Check()); {
+	switch problem := invalidInput(spec.Validate()); {
 	case problem != "":
 		return problem
 	case !areTimes(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):
 		return problemTimestamp
 	case j.Collected != nil && (j.State != job.Scheduled || j.Collect == nil):
 		return "holds collected payloads but is not collecting"
-	case len(j.Attempts) > job.MaxAttemptsKept || len(j.Trail) > job.MaxTrail:
+	case len(j.Attempts) > job.MaxAttemptsKept || len(j.EventIndexes) > job.MaxEventIndexes:
 		return "has more history than is normally kept"
-	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.Waits():
+	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.Waiting():
 		return "is scheduled but has no start time or dependency"
 	case j.Paused != nil && (j.State != job.Scheduled || !areTimes(j.Paused.At, j.Paused.Until)):
 		return "has an invalid pause"
@@ -135,10 +135,10 @@ func (c *crossCheck) scheduleCorruption(key job.Key, x *job.Schedule) string {
 func scheduleAnomaly(x *job.Schedule) string {
 	t := &x.Template
 	return cmp.Or(
-		invalidInput(x.Check()),
-		when(job.CheckName(x.Name) != "", problemName),
+		invalidInput(x.Validate()),
+		when(job.ValidateName(x.Name) != "", problemName),
 		when(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
-		when(!areTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.Anchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.Cursor, x.Next, x.Queued, x.LastTick), problemTimestamp),
+		when(!areTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.Cursor, x.Next, x.Queued, x.LastTick), problemTimestamp),
 	)
 }
 
@@ -204,7 +204,7 @@ func (c *crossCheck) readAgents(ctx context.Context, s *contents) error {
 		case a.SessionIndex > c.index:
 			return fmt.Errorf("agent %.40q connected after the backup was made", id)
 		}
-		problem := cmp.Or(when(job.CheckName(a.ID) != "", problemName), when(!areTimes(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemTimestamp))
+		problem := cmp.Or(when(job.ValidateName(a.ID) != "", problemName), when(!areTimes(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemTimestamp))
 		c.reportKey("agent", id, problem, "stop the agent and run `orrery agents rm`")
 		return nil
 	})
@@ -215,10 +215,10 @@ func (c *crossCheck) readSettings(ctx context.Context, s *contents) error {
 		return nil
 	}
 	return named(ctx, s, "SELECT name, doc FROM settings", func(name job.Key, x *job.SettingsRow) error {
-		switch fault := x.Check(); {
+		switch fault := x.Validate(); {
 		case fault != "":
 			return fmt.Errorf("the settings have %s", fault)
-		case name != settingsKey || max(x.Rev, x.Base) > c.index:
+		case name != settingsKey || max(x.Rev, x.RestoreIndex) > c.index:
 			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
 		}
 		if problem := x.OutOfRange(); problem != "" {

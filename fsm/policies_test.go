@@ -71,7 +71,7 @@ func TestCollected_changed(t *testing.T) {
 	if r := b.do(c); r.Job != id { // the key is that of the submissions
 		t.Errorf("the second payload made job %d", r.Job)
 	}
-	if j := b.job(id); j.State != job.Pending || j.Queue != "other" || !j.Moved {
+	if j := b.job(id); j.State != job.Pending || j.Queue != "other" || !j.QueueChanged {
 		t.Errorf("it is %+v", j)
 	}
 	b.do(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}})
@@ -83,7 +83,7 @@ func TestCallback_type(t *testing.T) {
 	t.Parallel()
 	b := setupNewest(t)
 	c := &command.CreateBatch{Open: true, Spec: job.BatchSpec{OnComplete: callback("report")}}
-	c.Spec.OnComplete.Unsaid = job.FieldQueue
+	c.Spec.OnComplete.Omitted = job.FieldQueue
 	id := b.do(c).Job
 	b.do(&command.SetType{Name: "report", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "reports", Priority: new(9)}}})
 	b.do(&command.CloseBatch{Batch: id})
@@ -107,7 +107,7 @@ func TestTell_large(t *testing.T) {
 	}
 	b.endAs(on, job.OutcomeCompleted, job.Completed)
 	told := 0
-	for b.job(on).Telling() {
+	for b.job(on).NotifyingDependents() {
 		if now := b.m.Stats().Jobs[job.Pending]; now-int64(told) < 1 || (now-int64(told))*size > 2*toldMost*toldBytes {
 			t.Fatalf("%d jobs have heard of it in one entry", now-int64(told))
 		} else {

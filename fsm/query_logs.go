@@ -45,7 +45,7 @@ func (m *Machine) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 	for i := range j.Attempts {
 		a := &j.Attempts[i]
 		switch {
-		case !a.Logged:
+		case !a.HasLog:
 		case q.Attempt < 0, q.Attempt == a.Number, q.Attempt == 0 && i == len(j.Attempts)-1:
 			if rows, err = m.attemptLog(ctx, rows, j.ID, a, q); err != nil {
 				return nil, m.readError(err)
@@ -111,8 +111,8 @@ func (m *Machine) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 			}
 			r := LogRow{Attempt: a.Number, Fence: a.Fence, LogLine: line}
 			if i == head.Head && n == 0 {
-				r.Cut += head.CutLines
-				r.CutBytes += head.CutBytes
+				r.DroppedLines += head.CutLines
+				r.DroppedBytes += head.CutBytes
 			}
 			rows = append(rows, r)
 			if q.MaxBytes > 0 && size > q.MaxBytes {

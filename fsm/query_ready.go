@@ -40,11 +40,11 @@ func PosOf(j *job.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.ID} }
 type ReadyGroup struct {
 	Queue  job.Key
 	Type   string
-	Claims job.ClaimKey
+	Claims job.ConstraintKey
 }
 
 // ReadyGroupOf is that of a job.
-func ReadyGroupOf(j *job.Job) ReadyGroup { return ReadyGroup{j.QueueKey(), j.Type, j.ClaimKey()} }
+func ReadyGroupOf(j *job.Job) ReadyGroup { return ReadyGroup{j.QueueKey(), j.Type, j.ConstraintKey()} }
 
 // args begins the arguments of a query about the group.
 func (g *ReadyGroup) args(more ...any) []any {
@@ -52,7 +52,7 @@ func (g *ReadyGroup) args(more ...any) []any {
 }
 
 // claimsColumn is NULL for none.
-func claimsColumn(k job.ClaimKey) any {
+func claimsColumn(k job.ConstraintKey) any {
 	if k == "" {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (m *Machine) readyGroup(ctx context.Context, g *ReadyGroup, query string, a
 		var claims []byte
 		err := r.Scan(&place, &claims)
 		g.Queue, g.Type = splitPlace(place)
-		g.Claims = job.ClaimKey(claims)
+		g.Claims = job.ConstraintKey(claims)
 		return true, err
 	})
 	return found, err

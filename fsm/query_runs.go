@@ -302,12 +302,12 @@ func (m *Machine) runsOf(ctx context.Context, query string, args ...any) (list [
 // summaryOf returns the identity, position and state of a run, and the kinds of its inbox messages.
 func summaryOf(r *job.Run) *job.Run {
 	s := &job.Run{
-		ID: r.ID, Namespace: r.Namespace, RunHead: job.RunHead{State: r.State},
-		RunSpec: job.RunSpec{Workflow: r.Workflow, Version: r.Version, Body: r.Body, Parent: r.Parent, Key: r.Key},
+		ID: r.ID, Namespace: r.Namespace, RunStatus: job.RunStatus{State: r.State},
+		RunSpec: job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, Key: r.Key},
 	}
 	for i := range r.Inbox {
-		if word := r.Inbox[i].Word; word != job.RunStepEnded {
-			s.Inbox = append(s.Inbox, job.RunMessage{Word: word})
+		if word := r.Inbox[i].Kind; word != job.RunStepEnded {
+			s.Inbox = append(s.Inbox, job.RunMessage{Kind: word})
 		}
 	}
 	return s

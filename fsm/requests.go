@@ -111,7 +111,7 @@ func (l *requestLog) recall(it *command.Item, r *command.Result, index uint64, n
 
 func errRequestReused(key string) *job.Error {
 	_, id := job.Key(key).Split()
-	return job.Errorf(job.Mismatch, "request_id_reused", "the request id %q was used before for a different request", id).
+	return job.Errorf(job.IdempotencyMismatch, "request_id_reused", "the request id %q was used before for a different request", id).
 		WithHint("use a new id for each request, and repeat one with exactly the same method, path and body")
 }
 

@@ -95,7 +95,7 @@ func TestRequest(t *testing.T) {
 		b.items(asked("a"))
 		other := command.Item{Request: command.NewRequest("a", []byte("cancel")), Command: &command.Cancel{Job: 1}}
 		for range 2 {
-			if r := b.items(other)[0]; r.Err == nil || r.Err.Code != "request_id_reused" || r.Err.Kind != job.Mismatch || r.Err.Hint == "" || r.Repeated {
+			if r := b.items(other)[0]; r.Err == nil || r.Err.Code != "request_id_reused" || r.Err.Kind != job.IdempotencyMismatch || r.Err.Hint == "" || r.Repeated {
 				t.Errorf("got %+v", r)
 			}
 			if j := b.job(1); j.State != job.Pending {
@@ -291,7 +291,7 @@ func TestAnswer(t *testing.T) {
 func TestAnswers_all_fields(t *testing.T) {
 	t.Parallel()
 	set := map[string]any{
-		"Job": job.ID(7), "Jobs": []job.ID{5, 9}, "Existing": true, "Joined": job.JoinedCollected,
+		"Job": job.ID(7), "Jobs": []job.ID{5, 9}, "Existing": true, "Joined": job.DedupCollected,
 		"Repeated": true, "Count": 3, "LogSeq": int64(4), "Err": job.ErrJobNotFound,
 	}
 	for f := range reflect.TypeFor[command.Result]().Fields() {

@@ -56,13 +56,13 @@ func TestRun_isTheSameAfterARestart(t *testing.T) {
 		b := setupNewest(t)
 		b.do(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		id := b.do(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
-		b.do(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
-		b.do(&command.AdvanceRun{Run: id, Change: job.RunTurn{Seen: 1, Head: job.RunHead{State: job.RunRunning}}})
+		b.do(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.do(&command.AdvanceRun{Run: id, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}}})
 		if restart {
 			b.close()
 			b.open()
 		}
-		b.do(&command.AdvanceRun{Run: id, Turn: 1, Change: job.RunTurn{Head: job.RunHead{State: job.RunCancelled}, Ended: true}})
+		b.do(&command.AdvanceRun{Run: id, Turn: 1, Change: job.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
 		r, err := b.m.WorkflowRun(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)

@@ -21,12 +21,12 @@ const (
 )
 
 func workflowWeight(w *job.Workflow) int {
-	return 400 + len(w.Name) + len(w.Description) + len(w.Fault)
+	return 400 + len(w.Name) + len(w.Description) + len(w.TriggerError)
 }
 
 // runWeight estimates the bytes of a run in memory, including its steps, signals and inbox.
 func runWeight(r *job.Run) int {
-	n := 900 + len(r.RunSpec.Input) + len(r.RunHead.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + r.SignalBytes()
+	n := 900 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 320*len(r.Steps) + 240*len(r.Inbox) + r.SignalBytes()
 	n += len(r.Reason) + r.Error.Size() + 64*len(r.Signals)
 	for _, tag := range r.Tags {
 		n += 16 + len(tag)
@@ -74,18 +74,18 @@ func parentOf(r *job.Run) job.ID {
 // no turn yet; 0 is never.
 func wakeOf(r *job.Run) job.Time {
 	switch {
-	case len(r.Inbox) > 0 || r.Turn == 0:
-		return job.WakeAtOnce
+	case len(r.Inbox) > 0 || r.TransitionCount == 0:
+		return job.WakeImmediately
 	case r.State.Ended():
 		return 0
 	default:
-		return r.Wake
+		return r.WakeAt
 	}
 }
 
 // sharedKey is what open runs share that have a key; nil for others.
 func sharedKey(r *job.Run) any {
-	if r.Key == "" || r.State.Ended() && !r.Told(job.RunRetry) {
+	if r.Key == "" || r.State.Ended() && !r.HasMessage(job.RunRetry) {
 		return nil
 	}
 	return keyOfRuns(job.KeyOf(r.Namespace, r.Workflow), r.Key)
@@ -95,7 +95,7 @@ func sharedKey(r *job.Run) any {
 func keyOfRuns(workflow job.Key, key string) string { return string(workflow) + "\n" + key }
 
 func actsOf(r *job.Run) int64 {
-	if r.Acts {
+	if r.NeedsLeader {
 		return 1
 	}
 	return 0

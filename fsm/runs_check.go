@@ -44,7 +44,7 @@ func (c *crossCheck) readWorkflows(ctx context.Context, s *contents) error {
 		if versions[key] != want {
 			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", want, key, versions[key])
 		}
-		c.reportKey("workflow", key, cmp.Or(when(job.CheckName(w.Name) != "", problemName), when(!areTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
+		c.reportKey("workflow", key, cmp.Or(when(job.ValidateName(w.Name) != "", problemName), when(!areTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
 		own := *w
 		c.workflows[key] = &own
 		return nil
@@ -85,8 +85,8 @@ func (c *crossCheck) readRuns(ctx context.Context, s *contents) error {
 				s.found = append(s.found, run.ID)
 			}
 		}
-		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.Has(run) {
-			w.Count(run, -1)
+		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
+			w.AddToCounts(run, -1)
 		}
 		return nil
 	})

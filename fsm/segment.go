@@ -52,8 +52,8 @@ func blockOf(id job.ID) job.ID { return id &^ (1<<blockBits - 1) }
 // index, one with a log is what the rows of the log refer to, and one of which others are still
 // to be told changes once more.
 func packs(j *job.Job) bool {
-	return j.State == job.Completed && j.Schedule == "" && j.Batch == 0 && !j.Telling() &&
-		!slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.Logged })
+	return j.State == job.Completed && j.Schedule == "" && j.Batch == 0 && !j.NotifyingDependents() &&
+		!slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.HasLog })
 }
 
 // segment collects jobs for a row. The zero segment is an empty one.

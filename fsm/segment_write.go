@@ -180,8 +180,8 @@ func (s *store) dropRows(ids []job.ID) (n int, err error) {
 // hadEnded reports whether a job had completed before this flush already: only the first
 // lines of its log came late. It is a row from now on.
 func (w *segmentWriter) hadEnded(j *job.Job) bool {
-	n := len(j.Trail)
-	return j.State == job.Completed && (n == 0 || j.Trail[n-1] <= w.before)
+	n := len(j.EventIndexes)
+	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= w.before)
 }
 
 // add puts a job into the open segment; false means that it has to be a row.

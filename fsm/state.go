@@ -130,8 +130,8 @@ func trail(t []uint64, index uint64) []uint64 {
 	if n := len(t); n > 0 && t[n-1] == index {
 		return t
 	}
-	if len(t) >= job.MaxTrail {
-		t = slices.Clone(t[len(t)-job.MaxTrail+1:])
+	if len(t) >= job.MaxEventIndexes {
+		t = slices.Clone(t[len(t)-job.MaxEventIndexes+1:])
 	}
 	if t == nil {
 		t = make([]uint64, 0, 4)

@@ -39,8 +39,8 @@ func (a *apply) stick(j *job.Job) {
 	if j.Placement == "" {
 		return
 	}
-	p, _ := job.PlacementOf(j.Placement)
-	if p.Way != job.Sticky {
+	p, _ := job.ParsePlacement(j.Placement)
+	if p.Strategy != job.Sticky {
 		return
 	}
 	key := job.KeyOf(j.Namespace, p.By)
@@ -61,7 +61,7 @@ func (c *crossCheck) readSticky(ctx context.Context, s *contents) error {
 		return nil
 	}
 	return named(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *stickyRow) error {
-		if job.CheckName(r.Agent) != "" || !areTimes(r.UsedAt) {
+		if job.ValidateName(r.Agent) != "" || !areTimes(r.UsedAt) {
 			c.reportKey("sticky key", key, "has an invalid agent or timestamp", repairByRestore)
 			correct(&c.findings, "sticky", "name", []any{key}, func(*stickyRow) bool { return false })
 		}

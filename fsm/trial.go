@@ -71,7 +71,7 @@ func copyBackup(ctx context.Context, from, to string) (err error) {
 // tryOut does it, in a folder that has the file as its first generation.
 func tryOut(ctx context.Context, dir *generations, info BackupInfo) (found *findings, err error) {
 	at := info.Index + 1
-	err = rewrite(ctx, dir.path(), sqlUseBackup, int64(at), int64(info.Term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.At(time.Now()))) //nolint:gosec // log indexes
+	err = rewrite(ctx, dir.path(), sqlUseBackup, int64(at), int64(info.Term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
 	if err != nil {
 		return nil, err
 	}

@@ -45,13 +45,13 @@ func (c *crossCheck) readTwins(ctx context.Context, s *contents) error {
 		return nil
 	}
 	return named(ctx, s, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {
-		invalid := job.CheckName(t.Agent) != "" || t.Seen > c.index || len(t.Error) > job.MaxTwinError
+		invalid := job.ValidateName(t.Agent) != "" || t.SeenVersion > c.index || len(t.Error) > job.MaxTwinError
 		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
 			if t.Key() != key || side.Version > c.index || len(side.State) > 0 && !side.State.Valid() {
 				return fmt.Errorf("twin %.40q has another name, a version from the future or a state that is not JSON", key)
 			}
 			invalid = invalid || !areTimes(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
-				side.Version != 0 && job.CheckTwinState(side.State) != ""
+				side.Version != 0 && job.ValidateTwinState(side.State) != ""
 		}
 		c.reportKey("twin", key, when(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
 		return nil

@@ -147,7 +147,7 @@ func (t *typeTable) move(old, next *job.Job, now job.Time) {
 		t.minutes.add(old, next, now)
 	}
 	if next != nil && (old == nil || old.Queue != next.Queue) {
-		next.Uncounted = len(t.byKey) >= mostTypes && t.byKey[typeKey{next.QueueKey(), next.Type}] == nil
+		next.ExcludedFromTypeCounts = len(t.byKey) >= mostTypes && t.byKey[typeKey{next.QueueKey(), next.Type}] == nil
 	}
 	if next != nil && t.counts(next) {
 		r := t.of(typeKey{next.QueueKey(), next.Type})
@@ -171,7 +171,7 @@ func (t *typeTable) move(old, next *job.Job, now job.Time) {
 // counts reports whether a job is among those that are counted.
 // A job with neither a queue nor a type is not, because its key is that of the row holding after.
 func (t *typeTable) counts(j *job.Job) bool {
-	return j.ID > t.after && !j.Uncounted && (j.Type != "" || j.QueueKey() != "")
+	return j.ID > t.after && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
 }
 
 // tidy drops a row that counts no job any more.

@@ -173,7 +173,7 @@ func TestErrorGroups(t *testing.T) {
 		b.dispatch(id)
 		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: kind, Message: message}
-			c.Pattern = job.FoldMessage(message)
+			c.Pattern = job.ErrorPattern(message)
 		})
 		return id
 	}

@@ -211,7 +211,7 @@ func (m *Machine) RelatedBytes(items ...command.Item) int {
 // addRelated adds the existing jobs that a submission rewrites to w.
 func (m *Machine) addRelated(w *Weight, namespace string, c *command.Submit) {
 	s := &c.Spec
-	joins := s.Meets() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
+	joins := s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
 	if !joins && s.DependsOn == nil {
 		return
 	}

@@ -100,7 +100,7 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := len(j.Tie().Dependents); left != sharing-1 {
+	if left := len(j.CopyRelations().Dependents); left != sharing-1 {
 		t.Errorf("%d dependents are left for later entries, want %d", left, sharing-1)
 	}
 }

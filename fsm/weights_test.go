@@ -25,8 +25,8 @@ func TestWeightsCountVariableFields(t *testing.T) {
 		"attempt agents":  version(job.Job{Attempts: slices.Repeat([]job.Attempt{{Agent: text[:size/10]}}, 10)}),
 		"inbox error":     message(job.RunMessage{Error: &job.RunError{Message: text}}),
 		"inbox reason":    message(job.RunMessage{Text: text}),
-		"inbox steps":     message(job.RunMessage{Inner: &job.Steps{Done: []job.Step{{Name: text}}}}),
-		"trigger error":   workflowWeight(&job.Workflow{Fault: text}),
+		"inbox steps":     message(job.RunMessage{JobSteps: &job.Steps{Done: []job.Step{{Name: text}}}}),
+		"trigger error":   workflowWeight(&job.Workflow{TriggerError: text}),
 	} {
 		if weight < size {
 			t.Errorf("%s: %d bytes have a weight of %d", field, size, weight)
@@ -43,18 +43,18 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 	text := strings.Repeat("m", 4096)
 	for range longInbox + 1 {
 		b.do(&command.TellRun{Run: id, Message: job.RunMessage{
-			Word: job.RunStepEnded, Step: "a", State: job.StepFailed,
-			Error: &job.RunError{Kind: "error", Message: text}, Inner: &job.Steps{Done: []job.Step{{Name: "s"}}},
+			Kind: job.RunStepEnded, Step: "a", State: job.StepFailed,
+			Error: &job.RunError{Kind: "error", Message: text}, JobSteps: &job.Steps{Done: []job.Step{{Name: "s"}}},
 		}})
 	}
 	r, err := b.m.WorkflowRun(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := r.Inbox[longInbox-1]; m.Error.Message != text || m.Inner == nil {
+	if m := r.Inbox[longInbox-1]; m.Error.Message != text || m.JobSteps == nil {
 		t.Error("a result was shortened before the inbox was long")
 	}
-	if m := r.Inbox[longInbox]; m.Error.Message != detail(text) || m.Error.Kind != "error" || m.Inner != nil {
+	if m := r.Inbox[longInbox]; m.Error.Message != detail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
 		t.Errorf("the last result has %d bytes", m.Size())
 	}
 }
@@ -67,7 +67,7 @@ func TestBacklogSpillsSmallOutputs(t *testing.T) {
 	id := b.do(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutput) + `"`)
 	for range backlogMessages + 1 {
-		b.do(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
+		b.do(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
 	}
 	r, err := b.m.WorkflowRun(t.Context(), id)
 	if err != nil {

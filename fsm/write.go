@@ -300,7 +300,7 @@ func bindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 		if j.ErrorGroup != "" {
 			args[18].Value = string(job.KeyOf(j.Namespace, j.ErrorGroup))
 		}
-		args[19].Value = claimsColumn(j.ClaimKey())
+		args[19].Value = claimsColumn(j.ConstraintKey())
 	}
 }
 
@@ -353,7 +353,7 @@ func readyAt(j *job.Job) job.Time {
 // alarm is when the leader is to look at a job, 0 for never: at its deadline, and at once
 // when it has ended and others are still to be told.
 func alarm(j *job.Job) job.Time {
-	if j.Telling() {
+	if j.NotifyingDependents() {
 		return 1
 	}
 	return deadline(j)
@@ -361,7 +361,7 @@ func alarm(j *job.Job) job.Time {
 
 // deadline is when a job expires, 0 when no deadline counts (any more).
 func deadline(j *job.Job) job.Time {
-	if j.ExpiresAt == 0 || !j.State.Waiting() || j.Begun() {
+	if j.ExpiresAt == 0 || !j.State.Waiting() || j.EverStarted() {
 		return 0
 	}
 	return j.ExpiresAt

@@ -35,9 +35,9 @@ const schemaPolicies = 6
 // admitTemplate admits the template at p and stores its computed keys in it.
 func (a *API) admitTemplate(w *response, t *job.Template, p path) error {
 	if a.machine.SchemaVersion() < schemaPolicies {
-		t.Unsaid = 0
+		t.Omitted = 0
 	}
-	return rejected(p, a.admitter.Template(w.namespace, t, job.At(time.Now())))
+	return rejected(p, a.admitter.Template(w.namespace, t, job.TimeOf(time.Now())))
 }
 
 // admitEdit admits a change to the stored job j.

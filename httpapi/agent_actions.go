@@ -84,10 +84,10 @@ func (a *API) agentActionRoutes() []route {
 		id:  "uncordonAgent",
 		doc: "A shutdown or restart that has not been carried out is called off.",
 	}, "/uncordon", "Give an agent jobs again", "Give many agents jobs again", a.readCordon(false))
-	for _, to := range []job.Ordered{job.ToShutDown, job.ToRestart, job.ToDrain} {
-		then := map[job.Ordered]string{job.ToShutDown: "end", job.ToRestart: "begin anew", job.ToDrain: "end, and stay away from jobs"}[to]
+	for _, to := range []job.OrderAction{job.OrderShutdown, job.OrderRestart, job.OrderDrain} {
+		then := map[job.OrderAction]string{job.OrderShutdown: "end", job.OrderRestart: "begin anew", job.OrderDrain: "end, and stay away from jobs"}[to]
 		doc := "It begins no more jobs, and goes when those that it has have ended. One that is away is told when it comes back, unless its process has ended by then."
-		if to == job.ToDrain {
+		if to == job.OrderDrain {
 			doc += " It is cordoned as well, so a process that comes back gets no jobs until the agent is uncordoned. While its state is draining, load.held tells how many jobs are left."
 		}
 		add(route{
@@ -139,7 +139,7 @@ func (a *API) readLabels(w *response, r *http.Request) (func(ids []string) comma
 		}
 	})
 	c.Set = job.LabelsOf(set)
-	for _, e := range job.CheckLabels("/server_labels", c.Set) {
+	for _, e := range job.ValidateLabels("/server_labels", c.Set) {
 		d.add("invalid_value", e)
 	}
 	slices.Sort(c.Reset)
@@ -165,7 +165,7 @@ func (a *API) readCordon(on bool) instructions {
 	}
 }
 
-func (a *API) readOrder(to job.Ordered) instructions {
+func (a *API) readOrder(to job.OrderAction) instructions {
 	return func(w *response, r *http.Request) (func(ids []string) command.Command, error) {
 		c := command.OrderAgents{To: to}
 		err := a.object(w, r, maxSmall, true, []string{"reason", "now", "within"}, func(d *decoder, p path, name string, value []byte) {
@@ -173,7 +173,7 @@ func (a *API) readOrder(to job.Ordered) instructions {
 			case "now":
 				c.Now = d.boolean(p, value)
 			case "within":
-				c.Until = job.At(time.Now()).Add(d.duration(p, value, false))
+				c.Until = job.TimeOf(time.Now()).Add(d.duration(p, value, false))
 			default:
 				c.Reason = d.reason(p, value)
 			}

@@ -49,7 +49,7 @@ func TestAgentActions(t *testing.T) {
 	if a = agent(b.post("/v1/agents/a3/cordon", `{"reason":"disk","for":"2h"}`)); a.Cordoned == nil || a.Cordoned.Reason != "disk" || a.Cordoned.Until == 0 {
 		t.Errorf("%+v", a.Cordoned)
 	}
-	if a = agent(b.post("/v1/agents/a3/restart", `{"now":true}`)); a.Order == nil || a.Order.To != job.ToRestart || !a.Order.Now {
+	if a = agent(b.post("/v1/agents/a3/restart", `{"now":true}`)); a.Order == nil || a.Order.Action != job.OrderRestart || !a.Order.Immediate {
 		t.Errorf("%+v", a.Order)
 	}
 	if a = agent(b.post("/v1/agents/a3/uncordon", "")); a.Cordoned != nil || a.Order != nil {
@@ -78,12 +78,12 @@ func TestAgentActions(t *testing.T) {
 	}
 	b.post("/v1/agents/cordon", "").problem(http.StatusBadRequest, "missing_parameter")
 
-	if a = agent(b.post("/v1/agents/a3/drain", `{"reason":"old","within":"1h"}`)); a.State != "draining" || a.Order == nil || a.Order.Until == 0 || a.Cordoned == nil {
+	if a = agent(b.post("/v1/agents/a3/drain", `{"reason":"old","within":"1h"}`)); a.State != "draining" || a.Order == nil || a.Order.Deadline == 0 || a.Cordoned == nil {
 		t.Errorf("%s, %+v, %+v", a.State, a.Order, a.Cordoned)
 	}
 	var h AgentHistory
 	b.get("/v1/agents/a3/history").want(http.StatusOK).into(&h)
-	if n := len(h.Changes); n < 3 || h.Changes[n-1].What != "told" || h.Changes[n-1].Detail != "drain: old" {
+	if n := len(h.Changes); n < 3 || h.Changes[n-1].Event != "told" || h.Changes[n-1].Detail != "drain: old" {
 		t.Errorf("%+v", h.Changes)
 	}
 	b.post("/v1/agents/a3/uncordon", "").want(http.StatusOK)

@@ -109,7 +109,7 @@ func (a *API) groupsOf(agents []*job.Agent, by, gauge string) *AgentGroups {
 
 func (g *AgentGroup) add(x *job.Agent, value *float64) {
 	g.Count++
-	if x.Status.Gone() {
+	if x.Status.Offline() {
 		g.Away++
 	}
 	if value != nil { // without a sum, which huge gauges would make infinite
@@ -154,10 +154,10 @@ func groupName(x *job.Agent, by string) string {
 // agentValue returns a gauge of an agent that is connected; for "" how busy it is.
 func agentValue(x *job.Agent, load *scheduler.AgentLoad, gauge string) (float64, bool) {
 	if gauge == "" {
-		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Gone()
+		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Offline()
 	}
 	value, ok := load.Gauges[gauge]
-	return value, ok && !x.Status.Gone()
+	return value, ok && !x.Status.Offline()
 }
 
 // agentNames is a set of at most mostAgentNames.

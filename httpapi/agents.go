@@ -118,7 +118,7 @@ func (a *API) showAgent(agent *job.Agent) AgentInfo {
 func newestVersions(agents []*job.Agent) map[string]string {
 	newest := make(map[string]string)
 	for _, x := range agents {
-		if x.Status.Gone() {
+		if x.Status.Offline() {
 			continue
 		}
 		for _, c := range x.Capabilities {

@@ -46,7 +46,7 @@ func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.
 	if n.left--; n.err != nil && n.left < 0 {
 		return nil, n.err
 	}
-	e := command.Entry{Time: job.At(time.Now()), Version: "test", Items: items}
+	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		return nil, err
@@ -216,9 +216,9 @@ func (b *testBundle) propose(commands ...command.Command) []command.Result {
 		// Real proposers always set these timestamps, and the API documents them as required.
 		switch c := c.(type) {
 		case *command.SetAgent:
-			c.Agent.ConnectedAt = cmp.Or(c.Agent.ConnectedAt, job.At(time.Now()))
+			c.Agent.ConnectedAt = cmp.Or(c.Agent.ConnectedAt, job.TimeOf(time.Now()))
 		case *command.SetSchedule:
-			c.Anchor = cmp.Or(c.Anchor, job.At(time.Now()))
+			c.Anchor = cmp.Or(c.Anchor, job.TimeOf(time.Now()))
 		}
 	}
 	results, err := b.node.Propose(b.t.Context(), items...)

@@ -151,7 +151,7 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 	}
 	b := &batch{to: to, unchecked: body.lines, submits: make([]*command.Submit, 0, len(raw)), places: make([]int, 0, len(raw))}
 	b.answer.Items = make([]BatchItem, len(raw))
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	var wrong []job.FieldError
 	var first error
 	states := map[job.ID]job.State{}

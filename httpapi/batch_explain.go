@@ -91,7 +91,7 @@ func (a *API) explainOpen(ctx context.Context, x *BatchExplanation, b *job.Batch
 		x.then("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &Explanation{}
-	a.explain(ctx, one, some[0], job.At(time.Now()))
+	a.explain(ctx, one, some[0], job.TimeOf(time.Now()))
 	for _, why := range one.Reasons {
 		x.because("job %d of it waits: %s", some[0].ID, why)
 	}

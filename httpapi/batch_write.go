@@ -133,7 +133,7 @@ func (a *API) createBatch(w *response, r *http.Request, q *query) error {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	c, err := a.decodeBatch(r.Context(), w, b.Bytes(), job.At(time.Now()))
+	c, err := a.decodeBatch(r.Context(), w, b.Bytes(), job.TimeOf(time.Now()))
 	if err != nil && (c == nil || !a.knew(w, r, 0, "")) {
 		return err
 	}
@@ -195,7 +195,7 @@ func (a *API) decodeBatch(ctx context.Context, w *response, raw []byte, now job.
 		return nil, inner
 	}
 	if len(d.fields) == 0 {
-		for _, f := range c.Spec.Check() {
+		for _, f := range c.Spec.Validate() {
 			d.add("invalid_value", f)
 		}
 	}

@@ -48,8 +48,8 @@ func (a *API) batchResource() resource {
 		tag: "batches", doc: "Jobs that are counted together, and jobs that are made when all of them have ended.",
 		routes: slices.Concat(a.batchReadRoutes(), a.batchWriteRoutes()),
 		types: map[reflect.Type]reflect.Type{
-			typeOf[job.BatchState](): typeOf[batchStateText](),
-			typeOf[job.Counts]():     typeOf[countsObject](),
+			typeOf[job.BatchState]():  typeOf[batchStateText](),
+			typeOf[job.StateCounts](): typeOf[countsObject](),
 		},
 		fields: fieldDocs{
 			"Batch":        batchDocs(),

@@ -195,7 +195,7 @@ func (l *lineCalls) begin(ctx context.Context, line []byte) error {
 	if f := checkJSON("a line", line); f != nil {
 		return f
 	}
-	c, d := CallLine{Timeout: job.For(defaultCallTime)}, decoder{}
+	c, d := CallLine{Timeout: job.DurationOf(defaultCallTime)}, decoder{}
 	d.object(path{}, line, callFields, func(n int, value []byte) {
 		switch p := (path{"", callFields[n]}); n {
 		case 0:

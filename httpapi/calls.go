@@ -362,10 +362,10 @@ func partOf(agent job.Key, m *wire.Message, began time.Time) *CallPart {
 	c := m.Chunk
 	p.Data, p.DataBytes = c.Data, c.Bytes
 	if l := c.Line; l != nil {
-		p.Line = &job.LogLine{Time: job.Time(l.Time), Level: l.Level, Text: l.Text, More: l.More}
+		p.Line = &job.LogLine{Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More}
 	}
 	if x := c.Progress; x != nil {
-		p.Progress = &job.Progress{Percent: x.Percent, Step: x.Step, Steps: x.Steps, Message: x.Message, At: job.At(time.Now())}
+		p.Progress = &job.Progress{Percent: x.Percent, Step: x.Step, Steps: x.Steps, Message: x.Message, At: job.TimeOf(time.Now())}
 	}
 	return p
 }

@@ -136,7 +136,7 @@ func (a *API) sendChanges(s *stream, sum *changes) error {
 // changesNow is the message for what was gathered.
 func (a *API) changesNow(sum *changes) *Changes {
 	m := sum.take()
-	m.At, m.Leader = job.At(time.Now()), a.node.Status().Leader
+	m.At, m.Leader = job.TimeOf(time.Now()), a.node.Status().Leader
 	m.Index, _ = a.machine.Applied()
 	return m
 }

@@ -321,7 +321,7 @@ func (a *API) joinCluster(w *response, r *http.Request, _ *query) error {
 // nodeID reads the id of a node.
 func (d *decoder) nodeID(p path, raw []byte) string {
 	id := d.text(p, raw)
-	if detail := job.CheckName(id); detail != "" && raw[0] == '"' {
+	if detail := job.ValidateName(id); detail != "" && raw[0] == '"' {
 		d.fail("invalid_value", p, "is not the id of a node: it %s", detail)
 	}
 	return id

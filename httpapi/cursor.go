@@ -74,7 +74,7 @@ func decodeNameCursor(text, scope string) (string, bool) {
 // baseSuffix ties a position to the history since the last restore or recovery. It is for positions
 // whose numbers can repeat after one, such as attempt numbers. It is empty if there was none.
 func (a *API) baseSuffix() string {
-	if base := a.machine.Settings().Base; base != 0 {
+	if base := a.machine.Settings().RestoreIndex; base != 0 {
 		return "-" + strconv.FormatUint(base, 10)
 	}
 	return ""

@@ -125,7 +125,7 @@ func (a *API) listDeadLetters(w *response, r *http.Request, q *query) error {
 	if _, err := accept(r, typeJSON); err != nil {
 		return err
 	}
-	f := q.filter(job.At(time.Now()))
+	f := q.filter(job.TimeOf(time.Now()))
 	f.Namespace = w.namespace
 	p := q.page("dead-letters")
 	if !onlyDead(&f) {
@@ -178,7 +178,7 @@ type selection struct {
 
 // admit returns an error if the request may not be applied to j.
 func (s *selection) admit(j *job.Job) error {
-	if s.edit == nil || j.Of != nil || j.Unadmitted { // these jobs are never redriven
+	if s.edit == nil || j.RunStep != nil || j.Unadmitted { // these jobs are never redriven
 		return nil
 	}
 	return admitEdit(s.edit, j)
@@ -193,7 +193,7 @@ func (a *API) readSelection(w *response, r *http.Request, q *query, names ...str
 	if err := q.err(); err != nil {
 		return nil, err
 	}
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	large := 0
 	err := a.object(w, r, maxSubmission, false, names, func(d *decoder, p path, name string, value []byte) {
 		switch name {
@@ -210,12 +210,12 @@ func (a *API) readSelection(w *response, r *http.Request, q *query, names ...str
 				s.payload = append(job.JSON(nil), value...)
 			}
 			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.payload}
-			for _, e := range check.Check() {
+			for _, e := range check.Validate() {
 				d.fail("invalid_value", path{e.Pointer, ""}, "%s", e.Detail)
 			}
 		case "queue":
 			if s.queue = d.text(p, value); s.queue != "" || value[0] == '"' {
-				if detail := job.CheckName(s.queue); detail != "" {
+				if detail := job.ValidateName(s.queue); detail != "" {
 					d.fail("invalid_value", p, "%s", detail)
 				}
 			}

@@ -251,8 +251,8 @@ func (d *decoder) parse(p path, raw []byte, to encoding.TextUnmarshaler) {
 
 // wordText says what is wrong with a value, and which word was probably meant.
 func wordText(err error) string {
-	if e, ok := errors.AsType[*job.WordError](err); ok {
-		return e.Text(spelling.Nearest(e.Word, e.Known))
+	if e, ok := errors.AsType[*job.EnumError](err); ok {
+		return e.MessageWithSuggestion(spelling.Nearest(e.Value, e.Known))
 	}
 	return err.Error()
 }

@@ -210,7 +210,7 @@ func TestSubmission_fields(t *testing.T) {
 	for documented, read := range map[reflect.Type][]string{
 		typeOf[RetryPolicy](): retryNames[:], typeOf[UniquePolicy](): uniqueNames[:], typeOf[DebouncePolicy](): debounceNames[:],
 		typeOf[CollectPolicy](): collectNames[:], typeOf[Dependencies](): dependNames[:],
-		typeOf[job.Concurrency](): concurrencyNames, typeOf[job.Rate](): rateNames, typeOf[job.Pace](): paceNames,
+		typeOf[job.Concurrency](): concurrencyNames, typeOf[job.Rate](): rateNames, typeOf[job.RateLimit](): paceNames,
 	} {
 		if got := fieldNames(documented); !slices.Equal(got, read) {
 			t.Errorf("%s has %q, read are %q", documented, got, read)

@@ -70,7 +70,7 @@ func statusOf(k job.ErrorKind) int {
 		return http.StatusNotFound
 	case job.Conflict:
 		return http.StatusConflict
-	case job.Mismatch:
+	case job.IdempotencyMismatch:
 		return http.StatusUnprocessableEntity
 	case job.TooLarge:
 		return http.StatusRequestEntityTooLarge

@@ -152,7 +152,7 @@ func (q *query) eventTypes() []bool {
 			}
 		}
 		if !found {
-			q.fail("invalid_value", "types", "%s", wordText(&job.WordError{Word: text, What: "an event type", Known: names}))
+			q.fail("invalid_value", "types", "%s", wordText(&job.EnumError{Value: text, Description: "an event type", Known: names}))
 		}
 	}
 	if len(kinds) == 0 {
@@ -160,7 +160,7 @@ func (q *query) eventTypes() []bool {
 	}
 	for _, kind := range kinds {
 		if known := job.EventKinds(); !slices.Contains(known, kind) {
-			q.fail("invalid_value", "kind", "%s", wordText(&job.WordError{Word: kind, What: "a kind of resource", Known: known}))
+			q.fail("invalid_value", "kind", "%s", wordText(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
 		}
 	}
 	all := types == nil

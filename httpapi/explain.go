@@ -51,7 +51,7 @@ func (a *API) explainJob(w *response, r *http.Request, q *query) error {
 		return unknownJob(id, err)
 	}
 	x := &Explanation{Job: id, State: j.State, Reasons: []string{}, Next: []string{}}
-	a.explain(r.Context(), x, j, job.At(time.Now()))
+	a.explain(r.Context(), x, j, job.TimeOf(time.Now()))
 	return a.reply(w, http.StatusOK, x)
 }
 
@@ -97,7 +97,7 @@ func (a *API) explain(ctx context.Context, x *Explanation, j *job.Job, now job.T
 		}
 	case j.Paused != nil:
 		x.explainPause(j)
-	case j.State == job.Scheduled && j.Steps.Waits():
+	case j.State == job.Scheduled && j.Steps.Waiting():
 		x.explainStep(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		a.explainDependencies(ctx, x, j)

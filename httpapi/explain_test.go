@@ -52,12 +52,12 @@ func TestExplain(t *testing.T) {
 		}
 	}
 
-	later := b.submit(func(s *job.Spec) { s.RunAt = job.At(time.Now().Add(time.Hour)) })
+	later := b.submit(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) })
 	if x := explain(later); x.Stuck || x.State != job.Scheduled || !strings.Contains(x.Reasons[0], "its time has not come") || len(x.Next) != 1 {
 		t.Errorf("%+v", x)
 	}
 	// Beyond what a time.Duration can be, which is 292 years.
-	far := b.submit(func(s *job.Spec) { s.RunAt = job.At(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)) })
+	far := b.submit(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)) })
 	if x := explain(far); !regexp.MustCompile(`it is ready at 2500-01-01T00:00:00.000Z, in 1[0-9]{5}d$`).MatchString(x.Reasons[0]) {
 		t.Errorf("%+v", x)
 	}
@@ -72,11 +72,11 @@ func TestExplain(t *testing.T) {
 // the job was waiting for before it was rescheduled.
 func TestExplainRescheduledJob(t *testing.T) {
 	t.Parallel()
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	later := now.Add(job.Hour)
 	for name, j := range map[string]*job.Job{
-		"sleeping step":   {Spec: &job.Spec{}, Steps: &job.Steps{Wait: &job.Wait{Step: "sleep 1", Until: now - 1}}},
-		"signal":          {Spec: &job.Spec{}, Steps: &job.Steps{Wait: &job.Wait{Step: "signal 1", Signal: "go"}}},
+		"sleeping step":   {Spec: &job.Spec{}, Steps: &job.Steps{Wait: &job.StepWait{Step: "sleep 1", Until: now - 1}}},
+		"signal":          {Spec: &job.Spec{}, Steps: &job.Steps{Wait: &job.StepWait{Step: "signal 1", Signal: "go"}}},
 		"full collection": {Spec: &job.Spec{Collect: &job.Collect{Max: 2}}},
 	} {
 		j.State, j.ReadyAt = job.Scheduled, later

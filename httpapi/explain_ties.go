@@ -29,7 +29,7 @@ func (a *API) explainDependencies(ctx context.Context, x *Explanation, j *job.Jo
 		case err != nil:
 			x.because("it waits for job %d", id)
 			x.Stuck = false
-		case on.State.Terminal() && !on.Telling():
+		case on.State.Terminal() && !on.NotifyingDependents():
 			x.because("it waits for job %d, which has ended as %s and must complete", id, on.State)
 			x.then("POST /v1/jobs/%d/retry runs that one again", id)
 		case on.State.Terminal():

@@ -85,8 +85,8 @@ func (q *query) filter(now job.Time) (f fsm.JobFilter) {
 	f.Tags = q.list("tag")
 	f.ErrorKinds = q.list("error_kind")
 	f.Metadata = q.meta()
-	f.ErrorGroup = q.value("error_group", job.MaxKey)
-	f.CorrelationID = q.value("correlation_id", job.MaxKey)
+	f.ErrorGroup = q.value("error_group", job.MaxKeyBytes)
+	f.CorrelationID = q.value("correlation_id", job.MaxKeyBytes)
 	f.Text = q.value("text", maxText)
 	f.CreatedAfter = q.moment("created_after", now)
 	f.CreatedBefore = q.moment("created_before", now)
@@ -99,7 +99,7 @@ func (q *query) filter(now job.Time) (f fsm.JobFilter) {
 func (q *query) names(name string) []string {
 	all := q.list(name)
 	for _, v := range all {
-		if detail := job.CheckName(v); detail != "" {
+		if detail := job.ValidateName(v); detail != "" {
 			q.fail("invalid_value", name, "%q %s", clip(v), detail)
 			return nil
 		}
@@ -163,7 +163,7 @@ func (q *query) meta() job.Labels {
 		}
 	}
 	labels := job.LabelsOf(m)
-	for _, e := range job.CheckLabels("", labels) {
+	for _, e := range job.ValidateLabels("", labels) {
 		q.fail("invalid_value", metaPrefix+"*", "%s", strings.TrimPrefix(e.Error(), ": "))
 	}
 	return labels

@@ -87,7 +87,7 @@ func FuzzParseFilter(f *testing.F) {
 		}
 		for _, names := range [][]string{filter.Queues, filter.Types, filter.Agents} {
 			for _, n := range names {
-				if job.CheckName(n) != "" {
+				if job.ValidateName(n) != "" {
 					t.Fatalf("%q: name %q", text, n)
 				}
 			}

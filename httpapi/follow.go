@@ -159,7 +159,7 @@ func outline(j *job.Job) *job.Job {
 	small := &job.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		small.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, Sent: at.Sent}
+		small.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes}
 	}
 	return small
 }
@@ -225,7 +225,7 @@ func (f *logFollower) show(ctx context.Context, j *job.Job, u agentconn.Update) 
 func (f *logFollower) drain() error {
 	n := 0
 	for _, l := range f.early {
-		if l.Attempt == f.attempt && l.Seq-l.Cut > f.after+1 {
+		if l.Attempt == f.attempt && l.Seq-l.DroppedLines > f.after+1 {
 			break
 		}
 		n++
@@ -266,10 +266,10 @@ func (f *logFollower) line(l LogLine) error {
 	if l.Seq <= f.after {
 		return nil
 	}
-	if missing := l.Seq - f.after - 1; missing < l.Cut {
-		l.Cut = missing // the others were shown live
+	if missing := l.Seq - f.after - 1; missing < l.DroppedLines {
+		l.DroppedLines = missing // the others were shown live
 		if missing == 0 {
-			l.CutBytes = 0
+			l.DroppedBytes = 0
 		}
 	}
 	f.after = l.Seq

@@ -50,7 +50,7 @@ func (a *API) explainSubmission(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	defer a.buffers.put(b)
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	x, err := a.foresee(r, w, b.Bytes(), now)
 	if err != nil {
 		p, ok := problemOf(err)
@@ -99,16 +99,16 @@ func (a *API) foresee(r *http.Request, w *response, body []byte, now job.Time) (
 }
 
 // joinText says how a submission becomes a part of a job.
-func joinText(id job.ID, how job.Joined) string {
+func joinText(id job.ID, how job.DedupOutcome) string {
 	it := "job " + id.String()
 	switch how {
-	case job.JoinedReturned:
+	case job.DedupReturned:
 		return it + " is the same, and would be the answer"
-	case job.JoinedReplaced:
+	case job.DedupReplaced:
 		return it + " is the same, and would get what this submission says"
-	case job.JoinedDebounced:
+	case job.DedupDebounced:
 		return it + " has the same key: it would get what this submission says, and be put off"
-	case job.JoinedCollected:
+	case job.DedupCollected:
 		return it + " collects submissions with the same key, and would get this payload, too"
 	}
 	return "the idempotency key was used before, with the same body: " + it + " would be the answer"

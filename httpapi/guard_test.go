@@ -209,7 +209,7 @@ func TestPanicsAreAnswered(t *testing.T) {
 func TestStatusOfEveryKind(t *testing.T) {
 	t.Parallel()
 	want := map[job.ErrorKind]int{
-		job.Internal: 500, job.Invalid: 400, job.NotFound: 404, job.Conflict: 409, job.Mismatch: 422, job.TooLarge: 413,
+		job.Internal: 500, job.Invalid: 400, job.NotFound: 404, job.Conflict: 409, job.IdempotencyMismatch: 422, job.TooLarge: 413,
 		job.Unauthorized: 401, job.Forbidden: 403, job.Unavailable: 503, job.Overloaded: 429, job.Unknown: 504,
 	}
 	for k := job.Internal; k <= job.Unknown; k++ {

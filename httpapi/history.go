@@ -25,22 +25,22 @@ type LogLine struct {
 // String is the line in plain text, after one that says what is missing before it.
 func (l LogLine) String() string {
 	text := oneLine(l.Text)
-	if l.More {
+	if l.Continued {
 		text += " …"
 	}
 	text = fmt.Sprintf("%s %-6s %s", l.Time, l.Level, text)
-	if l.Cut > 0 {
-		text = fmt.Sprintf("… %d lines of %d bytes are missing here\n%s", l.Cut, l.CutBytes, text)
+	if l.DroppedLines > 0 {
+		text = fmt.Sprintf("… %d lines of %d bytes are missing here\n%s", l.DroppedLines, l.DroppedBytes, text)
 	}
 	return text
 }
 
 // gap says what is missing before the line, nil for nothing.
 func (l LogLine) gap() *LogCut {
-	if l.Cut == 0 {
+	if l.DroppedLines == 0 {
 		return nil
 	}
-	return &LogCut{Attempt: l.Attempt, Lines: l.Cut, Bytes: l.CutBytes, After: l.Seq - l.Cut - 1}
+	return &LogCut{Attempt: l.Attempt, Lines: l.DroppedLines, Bytes: l.DroppedBytes, After: l.Seq - l.DroppedLines - 1}
 }
 
 // LogCut says what of an attempt's log is missing: it was longer than what is kept of

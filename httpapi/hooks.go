@@ -108,7 +108,7 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 // hooked returns the trigger that has a webhook, and the name of its workflow; nil when none has.
 func (a *API) hooked(ctx context.Context, namespace, name string) (string, *workflow.Trigger) {
 	for _, row := range a.machine.Workflows() {
-		if !row.Triggered || row.Namespace != namespace {
+		if !row.HasTriggers || row.Namespace != namespace {
 			continue
 		}
 		d, err := a.definitions.Of(ctx, row.Key(), row.Version)

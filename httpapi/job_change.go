@@ -86,7 +86,7 @@ func (d *decoder) change(p path, raw []byte) (c job.Change) {
 			d.fail("invalid_value", path{p.String(), name}, "can't be taken away: give another value")
 		}
 	}
-	for _, e := range c.Check() {
+	for _, e := range c.Validate() {
 		d.add("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
 	}
 	return c
@@ -157,7 +157,7 @@ func (a *API) deleteJob(w *response, r *http.Request, _ *query) error {
 			return job.Errorf(job.Conflict, "awaited", "jobs wait for job %d to be run again, so it can't be deleted", id).
 				WithHint("retry it, or cancel those that wait: GET /v1/jobs?state=scheduled lists them")
 		}
-		return job.Refusal(id, j.State, job.ActDelete).WithHint("cancel it first: POST /v1/jobs/%d/cancel", id)
+		return job.WrongStateError(id, j.State, job.ActDelete).WithHint("cancel it first: POST /v1/jobs/%d/cancel", id)
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil

@@ -37,7 +37,7 @@ func appendJob(b []byte, j *job.Job) ([]byte, error) {
 	jsonobject.Optional(o, "paused", j.Paused)
 	o.OptionalString("schedule", j.Schedule)
 	addTime(o, "tick", j.Tick)
-	jsonobject.Optional(o, "of", j.Of)
+	jsonobject.Optional(o, "of", j.RunStep)
 	jsonobject.OptionalInt(o, "callback_of", j.CallbackOf)
 	jsonobject.Optional(o, "checkpoint", j.Checkpoint)
 	jsonobject.Optional(o, "steps", j.Steps)

@@ -21,7 +21,7 @@ type jobPart struct {
 var jobParts = []jobPart{
 	{"payload", "getJobPayload", "what the handler gets", func(j *job.Job) (job.JSON, []byte) { return j.Payload, j.PayloadBytes }},
 	{"result", "getJobResult", "what the handler returned", func(j *job.Job) (job.JSON, []byte) { return j.Result, j.ResultBytes }},
-	{"checkpoint", "getJobCheckpoint", "what an attempt has stored for the next one", func(j *job.Job) (job.JSON, []byte) { return nil, j.Saved() }},
+	{"checkpoint", "getJobCheckpoint", "what an attempt has stored for the next one", func(j *job.Job) (job.JSON, []byte) { return nil, j.CheckpointData() }},
 }
 
 func (a *API) partRoutes() []route {

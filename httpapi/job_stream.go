@@ -362,14 +362,14 @@ func (f *jobStream) progress(p *job.Progress) error {
 // tail says what is missing at the end of an attempt's output.
 func (f *jobStream) tail(j *job.Job) error {
 	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == f.logs.attempt })
-	if i < 0 || j.Attempts[i].Sent <= f.at {
+	if i < 0 || j.Attempts[i].OutputBytes <= f.at {
 		return nil
 	}
 	if f.s.format == typeBinary {
 		return errOutputGap
 	}
-	missing := j.Attempts[i].Sent - f.at
-	f.at = j.Attempts[i].Sent
+	missing := j.Attempts[i].OutputBytes - f.at
+	f.at = j.Attempts[i].OutputBytes
 	return f.event("missing", &JobPart{Missing: missing})
 }
 

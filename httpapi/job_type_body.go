@@ -121,7 +121,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 		}
 	})
 	if len(d.fields) == 0 {
-		for _, f := range s.Check() {
+		for _, f := range s.Validate() {
 			d.add("invalid_value", f)
 		}
 	}
@@ -147,7 +147,7 @@ var typed, typedNames = func() (fields []*SubmissionField, names []string) {
 // defaults reads them with the decoders of submissions.
 func (d *decoder) defaults(p path, raw []byte) *job.Defaults {
 	var s submission
-	var named job.Fields
+	var named job.FieldSet
 	parent := p.String()
 	d.object(p, raw, typedNames, func(n int, value []byte) {
 		f := typed[n]
@@ -169,7 +169,7 @@ func (d *decoder) errorPolicy(p path, raw []byte) (e job.ErrorPolicy) {
 		case "match":
 			e.Match = d.text(at, value)
 		case "do":
-			d.parse(at, value, &e.Do)
+			d.parse(at, value, &e.Action)
 		case "delay":
 			e.Delay = d.duration(at, value, false)
 		}
@@ -186,7 +186,7 @@ func (d *decoder) retention(p path, raw []byte) *job.Retention {
 	if raw[0] == '"' {
 		keep := d.duration(p, raw, false)
 		for _, s := range endStates {
-			*r.At(s) = keep
+			*r.Field(s) = keep
 		}
 		return r.OrNil()
 	}
@@ -196,7 +196,7 @@ func (d *decoder) retention(p path, raw []byte) *job.Retention {
 	}
 	parent := p.String()
 	d.object(p, raw, names, func(n int, value []byte) {
-		*r.At(endStates[n]) = d.duration(path{parent, names[n]}, value, false)
+		*r.Field(endStates[n]) = d.duration(path{parent, names[n]}, value, false)
 	})
 	return r.OrNil()
 }

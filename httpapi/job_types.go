@@ -151,7 +151,7 @@ func typeMatchParam() param {
 func (a *API) showType(row *job.Type) *JobType {
 	x := &JobType{Type: *row}
 	for _, g := range a.machine.Agents() {
-		if g.Namespace == row.Namespace && !g.Status.Gone() && slices.ContainsFunc(g.Capabilities, func(c job.Capability) bool { return c.Type == row.Name }) {
+		if g.Namespace == row.Namespace && !g.Status.Offline() && slices.ContainsFunc(g.Capabilities, func(c job.Capability) bool { return c.Type == row.Name }) {
 			x.Agents++
 		}
 	}

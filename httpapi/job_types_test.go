@@ -24,7 +24,7 @@ func TestTypeResource(t *testing.T) {
 	var row JobType
 	r.into(&row)
 	if row.Name != "email.send" || row.Defaults.Queue != "mail" || *row.Defaults.Priority != 0 || row.Defaults.Timeout != 30*job.Second ||
-		row.Errors[0].Do != job.ErrorSnooze || row.Retention.Failed != 90*job.Day || string(row.Schema) != `{"type":"object","required":["to"]}` {
+		row.Errors[0].Action != job.ErrorSnooze || row.Retention.Failed != 90*job.Day || string(row.Schema) != `{"type":"object","required":["to"]}` {
 		t.Errorf("%s", r.body)
 	}
 	tag := r.header.Get("ETag")

@@ -334,8 +334,8 @@ func (a *API) replyJob(ctx context.Context, w *response, status int, j *job.Job)
 
 // lastChange is the log index at which the job changed last.
 func lastChange(j *job.Job) uint64 {
-	if n := len(j.Trail); n > 0 {
-		return j.Trail[n-1]
+	if n := len(j.EventIndexes); n > 0 {
+		return j.EventIndexes[n-1]
 	}
 	return 0
 }
@@ -344,7 +344,7 @@ func (a *API) listJobs(w *response, r *http.Request, q *query) error {
 	if _, err := accept(r, typeJSON); err != nil {
 		return err
 	}
-	f := q.filter(job.At(time.Now()))
+	f := q.filter(job.TimeOf(time.Now()))
 	f.Namespace = w.namespace
 	brief := q.boolean("brief", false)
 	p := q.page("jobs")

@@ -128,7 +128,7 @@ func TestClose_lets_waiting_requests_answer(t *testing.T) {
 func TestJobActions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	later := func(s *job.Spec) { s.RunAt = job.At(time.Now().Add(time.Hour)) }
+	later := func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) }
 	id := b.submit(later)
 	if j := b.post(fmt.Sprintf("/v1/jobs/%d/promote", id), "").want(200).job(); j.State != job.Pending {
 		t.Errorf("promoted: %v", j.State)

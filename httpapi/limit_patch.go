@@ -75,7 +75,7 @@ func (a *API) patchedLimit(id job.Key, key string, patch []byte) (*command.SetLi
 		}
 		c.Rev = l.Rev
 	}
-	d.object(path{}, job.JSON(said).Patch(patch), limitNames, func(n int, value []byte) {
+	d.object(path{}, job.JSON(said).MergePatch(patch), limitNames, func(n int, value []byte) {
 		decodeLimit(&d, path{"", limitNames[n]}, limitNames[n], value, &c.Limit)
 	})
 	return c, d.err()

@@ -87,10 +87,10 @@ func (a *API) limitResource() resource {
 
 // limitBody is the body of PUT.
 type limitBody struct {
-	Description string    `json:"description,omitempty" doc:"What it is for." maxLength:"500"`
-	Concurrency int       `json:"concurrency,omitempty" doc:"How many units may run at once; without it, what the jobs say." minimum:"1"`
-	Rate        *job.Pace `json:"rate,omitempty" doc:"How many units may start per time; without it, what the jobs say."`
-	Weight      int       `json:"weight,omitempty" doc:"How many turns those have whose fairness key it is, where others have one." minimum:"1" maximum:"1000"`
+	Description string         `json:"description,omitempty" doc:"What it is for." maxLength:"500"`
+	Concurrency int            `json:"concurrency,omitempty" doc:"How many units may run at once; without it, what the jobs say." minimum:"1"`
+	Rate        *job.RateLimit `json:"rate,omitempty" doc:"How many units may start per time; without it, what the jobs say."`
+	Weight      int            `json:"weight,omitempty" doc:"How many turns those have whose fairness key it is, where others have one." minimum:"1" maximum:"1000"`
 }
 
 func limitMatchParam() param {
@@ -200,7 +200,7 @@ func pathLimit(r *http.Request) (string, error) {
 	if key == "system" {
 		return "", invalid("invalid_name", "system is no key of a limit here: /v1/limits/system has the limits that nobody can change")
 	}
-	if faults := (&job.Limit{Key: key}).Check(); len(faults) > 0 {
+	if faults := (&job.Limit{Key: key}).Validate(); len(faults) > 0 {
 		return "", invalid("invalid_name", "%q is not the key of a limit: it %s", clip(key), faults[0].Detail)
 	}
 	return key, nil
@@ -295,7 +295,7 @@ func decodeLimit(d *decoder, p path, name string, value []byte, l *job.Limit) {
 // setLimit records what is declared, and answers with it. rev is the revision that the
 // request asked for, 0 for any.
 func (a *API) setLimit(w *response, r *http.Request, c *command.SetLimit, rev uint64) error {
-	if faults := c.Limit.Check(); len(faults) > 0 {
+	if faults := c.Limit.Validate(); len(faults) > 0 {
 		return invalidFields("invalid_value", faults)
 	}
 	res, err := a.proposeLimit(r, w, c, rev)

@@ -90,12 +90,12 @@ func TestLogs_cut(t *testing.T) {
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
 	fence := b.dispatch(id)
 	line := func(seq, cut int64) job.LogLine {
-		return job.LogLine{Seq: seq, Time: 1_800_000_000_000, Level: "info", Text: "text", Cut: cut, CutBytes: 10 * cut, More: seq == 1}
+		return job.LogLine{Seq: seq, Time: 1_800_000_000_000, Level: "info", Text: "text", DroppedLines: cut, DroppedBytes: 10 * cut, Continued: seq == 1}
 	}
 	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{line(1, 0), line(5, 3), line(6, 0), line(9, 2)}})
 	var log JobLog
 	b.get(target).want(200).into(&log)
-	if c := log.Cut; c == nil || c.Lines != 5 || c.Bytes != 50 || c.After != 1 || log.Lines[1].Cut != 3 || log.Lines[3].CutBytes != 20 || !log.Lines[0].More {
+	if c := log.Cut; c == nil || c.Lines != 5 || c.Bytes != 50 || c.After != 1 || log.Lines[1].DroppedLines != 3 || log.Lines[3].DroppedBytes != 20 || !log.Lines[0].Continued {
 		t.Errorf("%+v, cut %+v", log, log.Cut)
 	}
 	log = JobLog{}

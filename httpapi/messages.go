@@ -65,7 +65,7 @@ func (a *API) sendMessage(w *response, r *http.Request, q *query) error {
 	}
 	p := &wire.Post{}
 	if topic, ok := q.text("topic"); ok {
-		if detail := job.CheckName(topic); detail != "" {
+		if detail := job.ValidateName(topic); detail != "" {
 			q.fail("invalid_value", "topic", "%s", detail)
 		}
 		p.Topic = topic

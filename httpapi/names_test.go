@@ -22,7 +22,7 @@ func TestNames_that_are_accepted_can_be_reached(t *testing.T) {
 		"a b": false, "a%2Fb": false, "ä": false, "a\x00": false, strings.Repeat("n", job.MaxName+1): false,
 	} {
 		t.Run(name, func(t *testing.T) {
-			if detail := job.CheckName(name); (detail == "") != good {
+			if detail := job.ValidateName(name); (detail == "") != good {
 				t.Fatalf("%q: %q", name, detail)
 			}
 			if !good {

@@ -28,7 +28,7 @@ func (a *API) within(ctx context.Context, r *http.Request, q *query) (string, er
 	if !given || name == job.DefaultNamespace {
 		return "", nil
 	}
-	if wrong := job.CheckNamespace(name); wrong != "" {
+	if wrong := job.ValidateNamespace(name); wrong != "" {
 		return "", invalid("invalid_name", "%q is not the name of a namespace: it %s", clip(name), wrong)
 	}
 	if a.machine.HasNamespace(name) {

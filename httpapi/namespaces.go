@@ -118,7 +118,7 @@ func (a *API) getNamespace(w *response, r *http.Request, q *query) error {
 
 func pathNamespace(r *http.Request) (string, error) {
 	name := r.PathValue("name")
-	if wrong := job.CheckNamespace(name); wrong != "" {
+	if wrong := job.ValidateNamespace(name); wrong != "" {
 		return "", invalid("invalid_name", "%q is not the name of a namespace: it %s", clip(name), wrong)
 	}
 	return name, nil

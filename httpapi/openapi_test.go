@@ -190,7 +190,7 @@ func TestOpenAPI_describes_what_is_sent(t *testing.T) {
 	doc, _ := document(t, b)
 	id := b.die(func(s *job.Spec) {
 		s.Payload, s.Tags, s.Metadata, s.Timeout = job.JSON(`{}`), []string{"a"}, job.Labels{{Key: "k", Value: "v"}}, job.Second
-		s.Retry = job.Retry{Backoff: job.Fixed, Initial: job.Second}
+		s.Retry = job.Retry{Backoff: job.BackoffFixed, Initial: job.Second}
 	})
 	check := func(schema string, v any) {
 		t.Helper()

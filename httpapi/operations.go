@@ -140,10 +140,10 @@ func showOperation(o *job.Operation) Operation {
 	switch {
 	case o.State == job.OperationCompleted:
 		x.Progress = 100
-	case o.Total > 0 && !o.AtLeast:
+	case o.Total > 0 && !o.TotalIsLowerBound:
 		x.Progress = min(99, 100*float64(o.Done+o.Skipped+o.Failed)/float64(o.Total))
-	case o.Through > 0:
-		x.Progress = min(99, 100*float64(o.Position)/float64(o.Through))
+	case o.MaxJobID > 0:
+		x.Progress = min(99, 100*float64(o.Position)/float64(o.MaxJobID))
 	}
 	x.Progress = float64(int(x.Progress*10)) / 10
 	return x
@@ -267,8 +267,8 @@ func (a *API) begin(w *response, r *http.Request, c *command.StartOperation, f *
 		return err
 	}
 	c.Filter, c.Total, c.AtLeast = f.String(), n, !all
-	if len(c.Filter) > job.MaxFilter {
-		return errTooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilter))
+	if len(c.Filter) > job.MaxFilterBytes {
+		return errTooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	}
 	if dryRun {
 		return a.reply(w, http.StatusOK, &OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, AtLeast: !all})
@@ -301,7 +301,7 @@ func (a *API) readOperation(w *response, r *http.Request, q *query, c *command.S
 	if err := q.err(); err != nil {
 		return nil, false, err
 	}
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	// Bulk cancellations and deletions free memory, so a small body is read even when memory is full.
 	limit, full := int64(maxSubmission), a.full()
 	if full && r.ContentLength <= maxSmall {
@@ -318,7 +318,7 @@ func (a *API) readOperation(w *response, r *http.Request, q *query, c *command.S
 		case "reason":
 			c.Reason = d.reason(p, value)
 		case "per_second":
-			c.PerSecond = int(d.number(p, value, 1, job.MaxPace))
+			c.PerSecond = int(d.number(p, value, 1, job.MaxOperationRate))
 		case "dry_run":
 			dryRun = d.boolean(p, value) || dryRun
 		}
@@ -353,7 +353,7 @@ func checkOperation(c *command.StartOperation, f *job.Filter, namespace string) 
 		return bad("/set", "makes no sense with %s", c.Action)
 	}
 	f.Namespace = namespace
-	if err := c.Action.Narrow(f); err != nil {
+	if err := c.Action.RestrictFilter(f); err != nil {
 		return bad("/filter/state", "does not go with %s: %v", c.Action, err)
 	}
 	return nil

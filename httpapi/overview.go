@@ -76,7 +76,7 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	o := Overview{Attention: []Attention{}}
-	for _, m := range a.machine.LastHour(w.namespace, job.At(time.Now())) {
+	for _, m := range a.machine.LastHour(w.namespace, job.TimeOf(time.Now())) {
 		one := MinuteStats{At: m.At, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.Longest}
 		if m.Started > 0 {
 			one.Waited = m.Waited / job.Duration(m.Started)
@@ -95,7 +95,7 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 	}
 	o.Attention = append(o.Attention, approvals...)
 	if a.expiry != nil && time.Until(a.expiry()) < certificateWarning {
-		o.Attention = append(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.At(a.expiry())})
+		o.Attention = append(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.TimeOf(a.expiry())})
 	}
 	slices.SortFunc(o.Attention, func(x, y Attention) int {
 		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type+x.Workflow, y.Queue+y.Type+y.Workflow))

@@ -52,7 +52,7 @@ func TestOverview_warns_of_an_expiring_certificate(t *testing.T) {
 		b := setup(t, func(c *Config) { c.Expiry = func() time.Time { return end } })
 		var o Overview
 		b.get("/v1/overview").want(200).into(&o)
-		if slices.Contains(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.At(end)}) != want {
+		if slices.Contains(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.TimeOf(end)}) != want {
 			t.Errorf("with %s left: %+v", left, o.Attention)
 		}
 	}

@@ -24,7 +24,7 @@ type pausing struct {
 
 // readPause reads a body of that kind, which may be missing.
 func (a *API) readPause(w *response, r *http.Request) (x pausing, err error) {
-	now, late := job.At(time.Now()), false
+	now, late := job.TimeOf(time.Now()), false
 	err = a.object(w, r, maxSmall, true, []string{"reason", "until", "for"}, func(d *decoder, p path, name string, value []byte) {
 		before := x.until
 		switch name {

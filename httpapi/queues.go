@@ -125,7 +125,7 @@ func (a *API) listQueues(w *response, r *http.Request, q *query) error {
 	if err := a.fresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	flows, now := map[string]*Flow{}, job.At(time.Now())
+	flows, now := map[string]*Flow{}, job.TimeOf(time.Now())
 	types := a.machine.TypeCounts(w.namespace)
 	for i := range types {
 		x := &types[i]

@@ -142,7 +142,7 @@ func pathID(r *http.Request) (job.ID, error) {
 // pathName reads a name from the path.
 func pathName(r *http.Request, param, what string) (string, error) {
 	name := r.PathValue(param)
-	if detail := job.CheckName(name); detail != "" {
+	if detail := job.ValidateName(name); detail != "" {
 		return "", invalid("invalid_name", "%q is not the name of %s: it %s", clip(name), what, detail)
 	}
 	return name, nil

@@ -53,7 +53,7 @@ func (a *API) readRetention(w *response, r *http.Request) (*job.Retention, error
 	}
 	var d decoder
 	keep := d.retention(path{}, jsonscan.Trim(b.Bytes()))
-	for _, f := range keep.Check("") {
+	for _, f := range keep.Validate("") {
 		d.add("invalid_value", f)
 	}
 	return keep, d.err()

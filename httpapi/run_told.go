@@ -29,7 +29,7 @@ type RetryBody struct {
 
 func (a *API) runToldRoutes() []route {
 	refusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
-	one := func(word job.RunWord, path, id, summary, doc, curl string) route {
+	one := func(word job.RunMessageKind, path, id, summary, doc, curl string) route {
 		return route{
 			method: http.MethodPost, path: "/v1/runs/{id}/" + path, id: id, tag: "runs", permission: access.Submit,
 			summary: summary, doc: doc, params: []param{requestParam()}, body: typeOf[Reason](), optional: true,
@@ -39,7 +39,7 @@ func (a *API) runToldRoutes() []route {
 				if err != nil {
 					return err
 				}
-				return a.tellRun(w, r, &job.RunMessage{Word: word, Text: reason})
+				return a.tellRun(w, r, &job.RunMessage{Kind: word, Text: reason})
 			},
 		}
 	}
@@ -79,7 +79,7 @@ func (a *API) voteRoute(word string, yes bool, summary string) route {
 		answers: oneRun(), refusals: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		curl: `$ORRERY/v1/runs/42/steps/verify/` + word + ` --json '{"reason":"looks good"}'`,
 		handle: func(w *response, r *http.Request, _ *query) error {
-			m := &job.RunMessage{Word: job.RunVote, Step: r.PathValue("step"), Approve: yes, By: w.who.Name}
+			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: yes, By: w.who.Name}
 			err := a.object(w, r, maxSmall, true, []string{"reason", "form"}, func(d *decoder, p path, name string, value []byte) {
 				if name == "reason" {
 					m.Text = d.text(p, value)
@@ -99,7 +99,7 @@ func (a *API) voteRoute(word string, yes bool, summary string) route {
 }
 
 func (a *API) retryRun(w *response, r *http.Request, _ *query) error {
-	m := &job.RunMessage{Word: job.RunRetry}
+	m := &job.RunMessage{Kind: job.RunRetry}
 	err := a.object(w, r, maxSubmission, true, []string{"input"}, func(_ *decoder, _ path, _ string, value []byte) { m.Payload = bytes.Clone(value) })
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (a *API) signalRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.tellRun(w, r, &job.RunMessage{Word: job.RunSignal, Name: name, Payload: payload})
+	return a.tellRun(w, r, &job.RunMessage{Kind: job.RunSignal, Name: name, Payload: payload})
 }
 
 // tellRun tells a run something that it can hear as it stands now, and answers with it once that was

@@ -83,7 +83,7 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, r
 			}
 		})
 	}
-	for _, f := range job.CheckTags(tags) {
+	for _, f := range job.ValidateTags(tags) {
 		d.add("invalid_value", job.FieldError{Pointer: parent + f.Pointer, Detail: f.Detail})
 	}
 	if err := d.err(); err != nil {
@@ -98,7 +98,7 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, r
 	}
 	spec.Tags = tags
 	c.Spec = *spec
-	if len(c.IdempotencyKey) > job.MaxKey {
+	if len(c.IdempotencyKey) > job.MaxKeyBytes {
 		return nil, invalidFields("invalid_value", []job.FieldError{{Pointer: parent + "/idempotency_key", Detail: "is too long"}})
 	}
 	if c.IdempotencyKey != "" {
@@ -228,8 +228,8 @@ func (a *API) deleteRun(w *response, r *http.Request, _ *query) error {
 			return job.Errorf(job.Conflict, "run_needed", "run %d does a step of run %d, which may still ask it to undo that", id, run.Parent.Run).
 				WithHint("delete run %d first", run.Parent.Run)
 		}
-		if run.State.Ended() && run.Caused != nil && run.Caused.Open > 0 {
-			return job.Errorf(job.Conflict, "run_needed", "run %d caused %d runs that have not ended", id, run.Caused.Open).
+		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.Open > 0 {
+			return job.Errorf(job.Conflict, "run_needed", "run %d caused %d runs that have not ended", id, run.ChainTotals.Open).
 				WithHint("wait for those runs, or cancel them first")
 		}
 		return job.Errorf(job.Conflict, "run_not_ended", "run %d is %s", id, run.State).WithHint("wait for its end, or cancel it first")

@@ -23,7 +23,7 @@ type Run struct {
 // shownRun returns the run with the input that counts.
 func shownRun(r *job.Run) *Run {
 	shown := &Run{Run: *r}
-	shown.RunSpec.Input = r.Given()
+	shown.RunSpec.Input = r.EffectiveInput()
 	return shown
 }
 
@@ -276,7 +276,7 @@ func (a *API) withInner(steps []job.RunStep) []job.RunStep {
 	for i := range all {
 		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
 			if j := a.machine.JobInMemory(s.Job); j != nil {
-				s.Inner = j.Steps.Summary()
+				s.JobSteps = j.Steps.Summary()
 			}
 		}
 	}
@@ -323,7 +323,7 @@ func (a *API) explainRun(w *response, r *http.Request, q *query) error {
 	}
 	switch {
 	case a.diskLow == nil || !a.diskLow() || run.State.Ended():
-	case run.Told(job.RunCancel):
+	case run.HasMessage(job.RunCancel):
 		reasons = slices.Insert(reasons, 0, "The run was cancelled, and the cancellation may be waiting for disk space. "+
 			"Delete finished jobs and runs or add disk space; `orrery cluster status` names the nodes.")
 	default:

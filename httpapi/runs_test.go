@@ -10,7 +10,7 @@ import (
 
 func TestShownRun_has_the_input_with_which_it_went_on(t *testing.T) {
 	t.Parallel()
-	r := &job.Run{RunSpec: job.RunSpec{Input: job.JSON(`{"code":3}`)}, RunHead: job.RunHead{Input: job.JSON(`{"code":0}`)}}
+	r := &job.Run{RunSpec: job.RunSpec{Input: job.JSON(`{"code":3}`)}, RunStatus: job.RunStatus{Input: job.JSON(`{"code":0}`)}}
 	text, err := json.Marshal(shownRun(r))
 	if err != nil {
 		t.Fatal(err)

@@ -67,7 +67,7 @@ func TestPauseSchedule(t *testing.T) {
 	if !s.Paused || s.State != "paused" || s.PauseReason != "migration" || s.PausedAt == 0 || s.PausedUntil != 0 || s.NextAt != 0 {
 		t.Errorf("%+v", s)
 	}
-	until := job.At(time.Now().Add(240 * time.Hour))
+	until := job.TimeOf(time.Now().Add(240 * time.Hour))
 	s = b.post("/v1/schedules/s/pause", fmt.Sprintf(`{"until":%q}`, until)).want(200).schedule()
 	if s.PausedUntil != until || s.PauseReason != "" || s.NextAt <= until {
 		t.Errorf("%+v", s)

@@ -131,7 +131,7 @@ type backfillRange struct {
 }
 
 func (a *API) readBackfill(w *response, r *http.Request) (*backfillRange, error) {
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	b := &backfillRange{to: now}
 	names := []string{"from", "to", "reason", "dry_run"}
 	err := a.object(w, r, maxSmall, false, names, func(d *decoder, p path, name string, value []byte) {

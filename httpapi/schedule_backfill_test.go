@@ -27,7 +27,7 @@ func TestBackfill(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", everyHour).want(201)
-	at := func(hour int) job.Time { return job.At(time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC)) }
+	at := func(hour int) job.Time { return job.TimeOf(time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC)) }
 	body := func(from, to job.Time, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, to, more)
 	}
@@ -100,7 +100,7 @@ func TestBackfill_limits(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.put("/v1/schedules/s", strings.Replace(everyHour, "1h", "1s", 1)).want(201)
-	from := job.At(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
+	from := job.TimeOf(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
 	body := func(n int, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, from.Add(job.Duration(n)*job.Second), more)
 	}
@@ -155,8 +155,8 @@ func TestBackfillSearchIsBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	from := job.At(time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC))
-	to := job.At(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
+	from := job.TimeOf(time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC))
+	to := job.TimeOf(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
 	for timeout, want := range map[time.Duration]string{time.Minute: "more than 100000 planned times", 0: "takes longer than"} {
 		_, err := plannedBetween(t.Context(), rule, from, to, job.MaxBackfill, timeout)
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -86,7 +86,7 @@ func decodeScheduleWith(raw []byte, more []string, set func(d *decoder, p path, 
 		return nil, err
 	}
 	if len(d.fields) == 0 {
-		for _, f := range s.Check() {
+		for _, f := range s.Validate() {
 			d.add("invalid_value", f)
 		}
 	}

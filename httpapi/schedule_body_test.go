@@ -85,12 +85,12 @@ func FuzzDecodeSchedule(f *testing.F) {
 		if err := encode(&b, spec); err != nil {
 			t.Fatal(err)
 		}
-		again, err := decodeSchedule(job.JSON(b.Bytes()).Patch(withoutUnsaid(spec.Template.Unsaid)))
+		again, err := decodeSchedule(job.JSON(b.Bytes()).MergePatch(withoutUnsaid(spec.Template.Omitted)))
 		if err != nil {
 			t.Fatalf("%q: %v", b.Bytes(), err)
 		}
 		again.Template.Payload = spec.Template.Payload // white space may go
-		if !spec.Same(again) {
+		if !spec.Equal(again) {
 			t.Fatalf("%q comes back as %q", raw, b.Bytes())
 		}
 		if checkJSON("the body", patch) == nil && checkPatch(patch) == nil {

@@ -88,8 +88,8 @@ func patched(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec, error) {
 	if err := encode(&b, old); err != nil {
 		return nil, err
 	}
-	said := job.JSON(b.Bytes()).Patch(withoutUnsaid(old.Template.Unsaid))
-	spec, err := decodeSchedule(said.Patch(patch))
+	said := job.JSON(b.Bytes()).MergePatch(withoutUnsaid(old.Template.Omitted))
+	spec, err := decodeSchedule(said.MergePatch(patch))
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func patched(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec, error) {
 }
 
 // withoutUnsaid is a patch that takes away what a template leaves to its type.
-func withoutUnsaid(fields job.Fields) []byte {
+func withoutUnsaid(fields job.FieldSet) []byte {
 	if fields == 0 {
 		return []byte("{}")
 	}

@@ -33,7 +33,7 @@ func TestPatchSchedule(t *testing.T) {
 		{"inside", `{"catch_up":{"max":8},"template":{"queue":null,"priority":9,"metadata":{"k":null,"l":"w"},"retry":{"initial":null}}}`, func(s *job.ScheduleSpec) {
 			s.CatchUp.Max = 8
 			s.Template.Queue, s.Template.Priority, s.Template.Metadata, s.Template.Retry.Initial = "default", 9, job.Labels{{Key: "l", Value: "w"}}, 0
-			s.Template.Unsaid |= job.FieldQueue
+			s.Template.Omitted |= job.FieldQueue
 		}},
 		{"inside the payload", `{"template":{"payload":{"a":{"x":null,"y":2},"b":null}}}`, func(s *job.ScheduleSpec) {
 			s.Template.Payload = job.JSON(`{"a":{"y":2},"html":"<&>"}`)
@@ -102,7 +102,7 @@ func TestScheduleDocument(t *testing.T) {
 		Jitter: 5, CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: job.Hour, Max: 3}, Overlap: job.OverlapCancelRunning,
 		Template: job.Template{Delay: 5, ExpiresIn: 6, Spec: job.Spec{
 			Type: "t", Queue: "q", PayloadBytes: []byte{1}, Priority: 0, MaxAttempts: 2,
-			Retry:   job.Retry{Backoff: job.List, Initial: 1, Max: 2, Multiplier: 1.5, Delays: []job.Duration{1, 2}, NoJitter: true},
+			Retry:   job.Retry{Backoff: job.BackoffList, Initial: 1, Max: 2, Multiplier: 1.5, Delays: []job.Duration{1, 2}, NoJitter: true},
 			Timeout: 3, Lease: 4000, Tags: []string{"a"}, Metadata: job.Labels{{Key: "k", Value: "v"}}, CorrelationID: "c", Traceparent: "p", Retention: 7,
 			Concurrency: []job.Concurrency{{Key: "k", Limit: 1, Units: 2, WhenFull: job.DropWhenFull}},
 			Rate:        []job.Rate{{KeyFrom: "queue", N: 1, Per: job.Second, Burst: 2, Units: 3, WhenFull: job.DropWhenFull}},
@@ -138,7 +138,7 @@ func TestScheduleDocument(t *testing.T) {
 			t.Fatalf("%s: %v", b.String(), err)
 		}
 		if spec.Agent != "" {
-			spec.Template.Unsaid = got.Template.Unsaid // what it can't have is left unsaid
+			spec.Template.Omitted = got.Template.Omitted // what it can't have is left unsaid
 		}
 		if spec.Template.Unique != nil {
 			spec.Template.Unique.Digest = "" // admission computes it

@@ -45,12 +45,12 @@ func (a *API) previewSchedule(w *response, r *http.Request, _ *query) error {
 	if _, err := a.admitSchedule(r.Context(), w, p.spec); err != nil {
 		return err
 	}
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	anchor := now - now%job.Time(job.Second)
 	if row, err := a.machine.Schedule(w.key(p.name)); err == nil {
-		anchor = row.Anchor // what PUT would keep
+		anchor = row.IntervalAnchor // what PUT would keep
 	}
-	preview := &job.Schedule{Namespace: w.namespace, Name: p.name, Anchor: anchor, ScheduleSpec: *p.spec}
+	preview := &job.Schedule{Namespace: w.namespace, Name: p.name, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
 	rule, err := ruleOf(preview)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func decodePreview(raw []byte) (*preview, error) {
 		switch at.name {
 		case "name":
 			p.name = d.text(at, value)
-			if detail := job.CheckName(p.name); detail != "" && value[0] == '"' {
+			if detail := job.ValidateName(p.name); detail != "" && value[0] == '"' {
 				d.fail("invalid_value", at, "%s", detail)
 			}
 		case "n":

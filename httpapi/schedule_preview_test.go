@@ -91,7 +91,7 @@ func TestNextTicks(t *testing.T) {
 		t.Errorf("%+v", list)
 	}
 	for _, p := range list.Next {
-		want := p.PlannedAt.Add(job.For(cron.Jitter("s", p.PlannedAt.Time(), 10*time.Minute)))
+		want := p.PlannedAt.Add(job.DurationOf(cron.Jitter("s", p.PlannedAt.Time(), 10*time.Minute)))
 		if p.FiresAt != want || p.FiresAt >= p.PlannedAt.Add(10*job.Minute) || p.Zone != "UTC" {
 			t.Errorf("%+v fires at %s, want %s", p, p.FiresAt, want)
 		}

@@ -114,7 +114,7 @@ type scheduleFilter struct {
 func (q *query) scheduleFilter() (f scheduleFilter) {
 	for _, s := range q.list("state") {
 		if !slices.Contains(scheduleStates(), s) {
-			q.fail("invalid_value", "state", "%s", wordText(&job.WordError{Word: s, What: "a state of a schedule", Known: scheduleStates()}))
+			q.fail("invalid_value", "state", "%s", wordText(&job.EnumError{Value: s, Description: "a state of a schedule", Known: scheduleStates()}))
 		}
 		f.states = append(f.states, s)
 	}
@@ -157,7 +157,7 @@ func (a *API) listSchedules(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	list := ScheduleList{Schedules: []*Schedule{}}
-	now, size := job.At(time.Now()), 0
+	now, size := job.TimeOf(time.Now()), 0
 	for row := range a.machine.SchedulesFrom(w.key(after)) {
 		if row.Namespace != w.namespace {
 			break
@@ -190,7 +190,7 @@ func (a *API) getNextTicks(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	n, from := int(q.number("n", 10, 1, maxNext)), q.ahead("from", now)
 	if err := a.fresh(r.Context(), w, q, false); err != nil {
 		return err

@@ -90,8 +90,8 @@ func planned(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time,
 		local := t.In(rule.Location())
 		zone, _ := local.Zone()
 		list = append(list, PlannedTime{
-			PlannedAt: job.At(t),
-			FiresAt:   job.At(t.Add(cron.Jitter(string(key), t, s.Jitter.Duration()))),
+			PlannedAt: job.TimeOf(t),
+			FiresAt:   job.TimeOf(t.Add(cron.Jitter(string(key), t, s.Jitter.Duration()))),
 			Local:     local.Format(time.RFC3339),
 			Zone:      zone,
 		})
@@ -138,7 +138,7 @@ func (a *API) localWarnings(s *job.Schedule, now job.Time) []string {
 		list = append(list, "agent "+s.Agent+" does not have it yet: it has to connect, with a folder (--outbox)")
 	case unheard && s.AgentRev != s.Rev:
 		list = append(list, "agent "+s.Agent+" has not heard of the last change, and goes on as before until it does")
-	case !s.Paused && s.Next != 0 && now.Sub(s.Next) > s.Jitter+job.OnTime:
+	case !s.Paused && s.Next != 0 && now.Sub(s.Next) > s.Jitter+job.TickGracePeriod:
 		list = append(list, "agent "+s.Agent+" has not reported the ticks from "+s.Next.String()+" on")
 	}
 	if err == nil && !slices.ContainsFunc(agent.Capabilities, func(c job.Capability) bool { return c.Type == s.Template.Type }) {

@@ -19,9 +19,9 @@ func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape
 func setCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
 	c := &command.SetSchedule{Name: name, Spec: *spec, Anchor: now - now%job.Time(job.Second)}
 	if old != nil {
-		c.Rev, c.Anchor = old.Rev, old.Anchor
+		c.Rev, c.Anchor = old.Rev, old.IntervalAnchor
 	}
-	rule, err := ruleOf(&job.Schedule{Name: name, Anchor: c.Anchor, ScheduleSpec: *spec})
+	rule, err := ruleOf(&job.Schedule{Name: name, IntervalAnchor: c.Anchor, ScheduleSpec: *spec})
 	if err != nil {
 		return nil, err
 	}

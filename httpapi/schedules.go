@@ -177,8 +177,8 @@ func (a *API) show(row *job.Schedule, now job.Time, warn bool) *Schedule {
 	s := &Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
 	// As its next job has them.
 	defaults := a.defaultsOf(row.Namespace, row.Template.Type)
-	s.Template.Spec = row.Template.Filled(defaults)
-	if row.Template.Unsaid&job.FieldFairness != 0 {
+	s.Template.Spec = row.Template.WithDefaults(defaults)
+	if row.Template.Omitted&job.FieldFairness != 0 {
 		s.Template.FairnessKeyFrom = ""
 		if defaults != nil {
 			s.Template.FairnessKeyFrom = defaults.FairnessKeyFrom
@@ -217,7 +217,7 @@ func (a *API) replySchedule(w *response, r *http.Request, status int, name strin
 		return err
 	}
 	w.tag(row.Rev)
-	return a.reply(w, status, a.show(row, job.At(time.Now()), true))
+	return a.reply(w, status, a.show(row, job.TimeOf(time.Now()), true))
 }
 
 // scheduleNow returns a schedule as this node knows it. That there is none is said
@@ -304,7 +304,7 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 			}
 			return err
 		}
-		if old != nil && request == nil && old.ScheduleSpec.Same(spec) {
+		if old != nil && request == nil && old.ScheduleSpec.Equal(spec) {
 			// What is there is asked of the leader: this node may be behind.
 			if err := a.caughtUp(r.Context()); err != nil {
 				return err
@@ -314,7 +314,7 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 			}
 			continue
 		}
-		c, err := setCommand(name, old, spec, job.At(time.Now()))
+		c, err := setCommand(name, old, spec, job.TimeOf(time.Now()))
 		if err != nil {
 			return err
 		}

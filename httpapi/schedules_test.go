@@ -126,8 +126,8 @@ func TestPutSchedule_counts_from_now(t *testing.T) {
 	before := now()
 	b.put("/v1/schedules/s", nightly).want(201)
 	made := b.row("s")
-	if made.Cursor < before || made.Next <= made.Cursor || made.Anchor%1000 != 0 || made.Anchor > made.Cursor {
-		t.Fatalf("cursor %s, next %s, anchor %s", made.Cursor, made.Next, made.Anchor)
+	if made.Cursor < before || made.Next <= made.Cursor || made.IntervalAnchor%1000 != 0 || made.IntervalAnchor > made.Cursor {
+		t.Fatalf("cursor %s, next %s, anchor %s", made.Cursor, made.Next, made.IntervalAnchor)
 	}
 	b.patch("/v1/schedules/s", `{"jitter":"1m","overlap":"skip","description":"x","template":{"type":"other"}}`).want(200)
 	if row := b.row("s"); row.Cursor != made.Cursor || row.Next != made.Next || row.Jitter != job.Minute || row.Template.Type != "other" {
@@ -136,8 +136,8 @@ func TestPutSchedule_counts_from_now(t *testing.T) {
 	for _, patch := range []string{`{"expressions":"@every 1h"}`, `{"timezone":"UTC"}`, `{"exclude":["12-24"]}`, `{"start":"2020-01-01T00:00:00Z"}`} {
 		was := b.row("s")
 		b.patch("/v1/schedules/s", patch).want(200)
-		if row := b.row("s"); row.Cursor < was.Cursor || row.Rev <= was.Rev || row.Next <= row.Cursor || row.Anchor != made.Anchor {
-			t.Errorf("%s: cursor %s, next %s, anchor %s", patch, row.Cursor, row.Next, row.Anchor)
+		if row := b.row("s"); row.Cursor < was.Cursor || row.Rev <= was.Rev || row.Next <= row.Cursor || row.IntervalAnchor != made.IntervalAnchor {
+			t.Errorf("%s: cursor %s, next %s, anchor %s", patch, row.Cursor, row.Next, row.IntervalAnchor)
 		}
 	}
 	// Without a time left it ends, and says so.
@@ -147,7 +147,7 @@ func TestPutSchedule_counts_from_now(t *testing.T) {
 	}
 }
 
-func now() job.Time { return job.At(time.Now()) }
+func now() job.Time { return job.TimeOf(time.Now()) }
 
 // racingNode lets somebody else be faster: before each proposal of a schedule's
 // definition it proposes what race says.

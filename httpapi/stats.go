@@ -114,7 +114,7 @@ func (a *API) getStats(w *response, r *http.Request, q *query) error {
 
 // showTypes adds up the counters of types over their queues, and into a sum of all.
 func (a *API) showTypes(ctx context.Context, types []fsm.TypeCounts, seeks *ages, sum Flow) (list []TypeStats, more int, _ Flow) {
-	now := job.At(time.Now())
+	now := job.TimeOf(time.Now())
 	slices.SortStableFunc(types, func(a, b fsm.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
 		from   []fsm.TypeCounts

@@ -34,7 +34,7 @@ func StepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 			return nil, []job.FieldError{{Pointer: x.pointer, Detail: x.detail}}
 		}
 	}
-	if wrong := t.Check(); len(wrong) > 0 {
+	if wrong := t.Validate(); len(wrong) > 0 {
 		return nil, wrong
 	}
 	return &t, nil

@@ -49,8 +49,8 @@ var errRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was re
 // endOnRestore makes every write to s fail with errRestored once the cluster has been restored.
 func (a *API) endOnRestore(s *stream) {
 	s.idSuffix = a.baseSuffix()
-	base := a.machine.Settings().Base
-	s.restored = func() bool { return a.machine.Settings().Base != base }
+	base := a.machine.Settings().RestoreIndex
+	s.restored = func() bool { return a.machine.Settings().RestoreIndex != base }
 }
 
 // newStream begins an answer that goes on. A nil stream means that only the

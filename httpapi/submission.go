@@ -31,8 +31,8 @@ type submission struct {
 }
 
 // unsaid are the fields that it leaves to its type.
-func (s *submission) unsaid() job.Fields {
-	var fields, said job.Fields
+func (s *submission) unsaid() job.FieldSet {
+	var fields, said job.FieldSet
 	for i := range submissionFields {
 		if s.given&(1<<i) == 0 {
 			fields |= submissionFields[i].typed
@@ -111,7 +111,7 @@ func decodeRetry(d *decoder, p path, raw []byte) (r job.Retry) {
 
 // template returns the submission in the form that admission takes.
 func (s *submission) template() job.Template {
-	return job.Template{Spec: s.spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessFrom, Unsaid: s.unsaid()}
+	return job.Template{Spec: s.spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessFrom, Omitted: s.unsaid()}
 }
 
 // below moves faults to where what they are about stands.

@@ -27,7 +27,7 @@ type SubmissionField struct {
 	def, example string
 	required     bool
 	// typed is the field in the defaults of a type; zero when a type can't have one.
-	typed job.Fields
+	typed job.FieldSet
 	// Once means that the field fixes a moment, or makes two jobs one: the template of a
 	// schedule can't have it.
 	Once bool
@@ -118,7 +118,7 @@ var submissionFields = []SubmissionField{
 		Flag: "meta", Usage: "metadata, `key=value`; may be repeated",
 	},
 	{
-		Name: "correlation_id", at: func(s *submission) any { return &s.spec.CorrelationID }, most: job.MaxKey,
+		Name: "correlation_id", at: func(s *submission) any { return &s.spec.CorrelationID }, most: job.MaxKeyBytes,
 		doc:  "Ties together what belongs together.",
 		Flag: "correlation-id", Usage: "`id` of what it belongs to",
 	},
@@ -128,7 +128,7 @@ var submissionFields = []SubmissionField{
 		tickDoc: "W3C trace context.", NoFlag: "it is for programs",
 	},
 	{
-		Name: "idempotency_key", at: func(s *submission) any { return &s.spec.IdempotencyKey }, most: job.MaxKey, Once: true,
+		Name: "idempotency_key", at: func(s *submission) any { return &s.spec.IdempotencyKey }, most: job.MaxKeyBytes, Once: true,
 		doc:  "The same key with the same body returns the first job for as long as that is kept; with a different body it is refused (422). May be sent as the header Idempotency-Key.",
 		Flag: "key", Usage: "idempotency `key`: a second submission with it returns the first job",
 	},
@@ -138,12 +138,12 @@ var submissionFields = []SubmissionField{
 		Flag: "retention", Usage: "`duration` to keep it after its end",
 	},
 	{
-		Name: "concurrency", at: func(s *submission) any { return &s.spec.Concurrency }, typed: job.FieldConcurrency, most: job.MaxClaims,
+		Name: "concurrency", at: func(s *submission) any { return &s.spec.Concurrency }, typed: job.FieldConcurrency, most: job.MaxLimitKeysPerJob,
 		doc:  "Limits on how much runs at once of what names the same key.",
 		Flag: "concurrency", Usage: "run no more than N at once that name the key, `KEY=N`; may be repeated",
 	},
 	{
-		Name: "rate", at: func(s *submission) any { return &s.spec.Rate }, typed: job.FieldRate, most: job.MaxClaims,
+		Name: "rate", at: func(s *submission) any { return &s.spec.Rate }, typed: job.FieldRate, most: job.MaxLimitKeysPerJob,
 		doc:  "Limits on how much starts per time of what names the same key.",
 		Flag: "rate", Usage: "start no more than N per time that name the key, `KEY=N/DURATION`; may be repeated",
 	},

@@ -24,7 +24,7 @@ func (whenFullText) Schema(huma.Registry) *huma.Schema {
 }
 
 func decodeConcurrency(d *decoder, p path, raw []byte) (list []job.Concurrency) {
-	d.list(p, raw, "objects", job.MaxClaims, func(p path, raw []byte) {
+	d.list(p, raw, "objects", job.MaxLimitKeysPerJob, func(p path, raw []byte) {
 		var c job.Concurrency
 		parent := p.String()
 		d.object(p, raw, concurrencyNames, func(n int, value []byte) {
@@ -48,9 +48,9 @@ func decodeConcurrency(d *decoder, p path, raw []byte) (list []job.Concurrency) 
 }
 
 func decodeRates(d *decoder, p path, raw []byte) (list []job.Rate) {
-	d.list(p, raw, "objects", job.MaxClaims, func(p path, raw []byte) {
+	d.list(p, raw, "objects", job.MaxLimitKeysPerJob, func(p path, raw []byte) {
 		var r job.Rate
-		var pace job.Pace
+		var pace job.RateLimit
 		parent := p.String()
 		d.object(p, raw, rateNames, func(n int, value []byte) {
 			at := path{parent, rateNames[n]}
@@ -74,7 +74,7 @@ func decodeRates(d *decoder, p path, raw []byte) (list []job.Rate) {
 }
 
 // decodePace reads a pace that stands alone.
-func decodePace(d *decoder, p path, raw []byte) (pace job.Pace) {
+func decodePace(d *decoder, p path, raw []byte) (pace job.RateLimit) {
 	parent := p.String()
 	d.object(p, raw, paceNames, func(n int, value []byte) {
 		decodePaceField(d, path{parent, paceNames[n]}, value, &pace)
@@ -82,7 +82,7 @@ func decodePace(d *decoder, p path, raw []byte) (pace job.Pace) {
 	return pace
 }
 
-func decodePaceField(d *decoder, at path, value []byte, pace *job.Pace) {
+func decodePaceField(d *decoder, at path, value []byte, pace *job.RateLimit) {
 	switch at.name {
 	case "n":
 		pace.N = int(d.number(at, value, 1, job.MaxUnits))

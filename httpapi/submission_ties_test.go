@@ -48,7 +48,7 @@ func TestUniqueDigest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := admitUntyped(s, job.At(time.Now()))
+		c, err := admitUntyped(s, job.TimeOf(time.Now()))
 		if err != nil {
 			t.Fatal(err)
 		}

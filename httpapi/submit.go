@@ -108,7 +108,7 @@ func (a *API) submitJob(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	submit, err := a.commandAlone(r.Context(), w, s, job.At(time.Now()))
+	submit, err := a.commandAlone(r.Context(), w, s, job.TimeOf(time.Now()))
 	if err != nil && (submit == nil || !a.knew(w, r, 0, submit.Spec.IdempotencyKey)) {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 func TestSubmit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	before := job.At(time.Now())
+	before := job.TimeOf(time.Now())
 	r := b.post("/v1/jobs", `{
 		"type": "email.send", "queue": "mail", "payload": {"b":1, "a":[1.0,"<é>"]}, "priority": 0, "delay": "1h",
 		"max_attempts": 3, "retry": {"backoff":"list","delays":["1s","2m"],"no_jitter":true}, "timeout": "30s", "lease": "1m",
@@ -40,7 +40,7 @@ func TestSubmit(t *testing.T) {
 	switch {
 	case s.Type != "email.send", s.Queue != "mail", s.Priority != 0, s.MaxAttempts != 3, s.Timeout != 30*job.Second,
 		s.Lease != job.Minute, s.CorrelationID != "c", s.Retention != 7*job.Day, len(s.Tags) != 2,
-		s.Retry.Backoff != job.List, len(s.Retry.Delays) != 2, !s.Retry.NoJitter,
+		s.Retry.Backoff != job.BackoffList, len(s.Retry.Delays) != 2, !s.Retry.NoJitter,
 		s.Traceparent != "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01":
 		t.Errorf("stored %+v", s)
 	case j.State != job.Scheduled, s.RunAt < before.Add(job.Hour), s.ExpiresAt < before.Add(2*job.Hour), s.ExpiresAt < s.RunAt:

@@ -14,7 +14,7 @@ import (
 
 // SystemLimits are the limits that nobody can change.
 type SystemLimits struct {
-	Limits []job.Bound `json:"limits" doc:"By name."`
+	Limits []job.SystemLimit `json:"limits" doc:"By name."`
 }
 
 // unitText is what a number counts.
@@ -26,20 +26,20 @@ func (unitText) Schema(huma.Registry) *huma.Schema {
 }
 
 // bounds are those of requests.
-func bounds() []job.Bound {
-	return []job.Bound{
-		{Name: "body", Value: maxSubmission, Unit: job.UnitSize, Doc: "The body of a request that submits one job, or sets a schedule."},
-		{Name: "body_batch", Value: maxBatch, Unit: job.UnitSize, Doc: "The body of a batch."},
-		{Name: "body_batch_atomic", Value: maxAtomic, Unit: job.UnitSize, Doc: "The body of a batch with atomic=true."},
-		{Name: "body_small", Value: maxSmall, Unit: job.UnitSize, Doc: "The body of most other requests."},
-		{Name: "page", Value: maxPage, Unit: job.UnitCount, Doc: "Entries of one page of a list."},
-		{Name: "page_size", Value: maxPageBytes, Unit: job.UnitSize, Doc: "About how large a page grows before it ends."},
-		{Name: "filter_values", Value: maxListed, Unit: job.UnitCount, Doc: "Alternatives of one parameter of a filter."},
-		{Name: "filter_text", Value: maxText, Unit: job.UnitSize, Doc: "A text that is looked for."},
-		{Name: "reason", Value: maxReason, Unit: job.UnitSize, Doc: "Why somebody does something."},
-		{Name: "request_id", Value: maxRequestID, Unit: job.UnitSize, Doc: "An " + requestHeader + "."},
-		{Name: "selected", Value: maxSelected, Unit: job.UnitCount, Doc: "Dead letters of one request."},
-		{Name: "wait", Value: int64(job.For(maxWait)), Unit: job.UnitDuration, Doc: "How long a request waits for a job."},
+func bounds() []job.SystemLimit {
+	return []job.SystemLimit{
+		{Name: "body", Value: maxSubmission, Unit: job.UnitSize, Description: "The body of a request that submits one job, or sets a schedule."},
+		{Name: "body_batch", Value: maxBatch, Unit: job.UnitSize, Description: "The body of a batch."},
+		{Name: "body_batch_atomic", Value: maxAtomic, Unit: job.UnitSize, Description: "The body of a batch with atomic=true."},
+		{Name: "body_small", Value: maxSmall, Unit: job.UnitSize, Description: "The body of most other requests."},
+		{Name: "page", Value: maxPage, Unit: job.UnitCount, Description: "Entries of one page of a list."},
+		{Name: "page_size", Value: maxPageBytes, Unit: job.UnitSize, Description: "About how large a page grows before it ends."},
+		{Name: "filter_values", Value: maxListed, Unit: job.UnitCount, Description: "Alternatives of one parameter of a filter."},
+		{Name: "filter_text", Value: maxText, Unit: job.UnitSize, Description: "A text that is looked for."},
+		{Name: "reason", Value: maxReason, Unit: job.UnitSize, Description: "Why somebody does something."},
+		{Name: "request_id", Value: maxRequestID, Unit: job.UnitSize, Description: "An " + requestHeader + "."},
+		{Name: "selected", Value: maxSelected, Unit: job.UnitCount, Description: "Dead letters of one request."},
+		{Name: "wait", Value: int64(job.DurationOf(maxWait)), Unit: job.UnitDuration, Description: "How long a request waits for a job."},
 	}
 }
 
@@ -54,8 +54,8 @@ func (a *API) systemLimitRoutes() []route {
 			if _, err := accept(r, typeJSON); err != nil {
 				return err
 			}
-			all := slices.Concat(job.Bounds(), agentconn.Bounds(), fsm.Bounds(), bounds())
-			slices.SortFunc(all, func(a, b job.Bound) int { return strings.Compare(a.Name, b.Name) })
+			all := slices.Concat(job.SystemLimits(), agentconn.Bounds(), fsm.Bounds(), bounds())
+			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
 			return a.reply(w, http.StatusOK, &SystemLimits{Limits: all})
 		},
 	}}

@@ -177,7 +177,7 @@ func (a *API) listTwins(w *response, r *http.Request, q *query) error {
 			continue
 		}
 		line := TwinLine{
-			Agent: t.Agent, Desired: t.Desired.Version, Reported: t.Reported.Version, Seen: t.Seen,
+			Agent: t.Agent, Desired: t.Desired.Version, Reported: t.Reported.Version, Seen: t.SeenVersion,
 			Differs: t.Difference() != nil, Error: t.Error, Changed: max(t.Desired.UpdatedAt, t.Reported.UpdatedAt),
 		}
 		if asked && line.Differs != differs {
@@ -283,7 +283,7 @@ func (a *API) readTwinState(w *response, r *http.Request, types []string) (job.J
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return nil, f
 	}
-	if wrong := job.CheckTwinState(b.Bytes()); wrong != "" {
+	if wrong := job.ValidateTwinState(b.Bytes()); wrong != "" {
 		return nil, invalid("invalid_twin", "the state %s", wrong)
 	}
 	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil

@@ -127,7 +127,7 @@ func (ws *watchers) hand(events []job.Event) {
 		if len(list) == 0 {
 			continue
 		}
-		over := e.Ended() || e.Type == job.JobDeleted || e.Type == job.BatchEnded || e.Type == job.BatchDeleted || e.Type == job.RunEnded || e.Type == job.RunDeleted
+		over := e.EndsJob() || e.Type == job.JobDeleted || e.Type == job.BatchEnded || e.Type == job.BatchDeleted || e.Type == job.RunEnded || e.Type == job.RunDeleted
 		for _, w := range list {
 			if over || !w.ending {
 				w.notify()

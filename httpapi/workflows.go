@@ -403,7 +403,7 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	res, err := a.changeWorkflow(w, r, name, when, new(set))
 	if errors.Is(err, command.ErrDiskFull) && !set.Triggered && !when.exists && !when.absent {
 		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
-		if old := a.machine.Workflow(w.key(name)); old != nil && old.Triggered {
+		if old := a.machine.Workflow(w.key(name)); old != nil && old.HasTriggers {
 			set.When.Exists = true
 			res, err = a.changeWorkflow(w, r, name, when, &set)
 		}

@@ -327,7 +327,7 @@ func (t *term) up(env wire.Envelope, now time.Duration, fx *effects) {
 	if draining {
 		a.row.Status = job.AgentDraining // said on this connection, after its hello
 	}
-	a.row.FirstSeenAt, a.row.ConnectedAt = first, job.At(a.since)
+	a.row.FirstSeenAt, a.row.ConnectedAt = first, job.TimeOf(a.since)
 	t.greets(a, &env, fx)
 
 	drop := t.rebind(a, env, now, fx)
@@ -372,7 +372,7 @@ func (t *term) recordSession(a *agent, fx *effects, done func(error, *effects)) 
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind != job.Unknown && a.session == session {
 			a.unrecorded = true
 			// The stored row describes an earlier session, whose end nothing else would record.
-			if row, err := t.s.machine.Agent(a.key); err == nil && !row.Status.Gone() {
+			if row, err := t.s.machine.Agent(a.key); err == nil && !row.Status.Offline() {
 				fx.propose(&command.AgentGone{ID: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
 			}
 		}
@@ -486,14 +486,14 @@ func (t *term) welcome(a *agent, again bool, drop []wire.Held, fx *effects) {
 		}
 	}
 	t.tellTwin(a, fx)
-	if a.unrecorded || a.row.Status != job.AgentReady || !a.row.Takes() {
+	if a.unrecorded || a.row.Status != job.AgentReady || !a.row.AcceptsJobs() {
 		t.carryOut(a, fx)
 		return
 	}
 	// Not before the welcome is on its way: the other loops send for themselves.
 	fx.after = append(fx.after, func(ctx context.Context) {
 		t.do(ctx, func(*effects) {
-			if a.connected && a.welcomed && a.row.Status == job.AgentReady && a.row.Takes() && a.class == nil {
+			if a.connected && a.welcomed && a.row.Status == job.AgentReady && a.row.AcceptsJobs() && a.class == nil {
 				t.enlist(a)
 			}
 		})

@@ -231,7 +231,7 @@ func (t *term) dispatchTo(att *attempt, row *job.Job, now time.Duration, fx *eff
 		Timeout: int64(row.Timeout), Lease: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, Tick: int64(row.Tick),
 		Batch: row.Batch, CallbackOf: row.CallbackOf,
-		Snoozed: row.Snoozed, Checkpoint: row.Saved(), Steps: stepsOf(row), Number: att.number, StartWithin: startWithin(att, row, decided),
+		Snoozed: row.Snoozed, Checkpoint: row.CheckpointData(), Steps: stepsOf(row), Number: att.number, StartWithin: startWithin(att, row, decided),
 	}})
 	if att.cancelled {
 		t.askToStop(att, now, fx)
@@ -333,7 +333,7 @@ func (att *attempt) expire(t *term, now time.Duration, fx *effects) {
 		case reached(att.stopBy):
 			t.takeBack(att, "the attempt did not end within its grace after it was cancelled", fx)
 		case reached(att.timeoutAt):
-			t.takeBack(att, "the attempt took longer than its timeout of "+job.For(att.timeout).String()+" and the agent did not end it", fx)
+			t.takeBack(att, "the attempt took longer than its timeout of "+job.DurationOf(att.timeout).String()+" and the agent did not end it", fx)
 		case reached(att.ackBy) && att.phase == strayed:
 			att.ackBy = now + t.settings.AckTimeout.Duration()
 			if att.agent.welcomed { // else its welcome sends it
@@ -362,7 +362,7 @@ func (t *term) finish(att *attempt, fin *command.Finish, fx *effects, answer fun
 	before := att.phase
 	att.step(stepEnd)
 	if fin.Next.DeadLetter() && fin.Error != nil {
-		fin.Pattern = job.FoldMessage(fin.Error.Message)
+		fin.Pattern = job.ErrorPattern(fin.Error.Message)
 	}
 	took := time.Duration(-1)
 	if att.sentAt > 0 {

@@ -135,7 +135,7 @@ func (t *term) activeRows(ctx context.Context) (map[job.ID]*job.Job, error) {
 	}
 	err := t.s.machine.EachActive(ctx, func(row *job.Job) error {
 		lean := *row
-		own := lean.OwnSpec()
+		own := lean.MutableSpec()
 		own.Payload, own.PayloadBytes = nil, nil // all of them together may be large
 		all[row.ID] = &lean
 		return nil

@@ -72,7 +72,7 @@ func (p *proposer) run(ctx context.Context) {
 		}
 		done := p.s.Prepare(items)
 		p.index++
-		e := command.Entry{Time: job.At(time.Now()), Version: "bench", Items: items}
+		e := command.Entry{Time: job.TimeOf(time.Now()), Version: "bench", Items: items}
 		var err error
 		if buf, err = e.Append(buf[:0]); err != nil {
 			p.tb.Error(err)

@@ -33,7 +33,7 @@ func (t *term) askToStop(att *attempt, now time.Duration, fx *effects) {
 		return
 	}
 	grace := t.settings.CancelGrace
-	att.stopBy = now + grace.Duration() + t.settings.Margin().Duration()
+	att.stopBy = now + grace.Duration() + t.settings.LeaseMargin().Duration()
 	t.arm(att)
 	fx.send(att.agent, wire.Message{Cancel: &wire.Cancel{
 		Job: att.id, Fence: att.fence, Reason: att.cancelReason, Grace: int64(grace),

@@ -47,7 +47,7 @@ func TestChangedJob(t *testing.T) {
 
 	t.Run("it runs at its new time", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
-			later, now := b.submit(job.Spec{}), b.submit(job.Spec{RunAt: job.At(time.Now().Add(time.Hour))})
+			later, now := b.submit(job.Spec{}), b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))})
 			set(b, later, job.Change{Delay: job.Duration(time.Minute / time.Millisecond)})
 			set(b, now, job.Change{RunAt: 1})
 			a := b.agent("a", 5)

@@ -134,7 +134,7 @@ func (c *chaos) step() {
 		case c.chance(30):
 			spec := job.Spec{Priority: c.rnd.IntN(10), MaxAttempts: 1 + c.rnd.IntN(4)}
 			if c.chance(10) {
-				spec.RunAt = job.At(time.Now().Add(5 * time.Second))
+				spec.RunAt = job.TimeOf(time.Now().Add(5 * time.Second))
 			}
 			id := c.b.submit(spec)
 			c.jobs = append(c.jobs, id)

@@ -130,4 +130,4 @@ func (t *term) release(a *agent) {
 }
 
 // wall is the wall clock in the words of the log.
-func wall() job.Time { return job.At(wallclock.Now()) }
+func wall() job.Time { return job.TimeOf(wallclock.Now()) }

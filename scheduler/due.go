@@ -78,7 +78,7 @@ func (g *agenda) expiryLoop(ctx context.Context) error { return g.watch(ctx, &g.
 
 // watchExpiry remembers the deadline of a job that waits for its first start.
 func (g *agenda) watchExpiry(row *job.Job) {
-	if row.ExpiresAt != 0 && !row.Begun() {
+	if row.ExpiresAt != 0 && !row.EverStarted() {
 		g.expiry.notice(row.ExpiresAt)
 	}
 }
@@ -99,7 +99,7 @@ func (g *agenda) watch(ctx context.Context, a *alarm, act func(context.Context) 
 		}
 		if err != nil {
 			g.log.ErrorContext(ctx, "due jobs not handled", obs.Err(err))
-			next = job.At(time.Now().Add(time.Second))
+			next = job.TimeOf(time.Now().Add(time.Second))
 		}
 		for waiting := true; waiting; {
 			wait := dueAtLeast
@@ -177,11 +177,11 @@ func (g *agenda) makeExpired(ctx context.Context) (job.Time, error) {
 				g.log.WarnContext(ctx, "expiring job not read", obs.JobID(id), obs.Err(err))
 				continue
 			}
-			if row.Telling() {
+			if row.NotifyingDependents() {
 				items = append(items, command.Item{Command: &command.Release{Job: id}})
 			}
 			// The deadline is for the first start, not for one after a failure.
-			if row.State.Waiting() && !row.Begun() && row.ExpiresAt != 0 && row.ExpiresAt <= now {
+			if row.State.Waiting() && !row.EverStarted() && row.ExpiresAt != 0 && row.ExpiresAt <= now {
 				items = append(items, command.Item{Command: &command.Expire{Job: id}})
 			}
 		}

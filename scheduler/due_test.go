@@ -13,8 +13,8 @@ func TestDue(t *testing.T) {
 	t.Run("a delayed job starts when its time has come", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			b.agent("x", 10)
-			later := b.submit(job.Spec{RunAt: job.At(time.Now().Add(10 * time.Second))})
-			sooner := b.submit(job.Spec{RunAt: job.At(time.Now().Add(5 * time.Second))})
+			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(10 * time.Second))})
+			sooner := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second))})
 			b.pass(5*time.Second - time.Millisecond)
 			b.is(sooner, job.Scheduled)
 			b.pass(time.Millisecond)
@@ -27,7 +27,7 @@ func TestDue(t *testing.T) {
 
 	t.Run("many that are due at once all become ready", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
-			at := job.At(time.Now().Add(time.Second))
+			at := job.TimeOf(time.Now().Add(time.Second))
 			batch := make([]command.Command, 600)
 			for range 20 {
 				for i := range batch {
@@ -44,7 +44,7 @@ func TestDue(t *testing.T) {
 
 	t.Run("a job that nobody started in time expires", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
-			id := b.submit(job.Spec{ExpiresAt: job.At(time.Now().Add(10 * time.Second))})
+			id := b.submit(job.Spec{ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			b.pass(9 * time.Second)
 			b.is(id, job.Pending)
 			b.pass(time.Second)
@@ -55,7 +55,7 @@ func TestDue(t *testing.T) {
 	t.Run("a delayed job expires too", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			b.record(&command.SetQueue{Queue: "default", Paused: true})
-			id := b.submit(job.Spec{RunAt: job.At(time.Now().Add(5 * time.Second)), ExpiresAt: job.At(time.Now().Add(10 * time.Second))})
+			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second)), ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			b.pass(10 * time.Second)
 			b.is(id, job.Expired)
 		})
@@ -65,7 +65,7 @@ func TestDue(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{
-				ExpiresAt: job.At(time.Now().Add(10 * time.Second)), Retry: job.Retry{Initial: job.Minute, NoJitter: true},
+				ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second)), Retry: job.Retry{Initial: job.Minute, NoJitter: true},
 			})
 			x.result(x.take(), "failed", nil)
 			b.pass(30 * time.Second)

@@ -202,13 +202,13 @@ func (t *term) whyNot(a *agent, row *job.Job) (r Reason, ok bool) {
 	now := t.now()
 	switch av := t.avoided[row.ID]; {
 	case a.row.Order != nil:
-		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new before its %s", a.id, a.row.Order.To)}, false
+		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new before its %s", a.id, a.row.Order.Action)}, false
 	case a.row.Cordoned != nil:
 		return Reason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " is cordoned" + pauseText(a.row.Cordoned), Until: a.row.Cordoned.Until}, false
 	case a.row.Status == job.AgentDraining:
 		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new: it is draining", a.id)}, false
 	case av != nil && av.until[a.id] > now:
-		again := job.For(av.until[a.id] - now).Duration().Round(time.Second)
+		again := job.DurationOf(av.until[a.id] - now).Duration().Round(time.Second)
 		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not take it%s; it may be offered to it again in %s", a.id, withReason(failureAt(row, a.id)), max(again, time.Second))}, false
 	case t.credit(a) > 0 && t.takes(a, row.Type):
 		return Reason{}, true

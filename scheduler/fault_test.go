@@ -105,7 +105,7 @@ func TestFaults(t *testing.T) {
 	t.Run("due jobs that cannot be read are read later", func(t *testing.T) {
 		on(t, func(b *bundle, m *faulty) {
 			m.broken.Store(true)
-			id := b.submit(job.Spec{RunAt: job.At(time.Now().Add(time.Second))})
+			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Second))})
 			b.pass(5 * time.Second)
 			b.is(id, job.Scheduled)
 			m.broken.Store(false)

@@ -124,7 +124,7 @@ func (t *term) happened(events []job.Event, i int, now time.Duration, fx *effect
 	case job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed:
 		t.scheduleChanged(e.Subject.Key())
 		return
-	case job.JobReleasing:
+	case job.JobReleasingDependents:
 		t.agenda.expiry.notice(e.Time) // it is in the same index
 		return
 	default:
@@ -134,7 +134,7 @@ func (t *term) happened(events []job.Event, i int, now time.Duration, fx *effect
 	}
 	if e.Type == job.JobChanged || e.Type == job.JobMerged && e.Row != nil {
 		d := demandOfEvent(e)
-		d.queue = e.Subject.In(cmp.Or(e.FromQueue, e.Queue))
+		d.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
 		t.withdrawJob(d, e.Job)
 	}
 	switch {
@@ -188,7 +188,7 @@ func (t *term) active(e *job.Event, now time.Duration, fx *effects) {
 	switch e.Type {
 	case job.JobDispatched:
 		t.withdrawJob(demandOfEvent(e), e.Job)
-		a := t.agents[e.Subject.In(e.Agent)]
+		a := t.agents[e.Subject.KeyFor(e.Agent)]
 		if a != nil && a.reserved > 0 {
 			t.unreserve(a)
 		}
@@ -243,7 +243,7 @@ func demandOfEvent(e *job.Event) demand {
 	if e.Row != nil {
 		return demandOf(e.Row)
 	}
-	return demand{queue: e.Subject.In(e.Queue), typ: e.JobType}
+	return demand{queue: e.Subject.KeyFor(e.Queue), typ: e.JobType}
 }
 
 // withdrawJob takes a job out of its group's window.
@@ -276,7 +276,7 @@ func (t *term) dispatched(row *job.Job, now time.Duration, fx *effects) {
 	switch {
 	case !a.connected:
 		t.revoke(att, "the agent disconnected before it could be sent", fx)
-	case !a.row.Takes():
+	case !a.row.AcceptsJobs():
 		t.revoke(att, "the agent was cordoned before it could be sent", fx)
 	case a.welcomed:
 		t.dispatchTo(att, row, now, fx)

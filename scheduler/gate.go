@@ -12,10 +12,10 @@ import (
 type demand struct {
 	queue  job.Key
 	typ    string
-	claims job.ClaimKey
+	claims job.ConstraintKey
 }
 
-func demandOf(j *job.Job) demand { return demand{j.QueueKey(), j.Type, j.ClaimKey()} }
+func demandOf(j *job.Job) demand { return demand{j.QueueKey(), j.Type, j.ConstraintKey()} }
 
 // gate stands between a group and its dispatch. All gates are asked before the group's
 // first job is given to an agent, and by Explain.
@@ -95,13 +95,13 @@ func (r *restored) ask(*group) *refusal { return r.refusal }
 
 // awaitLeases closes that gate for as long as the leases may last.
 func (t *term) awaitLeases(row *job.SettingsRow) {
-	left := row.HoldLeft(wall())
+	left := row.RestoreHoldRemaining(wall())
 	if left <= 0 {
 		return
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Took(left.Duration()))
 	t.restored.refusal = newRefusal(func() Reason {
-		return Reason{Kind: Restored, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.SilentFor.String() + " after that"}
+		return Reason{Kind: Restored, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
 	})
 	t.setTimer(&timer{owner: t.restored}, t.now()+left.Duration())
 }

@@ -24,18 +24,18 @@ func (p *pausedKeys) ask(g *group) *refusal {
 // of returns the limit by which a group is paused, nil when none is.
 func (p *pausedKeys) of(g *group) *job.Limit {
 	for i := range g.shares.claims {
-		if l := p.keys.Of(g.shares.claims[i].counter.key); l != nil {
+		if l := p.keys.ForKey(g.shares.claims[i].counter.key); l != nil {
 			return l
 		}
 	}
 	for i := range g.shares.charges {
-		if l := p.keys.Of(g.shares.charges[i].meter.key); l != nil {
+		if l := p.keys.ForKey(g.shares.charges[i].meter.key); l != nil {
 			return l
 		}
 	}
 	if x := g.shares.tenant; x != nil && x.name != "" {
 		namespace, _ := x.queue.Split()
-		return p.keys.Of(job.KeyOf(namespace, x.name))
+		return p.keys.ForKey(job.KeyOf(namespace, x.name))
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func (t *term) pauseKeys(limits []*job.Limit) {
 func (t *term) whyKeyPaused(id job.Key) Reason {
 	_, name := id.Split()
 	x := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " is paused"}
-	if l := t.keys.keys.Of(id); l != nil {
+	if l := t.keys.keys.ForKey(id); l != nil {
 		x.Text += " since " + l.Paused.At.String()
 		if l.Paused.By != "" {
 			x.Text += " by " + l.Paused.By

@@ -44,7 +44,7 @@ func TestAPausedJob(t *testing.T) {
 	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
-		b.record(&command.PauseJob{Job: first, Paused: true, Until: job.At(time.Now().Add(time.Hour))})
+		b.record(&command.PauseJob{Job: first, Paused: true, Until: job.TimeOf(time.Now().Add(time.Hour))})
 		x := b.agent("x", 1)
 		d := x.take()
 		if d.Job != second {

@@ -24,7 +24,7 @@ func (t *term) grant(a *agent, drop []wire.Held, fx *effects) uint64 {
 	a.granted = max(a.granted, a.offered)
 	a.leaseEnd = max(a.leaseEnd, a.lastBeat+a.granted)
 	fx.send(a, wire.Message{Welcome: &wire.Welcome{
-		Lease: int64(s.Lease), Margin: int64(s.Margin()), Heartbeat: int64(s.Heartbeat()), Drop: drop, Number: a.offer,
+		Lease: int64(s.Lease), Margin: int64(s.LeaseMargin()), Heartbeat: int64(s.HeartbeatInterval()), Drop: drop, Number: a.offer,
 	}})
 	return a.offer
 }

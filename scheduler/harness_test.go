@@ -152,7 +152,7 @@ func (b *bundle) propose(ctx context.Context, items ...command.Item) ([]command.
 	}
 	done := b.s.Prepare(items)
 	b.index++
-	b.now = max(b.now, job.At(time.Now()))
+	b.now = max(b.now, job.TimeOf(time.Now()))
 	e := command.Entry{Time: b.now, Version: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {

@@ -22,7 +22,7 @@ func (t *term) instructed(key job.Key, fx *effects) {
 	t.readInstructions(a)
 	switch {
 	case !a.welcomed:
-	case !a.row.Takes():
+	case !a.row.AcceptsJobs():
 		t.withdraw(a)
 		t.restick(a)
 		t.carryOut(a, fx)
@@ -33,7 +33,7 @@ func (t *term) instructed(key job.Key, fx *effects) {
 
 func (t *term) readInstructions(a *agent) {
 	if row, err := t.s.machine.Agent(a.key); err == nil {
-		a.row.Instruct(row)
+		a.row.CopyOperatorSettings(row)
 	}
 }
 
@@ -54,10 +54,10 @@ func (t *term) carryOut(a *agent, fx *effects) {
 	if o == nil || !a.welcomed || a.ordered == o.Index {
 		return
 	}
-	if !o.Now && a.inflight()+a.freed > 0 {
-		left := o.Until.Sub(wall()).Duration()
-		if o.Until == 0 || left > 0 {
-			if o.Until != 0 {
+	if !o.Immediate && a.inflight()+a.freed > 0 {
+		left := o.Deadline.Sub(wall()).Duration()
+		if o.Deadline == 0 || left > 0 {
+			if o.Deadline != 0 {
 				a.patience.owner = (*patience)(a)
 				t.setTimer(&a.patience, t.now()+left)
 			}
@@ -65,7 +65,7 @@ func (t *term) carryOut(a *agent, fx *effects) {
 		}
 	}
 	a.ordered = o.Index
-	fx.send(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.To == job.ToRestart}})
+	fx.send(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.Action == job.OrderRestart}})
 }
 
 // patience is an agent that is not waited for much longer.

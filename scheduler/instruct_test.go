@@ -74,7 +74,7 @@ func TestCordon(t *testing.T) {
 
 func TestOrder(t *testing.T) {
 	t.Parallel()
-	restart := &command.OrderAgents{IDs: []string{"a"}, To: job.ToRestart, Reason: "upgrade"}
+	restart := &command.OrderAgents{IDs: []string{"a"}, To: job.OrderRestart, Reason: "upgrade"}
 	t.Run("an agent restarts when its jobs have ended", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			a := b.agent("a", 5)
@@ -106,7 +106,7 @@ func TestOrder(t *testing.T) {
 			a := b.agent("a", 5)
 			b.submit(job.Spec{})
 			a.take()
-			b.record(&command.OrderAgents{IDs: []string{"a"}, To: job.ToShutDown, Now: true})
+			b.record(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderShutdown, Now: true})
 			if got := a.told(); got == nil || got.Restart {
 				t.Fatalf("told %+v", got)
 			}
@@ -117,7 +117,7 @@ func TestOrder(t *testing.T) {
 			a := b.agent("a", 5)
 			first := b.submit(job.Spec{})
 			a.take()
-			b.record(&command.OrderAgents{IDs: []string{"a"}, To: job.ToDrain, Until: job.At(time.Now().Add(time.Minute))})
+			b.record(&command.OrderAgents{IDs: []string{"a"}, To: job.OrderDrain, Until: job.TimeOf(time.Now().Add(time.Minute))})
 			b.pass(50 * time.Second)
 			if a.told() != nil {
 				t.Fatal("it is to go before the time is over")

@@ -14,8 +14,8 @@ type KeyUse struct {
 	Key string `json:"key"`
 	// Concurrency and Rate are in force: what is declared for the key, else what the newest
 	// jobs say. Zero and nil are none.
-	Concurrency int       `json:"concurrency,omitempty"`
-	Rate        *job.Pace `json:"rate,omitempty"`
+	Concurrency int            `json:"concurrency,omitempty"`
+	Rate        *job.RateLimit `json:"rate,omitempty"`
 	// Running are the units that count against its concurrency.
 	Running int `json:"running,omitempty"`
 	// Waiting are jobs that wait because one of its limits is full; More means that there
@@ -88,7 +88,7 @@ func (x *shared) eachUse(namespace, prefix string, use func(name string) *KeyUse
 			}
 			u.wait(&m.line)
 			if first := m.line.first(); first != nil {
-				u.StartsIn = job.For(time.Duration(max(0, m.charge(first.group.shares).due()-x.marks())) * time.Microsecond)
+				u.StartsIn = job.DurationOf(time.Duration(max(0, m.charge(first.group.shares).due()-x.marks())) * time.Microsecond)
 			}
 		}
 	}

@@ -132,7 +132,7 @@ func (t *term) named(a *agent, att *attempt) {
 func (t *term) heartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duration, fx *effects) {
 	a := t.agents[job.Key(env.Agent)]
 	if a == nil || !a.connected || a.session != env.Session {
-		if row := t.stored[job.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Gone() {
+		if row := t.stored[job.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
 			return // it has overtaken the announcement of its session to this new leader
 		}
 		fx.down(env, &wire.Error{Code: "unknown_session", Message: "the leader does not know this session; connect again"})

@@ -36,7 +36,7 @@ func (c *counter) fits(s *shares) bool {
 func (c *counter) wait(*shares) {}
 
 // rate is the pace in force for the charge; one without an interval is none.
-func (c *charge) rate() job.Pace {
+func (c *charge) rate() job.RateLimit {
 	if c.declared != nil {
 		return *c.declared
 	}
@@ -51,7 +51,7 @@ func (c *charge) due() int64 {
 	if p.Interval() == 0 {
 		return 0
 	}
-	return c.next + (c.units-p.AtOnce())*p.Interval()
+	return c.next + (c.units-p.EffectiveBurst())*p.Interval()
 }
 
 func (m *meter) charge(s *shares) *charge {
@@ -248,7 +248,7 @@ func (x *shared) whyPaced(m *meter) Reason {
 	}
 	if first := m.line.first(); first != nil {
 		in := time.Duration(max(0, m.charge(first.group.shares).due()-x.marks())) * time.Microsecond
-		text += fmt.Sprintf("; the next job starts in %s", job.For(in))
+		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
 	}
 	return Reason{Kind: RateFull, Text: text, Key: name}
 }

@@ -314,7 +314,7 @@ func TestRate(t *testing.T) {
 			for range 3 {
 				ids = append(ids, b.submit(rate(1, job.Hour, 0)))
 			}
-			b.record(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.Pace{N: 1, Per: job.Second}}})
+			b.record(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: job.Second}}})
 			b.pass(1100 * time.Millisecond)
 			if got := started(b, ids); got != 2 {
 				t.Errorf("%d have started after a second", got)

@@ -79,8 +79,8 @@ func (t *term) credit(a *agent) int {
 
 func (t *term) loadOf(a *agent) AgentLoad {
 	l := AgentLoad{
-		Connected: a.connected, Session: a.session, Node: a.node, Since: job.At(a.since),
-		Held: len(a.held) - a.freed, LastHeartbeat: job.At(a.beatAt), Gauges: maps.Clone(a.gauges),
+		Connected: a.connected, Session: a.session, Node: a.node, Since: job.TimeOf(a.since),
+		Held: len(a.held) - a.freed, LastHeartbeat: job.TimeOf(a.beatAt), Gauges: maps.Clone(a.gauges),
 	}
 	l.Credit, l.HeldBack = t.credit(a), t.heldBack(a)
 	for _, att := range a.held {

@@ -106,10 +106,10 @@ func (t *term) schedulesOf(a *agent) (*wire.Schedules, error) {
 		}
 		def := job.Schedule{
 			ID: row.ID, Namespace: row.Namespace, Name: row.Name, ScheduleSpec: row.ScheduleSpec, Rev: row.Rev,
-			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, Anchor: row.Anchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
+			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
 		}
 		if of := t.s.machine.Type(job.KeyOf(row.Namespace, row.Template.Type)); of != nil {
-			def.Template.Spec = row.Template.Filled(of.Defaults)
+			def.Template.Spec = row.Template.WithDefaults(of.Defaults)
 		}
 		var text bytes.Buffer
 		enc := json.NewEncoder(&text)
@@ -187,7 +187,7 @@ func localTick(m *wire.Tick) command.LocalTick {
 		c.State = job.Failed
 	}
 	if last.Error != nil {
-		c.Pattern = job.FoldMessage(last.Error.Message)
+		c.Pattern = job.ErrorPattern(last.Error.Message)
 	}
 	for i := range j.Lines {
 		c.Lines = append(c.Lines, lineOf(&j.Lines[i]))

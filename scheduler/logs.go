@@ -84,7 +84,7 @@ func (t *term) lateLog(a *agent, m *wire.Log, fx *effects) {
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
 				return // it has not ended, and the agent sends them again
 			}
-			was = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLines) >= job.At(time.Now())
+			was = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLines) >= job.TimeOf(time.Now())
 		}
 		t.do(ctx, func(fx *effects) { t.takeLate(a, m, was, fx) })
 	})
@@ -175,7 +175,7 @@ func followingLines(all []wire.LogLine, last int64) (lines []job.LogLine, size i
 
 func lineOf(l *wire.LogLine) job.LogLine {
 	return job.LogLine{
-		Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, More: l.More, Cut: l.Cut, CutBytes: l.CutBytes,
+		Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More, DroppedLines: l.Cut, DroppedBytes: l.CutBytes,
 	}
 }
 

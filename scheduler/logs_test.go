@@ -123,7 +123,7 @@ func TestLogs(t *testing.T) {
 			x.say(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}})
 			b.is(id, job.Completed)
 			rows, err := b.machine.JobLog(t.Context(), id, fsm.LogQuery{})
-			if err != nil || len(rows) != 1 || rows[0].Cut != 2 {
+			if err != nil || len(rows) != 1 || rows[0].DroppedLines != 2 {
 				t.Errorf("the log has %+v, %v", rows, err)
 			}
 		})

@@ -86,7 +86,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 		if since, ok := q.ages[info.Key()]; ok {
 			age := 0.0
 			if since > 0 && info.Counts[job.Pending] > 0 {
-				age = max(0, job.At(now).Sub(since).Duration().Seconds())
+				age = max(0, job.TimeOf(now).Sub(since).Duration().Seconds())
 			}
 			gauge(q.oldest, age, string(info.Key()))
 		}

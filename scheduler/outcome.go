@@ -113,10 +113,10 @@ func (t *term) afterFailure(att *attempt, outcome job.Outcome, failure *job.Fail
 	last := failure.Permanent
 	if !last && retryAfter <= 0 && !att.cancelled {
 		if p := t.policyFor(att, failure); p != nil {
-			if p.Do == job.ErrorSnooze {
+			if p.Action == job.ErrorSnooze {
 				return t.putOff(att, outcome, failure, t.delayBy(p, att))
 			}
-			last, retryAfter = p.Do == job.ErrorFail, t.jittered(p.Delay, att.retry.NoJitter)
+			last, retryAfter = p.Action == job.ErrorFail, t.jittered(p.Delay, att.retry.NoJitter)
 		}
 	}
 	return t.failedOnce(att, outcome, failure, last, retryAfter)

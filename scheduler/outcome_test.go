@@ -17,7 +17,7 @@ func TestRetry(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{Retry: job.Retry{Initial: 8 * job.Second}})
-			began := job.At(time.Now())
+			began := job.TimeOf(time.Now())
 			x.result(x.take(), "failed", boom)
 			j := b.is(id, job.Scheduled)
 			if d := j.ReadyAt.Sub(began); d < 6*job.Second || d > 10*job.Second {
@@ -37,7 +37,7 @@ func TestRetry(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{Retry: job.Retry{Initial: 8 * job.Second, NoJitter: true}})
-			began := job.At(time.Now())
+			began := job.TimeOf(time.Now())
 			x.result(x.take(), "failed", boom)
 			if d := b.is(id, job.Scheduled).ReadyAt.Sub(began); d != 8*job.Second {
 				t.Errorf("the delay is %s", d)
@@ -52,7 +52,7 @@ func TestRetry(t *testing.T) {
 	t.Run("a delay of zero is no delay", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
-			id := b.submit(job.Spec{Retry: job.Retry{Backoff: job.List, Delays: []job.Duration{0}}})
+			id := b.submit(job.Spec{Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 			x.result(x.take(), "failed", boom)
 			if j := b.is(id, job.Dispatched); len(j.Attempts) != 2 {
 				t.Errorf("got %d attempts", len(j.Attempts))
@@ -64,7 +64,7 @@ func TestRetry(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
 			id := b.submit(job.Spec{})
-			began := job.At(time.Now())
+			began := job.TimeOf(time.Now())
 			x.result(x.take(), "failed", &wire.Failure{Kind: "busy", RetryAfter: 60_000})
 			if d := b.is(id, job.Scheduled).ReadyAt.Sub(began); d != job.Minute {
 				t.Errorf("the delay is %s", d)
@@ -75,7 +75,7 @@ func TestRetry(t *testing.T) {
 	t.Run("after the last attempt the job is dead", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 3, Retry: job.Retry{Backoff: job.List, Delays: []job.Duration{0}}})
+			id := b.submit(job.Spec{MaxAttempts: 3, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 			for range 2 {
 				x.result(x.take(), "failed", boom)
 			}
@@ -98,7 +98,7 @@ func TestRetry(t *testing.T) {
 	t.Run("an attempt that timed out is retried, and the last one is told apart", func(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			x := b.agent("x", 1)
-			id := b.submit(job.Spec{MaxAttempts: 2, Retry: job.Retry{Backoff: job.List, Delays: []job.Duration{0}}})
+			id := b.submit(job.Spec{MaxAttempts: 2, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 			x.result(x.take(), "timed_out", nil)
 			if at := b.is(id, job.Dispatched).Attempts[0]; at.Outcome != job.OutcomeTimedOut || at.Error.Kind != "timeout" {
 				t.Errorf("got %+v", at)
@@ -112,7 +112,7 @@ func TestRetry(t *testing.T) {
 		for _, silent := range []bool{false, true} {
 			play(t, Config{}, func(b *bundle) {
 				x := b.agent("x", 1)
-				id := b.submit(job.Spec{MaxAttempts: 2, Timeout: 3 * job.Second, Retry: job.Retry{Backoff: job.List, Delays: []job.Duration{0}}})
+				id := b.submit(job.Spec{MaxAttempts: 2, Timeout: 3 * job.Second, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 				d := x.take()
 				x.beat()
 				x.silent = silent

@@ -33,7 +33,7 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 					old := b.submit(spec)
 					end := &command.Finish{Job: old, Fence: a.take().Fence, Outcome: tt.outcome, Next: tt.next}
 					if tt.next == job.Scheduled {
-						end.RunAt = job.At(time.Now().Add(time.Second))
+						end.RunAt = job.TimeOf(time.Now().Add(time.Second))
 					}
 					a.release(old)
 					b.record(end)

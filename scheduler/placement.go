@@ -15,15 +15,15 @@ import (
 
 // order is how agents stand in line; nil is the least loaded first.
 type order struct {
-	way job.PlacementWay
+	way job.PlacementStrategy
 	by  string
 }
 
 func orderOf(p job.Placement) *order {
-	if p.Way == "" || p.Way == job.Sticky {
+	if p.Strategy == "" || p.Strategy == job.Sticky {
 		return nil
 	}
-	return &order{p.Way, p.By}
+	return &order{p.Strategy, p.By}
 }
 
 // gauged reports whether the order changes with what heartbeats say.
@@ -148,8 +148,8 @@ func (t *term) preferred(row *job.Job, free []*agent) *agent {
 
 // whyPlaced says in a clause why the placement of a job takes an agent; "" for the least loaded.
 func (t *term) whyPlaced(row *job.Job, a *agent) string {
-	p, _ := job.PlacementOf(row.Placement)
-	switch p.Way {
+	p, _ := job.ParsePlacement(row.Placement)
+	switch p.Strategy {
 	case job.RoundRobin:
 		return "it got its last job longest ago (round_robin)"
 	case job.Pack:
@@ -174,6 +174,6 @@ func (t *term) whyPlaced(row *job.Job, a *agent) string {
 
 // describe names a sticky key.
 func describe(placement string) string {
-	p, _ := job.PlacementOf(placement)
+	p, _ := job.ParsePlacement(placement)
 	return fmt.Sprintf("the sticky key %q", p.By)
 }

@@ -56,9 +56,9 @@ func newPools() pools {
 func offerOf(d demand) offer {
 	o := offer{queue: d.queue, typ: d.typ}
 	if d.claims != "" {
-		c, _ := d.claims.Claims() // it was made by ClaimKey
+		c, _ := d.claims.Constraints() // it was made by ConstraintKey
 		o.requires = c.Requires
-		if p, _ := job.PlacementOf(c.Placement); orderOf(p) != nil {
+		if p, _ := job.ParsePlacement(c.Placement); orderOf(p) != nil {
 			o.placement = c.Placement
 		}
 	}
@@ -86,7 +86,7 @@ func (t *term) poolOf(o offer) *class {
 	}
 	t.sweep()
 	c := &class{pool: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
-	way, _ := job.PlacementOf(o.placement)
+	way, _ := job.ParsePlacement(o.placement)
 	c.free.order, c.zones = orderOf(way), zonesFor(c, way)
 	p.all[o] = c
 	if c.simple = selector.IsSimple(o.requires); c.simple {

@@ -47,7 +47,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 	now := job.Time(0)
 	look := func(i int, sub *command.Submit) {
 		sub.Assign = nil
-		if sub.Delay > 0 || sub.Spec.Waits() {
+		if sub.Delay > 0 || sub.Spec.Deferred() {
 			return
 		}
 		if sub.Spec.RunAt != 0 {
@@ -93,7 +93,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 // consider assigns an agent to a submission if it may have one now.
 func (p *preparation) consider(item int, namespace string, sub *command.Submit) {
 	t := p.t
-	d := demand{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, sub.Spec.ClaimKey()}
+	d := demand{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, sub.Spec.ConstraintKey()}
 	g := t.groups[d]
 	if g == nil {
 		if g = t.serveable(d); g == nil {

@@ -47,7 +47,7 @@ func TestPrepare(t *testing.T) {
 		standIn(m, "x", 10, queues, types)
 		m.setPaused("paused", true)
 		items := []command.Item{
-			submission(job.Spec{RunAt: job.At(time.Now().Add(time.Hour))}),
+			submission(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))}),
 			submission(job.Spec{Type: "other"}),
 			submission(job.Spec{Queue: "other"}),
 			submission(job.Spec{Queue: "paused"}),

@@ -44,7 +44,7 @@ func (t *term) progressOf(a *agent, m *wire.Progress, now time.Duration, fx *eff
 		return
 	}
 	att.progress = &job.Progress{
-		Percent: m.Percent, Step: m.Step, Steps: m.Steps, Message: clip(m.Message, maxFailureMessage), At: job.At(time.Now()),
+		Percent: m.Percent, Step: m.Step, Steps: m.Steps, Message: clip(m.Message, maxFailureMessage), At: job.TimeOf(time.Now()),
 	}
 	if att.progressed == 0 || att.progressed+progressEvery <= now {
 		t.recordProgress(att, now, fx)

@@ -73,7 +73,7 @@ func TestReports(t *testing.T) {
 					acks++
 				}
 			}
-			if acks == 0 || string(b.job(id).Saved()) != "here" {
+			if acks == 0 || string(b.job(id).CheckpointData()) != "here" {
 				t.Errorf("%d answers, %+v", acks, b.job(id).Checkpoint)
 			}
 			x.result(d, "failed", &wire.Failure{Kind: "error", Message: "no"})

@@ -20,7 +20,7 @@ func TestRestored(t *testing.T) {
 	m := new(afterRestore)
 	playOn(t, Config{}, func(real machine) machine {
 		m.machine = real
-		m.row = &job.SettingsRow{RestoredAt: job.At(time.Now()), SilentFor: 20 * job.Second}
+		m.row = &job.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHold: 20 * job.Second}
 		return m
 	}, func(b *bundle) {
 		x := b.agent("x", 1)

@@ -40,7 +40,7 @@ type claim struct {
 type charge struct {
 	*meter
 	units int64
-	pace  job.Pace
+	pace  job.RateLimit
 	full  job.WhenFull
 }
 
@@ -59,8 +59,8 @@ type counter struct {
 // meter is from when on more may start of what names a key.
 type meter struct {
 	key      job.Key
-	declared *job.Pace
-	said     job.Pace // what jobs say of it, those of the newest group
+	declared *job.RateLimit
+	said     job.RateLimit // what jobs say of it, those of the newest group
 	// next is on the clock of marks.
 	next  int64
 	x     *shared
@@ -142,13 +142,13 @@ func (x *shared) of(d demand) *shares {
 	if d.claims == "" && !fair {
 		return nil
 	}
-	c, err := d.claims.Claims()
+	c, err := d.claims.Constraints()
 	if err != nil {
-		return nil // it was made by ClaimKey
+		return nil // it was made by ConstraintKey
 	}
 	namespace, _ := d.queue.Split()
 	s := &shares{refs: 1, tenant: x.tenant(tenantKey{d.queue, c.Fairness})}
-	switch p, _ := job.PlacementOf(c.Placement); p.Way {
+	switch p, _ := job.ParsePlacement(c.Placement); p.Strategy {
 	case job.Sticky:
 		s.stick = x.stick(job.KeyOf(namespace, p.By))
 	case job.Spread:
@@ -167,10 +167,10 @@ func (x *shared) of(d demand) *shares {
 		s.claims = append(s.claims, claim{x.counter(job.KeyOf(namespace, c.Fairness)), 1, 0, job.QueueWhenFull})
 	}
 	if c.Fairness != "" && !slices.ContainsFunc(c.Rate, func(r job.Rate) bool { return r.Key == c.Fairness }) {
-		s.charges = append(s.charges, charge{x.meter(job.KeyOf(namespace, c.Fairness)), 1, job.Pace{}, job.QueueWhenFull})
+		s.charges = append(s.charges, charge{x.meter(job.KeyOf(namespace, c.Fairness)), 1, job.RateLimit{}, job.QueueWhenFull})
 	}
 	for _, r := range c.Rate {
-		c := charge{x.meter(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Pace(), r.WhenFull}
+		c := charge{x.meter(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
 		c.said = c.pace
 		if c.refs == 1 {
 			c.follow(c.rate()) // it may have changed since the key was used last
@@ -217,9 +217,9 @@ func (x *shared) meter(key job.Key) *meter {
 
 // follow has a meter keep another pace from now on: nothing waits for longer than that gives
 // cause to.
-func (m *meter) follow(p job.Pace) {
+func (m *meter) follow(p job.RateLimit) {
 	if interval := p.Interval(); interval > 0 {
-		m.next = min(m.next, m.x.marks()+p.AtOnce()*interval)
+		m.next = min(m.next, m.x.marks()+p.EffectiveBurst()*interval)
 	}
 }
 

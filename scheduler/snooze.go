@@ -15,7 +15,7 @@ const schemaPolicies = 6
 func (t *term) policyFor(att *attempt, failure *job.Failure) *job.ErrorPolicy {
 	namespace, _ := att.agent.key.Split()
 	if row := t.s.machine.Type(job.KeyOf(namespace, att.typ)); row != nil {
-		return row.Policy(failure)
+		return row.ErrorPolicyFor(failure)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func TestSnooze(t *testing.T) {
 				t.Errorf("%+v", d)
 			}
 			x.snooze(d, 0)
-			if d := b.is(id, job.Scheduled).ReadyAt.Sub(job.At(time.Now())); d != job.MinSnooze {
+			if d := b.is(id, job.Scheduled).ReadyAt.Sub(job.TimeOf(time.Now())); d != job.MinSnooze {
 				t.Errorf("the least time is %s", d)
 			}
 		})
@@ -86,9 +86,9 @@ func TestErrorPolicies(t *testing.T) {
 	t.Parallel()
 	play(t, Config{}, func(b *bundle) {
 		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
-			{Match: "smtp: 4*", Do: job.ErrorSnooze, Delay: job.Hour},
-			{Match: "smtp", Do: job.ErrorFail},
-			{Match: "timeout", Do: job.ErrorRetry, Delay: 2 * job.Hour},
+			{Match: "smtp: 4*", Action: job.ErrorSnooze, Delay: job.Hour},
+			{Match: "smtp", Action: job.ErrorFail},
+			{Match: "timeout", Action: job.ErrorRetry, Delay: 2 * job.Hour},
 		}}})
 		x := b.agent("x", 1)
 		exact := job.Spec{MaxAttempts: 2, Retry: job.Retry{NoJitter: true, Initial: 5 * job.Second}}
@@ -100,7 +100,7 @@ func TestErrorPolicies(t *testing.T) {
 			if j.Failures != failures {
 				t.Errorf("%+v: %d failures", f, j.Failures)
 			}
-			if d := j.ReadyAt.Sub(job.At(time.Now())); want == job.Scheduled && d != delay {
+			if d := j.ReadyAt.Sub(job.TimeOf(time.Now())); want == job.Scheduled && d != delay {
 				t.Errorf("%+v: the delay is %s, want %s", f, d, delay)
 			}
 		}

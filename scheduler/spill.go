@@ -180,7 +180,7 @@ func (mt *matching) groupOrSpill(d demand) *group {
 
 // hasOverflowPolicy reports whether any limit of d has a when_full policy other than waiting.
 func hasOverflowPolicy(d demand) bool {
-	c, err := d.claims.Claims()
+	c, err := d.claims.Constraints()
 	return err == nil &&
 		(slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
 			slices.ContainsFunc(c.Rate, func(x job.Rate) bool { return x.WhenFull != job.QueueWhenFull }))

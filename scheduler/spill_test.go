@@ -170,7 +170,7 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 		{"one key", 2000, func(s *job.Spec, i int) { s.Concurrency = []job.Concurrency{{Key: fmt.Sprint(i), Limit: 1}} }},
 		{"all keys", 2000, func(s *job.Spec, i int) {
 			s.FairnessKey = long(i)
-			for k := range job.MaxClaims {
+			for k := range job.MaxLimitKeysPerJob {
 				s.Concurrency = append(s.Concurrency, job.Concurrency{Key: fmt.Sprint(k, long(i)), Limit: 1})
 				s.Rate = append(s.Rate, job.Rate{Key: fmt.Sprint(k, long(i)), N: 1, Per: job.Second})
 			}

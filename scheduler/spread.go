@@ -105,7 +105,7 @@ func (c *class) eachFree(f func(*post)) {
 
 // zonesFor returns the zones of a pool, nil when its jobs are not spread.
 func zonesFor(c *class, p job.Placement) *zones {
-	if p.Way != job.Spread {
+	if p.Strategy != job.Spread {
 		return nil
 	}
 	return &zones{class: c, label: p.By, all: make(map[string]*zone)}

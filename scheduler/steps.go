@@ -52,7 +52,7 @@ func (t *term) fullOfSteps(att *attempt) bool {
 func suspended(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, Next: job.Scheduled,
-		Wait: &job.Wait{Step: res.Wait.Step, Signal: res.Wait.Signal},
+		Wait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},
 	}
 	if res.Snooze > 0 || res.Wait.Signal == "" {
 		fin.Wait.Until = wall().Add(job.Duration(res.Snooze))

@@ -37,7 +37,7 @@ func (x *shared) stick(key job.Key) *stick {
 func (t *term) there(s *stick, o offer) bool {
 	namespace, _ := s.key.Split()
 	a := t.agents[job.KeyOf(namespace, s.holder)]
-	if s.holder == "" || a == nil || a.gone || a.left || !a.row.Takes() || a.row.Status == job.AgentDraining {
+	if s.holder == "" || a == nil || a.gone || a.left || !a.row.AcceptsJobs() || a.row.Status == job.AgentDraining {
 		return false
 	}
 	_, queue := o.queue.Split()

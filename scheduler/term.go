@@ -172,7 +172,7 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 func (t *term) resume(ctx context.Context, row *job.Job) (err error) {
 	a := t.agentOf(row.AgentKey())
 	att := t.hold(a, row)
-	if row.Attempts[len(row.Attempts)-1].Logged {
+	if row.Attempts[len(row.Attempts)-1].HasLog {
 		if att.logSeq, err = t.s.machine.LogSeq(ctx, row.ID, row.Fence); err != nil {
 			return fmt.Errorf("log of job %d: %w", row.ID, err)
 		}

@@ -72,7 +72,7 @@ func TestTerm(t *testing.T) {
 		play(t, Config{}, func(b *bundle) {
 			b.record(&command.SetQueue{Queue: "paused", Paused: true})
 			first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
-			later := b.submit(job.Spec{RunAt: job.At(time.Now().Add(time.Minute))})
+			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
 			b.leadAgain()
 			x := b.agent("x", 10)
 			x.hello.Queues = []string{"default", "paused"}

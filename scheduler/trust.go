@@ -131,7 +131,7 @@ func (t *term) heldBack(a *agent) *HeldBack {
 	}
 	h := &HeldBack{Reason: string(x.last), Failures: x.failures, Window: x.window}
 	if wait := x.until - t.now(); wait > 0 {
-		h.Until = job.At(time.Now().Add(wait))
+		h.Until = job.TimeOf(time.Now().Add(wait))
 	}
 	return h
 }

@@ -62,7 +62,7 @@ func TestBatchEndsOnce(t *testing.T) {
 		OnComplete: &client.Submission{Type: "callback", Payload: "complete"},
 	}
 	for i := range first {
-		d.Jobs = append(d.Jobs, client.Submission{Type: "work", Payload: i, Retry: client.Retry{Backoff: job.Fixed, Initial: 100 * time.Millisecond}, MaxAttempts: 50})
+		d.Jobs = append(d.Jobs, client.Submission{Type: "work", Payload: i, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 100 * time.Millisecond}, MaxAttempts: 50})
 	}
 	b, err := c.CreateBatch(ctx, d)
 	if err != nil {

@@ -71,7 +71,7 @@ func TestNodeKilled(t *testing.T) {
 			for n := w; submitCtx.Err() == nil; n += 8 {
 				j, err := c.Submit(submitCtx, client.Submission{
 					Type: "work", Payload: n, IdempotencyKey: fmt.Sprintf("key-%d", n),
-					Retry: client.Retry{Backoff: job.Fixed, Initial: 10 * time.Millisecond},
+					Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 10 * time.Millisecond},
 				})
 				if err != nil {
 					continue // unknown or refused: it was not acknowledged
@@ -134,11 +134,11 @@ func TestNodeKilled(t *testing.T) {
 		}
 	}
 	ends := map[job.ID]int{}
-	for e, err := range c.Events(ctx, client.EventOptions{After: new(job.EventID), Stored: true}) {
+	for e, err := range c.Events(ctx, client.EventOptions{After: new(job.EventID), NoFollow: true}) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e.Ended() {
+		if e.EndsJob() {
 			ends[e.Job]++
 		}
 	}

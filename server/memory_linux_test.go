@@ -298,7 +298,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 	for i := range 60 {
 		_, err := n.client.PutSchedule(bounded(t), fmt.Sprintf("s%d", i), client.ScheduleDefinition{
 			Expressions: []string{"@daily"}, Template: client.Submission{Type: "none", Payload: json.RawMessage(payload(job.MaxPayload))},
-		}, client.Condition{})
+		}, client.Precondition{})
 		switch {
 		case err == nil:
 			taken++
@@ -310,7 +310,7 @@ func TestLittleMemory_what_stays(t *testing.T) {
 		t.Errorf("%d schedules of a MiB were taken", taken)
 	}
 	for i := range 4 {
-		if err := n.client.DeleteSchedule(bounded(t), fmt.Sprintf("s%d", i), client.Condition{}); err != nil {
+		if err := n.client.DeleteSchedule(bounded(t), fmt.Sprintf("s%d", i), client.Precondition{}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -31,7 +31,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 	held, err := lagging.client.Submit(ctx, client.Submission{Type: "hold", Payload: heldJob{File: filepath.Join(t.TempDir(), "never")}})
 	must(held, err)
 	definition := func(name string) []byte { return fmt.Appendf(nil, "{workflow: w, steps: [{job: %s}]}", name) }
-	must(lagging.client.PutWorkflow(ctx, "w", definition("first"), client.Condition{}))
+	must(lagging.client.PutWorkflow(ctx, "w", definition("first"), client.Precondition{}))
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	must(lagging.client.Backup(ctx, backup, nil))
 	lagging.stop()
@@ -76,7 +76,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 		})
 		j, err := c.Submit(ctx, client.Submission{Type: "nobody"})
 		must(j, err)
-		w, err := c.PutWorkflow(ctx, "w", definition(stage), client.Condition{})
+		w, err := c.PutWorkflow(ctx, "w", definition(stage), client.Precondition{})
 		must(w, err)
 		if j.ID <= last.id || running.Fence <= last.fence || running.Rev <= last.rev || w.Version <= last.version || j.ID >= 1<<48 {
 			t.Errorf("%s: ID %d, fence %d, revision %d and version %d follow %+v", stage, j.ID, running.Fence, running.Rev, w.Version, last)

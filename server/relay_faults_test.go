@@ -136,7 +136,7 @@ func TestRelay_output_through_faults(t *testing.T) {
 		}
 		stop()
 		breaking.Wait()
-		sent := w.job(id).Attempts[0].Sent
+		sent := w.job(id).Attempts[0].OutputBytes
 		missing += sent - opts.At
 		if read == 0 || sent != parts*size || read+missing != sent {
 			t.Errorf("%d bytes were read and %d missing, of %d", read, missing, sent)

@@ -23,10 +23,10 @@ func (w *simulation) logged(id job.ID, attempt int) (lines, missing int64) {
 	}
 	last := int64(0)
 	for _, r := range rows {
-		if r.Seq != last+r.Cut+1 || r.Text != fmt.Sprint("line ", r.Seq) {
-			w.t.Errorf("line %d, %q, after line %d, with %d cut", r.Seq, r.Text, last, r.Cut)
+		if r.Seq != last+r.DroppedLines+1 || r.Text != fmt.Sprint("line ", r.Seq) {
+			w.t.Errorf("line %d, %q, after line %d, with %d cut", r.Seq, r.Text, last, r.DroppedLines)
 		}
-		lines, missing, last = lines+1, missing+r.Cut, r.Seq
+		lines, missing, last = lines+1, missing+r.DroppedLines, r.Seq
 	}
 	return lines, missing
 }
@@ -145,7 +145,7 @@ func TestLogs_late(t *testing.T) {
 	simulate(t, 3, func(w *simulation) {
 		w.agent("a", 1, []string{"http://n2"}, writes(1000, 10*time.Millisecond))
 		w.until("the agent is connected", func() bool { return w.nodeOf("a") != "" })
-		id := w.submit(job.Spec{MaxAttempts: 1, Lease: job.For(10 * time.Second)})
+		id := w.submit(job.Spec{MaxAttempts: 1, Lease: job.DurationOf(10 * time.Second)})
 		time.Sleep(3 * time.Second)
 		w.network.isolate("a")
 		w.until("the job has ended", func() bool { return w.job(id).State.Terminal() })

@@ -18,7 +18,7 @@ func BenchmarkRestart(b *testing.B) {
 		b.Run(fmt.Sprint("schedules=", n), func(b *testing.B) {
 			dir := b.TempDir()
 			stop, s := startIn(b, dir)
-			now := job.At(time.Now())
+			now := job.TimeOf(time.Now())
 			spec := job.ScheduleSpec{Expressions: []string{"0 3 1 1 *"}, Timezone: "Europe/Berlin", Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"for":"everybody"}`)}}}
 			spec.Normalize()
 			for i := 0; i < n; i += 500 {

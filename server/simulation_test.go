@@ -266,7 +266,7 @@ func (x *simNode) propose(ctx context.Context, items ...command.Item) ([]command
 func (w *simulation) apply(prepare func([]command.Item) func([]command.Result, error), items []command.Item) ([]command.Result, error) {
 	done := prepare(items)
 	w.index++
-	w.now = max(w.now, job.At(time.Now()))
+	w.now = max(w.now, job.TimeOf(time.Now()))
 	e := command.Entry{Time: w.now, Version: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {

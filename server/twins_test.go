@@ -63,9 +63,9 @@ func TestTwin(t *testing.T) {
 		writing.Go(func() {
 			for n := 1; n <= rounds; n++ {
 				own := map[string]any{"own": map[string]int{fmt.Sprint(i): n}}
-				_, err := c.PatchDesired(ctx, "pump", own, client.Condition{})
+				_, err := c.PatchDesired(ctx, "pump", own, client.Precondition{})
 				for passes(err) {
-					_, err = c.PatchDesired(ctx, "pump", own, client.Condition{})
+					_, err = c.PatchDesired(ctx, "pump", own, client.Precondition{})
 				}
 				if err == nil {
 					err = countUp(ctx, c, &doubtful)
@@ -106,7 +106,7 @@ func TestTwin(t *testing.T) {
 		if desired.Count < want.Count || desired.Count > want.Count+int(doubtful.Load()) || !maps.Equal(desired.Own, want.Own) {
 			t.Fatalf("updates were lost: %s", twin.Desired.State)
 		}
-		return twin.Difference == nil && twin.Seen == twin.Desired.Version && reported.Count == desired.Count, string(twin.Difference)
+		return twin.Difference == nil && twin.SeenVersion == twin.Desired.Version && reported.Count == desired.Count, string(twin.Difference)
 	})
 }
 
@@ -130,7 +130,7 @@ func countUp(ctx context.Context, c *client.Client, doubtful *atomic.Int64) erro
 		if err := json.Unmarshal(twin.Desired.State, &now); err != nil {
 			return err
 		}
-		_, err = c.PatchDesired(ctx, "pump", map[string]int{"count": now.Count + 1}, client.Condition{Revision: twin.Desired.Version})
+		_, err = c.PatchDesired(ctx, "pump", map[string]int{"count": now.Count + 1}, client.Precondition{Revision: twin.Desired.Version})
 		if passes(err) {
 			doubtful.Add(1)
 			continue

@@ -3,8 +3,8 @@ package job
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64
 //msgp:replace State with:uint8
-//msgp:replace Ordered with:uint8
-//msgp:ignore Ordered
+//msgp:replace OrderAction with:uint8
+//msgp:ignore OrderAction
 //msgp:replace JSON with:[]byte
 
 // AgentStatus is how an agent stands as the cluster recorded it.
@@ -24,8 +24,10 @@ const (
 	AgentLeft
 )
 
-// Gone reports whether the agent has no connection.
-func (s AgentStatus) Gone() bool { return s == AgentDisconnected || s == AgentLost || s == AgentLeft }
+// Offline reports whether the agent has no connection.
+func (s AgentStatus) Offline() bool {
+	return s == AgentDisconnected || s == AgentLost || s == AgentLeft
+}
 
 // Capability is a job type that an agent handles, and in which version.
 type Capability struct {
@@ -80,7 +82,7 @@ type Agent struct {
 // gets no jobs, and else its status.
 func (a *Agent) State() string {
 	switch {
-	case a.Status.Gone():
+	case a.Status.Offline():
 		return a.Status.String()
 	case a.Order != nil:
 		return AgentDraining.String()
@@ -90,14 +92,14 @@ func (a *Agent) State() string {
 	return a.Status.String()
 }
 
-// Instructed reports whether operators have said something of the agent that lasts.
-func (a *Agent) Instructed() bool { return len(a.ServerLabels) > 0 || a.Cordoned != nil }
+// HasOperatorSettings reports whether operators have said something of the agent that lasts.
+func (a *Agent) HasOperatorSettings() bool { return len(a.ServerLabels) > 0 || a.Cordoned != nil }
 
-// Takes reports whether the agent may be given jobs, as far as operators have said.
-func (a *Agent) Takes() bool { return a.Cordoned == nil && a.Order == nil }
+// AcceptsJobs reports whether the agent may be given jobs, as far as operators have said.
+func (a *Agent) AcceptsJobs() bool { return a.Cordoned == nil && a.Order == nil }
 
-// Instruct gives the agent's row what operators have said by another version of it.
-func (a *Agent) Instruct(by *Agent) {
+// CopyOperatorSettings gives the agent's row what operators have said by another version of it.
+func (a *Agent) CopyOperatorSettings(by *Agent) {
 	a.ServerLabels, a.Cordoned, a.Order = by.ServerLabels, by.Cordoned, by.Order
 }
 
@@ -128,40 +130,40 @@ func (a *Agent) Label(key string) (string, bool) {
 	return a.Labels.Get(key)
 }
 
-// Ordered is what an agent can be told to do.
-type Ordered uint8
+// OrderAction is what an agent can be told to do.
+type OrderAction uint8
 
 // The orders. The numbers are stored and never change.
 const (
-	// ToShutDown ends the agent's process.
-	ToShutDown Ordered = iota + 1
-	// ToRestart ends it, and begins it anew.
-	ToRestart
-	// ToDrain ends it, and cordons the agent: should the process come back, it gets no jobs.
-	ToDrain
+	// OrderShutdown ends the agent's process.
+	OrderShutdown OrderAction = iota + 1
+	// OrderRestart ends it, and begins it anew.
+	OrderRestart
+	// OrderDrain ends it, and cordons the agent: should the process come back, it gets no jobs.
+	OrderDrain
 )
 
-var orderedNames = [...]string{"", "shutdown", "restart", "drain"}
+var orderActionNames = [...]string{"", "shutdown", "restart", "drain"}
 
 // String returns the word used in API, CLI and docs.
-func (o Ordered) String() string { return nameOf(orderedNames[:], o) }
+func (o OrderAction) String() string { return enumName(orderActionNames[:], o) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (o Ordered) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
+func (o OrderAction) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (o *Ordered) UnmarshalText(text []byte) error {
-	return parseName(orderedNames[:], "an order", text, o)
+func (o *OrderAction) UnmarshalText(text []byte) error {
+	return parseEnum(orderActionNames[:], "an order", text, o)
 }
 
 // Order is what an agent was told to do.
 type Order struct {
-	To Ordered `json:"to" msg:"t"`
-	// Now means that the agent doesn't wait for the end of its jobs: they have as long as it gives
+	Action OrderAction `json:"to" msg:"t"`
+	// Immediate means that the agent doesn't wait for the end of its jobs: they have as long as it gives
 	// them when it is stopped.
-	Now bool `json:"now,omitempty" msg:"n,omitempty"`
-	// Until is when it waits no longer for them; zero is as long as they take.
-	Until Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+	Immediate bool `json:"now,omitempty" msg:"n,omitempty"`
+	// Deadline is when it waits no longer for them; zero is as long as they take.
+	Deadline Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
 	// At and By are as in Pause.
 	At     Time   `json:"at" msg:"a"`
 	By     string `json:"by,omitempty" msg:"b,omitempty"`
@@ -176,9 +178,9 @@ const MaxAgentHistory = 32
 // AgentChange is one thing that has happened to an agent.
 type AgentChange struct {
 	At Time `json:"at" msg:"a"`
-	// What is a word: connected, moved, upgraded, draining, disconnected, lost, left; of what operators
+	// Event is a word: connected, moved, upgraded, draining, disconnected, lost, left; of what operators
 	// have said cordoned, uncordoned, changed, and told for an order.
-	What string `json:"what" msg:"w"`
+	Event string `json:"what" msg:"w"`
 	// Detail says more of it, such as a reason; "" is nothing.
 	Detail string `json:"detail,omitempty" msg:"d,omitempty"`
 	// Node is where the agent was connected, By the name of the token with which it was done.
@@ -186,8 +188,8 @@ type AgentChange struct {
 	By   string `json:"by,omitempty" msg:"b,omitempty"`
 }
 
-// Remember returns the history with one more change.
-func Remember(history []AgentChange, c AgentChange) []AgentChange {
+// AppendAgentHistory returns the history with one more change.
+func AppendAgentHistory(history []AgentChange, c AgentChange) []AgentChange {
 	kept := history[max(0, len(history)+1-MaxAgentHistory):]
 	return append(append(make([]AgentChange, 0, len(kept)+1), kept...), c)
 }

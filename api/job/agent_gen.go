@@ -515,7 +515,7 @@ func (z *AgentChange) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt64(o, int64(z.At))
 		// string "w"
 		o = append(o, 0xa1, 0x77)
-		o = msgp.AppendString(o, z.What)
+		o = msgp.AppendString(o, z.Event)
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
@@ -564,7 +564,7 @@ func (z *AgentChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.At = Time(zb0002)
 			}
 		case "w":
-			z.What, bts, err = msgp.ReadStringBytes(bts)
+			z.Event, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "What")
 				return
@@ -601,7 +601,7 @@ func (z *AgentChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AgentChange) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.What) + 2 + msgp.StringPrefixSize + len(z.Detail) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.By)
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Event) + 2 + msgp.StringPrefixSize + len(z.Detail) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.By)
 	return
 }
 
@@ -716,11 +716,11 @@ func (z *Order) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(7)
 	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.Now == false {
+	if z.Immediate == false {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Until == 0 {
+	if z.Deadline == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -739,16 +739,16 @@ func (z *Order) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
-		o = msgp.AppendUint8(o, uint8(z.To))
+		o = msgp.AppendUint8(o, uint8(z.Action))
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendBool(o, z.Now)
+			o = msgp.AppendBool(o, z.Immediate)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			o = msgp.AppendInt64(o, int64(z.Until))
+			o = msgp.AppendInt64(o, int64(z.Deadline))
 		}
 		// string "a"
 		o = append(o, 0xa1, 0x61)
@@ -796,10 +796,10 @@ func (z *Order) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "To")
 					return
 				}
-				z.To = Ordered(zb0002)
+				z.Action = OrderAction(zb0002)
 			}
 		case "n":
-			z.Now, bts, err = msgp.ReadBoolBytes(bts)
+			z.Immediate, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Now")
 				return
@@ -812,7 +812,7 @@ func (z *Order) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Until")
 					return
 				}
-				z.Until = Time(zb0003)
+				z.Deadline = Time(zb0003)
 			}
 		case "a":
 			{

@@ -48,14 +48,14 @@ var BatchStates = []BatchState{BatchOpen, BatchRunning, BatchCancelling, BatchSu
 var batchStateNames = [...]string{"", "open", "running", "cancelling", "succeeded", "failed", "cancelled"}
 
 // String returns the word used in API, CLI and docs.
-func (s BatchState) String() string { return nameOf(batchStateNames[:], s) }
+func (s BatchState) String() string { return enumName(batchStateNames[:], s) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s BatchState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (s *BatchState) UnmarshalText(text []byte) error {
-	return parseName(batchStateNames[:], "a state of a batch", text, s)
+	return parseEnum(batchStateNames[:], "a state of a batch", text, s)
 }
 
 // Ended reports whether the batch has ended.
@@ -88,7 +88,7 @@ type Batch struct {
 
 	State BatchState `json:"state" msg:"st"`
 	// Jobs counts its jobs by state. One that was deleted after its end stays counted.
-	Jobs Counts `json:"jobs" msg:"j"`
+	Jobs StateCounts `json:"jobs" msg:"j"`
 	// Batches counts those of which it is the parent.
 	Batches NestedCounts `json:"batches,omitzero" msg:"b,omitempty"`
 	// Callbacks are the jobs that were made at its end.
@@ -124,17 +124,17 @@ type Callbacks struct {
 // Unfinished is how many of its jobs and nested batches have not ended.
 func (b *Batch) Unfinished() int64 { return b.Jobs.Unfinished() + b.Batches.Unfinished }
 
-// Good reports whether every job and nested batch that has ended did so well.
-func (b *Batch) Good() bool {
+// NoFailures reports whether every job and nested batch that has ended did so well.
+func (b *Batch) NoFailures() bool {
 	return b.Batches.Failed == 0 && b.Jobs[Failed] == 0 && b.Jobs[TimedOut] == 0 && b.Jobs[Cancelled] == 0 && b.Jobs[Expired] == 0
 }
 
-// Counts are numbers of jobs, indexed by State; index 0 is not used. In JSON it is an object
+// StateCounts are numbers of jobs, indexed by State; index 0 is not used. In JSON it is an object
 // without those that are zero.
-type Counts [10]int64
+type StateCounts [10]int64
 
 // Total is how many jobs there are.
-func (c *Counts) Total() (n int64) {
+func (c *StateCounts) Total() (n int64) {
 	for _, x := range c {
 		n += x
 	}
@@ -142,15 +142,17 @@ func (c *Counts) Total() (n int64) {
 }
 
 // Unfinished is how many have not ended.
-func (c *Counts) Unfinished() int64 { return c[Scheduled] + c[Pending] + c[Dispatched] + c[Running] }
+func (c *StateCounts) Unfinished() int64 {
+	return c[Scheduled] + c[Pending] + c[Dispatched] + c[Running]
+}
 
 // MarshalJSON writes an object in the order of the states.
-func (c Counts) MarshalJSON() ([]byte, error) { return marshalCounts(c[:], States) }
+func (c StateCounts) MarshalJSON() ([]byte, error) { return marshalCounts(c[:], States) }
 
 // UnmarshalJSON reads what MarshalJSON writes. States that this version does not know are
 // left out.
-func (c *Counts) UnmarshalJSON(b []byte) error {
-	*c = Counts{}
+func (c *StateCounts) UnmarshalJSON(b []byte) error {
+	*c = StateCounts{}
 	return unmarshalCounts(b, c[:], States)
 }
 
@@ -188,33 +190,33 @@ func unmarshalCounts[S interface {
 	return nil
 }
 
-// Check returns everything that is wrong with a BatchSpec; empty means that the state
+// Validate returns everything that is wrong with a BatchSpec; empty means that the state
 // machine will take it.
-func (s *BatchSpec) Check() []FieldError {
+func (s *BatchSpec) Validate() []FieldError {
 	var errs []FieldError
 	if n := len(s.Description); n > MaxDescription {
 		errs = append(errs, FieldError{Pointer: "/description", Detail: fmt.Sprintf("is %d bytes long; the limit is %d", n, MaxDescription)})
 	}
-	if !printable(strings.ReplaceAll(s.Description, "\n", "")) {
+	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
 		errs = append(errs, FieldError{Pointer: "/description", Detail: "has a control character other than the line end"})
 	}
-	errs = append(errs, CheckTags(s.Tags)...)
-	errs = append(errs, CheckLabels("/metadata", s.Metadata)...)
-	errs = append(errs, s.OnSuccess.checkCallback("/on_success")...)
-	errs = append(errs, s.OnFailure.checkCallback("/on_failure")...)
-	errs = append(errs, s.OnComplete.checkCallback("/on_complete")...)
+	errs = append(errs, ValidateTags(s.Tags)...)
+	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
+	errs = append(errs, s.OnSuccess.validateAsCallback("/on_success")...)
+	errs = append(errs, s.OnFailure.validateAsCallback("/on_failure")...)
+	errs = append(errs, s.OnComplete.validateAsCallback("/on_complete")...)
 	if n := s.Msgsize(); n > MaxBatchSpec {
 		errs = append(errs, FieldError{Detail: fmt.Sprintf("has %d bytes besides its jobs; the limit is %d, so keep the payloads of callbacks small", n, MaxBatchSpec)})
 	}
 	return errs
 }
 
-// checkCallback returns what is wrong with a callback at pointer, which may be nil.
-func (t *Template) checkCallback(pointer string) []FieldError {
+// validateAsCallback returns what is wrong with a callback at pointer, which may be nil.
+func (t *Template) validateAsCallback(pointer string) []FieldError {
 	if t == nil {
 		return nil
 	}
-	errs := t.Spec.Check()
+	errs := t.Spec.Validate()
 	for _, x := range []struct {
 		set             bool
 		pointer, detail string

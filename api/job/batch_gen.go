@@ -716,7 +716,7 @@ func (z Callbacks) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Counts) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *StateCounts) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendArrayHeader(o, uint32(10))
 	for za0001 := range z {
@@ -726,7 +726,7 @@ func (z *Counts) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Counts) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *StateCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var zb0001 uint32
 	zb0001, bts, err = msgp.ReadArrayHeaderBytes(bts)
 	if err != nil {
@@ -749,7 +749,7 @@ func (z *Counts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Counts) Msgsize() (s int) {
+func (z *StateCounts) Msgsize() (s int) {
 	s = msgp.ArrayHeaderSize + (10 * (msgp.Int64Size))
 	return
 }

@@ -19,8 +19,8 @@ func TestBatchStates(t *testing.T) {
 	}
 }
 
-func TestCounts(t *testing.T) {
-	c := Counts{Pending: 3, Running: 1, Completed: 5}
+func TestStateCounts(t *testing.T) {
+	c := StateCounts{Pending: 3, Running: 1, Completed: 5}
 	if c.Total() != 9 || c.Unfinished() != 4 {
 		t.Errorf("%d jobs, %d have not ended", c.Total(), c.Unfinished())
 	}
@@ -28,13 +28,13 @@ func TestCounts(t *testing.T) {
 	if want := `{"pending":3,"running":1,"completed":5}`; err != nil || string(text) != want {
 		t.Errorf("got %s, %v, want %s", text, err, want)
 	}
-	var back Counts
+	var back StateCounts
 	if err := json.Unmarshal([]byte(`{"pending":3,"running":1,"completed":5,"newer":7}`), &back); err != nil || back != c {
 		t.Errorf("it reads back as %v, %v", back, err)
 	}
 }
 
-func TestBatchSpec_Check(t *testing.T) {
+func TestBatchSpecValidate(t *testing.T) {
 	callback := func(change func(*Template)) *Template {
 		x := &Template{Spec: Spec{Type: "x"}}
 		x.Normalize()
@@ -61,7 +61,7 @@ func TestBatchSpec_Check(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var pointers []string
-			errs := tt.spec.Check()
+			errs := tt.spec.Validate()
 			for _, e := range errs {
 				pointers = append(pointers, e.Pointer)
 			}

@@ -19,8 +19,8 @@ type Checkpoint struct {
 	Data  []byte `json:"-" msg:"d,omitempty"`
 }
 
-// Saved is the data of the job's checkpoint, nil for none.
-func (j *Job) Saved() []byte {
+// CheckpointData is the data of the job's checkpoint, nil for none.
+func (j *Job) CheckpointData() []byte {
 	if j.Checkpoint == nil {
 		return nil
 	}

@@ -16,33 +16,33 @@ type DependsOn struct {
 	// When the batch is recorded their jobs are added to Jobs.
 	Items []int `json:"items,omitempty" msg:"i,omitempty"`
 	// OnFailure says what becomes of the job when one of them doesn't complete.
-	OnFailure OnFailure `json:"on_failure" msg:"f,omitempty"`
+	OnFailure DependencyFailurePolicy `json:"on_failure" msg:"f,omitempty"`
 }
 
-// OnFailure says what the end of a job means for one that depends on it, when that is not
+// DependencyFailurePolicy says what the end of a job means for one that depends on it, when that is not
 // completed: failed, timed out, cancelled or expired.
-type OnFailure uint8
+type DependencyFailurePolicy uint8
 
 // What it means. The numbers are stored and never change.
 const (
-	// FailureFails has the other job fail, too.
-	FailureFails OnFailure = iota
-	// FailurePasses is as good as a success.
-	FailurePasses
-	// FailureWaits has the other job wait until this one was run again and has completed.
-	FailureWaits
+	// DependencyFailureFail has the other job fail, too.
+	DependencyFailureFail DependencyFailurePolicy = iota
+	// DependencyFailureContinue is as good as a success.
+	DependencyFailureContinue
+	// DependencyFailureWait has the other job wait until this one was run again and has completed.
+	DependencyFailureWait
 )
 
-// Ties are what binds a job to others besides its Spec. They are not shown; a job without
+// Relations are what binds a job to others besides its Spec. They are not shown; a job without
 // any has none, and none of the lists is ever empty and not nil.
-type Ties struct {
-	// Claim is the key that the job holds, by which submissions meet it; "" is none.
-	Claim string `msg:"c,omitempty"`
+type Relations struct {
+	// DedupKey is the key that the job holds, by which submissions meet it; "" is none.
+	DedupKey string `msg:"c,omitempty"`
 	// Dependents wait for the end of this job, oldest first. Those that know that it has
 	// ended badly, and wait for it to be run again, are in Patient. Versions of a row share
 	// the arrays: only the newest one grows.
-	Dependents []ID `msg:"d,omitempty"`
-	Patient    []ID `msg:"p,omitempty"`
+	Dependents    []ID `msg:"d,omitempty"`
+	AwaitingRetry []ID `msg:"p,omitempty"`
 }
 
 // Bounds of what depends on what.
@@ -53,51 +53,53 @@ const (
 	MaxDependents = 10_000
 )
 
-var failureNames = [...]string{"fail", "go_on", "wait"}
+var dependencyFailureNames = [...]string{"fail", "go_on", "wait"}
 
 // String returns the word used in API, CLI and docs.
-func (f OnFailure) String() string { return nameOf(failureNames[:], f) }
+func (f DependencyFailurePolicy) String() string { return enumName(dependencyFailureNames[:], f) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (f OnFailure) MarshalText() ([]byte, error) { return []byte(f.String()), nil }
+func (f DependencyFailurePolicy) MarshalText() ([]byte, error) { return []byte(f.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (f *OnFailure) UnmarshalText(text []byte) error {
-	return parseName(failureNames[:], "what to do on a failure", text, f)
+func (f *DependencyFailurePolicy) UnmarshalText(text []byte) error {
+	return parseEnum(dependencyFailureNames[:], "what to do on a failure", text, f)
 }
 
-// Tie returns a copy of the job's ties for a change; see SetTies.
-func (j *Job) Tie() Ties {
-	if j.Ties == nil {
-		return Ties{}
+// CopyRelations returns a copy of the job's ties for a change; see SetRelations.
+func (j *Job) CopyRelations() Relations {
+	if j.Relations == nil {
+		return Relations{}
 	}
-	return *j.Ties
+	return *j.Relations
 }
 
-// SetTies gives the job ties, in the form in which they are stored.
-func (j *Job) SetTies(t Ties) {
+// SetRelations gives the job ties, in the form in which they are stored.
+func (j *Job) SetRelations(t Relations) {
 	if len(t.Dependents) == 0 {
 		t.Dependents = nil
 	}
-	if len(t.Patient) == 0 {
-		t.Patient = nil
+	if len(t.AwaitingRetry) == 0 {
+		t.AwaitingRetry = nil
 	}
-	if j.Ties = nil; t.Claim != "" || t.Dependents != nil || t.Patient != nil {
-		j.Ties = &t
+	if j.Relations = nil; t.DedupKey != "" || t.Dependents != nil || t.AwaitingRetry != nil {
+		j.Relations = &t
 	}
 }
 
-// Telling reports whether the job has ended, and others that wait for it are still to be
+// NotifyingDependents reports whether the job has ended, and others that wait for it are still to be
 // told.
-func (j *Job) Telling() bool { return j.Ties != nil && j.Ties.Dependents != nil && j.State.Terminal() }
-
-// Awaited reports whether other jobs wait for this one.
-func (j *Job) Awaited() bool {
-	return j.Ties != nil && (j.Ties.Dependents != nil || j.Ties.Patient != nil)
+func (j *Job) NotifyingDependents() bool {
+	return j.Relations != nil && j.Relations.Dependents != nil && j.State.Terminal()
 }
 
-// checkDependencies returns what is wrong with DependsOn.
-func (s *Spec) checkDependencies() (errs []FieldError) {
+// HasDependents reports whether other jobs wait for this one.
+func (j *Job) HasDependents() bool {
+	return j.Relations != nil && (j.Relations.Dependents != nil || j.Relations.AwaitingRetry != nil)
+}
+
+// validateDependencies returns what is wrong with DependsOn.
+func (s *Spec) validateDependencies() (errs []FieldError) {
 	d := s.DependsOn
 	if d == nil {
 		return nil
@@ -117,7 +119,7 @@ func (s *Spec) checkDependencies() (errs []FieldError) {
 			break
 		}
 	}
-	if d.OnFailure > FailureWaits {
+	if d.OnFailure > DependencyFailureWait {
 		bad("/depends_on/on_failure", "is none that there is")
 	}
 	return errs

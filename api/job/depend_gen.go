@@ -123,7 +123,7 @@ func (z *DependsOn) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "OnFailure")
 					return
 				}
-				z.OnFailure = OnFailure(zb0005)
+				z.OnFailure = DependencyFailurePolicy(zb0005)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -144,14 +144,14 @@ func (z *DependsOn) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z OnFailure) MarshalMsg(b []byte) (o []byte, err error) {
+func (z DependencyFailurePolicy) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendUint8(o, uint8(z))
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *OnFailure) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *DependencyFailurePolicy) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	{
 		var zb0001 uint8
 		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
@@ -159,26 +159,26 @@ func (z *OnFailure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			err = msgp.WrapError(err)
 			return
 		}
-		(*z) = OnFailure(zb0001)
+		(*z) = DependencyFailurePolicy(zb0001)
 	}
 	o = bts
 	return
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z OnFailure) Msgsize() (s int) {
+func (z DependencyFailurePolicy) Msgsize() (s int) {
 	s = msgp.Uint8Size
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Ties) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *Relations) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Claim == "" {
+	if z.DedupKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -186,7 +186,7 @@ func (z *Ties) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.Patient) == 0 {
+	if len(z.AwaitingRetry) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -198,7 +198,7 @@ func (z *Ties) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendString(o, z.Claim)
+			o = msgp.AppendString(o, z.DedupKey)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "d"
@@ -211,9 +211,9 @@ func (z *Ties) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Patient)))
-			for za0002 := range z.Patient {
-				o = msgp.AppendInt64(o, int64(z.Patient[za0002]))
+			o = msgp.AppendArrayHeader(o, uint32(len(z.AwaitingRetry)))
+			for za0002 := range z.AwaitingRetry {
+				o = msgp.AppendInt64(o, int64(z.AwaitingRetry[za0002]))
 			}
 		}
 	}
@@ -221,7 +221,7 @@ func (z *Ties) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Ties) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -239,7 +239,7 @@ func (z *Ties) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "c":
-			z.Claim, bts, err = msgp.ReadStringBytes(bts)
+			z.DedupKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Claim")
 				return
@@ -274,12 +274,12 @@ func (z *Ties) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Patient")
 				return
 			}
-			if cap(z.Patient) >= int(zb0004) {
-				z.Patient = (z.Patient)[:zb0004]
+			if cap(z.AwaitingRetry) >= int(zb0004) {
+				z.AwaitingRetry = (z.AwaitingRetry)[:zb0004]
 			} else {
-				z.Patient = make([]ID, zb0004)
+				z.AwaitingRetry = make([]ID, zb0004)
 			}
-			for za0002 := range z.Patient {
+			for za0002 := range z.AwaitingRetry {
 				{
 					var zb0005 int64
 					zb0005, bts, err = msgp.ReadInt64Bytes(bts)
@@ -287,7 +287,7 @@ func (z *Ties) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "Patient", za0002)
 						return
 					}
-					z.Patient[za0002] = ID(zb0005)
+					z.AwaitingRetry[za0002] = ID(zb0005)
 				}
 			}
 		default:
@@ -303,7 +303,7 @@ func (z *Ties) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Ties) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Claim) + 2 + msgp.ArrayHeaderSize + (len(z.Dependents) * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (len(z.Patient) * (msgp.Int64Size))
+func (z *Relations) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.DedupKey) + 2 + msgp.ArrayHeaderSize + (len(z.Dependents) * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (len(z.AwaitingRetry) * (msgp.Int64Size))
 	return
 }

@@ -8,22 +8,22 @@ import (
 	"unicode/utf8"
 )
 
-// maxPattern bounds what FoldMessage returns, in bytes.
-const maxPattern = 200
+// maxErrorPatternBytes bounds what ErrorPattern returns, in bytes.
+const maxErrorPatternBytes = 200
 
-// FoldMessage returns what a message has in common with others that say the same of other
+// ErrorPattern returns what a message has in common with others that say the same of other
 // things: its first line, with # for numbers, for ids, and for what stands in quotes. The
 // leader folds; the state machine takes the pattern as it is.
-func FoldMessage(message string) string {
+func ErrorPattern(message string) string {
 	message, _, _ = strings.Cut(strings.TrimSpace(message), "\n")
 	var b strings.Builder
-	for message != "" && b.Len() < maxPattern {
-		n := strings.IndexFunc(message, func(r rune) bool { return !inWord(r) })
+	for message != "" && b.Len() < maxErrorPatternBytes {
+		n := strings.IndexFunc(message, func(r rune) bool { return !isWordRune(r) })
 		if n < 0 {
 			n = len(message)
 		}
 		if n > 0 {
-			foldWord(&b, message[:n])
+			maskWord(&b, message[:n])
 			message = message[n:]
 			if strings.HasPrefix(message, "'") { // can't
 				b.WriteByte('\'')
@@ -31,19 +31,19 @@ func FoldMessage(message string) string {
 			}
 			continue
 		}
-		message = message[foldOther(&b, message):]
+		message = message[maskNonWord(&b, message):]
 	}
 	pattern := b.String()
-	return strings.ToValidUTF8(pattern[:min(len(pattern), maxPattern)], "")
+	return strings.ToValidUTF8(pattern[:min(len(pattern), maxErrorPatternBytes)], "")
 }
 
-func inWord(r rune) bool {
+func isWordRune(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_'
 }
 
-// foldWord writes a word without its numbers, and # for what looks like an id: where
+// maskWord writes a word without its numbers, and # for what looks like an id: where
 // letters and digits take turns, or all are those of hexadecimal numbers.
-func foldWord(b *strings.Builder, word string) {
+func maskWord(b *strings.Builder, word string) {
 	turns, digits, letters, hexadecimal := 0, false, false, len(word) >= 6
 	last := ' '
 	for _, r := range word {
@@ -78,9 +78,9 @@ func foldWord(b *strings.Builder, word string) {
 	}
 }
 
-// foldOther writes what does not belong to a word, and returns how many bytes of the
+// maskNonWord writes what does not belong to a word, and returns how many bytes of the
 // message that takes: a quoted text, or one character.
-func foldOther(b *strings.Builder, message string) int {
+func maskNonWord(b *strings.Builder, message string) int {
 	r, size := utf8.DecodeRuneInString(message)
 	if r == '"' || r == '\'' || r == '`' {
 		if end := strings.IndexRune(message[size:], r); end > 0 {

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-func TestFoldMessage(t *testing.T) {
+func TestErrorPattern(t *testing.T) {
 	tests := []struct{ name, message, want string }{
 		{"words alone", "connection refused", "connection refused"},
 		{"numbers", "attempt 3 of 12 took 1.5s", "attempt # of # took #.#s"},
@@ -24,24 +24,24 @@ func TestFoldMessage(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := FoldMessage(tt.message); got != tt.want {
+			if got := ErrorPattern(tt.message); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
 	}
 	t.Run("a long message is cut", func(t *testing.T) {
-		if got := FoldMessage(strings.Repeat("ä", 1000)); len(got) > maxPattern || len(got) < maxPattern-4 || !utf8.ValidString(got) {
+		if got := ErrorPattern(strings.Repeat("ä", 1000)); len(got) > maxErrorPatternBytes || len(got) < maxErrorPatternBytes-4 || !utf8.ValidString(got) {
 			t.Errorf("%d bytes", len(got))
 		}
 	})
 }
 
-func FuzzFoldMessage(f *testing.F) {
+func FuzzErrorPattern(f *testing.F) {
 	f.Add("can't open 'a' 17 times")
 	f.Add("\"\xff'`")
 	f.Fuzz(func(t *testing.T, message string) {
-		got := FoldMessage(message)
-		if len(got) > maxPattern || !utf8.ValidString(got) {
+		got := ErrorPattern(message)
+		if len(got) > maxErrorPatternBytes || !utf8.ValidString(got) {
 			t.Errorf("%q gives %q", message, got)
 		}
 	})

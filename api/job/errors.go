@@ -21,9 +21,9 @@ const (
 	NotFound
 	// Conflict means that the thing is not in a state that allows this.
 	Conflict
-	// Mismatch means that an idempotency key or a request id came again with something
+	// IdempotencyMismatch means that an idempotency key or a request id came again with something
 	// else.
-	Mismatch
+	IdempotencyMismatch
 	// TooLarge means that a stated size limit was passed.
 	TooLarge
 	// Unauthorized means that no valid credential was given.

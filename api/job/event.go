@@ -28,12 +28,12 @@ func ParseEventID(s string) (EventID, error) {
 	a, b, dot := strings.Cut(s, ".")
 	i, err := strconv.ParseUint(a, 10, 64)
 	if err != nil {
-		return EventID{}, fmt.Errorf("%q is not an event id such as 1234.0", clip([]byte(s)))
+		return EventID{}, fmt.Errorf("%q is not an event id such as 1234.0", truncateForError([]byte(s)))
 	}
 	n := uint64(1<<32 - 1)
 	if dot {
 		if n, err = strconv.ParseUint(b, 10, 32); err != nil {
-			return EventID{}, fmt.Errorf("%q is not an event id such as 1234.0", clip([]byte(s)))
+			return EventID{}, fmt.Errorf("%q is not an event id such as 1234.0", truncateForError([]byte(s)))
 		}
 	}
 	return EventID{i, uint32(n)}, nil
@@ -109,9 +109,9 @@ const (
 	JobMerged
 	// JobWaiting is a change of what a job waits for; Detail says which.
 	JobWaiting
-	// JobReleasing is a job that has ended and for which so many others wait that they hear
+	// JobReleasingDependents is a job that has ended and for which so many others wait that they hear
 	// of it in steps.
-	JobReleasing
+	JobReleasingDependents
 	BatchSubmitted
 	// BatchClosed is a batch that takes no more jobs, and ends with the last of them.
 	BatchClosed
@@ -155,11 +155,11 @@ const (
 	// WorkflowSet is a workflow with a new version.
 	WorkflowSet
 	WorkflowDeleted
-	// WorkflowUntriggered is a trigger that should have begun a run and could not; Detail says why.
-	WorkflowUntriggered
+	// WorkflowTriggerFailed is a trigger that should have begun a run and could not; Detail says why.
+	WorkflowTriggerFailed
 	RunSubmitted
-	// RunTold is a run of which a step has ended, or that somebody has told something; Detail says what.
-	RunTold
+	// RunNotified is a run of which a step has ended, or that somebody has told something; Detail says what.
+	RunNotified
 	// RunAdvanced is a run of which steps have begun or ended; Detail names them.
 	RunAdvanced
 	// RunEnded says in the first word of Detail how. It comes again when the run was resumed.
@@ -167,7 +167,7 @@ const (
 	RunDeleted
 )
 
-var eventNames = [...]string{
+var eventTypeNames = [...]string{
 	"", "job.submitted", "job.ready", "job.dispatched", "job.started", "job.progressed", "job.completed",
 	"job.retrying", "job.failed", "job.timed_out", "job.lost", "job.revoked", "job.cancel_requested", "job.cancelled",
 	"job.expired", "job.retried", "job.promoted", "job.redriven", "job.deleted",
@@ -187,12 +187,12 @@ var eventNames = [...]string{
 }
 
 // EventTypes lists the names of all event types.
-func EventTypes() []string { return eventNames[1:] }
+func EventTypes() []string { return eventTypeNames[1:] }
 
 // String returns the word used in API, CLI and docs, such as "job.completed".
 func (t EventType) String() string {
-	if int(t) < len(eventNames) {
-		return eventNames[t]
+	if int(t) < len(eventTypeNames) {
+		return eventTypeNames[t]
 	}
 	return fmt.Sprintf("event(%d)", uint8(t))
 }
@@ -200,7 +200,7 @@ func (t EventType) String() string {
 // ParseEventType is the inverse of String.
 func ParseEventType(s string) (EventType, error) {
 	var t EventType
-	err := parseName(eventNames[:], "an event type", []byte(s), &t)
+	err := parseEnum(eventTypeNames[:], "an event type", []byte(s), &t)
 	return t, err
 }
 
@@ -285,8 +285,8 @@ type Event struct {
 	Row *Job `json:"-"`
 }
 
-// Ended reports whether the event is the job's one transition to an end state.
-func (e Event) Ended() bool {
+// EndsJob reports whether the event is the job's one transition to an end state.
+func (e Event) EndsJob() bool {
 	switch e.Type {
 	case JobCompleted, JobFailed, JobTimedOut, JobCancelled, JobExpired:
 		return true

@@ -41,8 +41,8 @@ const MetaPrefix = "meta."
 // filterField is a name of the grammar with the field of a filter that it sets: a *[]State,
 // *[]ID, *[]string, *string or *Time.
 type filterField struct {
-	name string
-	at   any
+	name   string
+	target any
 }
 
 // fields are all but Namespace, which stands beside a filter, and Metadata, whose names are
@@ -76,8 +76,8 @@ func FilterNames() []string {
 	return names
 }
 
-// readable undoes escapes that a query does not need, and people can't read.
-var readable = strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "/", "%40", "@")
+// queryUnescaper undoes escapes that a query does not need, and people can't read.
+var queryUnescaper = strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "/", "%40", "@")
 
 // String writes the filter in the grammar of lists, such as "state=failed&type=a,b"; "" is
 // the one that matches everything. ParseFilter reads it.
@@ -87,11 +87,11 @@ func (f *Filter) String() string {
 		if b.Len() > 0 {
 			b.WriteByte('&')
 		}
-		b.WriteString(readable.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
+		b.WriteString(queryUnescaper.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
 	}
 	for _, x := range f.fields() {
 		value := ""
-		switch at := x.at.(type) {
+		switch at := x.target.(type) {
 		case *[]State:
 			names := make([]string, len(*at))
 			for i, s := range *at {
@@ -141,7 +141,7 @@ func ParseFilter(text string) (Filter, error) {
 		}
 		i := slices.IndexFunc(fields, func(x filterField) bool { return x.name == name })
 		if i < 0 {
-			return f, fmt.Errorf("filter: this version does not know %q", clip([]byte(name)))
+			return f, fmt.Errorf("filter: this version does not know %q", truncateForError([]byte(name)))
 		}
 		if err := fields[i].set(all[0]); err != nil {
 			return f, fmt.Errorf("filter: %s: %w", name, err)
@@ -152,7 +152,7 @@ func ParseFilter(text string) (Filter, error) {
 }
 
 func (x *filterField) set(value string) error {
-	switch at := x.at.(type) {
+	switch at := x.target.(type) {
 	case *[]State:
 		for name := range strings.SplitSeq(value, ",") {
 			s, err := ParseState(name)
@@ -185,21 +185,23 @@ func (f *Filter) Matches(j *Job) bool {
 	if j.Error != nil {
 		kind = j.Error.Kind
 	}
-	return j.Namespace == f.Namespace && among(f.States, j.State) && among(f.Queues, j.Queue) && among(f.Types, j.Type) &&
-		among(f.Agents, j.Agent) && among(f.Schedules, j.Schedule) && among(f.Batches, j.Batch) &&
+	return j.Namespace == f.Namespace && emptyOrContains(f.States, j.State) && emptyOrContains(f.Queues, j.Queue) && emptyOrContains(f.Types, j.Type) &&
+		emptyOrContains(f.Agents, j.Agent) && emptyOrContains(f.Schedules, j.Schedule) && emptyOrContains(f.Batches, j.Batch) &&
 		(len(f.ErrorKinds) == 0 || kind != "" && slices.Contains(f.ErrorKinds, kind)) &&
 		(f.ErrorGroup == "" || f.ErrorGroup == j.ErrorGroup) &&
 		(f.CorrelationID == "" || f.CorrelationID == j.CorrelationID) &&
-		between(j.CreatedAt, f.CreatedAfter, f.CreatedBefore) && between(j.FinishedAt, f.FinishedAfter, f.FinishedBefore) &&
+		inTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore) && inTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore) &&
 		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(j.Tags, t) }) &&
-		f.matchesMetadata(j) && (f.Text == "" || hasText(j, strings.ToLower(f.Text)))
+		f.matchesMetadata(j) && (f.Text == "" || containsText(j, strings.ToLower(f.Text)))
 }
 
-func among[T comparable](list []T, x T) bool { return len(list) == 0 || slices.Contains(list, x) }
+func emptyOrContains[T comparable](list []T, x T) bool {
+	return len(list) == 0 || slices.Contains(list, x)
+}
 
-// between reports whether t lies in an interval. A job that has not ended is in none that
+// inTimeRange reports whether t lies in an interval. A job that has not ended is in none that
 // has a bound.
-func between(t, after, before Time) bool {
+func inTimeRange(t, after, before Time) bool {
 	return after == 0 && before == 0 || t != 0 && t >= after && (before == 0 || t < before)
 }
 
@@ -212,8 +214,8 @@ func (f *Filter) matchesMetadata(j *Job) bool {
 	return true
 }
 
-// hasText looks for a text in lower case.
-func hasText(j *Job, text string) bool {
+// containsText looks for a text in lower case.
+func containsText(j *Job, text string) bool {
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), text) }
 	if in(j.Type) || in(j.Queue) || in(j.CorrelationID) || slices.ContainsFunc(j.Tags, in) {
 		return true

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// everyFilter has a value in every field.
-func everyFilter() Filter {
+// fullFilter has a value in every field.
+func fullFilter() Filter {
 	return Filter{
 		States: []State{Failed, TimedOut}, Queues: []string{"a", "b/c"}, Types: []string{"mail.send"}, Tags: []string{"red", "blue & green"},
 		Agents: []string{"x@y"}, Metadata: Labels{{Key: "a.b", Value: "1 + 1 = 2"}, {Key: "env", Value: ""}}, CorrelationID: "a,b",
@@ -16,8 +16,8 @@ func everyFilter() Filter {
 	}
 }
 
-func TestFilter_text(t *testing.T) {
-	every := everyFilter()
+func TestFilterStringRoundTrip(t *testing.T) {
+	every := fullFilter()
 	v := reflect.ValueOf(every)
 	for i := range v.NumField() {
 		if name := v.Type().Field(i).Name; v.Field(i).IsZero() && name != "Namespace" {
@@ -93,22 +93,22 @@ func TestFilter_Matches(t *testing.T) {
 	}
 }
 
-func TestNarrow(t *testing.T) {
+func TestRestrictFilter(t *testing.T) {
 	for a := BulkCancel; a <= BulkSet; a++ {
 		var f Filter
-		if err := a.Narrow(&f); err != nil || len(f.States) == 0 {
+		if err := a.RestrictFilter(&f); err != nil || len(f.States) == 0 {
 			t.Errorf("%s: %v, %v", a, f.States, err)
 		}
 	}
 	f := Filter{States: []State{Failed, Running}}
-	if err := BulkRetry.Narrow(&f); err == nil || err.Error() != "a job that is running cannot be retried" {
+	if err := BulkRetry.RestrictFilter(&f); err == nil || err.Error() != "a job that is running cannot be retried" {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestChange(t *testing.T) {
-	if c := (Change{}); !c.IsZero() || len(c.Check()) > 0 {
-		t.Errorf("the zero change: %v", c.Check())
+	if c := (Change{}); !c.IsZero() || len(c.Validate()) > 0 {
+		t.Errorf("the zero change: %v", c.Validate())
 	}
 	tests := []struct {
 		name    string
@@ -126,7 +126,7 @@ func TestChange(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			errs := tt.c.Check()
+			errs := tt.c.Validate()
 			if tt.c.IsZero() || (tt.pointer == "") != (len(errs) == 0) || len(errs) > 0 && errs[0].Pointer != tt.pointer {
 				t.Errorf("got %v", errs)
 			}

@@ -13,8 +13,8 @@ import "strconv"
 // id, for when there is more than one.
 type ID int64
 
-// Group returns the number of the group that gave the id.
-func (id ID) Group() int { return int(id >> 48) }
+// RaftGroup returns the number of the group that gave the id.
+func (id ID) RaftGroup() int { return int(id >> 48) }
 
 // String returns the decimal form.
 func (id ID) String() string { return strconv.FormatInt(int64(id), 10) }
@@ -28,10 +28,10 @@ type Backoff uint8
 
 // The backoffs. The zero value is exponential.
 const (
-	Exponential Backoff = iota
-	Linear
-	Fixed
-	List
+	BackoffExponential Backoff = iota
+	BackoffLinear
+	BackoffFixed
+	BackoffList
 )
 
 // Retry is the policy for the delay between a failed attempt and the next one.
@@ -96,7 +96,7 @@ type Spec struct {
 	KeyExpressions []string `json:"-" msg:"kx,omitempty"`
 	// Requires selects the agents that may have the job (package selector); "" is all.
 	Requires string `json:"requires,omitempty" msg:"rq,omitempty"`
-	// Placement says which of them gets it, see PlacementOf; "" is the least loaded.
+	// Placement says which of them gets it, see ParsePlacement; "" is the least loaded.
 	Placement string `json:"placement,omitempty" msg:"pc,omitempty"`
 	// Unique, Debounce and Collect say when a submission becomes a part of a job that is
 	// there, and DependsOn for which jobs this one waits. Nil means never, and none.
@@ -108,13 +108,13 @@ type Spec struct {
 	Batch ID `json:"batch,omitempty" msg:"ba,omitempty"`
 }
 
-// Since is the first version of the schema with which every node understands all that the
+// MinSchemaVersion is the first version of the schema with which every node understands all that the
 // spec says.
-func (s *Spec) Since() int {
+func (s *Spec) MinSchemaVersion() int {
 	if s.Placement != "" {
 		return 11
 	}
-	if s.Batch != 0 || s.Meets() || s.Waits() || len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" || s.Requires != "" {
+	if s.Batch != 0 || s.Deduplicates() || s.Deferred() || len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" || s.Requires != "" {
 		return 6
 	}
 	return 1
@@ -124,7 +124,7 @@ func (s *Spec) Since() int {
 // Rows are immutable; apply makes a new version with Clone.
 //
 // The spec is what was asked for. It hardly ever changes, so the versions of a job share it:
-// who wants to change it takes OwnSpec. It is nil in the zero Job only.
+// who wants to change it takes MutableSpec. It is nil in the zero Job only.
 type Job struct {
 	ID ID `json:"id" msg:"id"`
 	// Namespace is where it belongs with its queue, its agents and its schedule; "" is the
@@ -181,8 +181,8 @@ type Job struct {
 	// time that it stands for, zero for one made by hand.
 	Schedule string `json:"schedule,omitempty" msg:"sc,omitempty"`
 	Tick     Time   `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
-	// Of is the step of a run that the job does; nil for one that belongs to no run.
-	Of *StepRef `json:"of,omitempty" msg:"of,omitempty"`
+	// RunStep is the step of a run that the job does; nil for one that belongs to no run.
+	RunStep *StepRef `json:"of,omitempty" msg:"of,omitempty"`
 	// CallbackOf is the batch whose end has made the job; zero is none.
 	CallbackOf ID `json:"callback_of,omitempty" msg:"cb,omitempty"`
 
@@ -196,24 +196,24 @@ type Job struct {
 	WaitingFor []ID `json:"waiting_for,omitempty" msg:"wf,omitempty"`
 	// Collected is what a job that collects has gathered, until that is its payload.
 	Collected *Collected `json:"collected,omitempty" msg:"cl,omitempty"`
-	// Ties are what else binds the job to others; nil for none.
-	Ties *Ties `json:"-" msg:"ti,omitempty"`
+	// Relations are what else binds the job to others; nil for none.
+	Relations *Relations `json:"-" msg:"ti,omitempty"`
 
-	// Moved means that the job was put into another queue while it waited, and was not
+	// QueueChanged means that the job was put into another queue while it waited, and was not
 	// dispatched since: an agent that was chosen before may not serve that queue.
-	Moved bool `json:"-" msg:"mv,omitempty"`
+	QueueChanged bool `json:"-" msg:"mv,omitempty"`
 
-	// Uncounted means that the counters of its type leave the job out, because there are
+	// ExcludedFromTypeCounts means that the counters of its type leave the job out, because there are
 	// too many types.
-	Uncounted bool `json:"-" msg:"uc,omitempty"`
+	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
 
 	// Unadmitted means that an agent reported the job for a local schedule with a type or payload
 	// other than the schedule's. That input was not validated, so the job cannot run again.
 	Unadmitted bool `json:"-" msg:"ua,omitempty"`
 
-	// Trail holds the log indexes at which the job changed, the newest
-	// MaxTrail of them, oldest first: where its events are in the feed.
-	Trail []uint64 `json:"-" msg:"tr,omitempty"`
+	// EventIndexes holds the log indexes at which the job changed, the newest
+	// MaxEventIndexes of them, oldest first: where its events are in the feed.
+	EventIndexes []uint64 `json:"-" msg:"tr,omitempty"`
 }
 
 // Clone returns a copy whose scalar fields and slice of attempts may be changed.
@@ -224,8 +224,8 @@ func (j *Job) Clone() *Job {
 	return &c
 }
 
-// OwnSpec gives a new version of a job a copy of its spec, and returns it to be changed.
-func (j *Job) OwnSpec() *Spec {
+// MutableSpec gives a new version of a job a copy of its spec, and returns it to be changed.
+func (j *Job) MutableSpec() *Spec {
 	j.Spec = new(*j.Spec)
 	return j.Spec
 }
@@ -239,9 +239,9 @@ func (j *Job) Attempt() int {
 	return j.AttemptsDropped
 }
 
-// Begun reports whether an agent ever took the job: it has an attempt that was
+// EverStarted reports whether an agent ever took the job: it has an attempt that was
 // not revoked. ExpiresAt no longer counts then.
-func (j *Job) Begun() bool {
+func (j *Job) EverStarted() bool {
 	if j.AttemptsDropped > 0 {
 		return true
 	}
@@ -288,10 +288,10 @@ type Attempt struct {
 	FinishedAt   Time     `json:"finished_at,omitempty,omitzero" msg:"e,omitempty"`
 	Outcome      Outcome  `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
 	Error        *Failure `json:"error,omitempty" msg:"er,omitempty"`
-	// Sent is how long the output was that the handler has sent, in bytes.
-	Sent int64 `json:"sent,omitempty" msg:"se,omitempty"`
-	// Logged is set once the attempt has a log.
-	Logged bool `json:"logged,omitempty" msg:"lg,omitempty"`
+	// OutputBytes is how long the output was that the handler has sent, in bytes.
+	OutputBytes int64 `json:"sent,omitempty" msg:"se,omitempty"`
+	// HasLog is set once the attempt has a log.
+	HasLog bool `json:"logged,omitempty" msg:"lg,omitempty"`
 }
 
 // Failure says why an attempt, or a job, did not end well.
@@ -326,13 +326,13 @@ type LogLine struct {
 	// stderr.
 	Level string `json:"level" msg:"l"`
 	Text  string `json:"text" msg:"x"`
-	// More means that Text goes on in the next line of the same level: there was no
+	// Continued means that Text goes on in the next line of the same level: there was no
 	// newline between them.
-	More bool `json:"more,omitempty" msg:"m,omitempty"`
-	// Cut is how many lines are missing right before this one, CutBytes about how
+	Continued bool `json:"more,omitempty" msg:"m,omitempty"`
+	// DroppedLines is how many lines are missing right before this one, DroppedBytes about how
 	// long they were.
-	Cut      int64 `json:"cut,omitempty" msg:"c,omitempty"`
-	CutBytes int64 `json:"cut_bytes,omitempty" msg:"cb,omitempty"`
+	DroppedLines int64 `json:"cut,omitempty" msg:"c,omitempty"`
+	DroppedBytes int64 `json:"cut_bytes,omitempty" msg:"cb,omitempty"`
 }
 
 // LogChunk is what is stored of a log at once: consecutive lines of one attempt.

@@ -29,11 +29,11 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Sent == 0 {
+	if z.OutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Logged == false {
+	if z.HasLog == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
@@ -85,12 +85,12 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
-			o = msgp.AppendInt64(o, z.Sent)
+			o = msgp.AppendInt64(o, z.OutputBytes)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "lg"
 			o = append(o, 0xa2, 0x6c, 0x67)
-			o = msgp.AppendBool(o, z.Logged)
+			o = msgp.AppendBool(o, z.HasLog)
 		}
 	}
 	return
@@ -190,13 +190,13 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "se":
-			z.Sent, bts, err = msgp.ReadInt64Bytes(bts)
+			z.OutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Sent")
 				return
 			}
 		case "lg":
-			z.Logged, bts, err = msgp.ReadBoolBytes(bts)
+			z.HasLog, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Logged")
 				return
@@ -542,7 +542,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Of == nil {
+	if z.RunStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
@@ -566,15 +566,15 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.Ties == nil {
+	if z.Relations == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.Moved == false {
+	if z.QueueChanged == false {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.Uncounted == false {
+	if z.ExcludedFromTypeCounts == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
@@ -582,7 +582,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if len(z.Trail) == 0 {
+	if len(z.EventIndexes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
@@ -753,10 +753,10 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
-			if z.Of == nil {
+			if z.RunStep == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Of.MarshalMsg(o)
+				o, err = z.RunStep.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Of")
 					return
@@ -818,10 +818,10 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "ti"
 			o = append(o, 0xa2, 0x74, 0x69)
-			if z.Ties == nil {
+			if z.Relations == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Ties.MarshalMsg(o)
+				o, err = z.Relations.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Ties")
 					return
@@ -831,12 +831,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "mv"
 			o = append(o, 0xa2, 0x6d, 0x76)
-			o = msgp.AppendBool(o, z.Moved)
+			o = msgp.AppendBool(o, z.QueueChanged)
 		}
 		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "uc"
 			o = append(o, 0xa2, 0x75, 0x63)
-			o = msgp.AppendBool(o, z.Uncounted)
+			o = msgp.AppendBool(o, z.ExcludedFromTypeCounts)
 		}
 		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "ua"
@@ -846,9 +846,9 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Trail)))
-			for za0003 := range z.Trail {
-				o = msgp.AppendUint64(o, z.Trail[za0003])
+			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
+			for za0003 := range z.EventIndexes {
+				o = msgp.AppendUint64(o, z.EventIndexes[za0003])
 			}
 		}
 	}
@@ -1128,12 +1128,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Of = nil
+				z.RunStep = nil
 			} else {
-				if z.Of == nil {
-					z.Of = new(StepRef)
+				if z.RunStep == nil {
+					z.RunStep = new(StepRef)
 				}
-				bts, err = z.Of.UnmarshalMsg(bts)
+				bts, err = z.RunStep.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Of")
 					return
@@ -1229,25 +1229,25 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Ties = nil
+				z.Relations = nil
 			} else {
-				if z.Ties == nil {
-					z.Ties = new(Ties)
+				if z.Relations == nil {
+					z.Relations = new(Relations)
 				}
-				bts, err = z.Ties.UnmarshalMsg(bts)
+				bts, err = z.Relations.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Ties")
 					return
 				}
 			}
 		case "mv":
-			z.Moved, bts, err = msgp.ReadBoolBytes(bts)
+			z.QueueChanged, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Moved")
 				return
 			}
 		case "uc":
-			z.Uncounted, bts, err = msgp.ReadBoolBytes(bts)
+			z.ExcludedFromTypeCounts, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Uncounted")
 				return
@@ -1265,13 +1265,13 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Trail")
 				return
 			}
-			if cap(z.Trail) >= int(zb0015) {
-				z.Trail = (z.Trail)[:zb0015]
+			if cap(z.EventIndexes) >= int(zb0015) {
+				z.EventIndexes = (z.EventIndexes)[:zb0015]
 			} else {
-				z.Trail = make([]uint64, zb0015)
+				z.EventIndexes = make([]uint64, zb0015)
 			}
-			for za0003 := range z.Trail {
-				z.Trail[za0003], bts, err = msgp.ReadUint64Bytes(bts)
+			for za0003 := range z.EventIndexes {
+				z.EventIndexes[za0003], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Trail", za0003)
 					return
@@ -1320,10 +1320,10 @@ func (z *Job) Msgsize() (s int) {
 		s += z.Paused.Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3
-	if z.Of == nil {
+	if z.RunStep == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Of.Msgsize()
+		s += z.RunStep.Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3
 	if z.Checkpoint == nil {
@@ -1344,12 +1344,12 @@ func (z *Job) Msgsize() (s int) {
 		s += z.Collected.Msgsize()
 	}
 	s += 3
-	if z.Ties == nil {
+	if z.Relations == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Ties.Msgsize()
+		s += z.Relations.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.Trail) * (msgp.Uint64Size))
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
 	return
 }
 
@@ -1448,15 +1448,15 @@ func (z *LogLine) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(7)
 	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.More == false {
+	if z.Continued == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Cut == 0 {
+	if z.DroppedLines == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.CutBytes == 0 {
+	if z.DroppedBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -1480,17 +1480,17 @@ func (z *LogLine) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
-			o = msgp.AppendBool(o, z.More)
+			o = msgp.AppendBool(o, z.Continued)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendInt64(o, z.Cut)
+			o = msgp.AppendInt64(o, z.DroppedLines)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
-			o = msgp.AppendInt64(o, z.CutBytes)
+			o = msgp.AppendInt64(o, z.DroppedBytes)
 		}
 	}
 	return
@@ -1543,19 +1543,19 @@ func (z *LogLine) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "m":
-			z.More, bts, err = msgp.ReadBoolBytes(bts)
+			z.Continued, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "More")
 				return
 			}
 		case "c":
-			z.Cut, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cut")
 				return
 			}
 		case "cb":
-			z.CutBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CutBytes")
 				return

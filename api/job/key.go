@@ -13,9 +13,9 @@ const DefaultNamespace = "default"
 // MaxNamespace is how long the name of a namespace may be, in bytes.
 const MaxNamespace = 63
 
-// CheckNamespace says in a sentence what is wrong with the name of a namespace; "" means
+// ValidateNamespace says in a sentence what is wrong with the name of a namespace; "" means
 // nothing. Names are lower case letters, digits and hyphens, as a label of the DNS is.
-func CheckNamespace(s string) string {
+func ValidateNamespace(s string) string {
 	switch {
 	case s == "":
 		return "is required"
@@ -38,19 +38,19 @@ func CheckNamespace(s string) string {
 // idempotency key, holds the character that stands between the two.
 type Key string
 
-const keyMark = '~'
+const keySeparator = '~'
 
 // KeyOf returns the key of a name in a namespace; "" is the default one.
 func KeyOf(namespace, name string) Key {
-	if namespace == "" && strings.IndexByte(name, keyMark) < 0 {
+	if namespace == "" && strings.IndexByte(name, keySeparator) < 0 {
 		return Key(name)
 	}
-	return Key(namespace + string(keyMark) + name)
+	return Key(namespace + string(keySeparator) + name)
 }
 
 // Split is the reverse of KeyOf.
 func (k Key) Split() (namespace, name string) {
-	if i := strings.IndexByte(string(k), keyMark); i >= 0 {
+	if i := strings.IndexByte(string(k), keySeparator); i >= 0 {
 		return string(k[:i]), string(k[i+1:])
 	}
 	return "", string(k)
@@ -99,10 +99,10 @@ func (s *Schedule) Key() Key { return KeyOf(s.Namespace, s.Name) }
 func (q *Queue) Key() Key { return KeyOf(q.Namespace, q.Name) }
 
 // Key is that of the subject, if it has a name.
-func (s *Subject) Key() Key { return s.In(s.Name) }
+func (s *Subject) Key() Key { return s.KeyFor(s.Name) }
 
-// In returns the key of a name in the subject's namespace.
-func (s *Subject) In(name string) Key {
+// KeyFor returns the key of a name in the subject's namespace.
+func (s *Subject) KeyFor(name string) Key {
 	if s.Namespace == DefaultNamespace {
 		return KeyOf("", name)
 	}

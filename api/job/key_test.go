@@ -31,14 +31,14 @@ func TestKey(t *testing.T) {
 	}
 }
 
-func TestCheckNamespace(t *testing.T) {
+func TestValidateNamespace(t *testing.T) {
 	for _, good := range []string{"a", "team-a", "0", DefaultNamespace, strings.Repeat("a", MaxNamespace)} {
-		if wrong := CheckNamespace(good); wrong != "" {
+		if wrong := ValidateNamespace(good); wrong != "" {
 			t.Errorf("%q %s", good, wrong)
 		}
 	}
 	for _, bad := range []string{"", "-", "a-", "A", "a.b", "a/b", "a~b", "a b", "ä", strings.Repeat("a", MaxNamespace+1)} {
-		if CheckNamespace(bad) == "" {
+		if ValidateNamespace(bad) == "" {
 			t.Errorf("%q is taken", bad)
 		}
 	}
@@ -50,7 +50,7 @@ func TestSubject_key(t *testing.T) {
 		t.Errorf("the key is %q", got)
 	}
 	s.Namespace = "team"
-	if got := s.In("agent"); got != KeyOf("team", "agent") {
+	if got := s.KeyFor("agent"); got != KeyOf("team", "agent") {
 		t.Errorf("the key is %q", got)
 	}
 }

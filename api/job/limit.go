@@ -5,7 +5,7 @@ package job
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64
 //msgp:replace WhenFull with:uint8
-//msgp:ignore WhenFull ClaimKey
+//msgp:ignore WhenFull ConstraintKey
 
 import (
 	"fmt"
@@ -32,14 +32,14 @@ const (
 var whenFullNames = [...]string{"queue", "drop", "cancel_oldest", "keep_newest"}
 
 // String returns the word used in API, CLI and docs.
-func (w WhenFull) String() string { return nameOf(whenFullNames[:], w) }
+func (w WhenFull) String() string { return enumName(whenFullNames[:], w) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (w WhenFull) MarshalText() ([]byte, error) { return []byte(w.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (w *WhenFull) UnmarshalText(text []byte) error {
-	return parseName(whenFullNames[:], "what to do when a limit is full", text, w)
+	return parseEnum(whenFullNames[:], "what to do when a limit is full", text, w)
 }
 
 // Concurrency bounds how much runs at once of what names the same key.
@@ -57,9 +57,9 @@ type Concurrency struct {
 	WhenFull WhenFull `json:"when_full,omitempty" msg:"w,omitempty"`
 }
 
-// Pace is how much may start per time: N units every Per, evenly spread, of which Burst
+// RateLimit is how much may start per time: N units every Per, evenly spread, of which Burst
 // may start at once after a pause.
-type Pace struct {
+type RateLimit struct {
 	N   int      `json:"n" msg:"n"`
 	Per Duration `json:"per" msg:"p"`
 	// Burst zero means what 20 ms give, at least 1.
@@ -81,32 +81,32 @@ type Rate struct {
 	WhenFull WhenFull `json:"when_full,omitempty" msg:"w,omitempty"`
 }
 
-// Pace is that of the rate.
-func (r *Rate) Pace() Pace { return Pace{r.N, r.Per, r.Burst} }
+// Limit is that of the rate.
+func (r *Rate) Limit() RateLimit { return RateLimit{r.N, r.Per, r.Burst} }
 
 // Interval is how long one unit takes of the pace, in microseconds, rounded up; zero is no
 // bound.
-func (p Pace) Interval() int64 {
+func (p RateLimit) Interval() int64 {
 	if p.N <= 0 || p.Per <= 0 {
 		return 0
 	}
 	return (int64(p.Per)*1000 + int64(p.N) - 1) / int64(p.N)
 }
 
-// smoothFor is what may start at once without being asked for: less would be lost to
+// defaultBurstMicros is what may start at once without being asked for: less would be lost to
 // clocks that wake a little late.
-const smoothFor = 20_000
+const defaultBurstMicros = 20_000
 
-// AtOnce is how many units may start at once after a pause.
-func (p Pace) AtOnce() int64 {
+// EffectiveBurst is how many units may start at once after a pause.
+func (p RateLimit) EffectiveBurst() int64 {
 	if p.Burst > 0 {
 		return int64(p.Burst)
 	}
-	return max(1, smoothFor/max(1, p.Interval()))
+	return max(1, defaultBurstMicros/max(1, p.Interval()))
 }
 
-// Claims are the keys by which a job shares limits and turns with others.
-type Claims struct {
+// Constraints are the keys by which a job shares limits and turns with others.
+type Constraints struct {
 	Concurrency []Concurrency `msg:"c,omitempty"`
 	Rate        []Rate        `msg:"r,omitempty"`
 	// Fairness is the tenant whose turns the job takes.
@@ -117,22 +117,22 @@ type Claims struct {
 	Placement string `msg:"p,omitempty"`
 }
 
-// ClaimKey is claims as one text, by which jobs are grouped: those with equal claims, of
+// ConstraintKey is claims as one text, by which jobs are grouped: those with equal claims, of
 // one queue and type, wait in one line. "" is none.
-type ClaimKey string
+type ConstraintKey string
 
-// ClaimKey is that of the job.
-func (s *Spec) ClaimKey() ClaimKey {
+// ConstraintKey is that of the job.
+func (s *Spec) ConstraintKey() ConstraintKey {
 	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
 		return ""
 	}
-	c := Claims{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement}
+	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement}
 	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // there is nothing in it that can't be encoded
-	return ClaimKey(b)
+	return ConstraintKey(b)
 }
 
-// Claims is the reverse of Spec.ClaimKey.
-func (k ClaimKey) Claims() (c Claims, err error) {
+// Constraints is the reverse of Spec.ConstraintKey.
+func (k ConstraintKey) Constraints() (c Constraints, err error) {
 	if k != "" {
 		_, err = c.UnmarshalMsg([]byte(k))
 	}
@@ -141,15 +141,15 @@ func (k ClaimKey) Claims() (c Claims, err error) {
 
 // Limits on limits.
 const (
-	// MaxClaims bounds how many keys of one kind a job names.
-	MaxClaims = 8
+	// MaxLimitKeysPerJob bounds how many keys of one kind a job names.
+	MaxLimitKeysPerJob = 8
 	// MaxLimitKey is in bytes, and so is MaxKeyFrom, of an expression for one.
 	MaxLimitKey = 200
 	MaxKeyFrom  = 500
 	// MaxUnits bounds a limit, and what a job takes of it.
 	MaxUnits = 1_000_000_000
-	// MaxPerSecond bounds a pace: it is counted in microseconds.
-	MaxPerSecond = 1_000_000
+	// MaxRatePerSecond bounds a pace: it is counted in microseconds.
+	MaxRatePerSecond = 1_000_000
 	// MaxWeight bounds how many turns a tenant has where another has one.
 	MaxWeight = 1000
 )
@@ -165,8 +165,8 @@ type Limit struct {
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
 	// Concurrency is how many units may run at once, Rate how many may start per time; zero
 	// and nil leave it to the jobs.
-	Concurrency int   `json:"concurrency,omitempty" msg:"c,omitempty"`
-	Rate        *Pace `json:"rate,omitempty" msg:"r,omitempty"`
+	Concurrency int        `json:"concurrency,omitempty" msg:"c,omitempty"`
+	Rate        *RateLimit `json:"rate,omitempty" msg:"r,omitempty"`
 	// Weight is how many turns those have whose fairness key it is, where others have one;
 	// zero means 1.
 	Weight int `json:"weight,omitempty" msg:"w,omitempty"`
@@ -190,15 +190,15 @@ func (l *Limit) Declared() bool { return l.UpdatedAt != 0 }
 // Pattern reports whether it is for all keys that begin with prefix.
 func (l *Limit) Pattern() (prefix string, ok bool) { return strings.CutSuffix(l.Key, "*") }
 
-// CheckLimitKey says in a clause what is wrong with the key of a limit; "" means nothing.
+// ValidateLimitKey says in a clause what is wrong with the key of a limit; "" means nothing.
 // Keys are any printable text, and stand in URLs.
-func CheckLimitKey(s string) string {
+func ValidateLimitKey(s string) string {
 	switch {
 	case s == "":
 		return "is required"
 	case len(s) > MaxLimitKey:
 		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), MaxLimitKey)
-	case s == "." || s == "..", !utf8.ValidString(s), !printable(s):
+	case s == "." || s == "..", !utf8.ValidString(s), !isPrintable(s):
 		return "must be printable text, and neither . nor .."
 	case strings.ContainsRune(s, '*'):
 		return "has a *, which stands for any text in the keys of declared limits"
@@ -206,14 +206,14 @@ func CheckLimitKey(s string) string {
 	return ""
 }
 
-// Check returns everything that is wrong with a declared limit.
-func (l *Limit) Check() []FieldError {
+// Validate returns everything that is wrong with a declared limit.
+func (l *Limit) Validate() []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
 	if prefix, pattern := l.Pattern(); !pattern || prefix != "" {
-		if wrong := CheckLimitKey(prefix); wrong != "" {
+		if wrong := ValidateLimitKey(prefix); wrong != "" {
 			bad("/key", "%s", wrong)
 		}
 	}
@@ -227,12 +227,12 @@ func (l *Limit) Check() []FieldError {
 		bad("/weight", "is %d; it must be 1 to %d", l.Weight, MaxWeight)
 	}
 	if l.Rate != nil {
-		errs = append(errs, l.Rate.check("/rate")...)
+		errs = append(errs, l.Rate.validate("/rate")...)
 	}
 	return errs
 }
 
-func (p Pace) check(at string) (errs []FieldError) {
+func (p RateLimit) validate(at string) (errs []FieldError) {
 	bad := func(field, format string, args ...any) {
 		errs = append(errs, FieldError{Pointer: at + field, Detail: fmt.Sprintf(format, args...)})
 	}
@@ -241,8 +241,8 @@ func (p Pace) check(at string) (errs []FieldError) {
 		bad("/n", "is %d; it must be 1 to %d", p.N, MaxUnits)
 	case p.Per < Millisecond || p.Per > MaxDuration:
 		bad("/per", "must be a duration from 1ms to a hundred years")
-	case int64(p.N) > int64(p.Per)*MaxPerSecond/int64(Second):
-		bad("/n", "is %d every %s; the limit is %d a second", p.N, p.Per, MaxPerSecond)
+	case int64(p.N) > int64(p.Per)*MaxRatePerSecond/int64(Second):
+		bad("/n", "is %d every %s; the limit is %d a second", p.N, p.Per, MaxRatePerSecond)
 	}
 	if p.Burst < 0 || p.Burst > MaxUnits {
 		bad("/burst", "is %d; it must be 1 to %d", p.Burst, MaxUnits)
@@ -250,8 +250,8 @@ func (p Pace) check(at string) (errs []FieldError) {
 	return errs
 }
 
-// checkClaims returns what is wrong with the keys that a job names.
-func (s *Spec) checkClaims() []FieldError {
+// validateLimitKeys returns what is wrong with the keys that a job names.
+func (s *Spec) validateLimitKeys() []FieldError {
 	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" {
 		return nil
 	}
@@ -260,8 +260,8 @@ func (s *Spec) checkClaims() []FieldError {
 		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
 	keys := func(field string, n int, key func(int) (key, from string, units int, full WhenFull), most WhenFull) {
-		if n > MaxClaims {
-			bad("/"+field, "has %d entries; the limit is %d", n, MaxClaims)
+		if n > MaxLimitKeysPerJob {
+			bad("/"+field, "has %d entries; the limit is %d", n, MaxLimitKeysPerJob)
 			return
 		}
 		seen := make(map[string]bool, n)
@@ -271,7 +271,7 @@ func (s *Spec) checkClaims() []FieldError {
 			if len(from) > MaxKeyFrom {
 				bad(at+"/key_from", "is %d bytes long; the limit is %d", len(from), MaxKeyFrom)
 			}
-			if wrong := CheckLimitKey(k); wrong != "" && (k != "" || from == "") {
+			if wrong := ValidateLimitKey(k); wrong != "" && (k != "" || from == "") {
 				bad(at+"/key", "%s", wrong)
 			}
 			if seen[k] {
@@ -296,12 +296,12 @@ func (s *Spec) checkClaims() []FieldError {
 	keys("rate", len(s.Rate), func(i int) (string, string, int, WhenFull) {
 		r := &s.Rate[i]
 		if r.N != 0 || r.Per != 0 || r.Burst != 0 {
-			errs = append(errs, r.Pace().check(fmt.Sprintf("/rate/%d", i))...)
+			errs = append(errs, r.Limit().validate(fmt.Sprintf("/rate/%d", i))...)
 		}
 		return r.Key, r.KeyFrom, r.Units, r.WhenFull
 	}, DropWhenFull)
 	if s.FairnessKey != "" {
-		if wrong := CheckLimitKey(s.FairnessKey); wrong != "" {
+		if wrong := ValidateLimitKey(s.FairnessKey); wrong != "" {
 			bad("/fairness_key", "%s", wrong)
 		}
 	}
@@ -327,7 +327,7 @@ func (l *Limit) Summary() string {
 }
 
 // String says the pace in a few words.
-func (p Pace) String() string {
+func (p RateLimit) String() string {
 	s := fmt.Sprintf("%d every %s", p.N, p.Per)
 	if p.Burst > 0 {
 		s += fmt.Sprintf(", %d at a time", p.Burst)

@@ -7,7 +7,7 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Claims) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(5)
@@ -82,7 +82,7 @@ func (z *Claims) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Claims) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -168,7 +168,7 @@ func (z *Claims) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Claims) Msgsize() (s int) {
+func (z *Constraints) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Concurrency {
 		s += z.Concurrency[za0001].Msgsize()
@@ -461,7 +461,7 @@ func (z *Limit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Rate = nil
 			} else {
 				if z.Rate == nil {
-					z.Rate = new(Pace)
+					z.Rate = new(RateLimit)
 				}
 				bts, err = z.Rate.UnmarshalMsg(bts)
 				if err != nil {
@@ -545,7 +545,7 @@ func (z *Limit) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Pace) MarshalMsg(b []byte) (o []byte, err error) {
+func (z RateLimit) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -576,7 +576,7 @@ func (z Pace) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Pace) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RateLimit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -628,7 +628,7 @@ func (z *Pace) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Pace) Msgsize() (s int) {
+func (z RateLimit) Msgsize() (s int) {
 	s = 1 + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.IntSize
 	return
 }

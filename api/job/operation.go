@@ -34,25 +34,25 @@ const (
 	BulkSet
 )
 
-var bulkNames = [...]string{"", "cancel", "retry", "redrive", "delete", "set"}
+var bulkActionNames = [...]string{"", "cancel", "retry", "redrive", "delete", "set"}
 
 // BulkActions lists the names of all actions.
-func BulkActions() []string { return bulkNames[1:] }
+func BulkActions() []string { return bulkActionNames[1:] }
 
 // String returns the word used in API, CLI and docs.
-func (a BulkAction) String() string { return nameOf(bulkNames[:], a) }
+func (a BulkAction) String() string { return enumName(bulkActionNames[:], a) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (a BulkAction) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (a *BulkAction) UnmarshalText(b []byte) error {
-	return parseName(bulkNames[:], "what can be done to many jobs", b, a)
+	return parseEnum(bulkActionNames[:], "what can be done to many jobs", b, a)
 }
 
-// bulk says to which line of the state table an action belongs, and which states are meant
+// bulkActionRules says to which line of the state table an action belongs, and which states are meant
 // when a filter names none.
-var bulk = [...]struct {
+var bulkActionRules = [...]struct {
 	action Action
 	states []State
 }{
@@ -63,15 +63,15 @@ var bulk = [...]struct {
 	BulkSet:     {ActChange, []State{Scheduled, Pending}},
 }
 
-// Narrow makes a filter that names no states select those for which the action is meant.
+// RestrictFilter makes a filter that names no states select those for which the action is meant.
 // The error names a state in which a job can't be acted on so.
-func (a BulkAction) Narrow(f *Filter) error {
-	b := bulk[a]
+func (a BulkAction) RestrictFilter(f *Filter) error {
+	b := bulkActionRules[a]
 	if len(f.States) == 0 {
 		f.States = slices.Clone(b.states)
 	}
 	for _, s := range f.States {
-		if !Accepts(s, b.action) {
+		if !ActionAllowed(s, b.action) {
 			return fmt.Errorf("a job that is %s cannot be %s", s, b.action)
 		}
 	}
@@ -106,15 +106,15 @@ func (c *Change) SetsPayload() bool { return len(c.Payload)+len(c.PayloadBytes) 
 // limit keys can be computed.
 func (c *Change) MayChangeKeys() bool { return c.SetsPayload() || c.Queue != "" || c.Priority != nil }
 
-// Check returns everything that is wrong with a change.
-func (c *Change) Check() []FieldError {
+// Validate returns everything that is wrong with a change.
+func (c *Change) Validate() []FieldError {
 	// What may be is what a submission may have.
 	s := Spec{Type: "x", Queue: c.Queue, Payload: c.Payload, PayloadBytes: c.PayloadBytes, RunAt: c.RunAt}
 	if c.Priority != nil {
 		s.Priority = *c.Priority
 	}
 	s.Normalize()
-	errs := s.Check()
+	errs := s.Validate()
 	if c.RunAt != 0 && c.Delay != 0 {
 		errs = append(errs, FieldError{Pointer: "/delay", Detail: "can't stand beside run_at: give one of them, not both"})
 	}
@@ -138,17 +138,17 @@ const (
 	OperationFailed
 )
 
-var operationNames = [...]string{"", "running", "completed", "cancelled", "failed"}
+var operationStateNames = [...]string{"", "running", "completed", "cancelled", "failed"}
 
 // String returns the word used in API, CLI and docs.
-func (s OperationState) String() string { return nameOf(operationNames[:], s) }
+func (s OperationState) String() string { return enumName(operationStateNames[:], s) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s OperationState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (s *OperationState) UnmarshalText(b []byte) error {
-	return parseName(operationNames[:], "the state of an operation", b, s)
+	return parseEnum(operationStateNames[:], "the state of an operation", b, s)
 }
 
 // Limits on operations.
@@ -157,12 +157,12 @@ const (
 	MaxOperations = 100
 	// MaxOperationErrors is how many jobs an operation names that could not be changed.
 	MaxOperationErrors = 10
-	// MaxStep is how many jobs one step of an operation changes.
-	MaxStep = 1000
-	// MaxPace bounds Operation.PerSecond.
-	MaxPace = 1_000_000
-	// MaxFilter bounds the text of a filter that is kept, in bytes.
-	MaxFilter = 8 << 10
+	// MaxOperationStepJobs is how many jobs one step of an operation changes.
+	MaxOperationStepJobs = 1000
+	// MaxOperationRate bounds Operation.PerSecond.
+	MaxOperationRate = 1_000_000
+	// MaxFilterBytes bounds the text of a filter that is kept, in bytes.
+	MaxFilterBytes = 8 << 10
 )
 
 // Operation is something that is done to all jobs that a filter selects. They are those
@@ -191,18 +191,18 @@ type Operation struct {
 	CreatedBy  string `json:"created_by,omitempty" msg:"cb,omitempty"`
 	FinishedAt Time   `json:"finished_at,omitempty,omitzero" msg:"fa,omitempty"`
 
-	// Through is the newest job that there was at the start.
-	Through ID `json:"through" msg:"t"`
+	// MaxJobID is the newest job that there was at the start.
+	MaxJobID ID `json:"through" msg:"t"`
 	// Position is up to where all jobs were looked at.
 	Position ID `json:"position" msg:"p,omitempty"`
-	// Again are jobs before Position that were changed by somebody else between the look
+	// Revisit are jobs before Position that were changed by somebody else between the look
 	// and the step: they are looked at again.
-	Again []ID `json:"-" msg:"ag,omitempty"`
+	Revisit []ID `json:"-" msg:"ag,omitempty"`
 
 	// Total is how many jobs fitted at the start; with AtLeast there were more than could
 	// be counted in time.
-	Total   int64 `json:"total" msg:"n,omitempty"`
-	AtLeast bool  `json:"at_least,omitempty" msg:"al,omitempty"`
+	Total             int64 `json:"total" msg:"n,omitempty"`
+	TotalIsLowerBound bool  `json:"at_least,omitempty" msg:"al,omitempty"`
 	// Done counts the jobs that were changed, Skipped those that had got into a state in
 	// which there was nothing to do, and Failed those that refused: Errors has the first.
 	Done    int64      `json:"done" msg:"d,omitempty"`
@@ -231,8 +231,8 @@ var ErrOperationNotFound = &Error{Kind: NotFound, Code: "operation_not_found", M
 // MaxShortReason is the most bytes of a reason that a bulk or batch cancellation stores in each job.
 const MaxShortReason = 64
 
-// ShortReason truncates reason to MaxShortReason bytes, at a character boundary.
-func ShortReason(reason string) string {
+// TruncateReason truncates reason to MaxShortReason bytes, at a character boundary.
+func TruncateReason(reason string) string {
 	const ellipsis = "…"
 	if len(reason) <= MaxShortReason {
 		return reason

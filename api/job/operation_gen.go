@@ -309,7 +309,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if len(z.Again) == 0 {
+	if len(z.Revisit) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -317,7 +317,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.AtLeast == false {
+	if z.TotalIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
@@ -400,7 +400,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "t"
 		o = append(o, 0xa1, 0x74)
-		o = msgp.AppendInt64(o, int64(z.Through))
+		o = msgp.AppendInt64(o, int64(z.MaxJobID))
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
@@ -409,9 +409,9 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "ag"
 			o = append(o, 0xa2, 0x61, 0x67)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Again)))
-			for za0001 := range z.Again {
-				o = msgp.AppendInt64(o, int64(z.Again[za0001]))
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Revisit)))
+			for za0001 := range z.Revisit {
+				o = msgp.AppendInt64(o, int64(z.Revisit[za0001]))
 			}
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
@@ -422,7 +422,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "al"
 			o = append(o, 0xa2, 0x61, 0x6c)
-			o = msgp.AppendBool(o, z.AtLeast)
+			o = msgp.AppendBool(o, z.TotalIsLowerBound)
 		}
 		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "d"
@@ -580,7 +580,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Through")
 					return
 				}
-				z.Through = ID(zb0007)
+				z.MaxJobID = ID(zb0007)
 			}
 		case "p":
 			{
@@ -599,12 +599,12 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Again")
 				return
 			}
-			if cap(z.Again) >= int(zb0009) {
-				z.Again = (z.Again)[:zb0009]
+			if cap(z.Revisit) >= int(zb0009) {
+				z.Revisit = (z.Revisit)[:zb0009]
 			} else {
-				z.Again = make([]ID, zb0009)
+				z.Revisit = make([]ID, zb0009)
 			}
-			for za0001 := range z.Again {
+			for za0001 := range z.Revisit {
 				{
 					var zb0010 int64
 					zb0010, bts, err = msgp.ReadInt64Bytes(bts)
@@ -612,7 +612,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "Again", za0001)
 						return
 					}
-					z.Again[za0001] = ID(zb0010)
+					z.Revisit[za0001] = ID(zb0010)
 				}
 			}
 		case "n":
@@ -622,7 +622,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "al":
-			z.AtLeast, bts, err = msgp.ReadBoolBytes(bts)
+			z.TotalIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AtLeast")
 				return
@@ -717,7 +717,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Operation) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Again) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Revisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Errors {
 		s += 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Errors[za0002].Message)
 	}

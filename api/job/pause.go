@@ -52,11 +52,11 @@ func PausedKeysOf(limits []*Limit) (p PausedKeys) {
 	return p
 }
 
-// None reports whether nothing is paused.
-func (p *PausedKeys) None() bool { return len(p.exact)+len(p.patterns) == 0 }
+// Empty reports whether nothing is paused.
+func (p *PausedKeys) Empty() bool { return len(p.exact)+len(p.patterns) == 0 }
 
-// Of returns the limit by which a key is paused, nil when it isn't.
-func (p *PausedKeys) Of(key Key) *Limit {
+// ForKey returns the limit by which a key is paused, nil when it isn't.
+func (p *PausedKeys) ForKey(key Key) *Limit {
 	if l := p.exact[key]; l != nil || len(p.patterns) == 0 {
 		return l
 	}
@@ -69,23 +69,23 @@ func (p *PausedKeys) Of(key Key) *Limit {
 	return nil
 }
 
-// OfSpec returns a limit by which a job is paused that names its key, nil when there is none.
-func (p *PausedKeys) OfSpec(namespace string, s *Spec) *Limit {
-	if p.None() {
+// ForSpec returns a limit by which a job is paused that names its key, nil when there is none.
+func (p *PausedKeys) ForSpec(namespace string, s *Spec) *Limit {
+	if p.Empty() {
 		return nil
 	}
 	for i := range s.Concurrency {
-		if l := p.Of(KeyOf(namespace, s.Concurrency[i].Key)); l != nil {
+		if l := p.ForKey(KeyOf(namespace, s.Concurrency[i].Key)); l != nil {
 			return l
 		}
 	}
 	for i := range s.Rate {
-		if l := p.Of(KeyOf(namespace, s.Rate[i].Key)); l != nil {
+		if l := p.ForKey(KeyOf(namespace, s.Rate[i].Key)); l != nil {
 			return l
 		}
 	}
 	if s.FairnessKey == "" {
 		return nil
 	}
-	return p.Of(KeyOf(namespace, s.FairnessKey))
+	return p.ForKey(KeyOf(namespace, s.FairnessKey))
 }

@@ -16,8 +16,8 @@ type Retention struct {
 	Expired   Duration `json:"expired,omitempty" msg:"ex,omitempty"`
 }
 
-// At returns where the duration for an end state is, nil for another state.
-func (r *Retention) At(s State) *Duration {
+// Field returns where the duration for an end state is, nil for another state.
+func (r *Retention) Field(s State) *Duration {
 	switch s {
 	case Completed:
 		return &r.Completed
@@ -34,13 +34,13 @@ func (r *Retention) At(s State) *Duration {
 	}
 }
 
-// Of returns how long jobs are kept that ended in a state; zero says nothing. It is safe
+// ForState returns how long jobs are kept that ended in a state; zero says nothing. It is safe
 // for a nil r.
-func (r *Retention) Of(s State) Duration {
+func (r *Retention) ForState(s State) Duration {
 	if r == nil {
 		return 0
 	}
-	if d := r.At(s); d != nil {
+	if d := r.Field(s); d != nil {
 		return *d
 	}
 	return 0
@@ -54,10 +54,10 @@ func (r *Retention) OrNil() *Retention {
 	return r
 }
 
-// Check returns what is wrong with what is at pointer. It is safe for a nil r.
-func (r *Retention) Check(pointer string) (errs []FieldError) {
+// Validate returns what is wrong with what is at pointer. It is safe for a nil r.
+func (r *Retention) Validate(pointer string) (errs []FieldError) {
 	for _, s := range States {
-		if d := r.Of(s); d < 0 || d > MaxDuration {
+		if d := r.ForState(s); d < 0 || d > MaxDuration {
 			errs = append(errs, FieldError{Pointer: pointer + "/" + s.String(), Detail: "is longer than a hundred years"})
 		}
 	}

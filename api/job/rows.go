@@ -15,7 +15,7 @@ const RowsMediaType = "application/vnd.orrery.jobs+msgpack"
 func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
 	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) //nolint:gosec // at most MaxBatch
 	for _, j := range jobs {
-		public := j.public()
+		public := j.withoutInternalFields()
 		if b, err = public.MarshalMsg(b); err != nil {
 			return nil, fmt.Errorf("encode job %d: %w", j.ID, err)
 		}
@@ -23,10 +23,10 @@ func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
 	return b, nil
 }
 
-// public returns the job without the fields that JSON leaves out.
-func (j *Job) public() Job {
+// withoutInternalFields returns the job without the fields that JSON leaves out.
+func (j *Job) withoutInternalFields() Job {
 	p := *j
-	p.Ties, p.Moved, p.Uncounted, p.Unadmitted, p.Trail = nil, false, false, false, nil
+	p.Relations, p.QueueChanged, p.ExcludedFromTypeCounts, p.Unadmitted, p.EventIndexes = nil, false, false, false, nil
 	if p.Checkpoint != nil {
 		p.Checkpoint = new(*p.Checkpoint)
 		p.Checkpoint.Seq, p.Checkpoint.Data = 0, nil
@@ -36,10 +36,10 @@ func (j *Job) public() Job {
 		p.Collected.Bytes = 0
 	}
 	if p.KeyExpressions != nil {
-		p.OwnSpec().KeyExpressions = nil
+		p.MutableSpec().KeyExpressions = nil
 	}
 	if p.Unique != nil {
-		p.OwnSpec().Unique = new(*j.Unique)
+		p.MutableSpec().Unique = new(*j.Unique)
 		p.Unique.Digest = ""
 	}
 	return p
@@ -68,9 +68,9 @@ func DecodeRows(b []byte) ([]*Job, error) {
 	return jobs, nil
 }
 
-// orNone returns nil for an empty list. A row has no other: an empty one is encoded and read back as nil, which is
+// nilIfEmpty returns nil for an empty list. A row has no other: an empty one is encoded and read back as nil, which is
 // not encoded, so nodes would differ by whether they had kept the row in memory.
-func orNone[T any](list []T) []T {
+func nilIfEmpty[T any](list []T) []T {
 	if len(list) == 0 {
 		return nil
 	}

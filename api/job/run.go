@@ -8,7 +8,7 @@ package job
 //msgp:replace JSON with:[]byte
 //msgp:replace RunState with:uint8
 //msgp:replace RunStepState with:uint8
-//msgp:replace RunWord with:uint8
+//msgp:replace RunMessageKind with:uint8
 
 // Limits of runs.
 const (
@@ -57,9 +57,9 @@ type RunChain struct {
 	Depth int `msg:"d,omitempty"`
 	// Workflows are the distinct workflows of the runs that caused this one.
 	Workflows []string `msg:"w,omitempty"`
-	// AfterFault is set if a workflow.untriggered event started the chain. Trigger errors in such a
+	// AfterTriggerError is set if a workflow.untriggered event started the chain. Trigger errors in such a
 	// chain emit no further event, because that event would start another chain.
-	AfterFault bool `msg:"f,omitempty"`
+	AfterTriggerError bool `msg:"f,omitempty"`
 }
 
 // ChainTotals counts the runs of a chain, except its root.
@@ -97,7 +97,7 @@ const (
 	RunTimedOut
 )
 
-// Ended reports whether the run has ended. It can go on: see RunRetry and RunUndo.
+// Ended reports whether the run has ended. It can go on: see RunRetry and RunCompensate.
 func (s RunState) Ended() bool { return s >= RunCompleted }
 
 // RunStepState is where a step of a run stands.
@@ -120,8 +120,8 @@ const (
 // Ended reports whether the step has ended.
 func (s RunStepState) Ended() bool { return s >= StepCompleted }
 
-// Bad reports whether it ended without being done, though it should have been.
-func (s RunStepState) Bad() bool { return s >= StepFailed }
+// Unsuccessful reports whether it ended without being done, though it should have been.
+func (s RunStepState) Unsuccessful() bool { return s >= StepFailed }
 
 // Run is the row of one execution of a workflow. Rows are immutable; apply makes a new version.
 type Run struct {
@@ -130,10 +130,10 @@ type Run struct {
 	// Namespace is where it belongs with its workflow and its jobs; "" is the default one.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	RunSpec   `msg:"s"`
-	RunHead   `msg:"h"`
+	RunStatus `msg:"h"`
 
-	// Turn counts the turns that were recorded: what a turn was made of has no other one since.
-	Turn uint64 `json:"-" msg:"t,omitempty"`
+	// TransitionCount counts the turns that were recorded: what a turn was made of has no other one since.
+	TransitionCount uint64 `json:"-" msg:"t,omitempty"`
 	// Steps are those that have begun or were skipped, in this order. Compensations are steps, too:
 	// see UndoOf.
 	Steps []RunStep `json:"steps" msg:"st,omitempty"`
@@ -141,8 +141,8 @@ type Run struct {
 	Inbox []RunMessage `json:"-" msg:"in,omitempty"`
 
 	// Chain is set if another run caused this one. Caused is set on the root of a chain.
-	Chain  *RunChain    `json:"-" msg:"ch,omitempty"`
-	Caused *ChainTotals `json:"-" msg:"cd,omitempty"`
+	Chain       *RunChain    `json:"-" msg:"ch,omitempty"`
+	ChainTotals *ChainTotals `json:"-" msg:"cd,omitempty"`
 
 	// CreatedAt and the other times are the leader's clock. CreatedBy is the name of the token with
 	// which it was begun; "" for none.
@@ -152,10 +152,10 @@ type Run struct {
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
 }
 
-// Given is the input that counts.
-func (r *Run) Given() JSON {
-	if r.RunHead.Input != nil {
-		return r.RunHead.Input
+// EffectiveInput is the input that counts.
+func (r *Run) EffectiveInput() JSON {
+	if r.RunStatus.Input != nil {
+		return r.RunStatus.Input
 	}
 	return r.RunSpec.Input
 }
@@ -165,9 +165,9 @@ type RunSpec struct {
 	// Workflow and Version name the definition, which the run keeps.
 	Workflow string `json:"workflow" msg:"w"`
 	Version  int    `json:"version" msg:"v"`
-	// Body is the id of a step that repeats steps: the run does these once, for one item, with Item
+	// LoopStep is the id of a step that repeats steps: the run does these once, for one item, with Item
 	// as its input. "" is the whole workflow.
-	Body string `json:"body,omitempty" msg:"b,omitempty"`
+	LoopStep string `json:"body,omitempty" msg:"b,omitempty"`
 	// Input has been checked, and has its defaults.
 	Input JSON `json:"input,omitempty" msg:"i,omitempty"`
 	// Parent is the step of another run that has begun this one; nil for none.
@@ -204,17 +204,17 @@ type StepRef struct {
 	Item int64 `json:"item,omitempty" msg:"i,omitempty"`
 }
 
-// RunHead is what changes of a run besides its steps. Every turn brings all of it.
-type RunHead struct {
+// RunStatus is what changes of a run besides its steps. Every turn brings all of it.
+type RunStatus struct {
 	State RunState `json:"state" msg:"s"`
 	// Outcome is the state in which the run will end, once that is decided; zero before.
 	Outcome RunState `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
 	Output  JSON     `json:"output,omitempty" msg:"ou,omitempty"`
 	// Error says why it doesn't complete: of the first step that failed.
 	Error *RunError `json:"error,omitempty" msg:"e,omitempty"`
-	// Wake is when the run has to be looked at if nothing happens before; zero means never. See WakeAtOnce. Apply
+	// WakeAt is when the run has to be looked at if nothing happens before; zero means never. See WakeImmediately. Apply
 	// looks at once at one that has been told something.
-	Wake Time `json:"-" msg:"wk,omitempty"`
+	WakeAt Time `json:"-" msg:"wk,omitempty"`
 
 	StartedAt Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
 	EndedAt   Time `json:"ended_at,omitempty,omitzero" msg:"ea,omitempty"`
@@ -225,18 +225,18 @@ type RunHead struct {
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
 	// Reason is why it is paused, or was cancelled.
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
-	// Ended is how many of its steps have, and gives each its Order.
-	Ended int `json:"-" msg:"en,omitempty"`
-	// Acts is set while the leader itself does something for the run, or listens for it.
-	Acts bool `json:"-" msg:"ac,omitempty"`
+	// EndedSteps is how many of its steps have, and gives each its Order.
+	EndedSteps int `json:"-" msg:"en,omitempty"`
+	// NeedsLeader is set while the leader itself does something for the run, or listens for it.
+	NeedsLeader bool `json:"-" msg:"ac,omitempty"`
 	// Signals are those that no step has waited for yet, oldest first.
 	Signals []Signal `json:"signals,omitempty" msg:"sg,omitempty"`
 	// Input replaces the one of the spec when the run went on with another; nil is that.
 	Input JSON `json:"-" msg:"ip,omitempty"`
 	// Retries is how often the run was told to go on where it had failed.
 	Retries int `json:"retries,omitempty" msg:"rt,omitempty"`
-	// Undo means that the run had completed, and undoes what it did because its parent does.
-	Undo bool `json:"undo,omitempty" msg:"ud,omitempty"`
+	// RollingBack means that the run had completed, and undoes what it did because its parent does.
+	RollingBack bool `json:"undo,omitempty" msg:"ud,omitempty"`
 }
 
 // RunError says why a run, or a step of it, did not complete.
@@ -252,24 +252,24 @@ type RunError struct {
 
 // RunStep is where one step of a run stands.
 type RunStep struct {
-	// ID is that of the definition; that of a compensation begins with UndoPrefix.
+	// ID is that of the definition; that of a compensation begins with CompensationPrefix.
 	ID    string       `json:"id" msg:"i"`
 	State RunStepState `json:"state" msg:"s"`
 	// Job or Run does it, the newest one when it was begun again; zero is none.
 	Job ID `json:"job,omitempty" msg:"j,omitempty"`
 	Run ID `json:"run,omitempty" msg:"r,omitempty"`
-	// Times is how often it was begun: more than once when it is repeated, tried again or resumed.
-	Times int `json:"times,omitempty" msg:"n,omitempty"`
-	// Tries is how often it has failed since it last succeeded.
-	Tries int `json:"tries,omitempty" msg:"ts,omitempty"`
+	// StartCount is how often it was begun: more than once when it is repeated, tried again or resumed.
+	StartCount int `json:"times,omitempty" msg:"n,omitempty"`
+	// ConsecutiveFailures is how often it has failed since it last succeeded.
+	ConsecutiveFailures int `json:"tries,omitempty" msg:"ts,omitempty"`
 	// Branch is the one that was chosen of a step that has several, from 1; zero is all.
 	Branch int `json:"branch,omitempty" msg:"br,omitempty"`
 	// Stopping is how a step that was asked to stop will have ended; zero means that it wasn't.
 	Stopping  RunStepState `json:"stopping,omitempty,omitzero" msg:"sp,omitempty"`
 	StartedAt Time         `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
 	EndedAt   Time         `json:"ended_at,omitempty,omitzero" msg:"ea,omitempty"`
-	// Order is its place among those that have ended, from 1.
-	Order int `json:"-" msg:"o,omitempty"`
+	// EndOrder is its place among those that have ended, from 1.
+	EndOrder int `json:"-" msg:"o,omitempty"`
 	// Until is when a step that waits goes on or times out, or when one is begun again; zero means
 	// never.
 	Until  Time      `json:"until,omitempty,omitzero" msg:"u,omitempty"`
@@ -278,18 +278,18 @@ type RunStep struct {
 	// Reason is why it was skipped, what it waits for, or what it has said, in words.
 	Reason string `json:"reason,omitempty" msg:"re,omitempty"`
 	// Loop is how far one is that does something for many items; nil for others.
-	Loop *Loop `json:"items,omitempty" msg:"l,omitempty"`
-	// Inner are the steps in code of its job, without their results; nil for none.
-	Inner *Steps `json:"steps,omitempty" msg:"in,omitempty"`
+	Loop *LoopProgress `json:"items,omitempty" msg:"l,omitempty"`
+	// JobSteps are the steps in code of its job, without their results; nil for none.
+	JobSteps *Steps `json:"steps,omitempty" msg:"in,omitempty"`
 	// Votes are the answers to a step that waits for an approval.
 	Votes []Vote `json:"votes,omitempty" msg:"v,omitempty"`
-	// Since is the index of the log at which a step began to wait for an event.
-	Since uint64 `json:"-" msg:"si,omitempty"`
+	// WaitIndex is the index of the log at which a step began to wait for an event.
+	WaitIndex uint64 `json:"-" msg:"si,omitempty"`
 }
 
 // Size returns the bytes of the step's variable data, which count toward MaxRunSize.
 func (s *RunStep) Size() int {
-	n := len(s.Output) + len(s.Reason) + s.Inner.summarySize()
+	n := len(s.Output) + len(s.Reason) + s.JobSteps.summarySize()
 	if s.Error != nil {
 		n += len(s.Error.Message)
 	}
@@ -303,21 +303,21 @@ func (s *RunStep) Size() int {
 }
 
 // SignalBytes returns the size of the payloads of the signals that no step has waited for yet.
-func (h *RunHead) SignalBytes() (n int) {
+func (h *RunStatus) SignalBytes() (n int) {
 	for i := range h.Signals {
 		n += len(h.Signals[i].Payload)
 	}
 	return n
 }
 
-// Forgotten reports whether the step is to be taken out of the run, because it is done anew.
-func (s *RunStep) Forgotten() bool { return s.State == 0 }
+// Cleared reports whether the step is to be taken out of the run, because it is done anew.
+func (s *RunStep) Cleared() bool { return s.State == 0 }
 
-// UndoPrefix begins the ids of steps that undo others.
-const UndoPrefix = "~"
+// CompensationPrefix begins the ids of steps that undo others.
+const CompensationPrefix = "~"
 
-// Loop is how far a step is that does something for many items.
-type Loop struct {
+// LoopProgress is how far a step is that does something for many items.
+type LoopProgress struct {
 	Total     int64 `json:"total" msg:"t"`
 	Running   int64 `json:"running" msg:"r,omitempty"`
 	Completed int64 `json:"completed" msg:"c,omitempty"`
@@ -325,9 +325,9 @@ type Loop struct {
 	// Next is the item that is begun next, from 1; behind Total there is none. A compensation goes
 	// backwards: it undoes the next item that has completed below Next.
 	Next int64 `json:"-" msg:"n,omitempty"`
-	// Again is for a run that goes on where it failed: items from this one on that have ended badly
+	// RetryFrom is for a run that goes on where it failed: items from this one on that have ended badly
 	// are begun again. Zero means that none are.
-	Again int64 `json:"-" msg:"a,omitempty"`
+	RetryFrom int64 `json:"-" msg:"a,omitempty"`
 	// Targets are the agents that the selector of an agents step matched when the step started. For
 	// the items of a foreach step, see ItemList.
 	Targets JSON `json:"targets,omitempty" msg:"g,omitempty"`
@@ -366,13 +366,13 @@ type ItemList struct {
 // ListItem is the number of the RunItem that stores an ItemList. Real items count from 1.
 const ListItem = 0
 
-// RunWord is what a run can be told.
-type RunWord uint8
+// RunMessageKind is what a run can be told.
+type RunMessageKind uint8
 
 // The words. The numbers are stored and never change.
 const (
 	// RunStepEnded comes from the job, the run or the call that does a step, or an item of it.
-	RunStepEnded RunWord = iota + 1
+	RunStepEnded RunMessageKind = iota + 1
 	// RunSignal has a Name, and a Payload for the step that waits for it.
 	RunSignal
 	// RunVote answers a step that waits for an approval: Approve, Text is the reason, Payload the form.
@@ -384,8 +384,8 @@ const (
 	// RunRetry has a run that did not complete go on where it failed; Payload replaces its input
 	// unless it is nil.
 	RunRetry
-	// RunUndo has a run that has completed undo what it did, because its parent does.
-	RunUndo
+	// RunCompensate has a run that has completed undo what it did, because its parent does.
+	RunCompensate
 	// RunEvent is an event that a step has waited for: Payload is the event. If Error is set, the step fails instead.
 	RunEvent
 	// RunAdmit lets a pending run begin.
@@ -394,9 +394,9 @@ const (
 
 // RunMessage is something that a run has been told.
 type RunMessage struct {
-	Word RunWord `msg:"w"`
-	At   Time    `msg:"a"`
-	By   string  `msg:"b,omitempty"`
+	Kind RunMessageKind `msg:"w"`
+	At   Time           `msg:"a"`
+	By   string         `msg:"b,omitempty"`
 	// Step and Item say which step is meant; "" leaves that open.
 	Step string `msg:"s,omitempty"`
 	Item int64  `msg:"i,omitempty"`
@@ -404,16 +404,16 @@ type RunMessage struct {
 	Job   ID           `msg:"j,omitempty"`
 	Run   ID           `msg:"r,omitempty"`
 	State RunStepState `msg:"st,omitempty"`
-	// Times is the try that has ended of a step that the engine does itself.
-	Times int `msg:"ts,omitempty"`
+	// StartCount is the try that has ended of a step that the engine does itself.
+	StartCount int `msg:"ts,omitempty"`
 	// Name, Payload, Text and Approve are what the word says of them; Payload is the output of a step.
 	Name    string    `msg:"n,omitempty"`
 	Payload JSON      `msg:"p,omitempty"`
 	Text    string    `msg:"t,omitempty"`
 	Approve bool      `msg:"y,omitempty"`
 	Error   *RunError `msg:"e,omitempty"`
-	// Inner are the steps in code of the job that has ended; nil for none.
-	Inner *Steps `msg:"in,omitempty"`
+	// JobSteps are the steps in code of the job that has ended; nil for none.
+	JobSteps *Steps `msg:"in,omitempty"`
 	// Spilled is nonzero if Payload is stored in a row of its own: see [SpillRef].
 	Spilled int64 `msg:"sl,omitempty"`
 }
@@ -423,12 +423,12 @@ type RunMessage struct {
 // The row is deleted when the message is consumed.
 func SpillRef(run ID, spilled int64) StepRef { return StepRef{Run: run, Item: spilled} }
 
-// RunTurn is what was decided for a run after it had been looked at: its part of what changes.
+// RunTransition is what was decided for a run after it had been looked at: its part of what changes.
 // What it begins and stops stands beside it.
-type RunTurn struct {
-	// Seen is how many messages of the inbox the turn has taken.
-	Seen int     `msg:"n,omitempty"`
-	Head RunHead `msg:"h"`
+type RunTransition struct {
+	// Consumed is how many messages of the inbox the turn has taken.
+	Consumed int       `msg:"n,omitempty"`
+	Status   RunStatus `msg:"h"`
 	// Steps are those that are new or changed, and replace those of the same id. One without a
 	// state is forgotten.
 	Steps []RunStep `msg:"s,omitempty"`
@@ -440,6 +440,6 @@ type RunTurn struct {
 	Ended bool `msg:"e,omitempty"`
 }
 
-// WakeAtOnce is the Wake of a run that waits for nothing. It has passed by every clock, which the time of its
+// WakeImmediately is the Wake of a run that waits for nothing. It has passed by every clock, which the time of its
 // last turn may not have: the clock may have been set back since, or be another leader's.
-const WakeAtOnce Time = 1
+const WakeImmediately Time = 1

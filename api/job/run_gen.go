@@ -184,7 +184,7 @@ func (z *ItemList) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *LoopProgress) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(7)
@@ -206,7 +206,7 @@ func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Again == 0 {
+	if z.RetryFrom == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -245,7 +245,7 @@ func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendInt64(o, z.Again)
+			o = msgp.AppendInt64(o, z.RetryFrom)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "g"
@@ -257,7 +257,7 @@ func (z *Loop) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Loop) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *LoopProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -305,7 +305,7 @@ func (z *Loop) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "a":
-			z.Again, bts, err = msgp.ReadInt64Bytes(bts)
+			z.RetryFrom, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Again")
 				return
@@ -333,7 +333,7 @@ func (z *Loop) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Loop) Msgsize() (s int) {
+func (z *LoopProgress) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Targets))
 	return
 }
@@ -349,7 +349,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Turn == 0 {
+	if z.TransitionCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -365,7 +365,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Caused == nil {
+	if z.ChainTotals == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -399,7 +399,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "h"
 		o = append(o, 0xa1, 0x68)
-		o, err = z.RunHead.MarshalMsg(o)
+		o, err = z.RunStatus.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "RunHead")
 			return
@@ -407,7 +407,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendUint64(o, z.Turn)
+			o = msgp.AppendUint64(o, z.TransitionCount)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "st"
@@ -449,10 +449,10 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "cd"
 			o = append(o, 0xa2, 0x63, 0x64)
-			if z.Caused == nil {
+			if z.ChainTotals == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Caused.MarshalMsg(o)
+				o, err = z.ChainTotals.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Caused")
 					return
@@ -517,13 +517,13 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "h":
-			bts, err = z.RunHead.UnmarshalMsg(bts)
+			bts, err = z.RunStatus.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "RunHead")
 				return
 			}
 		case "t":
-			z.Turn, bts, err = msgp.ReadUint64Bytes(bts)
+			z.TransitionCount, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Turn")
 				return
@@ -589,12 +589,12 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Caused = nil
+				z.ChainTotals = nil
 			} else {
-				if z.Caused == nil {
-					z.Caused = new(ChainTotals)
+				if z.ChainTotals == nil {
+					z.ChainTotals = new(ChainTotals)
 				}
-				bts, err = z.Caused.UnmarshalMsg(bts)
+				bts, err = z.ChainTotals.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Caused")
 					return
@@ -636,7 +636,7 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Run) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.RunSpec.Msgsize() + 2 + z.RunHead.Msgsize() + 2 + msgp.Uint64Size + 3 + msgp.ArrayHeaderSize
+	s = 1 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.RunSpec.Msgsize() + 2 + z.RunStatus.Msgsize() + 2 + msgp.Uint64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Steps {
 		s += z.Steps[za0001].Msgsize()
 	}
@@ -651,10 +651,10 @@ func (z *Run) Msgsize() (s int) {
 		s += z.Chain.Msgsize()
 	}
 	s += 3
-	if z.Caused == nil {
+	if z.ChainTotals == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Caused.Msgsize()
+		s += z.ChainTotals.Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
 	return
@@ -776,7 +776,7 @@ func (z *RunChain) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.AfterFault == false {
+	if z.AfterTriggerError == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -806,7 +806,7 @@ func (z *RunChain) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendBool(o, z.AfterFault)
+			o = msgp.AppendBool(o, z.AfterTriggerError)
 		}
 	}
 	return
@@ -866,7 +866,7 @@ func (z *RunChain) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "f":
-			z.AfterFault, bts, err = msgp.ReadBoolBytes(bts)
+			z.AfterTriggerError, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AfterFault")
 				return
@@ -994,7 +994,7 @@ func (z *RunError) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(17)
@@ -1012,7 +1012,7 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Wake == 0 {
+	if z.WakeAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -1040,11 +1040,11 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Ended == 0 {
+	if z.EndedSteps == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Acts == false {
+	if z.NeedsLeader == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
@@ -1060,7 +1060,7 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Undo == false {
+	if z.RollingBack == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
@@ -1098,7 +1098,7 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "wk"
 			o = append(o, 0xa2, 0x77, 0x6b)
-			o = msgp.AppendInt64(o, int64(z.Wake))
+			o = msgp.AppendInt64(o, int64(z.WakeAt))
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "sa"
@@ -1133,12 +1133,12 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
-			o = msgp.AppendInt(o, z.Ended)
+			o = msgp.AppendInt(o, z.EndedSteps)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ac"
 			o = append(o, 0xa2, 0x61, 0x63)
-			o = msgp.AppendBool(o, z.Acts)
+			o = msgp.AppendBool(o, z.NeedsLeader)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "sg"
@@ -1165,14 +1165,14 @@ func (z *RunHead) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
-			o = msgp.AppendBool(o, z.Undo)
+			o = msgp.AppendBool(o, z.RollingBack)
 		}
 	}
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1244,7 +1244,7 @@ func (z *RunHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Wake")
 					return
 				}
-				z.Wake = Time(zb0005)
+				z.WakeAt = Time(zb0005)
 			}
 		case "sa":
 			{
@@ -1299,13 +1299,13 @@ func (z *RunHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "en":
-			z.Ended, bts, err = msgp.ReadIntBytes(bts)
+			z.EndedSteps, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Ended")
 				return
 			}
 		case "ac":
-			z.Acts, bts, err = msgp.ReadBoolBytes(bts)
+			z.NeedsLeader, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Acts")
 				return
@@ -1346,7 +1346,7 @@ func (z *RunHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ud":
-			z.Undo, bts, err = msgp.ReadBoolBytes(bts)
+			z.RollingBack, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Undo")
 				return
@@ -1364,7 +1364,7 @@ func (z *RunHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *RunHead) Msgsize() (s int) {
+func (z *RunStatus) Msgsize() (s int) {
 	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
@@ -1604,7 +1604,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Times == 0 {
+	if z.StartCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -1628,7 +1628,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Inner == nil {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -1643,7 +1643,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "w"
 		o = append(o, 0xa1, 0x77)
-		o = msgp.AppendUint8(o, uint8(z.Word))
+		o = msgp.AppendUint8(o, uint8(z.Kind))
 		// string "a"
 		o = append(o, 0xa1, 0x61)
 		o = msgp.AppendInt64(o, int64(z.At))
@@ -1680,7 +1680,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "ts"
 			o = append(o, 0xa2, 0x74, 0x73)
-			o = msgp.AppendInt(o, z.Times)
+			o = msgp.AppendInt(o, z.StartCount)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "n"
@@ -1718,10 +1718,10 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
-			if z.Inner == nil {
+			if z.JobSteps == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Inner.MarshalMsg(o)
+				o, err = z.JobSteps.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Inner")
 					return
@@ -1763,7 +1763,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Word")
 					return
 				}
-				z.Word = RunWord(zb0002)
+				z.Kind = RunMessageKind(zb0002)
 			}
 		case "a":
 			{
@@ -1824,7 +1824,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.State = RunStepState(zb0006)
 			}
 		case "ts":
-			z.Times, bts, err = msgp.ReadIntBytes(bts)
+			z.StartCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Times")
 				return
@@ -1880,12 +1880,12 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Inner = nil
+				z.JobSteps = nil
 			} else {
-				if z.Inner == nil {
-					z.Inner = new(Steps)
+				if z.JobSteps == nil {
+					z.JobSteps = new(Steps)
 				}
-				bts, err = z.Inner.UnmarshalMsg(bts)
+				bts, err = z.JobSteps.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Inner")
 					return
@@ -1918,10 +1918,10 @@ func (z *RunMessage) Msgsize() (s int) {
 		s += z.Error.Msgsize()
 	}
 	s += 3
-	if z.Inner == nil {
+	if z.JobSteps == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Inner.Msgsize()
+		s += z.JobSteps.Msgsize()
 	}
 	s += 3 + msgp.Int64Size
 	return
@@ -1934,7 +1934,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(11)
 	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
-	if z.Body == "" {
+	if z.LoopStep == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -1980,7 +1980,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
-			o = msgp.AppendString(o, z.Body)
+			o = msgp.AppendString(o, z.LoopStep)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "i"
@@ -2102,7 +2102,7 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "b":
-			z.Body, bts, err = msgp.ReadStringBytes(bts)
+			z.LoopStep, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Body")
 				return
@@ -2236,7 +2236,7 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunSpec) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Body) + 2 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 2
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.LoopStep) + 2 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 2
 	if z.Parent == nil {
 		s += msgp.NilSize
 	} else {
@@ -2293,11 +2293,11 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Times == 0 {
+	if z.StartCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Tries == 0 {
+	if z.ConsecutiveFailures == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -2317,7 +2317,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Order == 0 {
+	if z.EndOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -2341,7 +2341,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Inner == nil {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
@@ -2349,7 +2349,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Since == 0 {
+	if z.WaitIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
@@ -2377,12 +2377,12 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendInt(o, z.Times)
+			o = msgp.AppendInt(o, z.StartCount)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "ts"
 			o = append(o, 0xa2, 0x74, 0x73)
-			o = msgp.AppendInt(o, z.Tries)
+			o = msgp.AppendInt(o, z.ConsecutiveFailures)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "br"
@@ -2407,7 +2407,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendInt(o, z.Order)
+			o = msgp.AppendInt(o, z.EndOrder)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "u"
@@ -2453,10 +2453,10 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
-			if z.Inner == nil {
+			if z.JobSteps == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Inner.MarshalMsg(o)
+				o, err = z.JobSteps.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Inner")
 					return
@@ -2478,7 +2478,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
-			o = msgp.AppendUint64(o, z.Since)
+			o = msgp.AppendUint64(o, z.WaitIndex)
 		}
 	}
 	return
@@ -2539,13 +2539,13 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Run = ID(zb0004)
 			}
 		case "n":
-			z.Times, bts, err = msgp.ReadIntBytes(bts)
+			z.StartCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Times")
 				return
 			}
 		case "ts":
-			z.Tries, bts, err = msgp.ReadIntBytes(bts)
+			z.ConsecutiveFailures, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tries")
 				return
@@ -2587,7 +2587,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.EndedAt = Time(zb0007)
 			}
 		case "o":
-			z.Order, bts, err = msgp.ReadIntBytes(bts)
+			z.EndOrder, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Order")
 				return
@@ -2644,7 +2644,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Loop = nil
 			} else {
 				if z.Loop == nil {
-					z.Loop = new(Loop)
+					z.Loop = new(LoopProgress)
 				}
 				bts, err = z.Loop.UnmarshalMsg(bts)
 				if err != nil {
@@ -2658,12 +2658,12 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Inner = nil
+				z.JobSteps = nil
 			} else {
-				if z.Inner == nil {
-					z.Inner = new(Steps)
+				if z.JobSteps == nil {
+					z.JobSteps = new(Steps)
 				}
-				bts, err = z.Inner.UnmarshalMsg(bts)
+				bts, err = z.JobSteps.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Inner")
 					return
@@ -2689,7 +2689,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "si":
-			z.Since, bts, err = msgp.ReadUint64Bytes(bts)
+			z.WaitIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Since")
 				return
@@ -2721,10 +2721,10 @@ func (z *RunStep) Msgsize() (s int) {
 		s += z.Loop.Msgsize()
 	}
 	s += 3
-	if z.Inner == nil {
+	if z.JobSteps == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Inner.Msgsize()
+		s += z.JobSteps.Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Votes {
@@ -2763,13 +2763,13 @@ func (z RunStepState) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *RunTurn) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Seen == 0 {
+	if z.Consumed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -2797,11 +2797,11 @@ func (z *RunTurn) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendInt(o, z.Seen)
+			o = msgp.AppendInt(o, z.Consumed)
 		}
 		// string "h"
 		o = append(o, 0xa1, 0x68)
-		o, err = z.Head.MarshalMsg(o)
+		o, err = z.Status.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Head")
 			return
@@ -2854,7 +2854,7 @@ func (z *RunTurn) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunTurn) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -2872,13 +2872,13 @@ func (z *RunTurn) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "n":
-			z.Seen, bts, err = msgp.ReadIntBytes(bts)
+			z.Consumed, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seen")
 				return
 			}
 		case "h":
-			bts, err = z.Head.UnmarshalMsg(bts)
+			bts, err = z.Status.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Head")
 				return
@@ -2992,8 +2992,8 @@ func (z *RunTurn) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *RunTurn) Msgsize() (s int) {
-	s = 1 + 2 + msgp.IntSize + 2 + z.Head.Msgsize() + 2 + msgp.ArrayHeaderSize
+func (z *RunTransition) Msgsize() (s int) {
+	s = 1 + 2 + msgp.IntSize + 2 + z.Status.Msgsize() + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Steps {
 		s += z.Steps[za0001].Msgsize()
 	}
@@ -3010,14 +3010,14 @@ func (z *RunTurn) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z RunWord) MarshalMsg(b []byte) (o []byte, err error) {
+func (z RunMessageKind) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendUint8(o, uint8(z))
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunWord) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RunMessageKind) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	{
 		var zb0001 uint8
 		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
@@ -3025,14 +3025,14 @@ func (z *RunWord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			err = msgp.WrapError(err)
 			return
 		}
-		(*z) = RunWord(zb0001)
+		(*z) = RunMessageKind(zb0001)
 	}
 	o = bts
 	return
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z RunWord) Msgsize() (s int) {
+func (z RunMessageKind) Msgsize() (s int) {
 	s = msgp.Uint8Size
 	return
 }

@@ -3,7 +3,7 @@ package job
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64
 //msgp:replace ID with:int64
-//msgp:replace Fields with:uint16
+//msgp:replace FieldSet with:uint16
 //msgp:replace JSON with:[]byte
 
 // CatchUpPolicy says what becomes of ticks that could not fire in their time: no
@@ -15,7 +15,7 @@ const (
 	// CatchUpLast fires the newest of them and records the others as missed.
 	CatchUpLast CatchUpPolicy = iota
 	// CatchUpNone records all of them as missed, but for one that is at most
-	// OnTime late.
+	// TickGracePeriod late.
 	CatchUpNone
 	// CatchUpAll fires each of them, in order.
 	CatchUpAll
@@ -58,10 +58,10 @@ type Template struct {
 	ExpiresIn Duration `json:"expires_in,omitempty" msg:"x,omitempty"`
 	// FairnessKeyFrom is an expression for the fairness key, as Concurrency.KeyFrom.
 	FairnessKeyFrom string `json:"fairness_key_from,omitempty" msg:"ff,omitempty"`
-	// Unsaid are the fields that are left to the defaults of the job's type, as they are
+	// Omitted are the fields that are left to the defaults of the job's type, as they are
 	// when the job is made. Of limits among them the template only has the keys that
 	// expressions of the type gave when it was set.
-	Unsaid Fields `json:"-" msg:"u,omitempty"`
+	Omitted FieldSet `json:"-" msg:"u,omitempty"`
 }
 
 // ScheduleSpec is what a user says of a schedule, checked and with defaults filled in.
@@ -110,8 +110,8 @@ type Schedule struct {
 	// CreatedAt and UpdatedAt, of the definition, are the leader's clock.
 	CreatedAt Time `json:"created_at" msg:"ca"`
 	UpdatedAt Time `json:"updated_at" msg:"ua"`
-	// Anchor is where intervals without an anchor of their own count from.
-	Anchor Time `json:"anchor" msg:"an"`
+	// IntervalAnchor is where intervals without an anchor of their own count from.
+	IntervalAnchor Time `json:"anchor" msg:"an"`
 
 	Paused      bool   `json:"paused" msg:"p,omitempty"`
 	PauseReason string `json:"pause_reason,omitempty" msg:"pr,omitempty"`
@@ -237,9 +237,9 @@ const (
 	MaxLocalSchedules = 32
 	MaxLocalSize      = 32 << 10
 
-	// OnTime is how late the newest tick may be and still fire whatever the catch-up
+	// TickGracePeriod is how late the newest tick may be and still fire whatever the catch-up
 	// policy is: a change of leaders is no miss.
-	OnTime = Minute
+	TickGracePeriod = Minute
 
 	DefaultCatchUpWindow = Day
 	DefaultCatchUpMax    = 100

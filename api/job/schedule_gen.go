@@ -277,7 +277,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt64(o, int64(z.UpdatedAt))
 		// string "an"
 		o = append(o, 0xa2, 0x61, 0x6e)
-		o = msgp.AppendInt64(o, int64(z.Anchor))
+		o = msgp.AppendInt64(o, int64(z.IntervalAnchor))
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
@@ -459,7 +459,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Anchor")
 					return
 				}
-				z.Anchor = Time(zb0005)
+				z.IntervalAnchor = Time(zb0005)
 			}
 		case "p":
 			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
@@ -951,7 +951,7 @@ func (z *Template) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Unsaid == 0 {
+	if z.Omitted == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -985,7 +985,7 @@ func (z *Template) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			o = msgp.AppendUint16(o, uint16(z.Unsaid))
+			o = msgp.AppendUint16(o, uint16(z.Omitted))
 		}
 	}
 	return
@@ -1049,7 +1049,7 @@ func (z *Template) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Unsaid")
 					return
 				}
-				z.Unsaid = Fields(zb0004)
+				z.Omitted = FieldSet(zb0004)
 			}
 		default:
 			bts, err = msgp.Skip(bts)

@@ -13,8 +13,8 @@ import (
 type Settings struct {
 	// Rev is the log index of the newest change.
 	Rev uint64
-	// Base is SettingsRow.Base.
-	Base uint64
+	// RestoreIndex is SettingsRow.Base.
+	RestoreIndex uint64
 	// Lease is how long an agent may be silent before its work is given to another. An
 	// agent may still hold a longer one, up to LongestLease, that it was granted before.
 	Lease, LongestLease Duration
@@ -46,8 +46,8 @@ type Settings struct {
 	CleanupAfter Duration
 }
 
-// Off is the value of a setting that is turned off.
-const Off = -1
+// SettingOff is the value of a setting that is turned off.
+const SettingOff = -1
 
 // SettingUnit is what the number of a setting counts.
 type SettingUnit uint8
@@ -63,14 +63,14 @@ const (
 )
 
 // String returns the word used in API, CLI and docs.
-func (u SettingUnit) String() string { return nameOf(unitNames[:], u) }
+func (u SettingUnit) String() string { return enumName(unitNames[:], u) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (u SettingUnit) MarshalText() ([]byte, error) { return []byte(u.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (u *SettingUnit) UnmarshalText(text []byte) error {
-	return parseName(unitNames[:], "a unit", text, u)
+	return parseEnum(unitNames[:], "a unit", text, u)
 }
 
 // Setting is one setting of the cluster: its name, what it means, and what it may be.
@@ -84,93 +84,93 @@ type Setting struct {
 	// Doc is a sentence.
 	Doc string
 
-	at func(*Settings) *int64
+	field func(*Settings) *int64
 }
 
-// settings are all settings. Whoever adds one adds a field to Settings and a line here.
-var settings = [...]Setting{
+// settingDefinitions are all settings. Whoever adds one adds a field to Settings and a line here.
+var settingDefinitions = [...]Setting{
 	{
 		Name: "ack_timeout", Default: int64(5 * Second), Min: int64(Second), Max: int64(5 * Minute),
-		Doc: "How long an agent has to acknowledge a dispatch before it is asked about it, and the job may go to another.",
-		at:  func(s *Settings) *int64 { return (*int64)(&s.AckTimeout) },
+		Doc:   "How long an agent has to acknowledge a dispatch before it is asked about it, and the job may go to another.",
+		field: func(s *Settings) *int64 { return (*int64)(&s.AckTimeout) },
 	},
 	{
 		Name: "agent_retention", Default: int64(Day), Min: int64(Minute), Max: int64(366 * Day),
-		Doc: "How long an agent that is gone is still listed.",
-		at:  func(s *Settings) *int64 { return (*int64)(&s.AgentRetention) },
+		Doc:   "How long an agent that is gone is still listed.",
+		field: func(s *Settings) *int64 { return (*int64)(&s.AgentRetention) },
 	},
 	{
 		Name: "attempt_log_size", Unit: UnitSize, Default: 1 << 20, Min: 16 << 10, Max: 16 << 20,
-		Doc: "How much of the log of one attempt is kept: half of it from the beginning, half from the end.",
-		at:  func(s *Settings) *int64 { return &s.LogSize },
+		Doc:   "How much of the log of one attempt is kept: half of it from the beginning, half from the end.",
+		field: func(s *Settings) *int64 { return &s.LogSize },
 	},
 	{
 		Name: "cancel_grace", Default: int64(10 * Second), Min: int64(Second), Max: int64(Hour),
-		Doc: "How long a handler has to end after it was asked to; and how long after a job's timeout the cluster waits for the agent's own word.",
-		at:  func(s *Settings) *int64 { return (*int64)(&s.CancelGrace) },
+		Doc:   "How long a handler has to end after it was asked to; and how long after a job's timeout the cluster waits for the agent's own word.",
+		field: func(s *Settings) *int64 { return (*int64)(&s.CancelGrace) },
 	},
 	{
 		Name: "event_feed_size", Unit: UnitSize, Default: 64 << 20, Min: 1 << 20, Max: 64 << 30,
-		Doc: "How much of the event feed is stored; beyond it the oldest events are dropped.",
-		at:  func(s *Settings) *int64 { return &s.FeedSize },
+		Doc:   "How much of the event feed is stored; beyond it the oldest events are dropped.",
+		field: func(s *Settings) *int64 { return &s.FeedSize },
 	},
 	{
 		Name: "idempotency_key_lifetime", Default: int64(Day), Min: int64(Second), Max: int64(366 * Day),
-		Doc: "How long after a submission its idempotency key is known at least. A job with a key is kept as long, even if its retention ends before; while the job is kept its key is known.",
-		at:  func(s *Settings) *int64 { return (*int64)(&s.KeyLifetime) },
+		Doc:   "How long after a submission its idempotency key is known at least. A job with a key is kept as long, even if its retention ends before; while the job is kept its key is known.",
+		field: func(s *Settings) *int64 { return (*int64)(&s.KeyLifetime) },
 	},
 	{
 		Name: "lease", Default: int64(15 * Second), Min: int64(MinLease), Max: int64(10 * Minute),
-		Doc: "How long an agent may be silent before its work is given to another; an agent keeps what it was granted until it has a new one. Agents send a heartbeat three times as often, and stop their work a fifth of the lease before its end.",
-		at:  func(s *Settings) *int64 { return (*int64)(&s.Lease) },
+		Doc:   "How long an agent may be silent before its work is given to another; an agent keeps what it was granted until it has a new one. Agents send a heartbeat three times as often, and stop their work a fifth of the lease before its end.",
+		field: func(s *Settings) *int64 { return (*int64)(&s.Lease) },
 	},
 	{
 		Name: "max_lost", Unit: UnitCount, Default: 5, Min: 0, Max: 100,
-		Doc: "How many attempts of a job may be lost with their agents before it fails instead of running again.",
-		at:  func(s *Settings) *int64 { return &s.MaxLost },
+		Doc:   "How many attempts of a job may be lost with their agents before it fails instead of running again.",
+		field: func(s *Settings) *int64 { return &s.MaxLost },
 	},
 	{
 		Name: "max_snoozes", Unit: UnitCount, Default: 1000, Min: 0, Max: 1_000_000,
-		Doc: "How often a job may be snoozed, by its handler or by a policy of its type, before each further time counts as a failed attempt.",
-		at:  func(s *Settings) *int64 { return &s.MaxSnoozes },
+		Doc:   "How often a job may be snoozed, by its handler or by a policy of its type, before each further time counts as a failed attempt.",
+		field: func(s *Settings) *int64 { return &s.MaxSnoozes },
 	},
 	{
 		Name: "node_cleanup_after", Default: int64(3 * Day), Min: int64(Hour), Max: int64(366 * Day), CanBeOff: true,
-		Doc: "How long a node may be silent before the leader removes it from the cluster.",
-		at:  func(s *Settings) *int64 { return (*int64)(&s.CleanupAfter) },
+		Doc:   "How long a node may be silent before the leader removes it from the cluster.",
+		field: func(s *Settings) *int64 { return (*int64)(&s.CleanupAfter) },
 	},
-	retention(Cancelled, 7*Day),
-	retention(Completed, Day),
-	retention(Expired, 7*Day),
-	retention(Failed, 30*Day),
-	retention(TimedOut, 30*Day),
+	retentionSetting(Cancelled, 7*Day),
+	retentionSetting(Completed, Day),
+	retentionSetting(Expired, 7*Day),
+	retentionSetting(Failed, 30*Day),
+	retentionSetting(TimedOut, 30*Day),
 }
 
-func retention(s State, def Duration) Setting {
+func retentionSetting(s State, def Duration) Setting {
 	return Setting{
 		Name: "retention_" + s.String(), Default: int64(def), Min: int64(Second), Max: int64(MaxDuration),
-		Doc: "How long a job is kept that ended as " + s.String() + ", unless it has a `retention` of its own.",
-		at:  func(x *Settings) *int64 { return (*int64)(&x.Retention[s]) },
+		Doc:   "How long a job is kept that ended as " + s.String() + ", unless it has a `retention` of its own.",
+		field: func(x *Settings) *int64 { return (*int64)(&x.Retention[s]) },
 	}
 }
 
 // AllSettings lists all settings, by name.
-func AllSettings() []Setting { return settings[:] }
+func AllSettings() []Setting { return settingDefinitions[:] }
 
 // SettingNames lists the names of all settings, in order.
 func SettingNames() []string {
-	names := make([]string, len(settings))
-	for i := range settings {
-		names[i] = settings[i].Name
+	names := make([]string, len(settingDefinitions))
+	for i := range settingDefinitions {
+		names[i] = settingDefinitions[i].Name
 	}
 	return names
 }
 
 // FindSetting returns the setting with a name; false when there is none.
 func FindSetting(name string) (Setting, bool) {
-	for i := range settings {
-		if settings[i].Name == name {
-			return settings[i], true
+	for i := range settingDefinitions {
+		if settingDefinitions[i].Name == name {
+			return settingDefinitions[i], true
 		}
 	}
 	return Setting{}, false
@@ -179,30 +179,30 @@ func FindSetting(name string) (Setting, bool) {
 // Settings returns what is in force with this row, which may be nil.
 func (r *SettingsRow) Settings() *Settings {
 	s := new(Settings)
-	for i := range settings {
-		*settings[i].at(s) = settings[i].Default
+	for i := range settingDefinitions {
+		*settingDefinitions[i].field(s) = settingDefinitions[i].Default
 	}
 	if r != nil {
 		for _, v := range r.Values {
 			if x, ok := FindSetting(v.Name); ok { // else a newer version knows it
-				*x.at(s) = v.Value
+				*x.field(s) = v.Value
 				// The range may have changed since the value was stored. A small positive value still works.
 				if !x.allows(v.Value) && (v.Value <= 0 || v.Value > x.Max) {
-					*x.at(s) = min(max(v.Value, x.Min), x.Max)
+					*x.field(s) = min(max(v.Value, x.Min), x.Max)
 				}
 			}
 		}
-		s.Rev, s.Base, s.LongestLease = r.Rev, r.Base, r.LongestLease
+		s.Rev, s.RestoreIndex, s.LongestLease = r.Rev, r.RestoreIndex, r.LongestLease
 	}
 	s.LongestLease = max(s.LongestLease, s.Lease)
 	return s
 }
 
-// Margin is how long before the end of its lease an agent has stopped its work.
-func (s *Settings) Margin() Duration { return s.Lease / 5 }
+// LeaseMargin is how long before the end of its lease an agent has stopped its work.
+func (s *Settings) LeaseMargin() Duration { return s.Lease / 5 }
 
-// Heartbeat is how often agents report.
-func (s *Settings) Heartbeat() Duration { return s.Lease / 3 }
+// HeartbeatInterval is how often agents report.
+func (s *Settings) HeartbeatInterval() Duration { return s.Lease / 3 }
 
 // Value returns what a setting was set to; false means that its default counts.
 func (r *SettingsRow) Value(name string) (int64, bool) {
@@ -232,12 +232,12 @@ func (r *SettingsRow) Set(name string, value int64) {
 // Reset returns a setting to its default. The row must be the caller's own.
 func (r *SettingsRow) Reset(name string) {
 	if i, ok := r.find(name); ok {
-		r.Values = orNone(slices.Delete(r.Values, i, i+1))
+		r.Values = nilIfEmpty(slices.Delete(r.Values, i, i+1))
 	}
 }
 
-// sizes are the units of bytes, the largest first.
-var sizes = [...]struct {
+// sizeUnits are the units of bytes, the largest first.
+var sizeUnits = [...]struct {
 	name  string
 	bytes int64
 }{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}, {"", 1}}
@@ -245,10 +245,10 @@ var sizes = [...]struct {
 // Format returns the text of a value, which Parse reads: "1d", "64MiB", "5", "off".
 func (s *Setting) Format(v int64) string {
 	switch {
-	case s.CanBeOff && v == Off:
+	case s.CanBeOff && v == SettingOff:
 		return "off"
 	case s.Unit == UnitSize:
-		for _, u := range sizes {
+		for _, u := range sizeUnits {
 			if v%u.bytes == 0 && v >= u.bytes {
 				return strconv.FormatInt(v/u.bytes, 10) + u.name
 			}
@@ -266,9 +266,9 @@ func (s *Setting) Format(v int64) string {
 // sentence.
 func (s *Setting) Parse(text string) (int64, error) {
 	if s.CanBeOff && text == "off" {
-		return Off, nil
+		return SettingOff, nil
 	}
-	v, err := s.number(text)
+	v, err := s.parseNumber(text)
 	if err != nil {
 		return 0, err
 	}
@@ -279,11 +279,13 @@ func (s *Setting) Parse(text string) (int64, error) {
 }
 
 // allows reports whether the setting may have a value.
-func (s *Setting) allows(v int64) bool { return v >= s.Min && v <= s.Max || s.CanBeOff && v == Off }
+func (s *Setting) allows(v int64) bool {
+	return v >= s.Min && v <= s.Max || s.CanBeOff && v == SettingOff
+}
 
-// Check says what the row has that cannot have been set, after "the settings have"; ""
+// Validate says what the row has that cannot have been set, after "the settings have"; ""
 // means nothing. What a newer version knows is passed over, as Settings does.
-func (r *SettingsRow) Check() string {
+func (r *SettingsRow) Validate() string {
 	for i, v := range r.Values {
 		if i > 0 && v.Name <= r.Values[i-1].Name {
 			return fmt.Sprintf("%.40q in the wrong place", v.Name)
@@ -292,13 +294,13 @@ func (r *SettingsRow) Check() string {
 	if lease, _ := FindSetting("lease"); r.LongestLease < 0 || int64(r.LongestLease) > lease.Max {
 		return "a longest lease of " + r.LongestLease.String()
 	}
-	if r.SilentFor < 0 || r.SilentFor > MaxDuration {
-		return "agents that are silent for " + r.SilentFor.String()
+	if r.RestoreHold < 0 || r.RestoreHold > MaxDuration {
+		return "agents that are silent for " + r.RestoreHold.String()
 	}
 	return ""
 }
 
-func (s *Setting) number(text string) (int64, error) {
+func (s *Setting) parseNumber(text string) (int64, error) {
 	switch s.Unit {
 	case UnitDuration:
 		d, err := ParseDuration(text)
@@ -307,7 +309,7 @@ func (s *Setting) number(text string) (int64, error) {
 		}
 		return int64(d), nil
 	case UnitSize:
-		for _, u := range sizes {
+		for _, u := range sizeUnits {
 			if digits, ok := strings.CutSuffix(text, u.name); ok {
 				n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64)
 				if err != nil || n < 0 || n > math.MaxInt64/u.bytes {
@@ -316,11 +318,11 @@ func (s *Setting) number(text string) (int64, error) {
 				return n * u.bytes, nil
 			}
 		}
-		return 0, fmt.Errorf("must be %s, not %q", s.Range(), clip([]byte(text)))
+		return 0, fmt.Errorf("must be %s, not %q", s.Range(), truncateForError([]byte(text)))
 	default:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("must be %s, not %q", s.Range(), clip([]byte(text)))
+			return 0, fmt.Errorf("must be %s, not %q", s.Range(), truncateForError([]byte(text)))
 		}
 		return n, nil
 	}

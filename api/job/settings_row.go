@@ -15,21 +15,21 @@ type SettingsRow struct {
 	// LongestLease is the longest lease that an agent may still hold, when that is longer
 	// than the one in force.
 	LongestLease Duration `msg:"ll,omitempty"`
-	// Base is the log index of the last restore or recovery, or zero if there was none. Every
+	// RestoreIndex is the log index of the last restore or recovery, or zero if there was none. Every
 	// number that was issued before it is lower.
-	Base uint64 `msg:"b,omitempty"`
-	// RestoredAt is the time of that restore or recovery. For SilentFor after it, agents may still
+	RestoreIndex uint64 `msg:"b,omitempty"`
+	// RestoredAt is the time of that restore or recovery. For RestoreHold after it, agents may still
 	// run attempts from the discarded history.
-	RestoredAt Time     `msg:"ra,omitempty"`
-	SilentFor  Duration `msg:"sf,omitempty"`
+	RestoredAt  Time     `msg:"ra,omitempty"`
+	RestoreHold Duration `msg:"sf,omitempty"`
 	// Values are what is not left to its default, by name.
 	Values []SettingValue `msg:"v,omitempty"`
 }
 
-// HoldLeft returns how much of SilentFor remains at now. It is at most SilentFor, even if the
+// RestoreHoldRemaining returns how much of RestoreHold remains at now. It is at most RestoreHold, even if the
 // clock was set back.
-func (r *SettingsRow) HoldLeft(now Time) Duration {
-	return max(0, min(r.RestoredAt.Add(r.SilentFor).Sub(now), r.SilentFor))
+func (r *SettingsRow) RestoreHoldRemaining(now Time) Duration {
+	return max(0, min(r.RestoredAt.Add(r.RestoreHold).Sub(now), r.RestoreHold))
 }
 
 // SettingValue is a setting that was set.

@@ -86,7 +86,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Base == 0 {
+	if z.RestoreIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -94,7 +94,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.SilentFor == 0 {
+	if z.RestoreHold == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -128,7 +128,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
-			o = msgp.AppendUint64(o, z.Base)
+			o = msgp.AppendUint64(o, z.RestoreIndex)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "ra"
@@ -138,7 +138,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "sf"
 			o = append(o, 0xa2, 0x73, 0x66)
-			o = msgp.AppendInt64(o, int64(z.SilentFor))
+			o = msgp.AppendInt64(o, int64(z.RestoreHold))
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "v"
@@ -209,7 +209,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.LongestLease = Duration(zb0003)
 			}
 		case "b":
-			z.Base, bts, err = msgp.ReadUint64Bytes(bts)
+			z.RestoreIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Base")
 				return
@@ -232,7 +232,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "SilentFor")
 					return
 				}
-				z.SilentFor = Duration(zb0005)
+				z.RestoreHold = Duration(zb0005)
 			}
 		case "v":
 			var zb0006 uint32

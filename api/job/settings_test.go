@@ -15,7 +15,7 @@ func TestAllSettings(t *testing.T) {
 	s := (*SettingsRow)(nil).Settings()
 	seen := map[*int64]string{}
 	for _, x := range AllSettings() {
-		at := x.at(s)
+		at := x.field(s)
 		if other, twice := seen[at]; twice {
 			t.Errorf("%s and %s are the same field", x.Name, other)
 		}
@@ -25,7 +25,7 @@ func TestAllSettings(t *testing.T) {
 		}
 		values := []int64{x.Default, x.Min, x.Max}
 		if x.CanBeOff {
-			values = append(values, Off)
+			values = append(values, SettingOff)
 		}
 		for _, v := range values {
 			if got, err := x.Parse(x.Format(v)); got != v || err != nil {

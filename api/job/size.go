@@ -35,7 +35,7 @@ func (s *Spec) VariableSize() int {
 // HistorySize estimates the bytes of the variable-length fields that a job acquires after its
 // submission. It omits the checkpoint and the dependents.
 func (j *Job) HistorySize() int {
-	n := len(j.Result) + len(j.ResultBytes) + len(j.CancelReason) + j.Error.size() + 8*(len(j.WaitingFor)+len(j.Trail))
+	n := len(j.Result) + len(j.ResultBytes) + len(j.CancelReason) + j.Error.size() + 8*(len(j.WaitingFor)+len(j.EventIndexes))
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
 		n += 100 + len(at.Agent) + len(at.Node) + at.Error.size()
@@ -72,5 +72,5 @@ func (e *RunError) Size() int {
 
 // Size returns the bytes of the message's variable-length fields.
 func (m *RunMessage) Size() int {
-	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + m.Error.Size() + m.Inner.summarySize()
+	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + m.Error.Size() + m.JobSteps.summarySize()
 }

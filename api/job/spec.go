@@ -18,8 +18,8 @@ const (
 	MaxCheckpoint = 256 << 10
 	// MaxName bounds type, queue, agent id and name, in bytes.
 	MaxName = 200
-	// MaxKey bounds the idempotency key and the correlation id, in bytes.
-	MaxKey = 256
+	// MaxKeyBytes bounds the idempotency key and the correlation id, in bytes.
+	MaxKeyBytes = 256
 	// MaxTags, MaxTag and MaxLabels bound tags and metadata.
 	MaxTags   = 32
 	MaxTag    = 100
@@ -34,8 +34,8 @@ const (
 	MaxAttemptsKept = 200
 	// MaxSlots bounds how many jobs an agent runs at once.
 	MaxSlots = 10_000
-	// MaxTrail bounds Job.Trail.
-	MaxTrail = 256
+	// MaxEventIndexes bounds Job.Trail.
+	MaxEventIndexes = 256
 	// MaxBatch bounds the jobs of one batch submission.
 	MaxBatch = 10_000
 	// MaxDepth bounds the nesting of a JSON payload.
@@ -57,7 +57,7 @@ const (
 )
 
 // DefaultRetry is exponential: 1 s, 2 s, 4 s … up to 10 minutes.
-var DefaultRetry = Retry{Backoff: Exponential, Initial: Second, Max: 10 * Minute, Multiplier: 2}
+var DefaultRetry = Retry{Backoff: BackoffExponential, Initial: Second, Max: 10 * Minute, Multiplier: 2}
 
 // FieldError says which field of a submission is wrong.
 type FieldError struct {
@@ -86,17 +86,17 @@ func (s *Spec) Normalize() {
 	}
 }
 
-// Check returns everything that is wrong with a normalized Spec; empty means that
+// Validate returns everything that is wrong with a normalized Spec; empty means that
 // the state machine will take it.
-func (s *Spec) Check() []FieldError {
+func (s *Spec) Validate() []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
-	if detail := CheckName(s.Type); detail != "" {
+	if detail := ValidateName(s.Type); detail != "" {
 		bad("/type", "%s", detail)
 	}
-	if detail := CheckName(s.Queue); detail != "" {
+	if detail := ValidateName(s.Queue); detail != "" {
 		bad("/queue", "%s", detail)
 	}
 	if len(s.Payload) > 0 && len(s.PayloadBytes) > 0 {
@@ -140,52 +140,52 @@ func (s *Spec) Check() []FieldError {
 	for i, d := range s.Retry.Delays {
 		duration(fmt.Sprintf("/retry/delays/%d", i), d, 0)
 	}
-	if (s.Retry.Backoff == List) != (len(s.Retry.Delays) > 0) {
+	if (s.Retry.Backoff == BackoffList) != (len(s.Retry.Delays) > 0) {
 		bad("/retry/delays", "goes with backoff \"list\", and only with it")
 	}
 	if s.ExpiresAt != 0 && s.RunAt != 0 && s.ExpiresAt <= s.RunAt {
 		bad("/expires_in", "ends before the job may run")
 	}
-	if _, wrong := PlacementOf(s.Placement); wrong != "" {
+	if _, wrong := ParsePlacement(s.Placement); wrong != "" {
 		bad("/placement", "%s", wrong)
 	}
-	errs = append(errs, CheckTags(s.Tags)...)
-	errs = append(errs, CheckLabels("/metadata", s.Metadata)...)
-	if len(s.IdempotencyKey) > MaxKey || !printable(s.IdempotencyKey) {
-		bad("/idempotency_key", "must be at most %d printable bytes", MaxKey)
+	errs = append(errs, ValidateTags(s.Tags)...)
+	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
+	if len(s.IdempotencyKey) > MaxKeyBytes || !isPrintable(s.IdempotencyKey) {
+		bad("/idempotency_key", "must be at most %d printable bytes", MaxKeyBytes)
 	}
-	if len(s.CorrelationID) > MaxKey || !printable(s.CorrelationID) {
-		bad("/correlation_id", "must be at most %d printable bytes", MaxKey)
+	if len(s.CorrelationID) > MaxKeyBytes || !isPrintable(s.CorrelationID) {
+		bad("/correlation_id", "must be at most %d printable bytes", MaxKeyBytes)
 	}
-	if len(s.Traceparent) > 64 || !printable(s.Traceparent) {
+	if len(s.Traceparent) > 64 || !isPrintable(s.Traceparent) {
 		bad("/traceparent", "must be a W3C traceparent")
 	}
-	errs = append(errs, s.checkClaims()...)
-	errs = append(errs, s.checkMeeting()...)
-	return append(errs, s.checkDependencies()...)
+	errs = append(errs, s.validateLimitKeys()...)
+	errs = append(errs, s.validateDeduplication()...)
+	return append(errs, s.validateDependencies()...)
 }
 
-// CheckTags returns what is wrong with a list of tags.
-func CheckTags(tags []string) []FieldError {
+// ValidateTags returns what is wrong with a list of tags.
+func ValidateTags(tags []string) []FieldError {
 	if len(tags) > MaxTags {
 		return []FieldError{{Pointer: "/tags", Detail: fmt.Sprintf("has %d entries; the limit is %d", len(tags), MaxTags)}}
 	}
 	for i, t := range tags {
-		if t == "" || len(t) > MaxTag || !printable(t) || strings.ContainsAny(t, ",|") || strings.TrimSpace(t) != t { // no filter could name it
+		if t == "" || len(t) > MaxTag || !isPrintable(t) || strings.ContainsAny(t, ",|") || strings.TrimSpace(t) != t { // no filter could name it
 			return []FieldError{{Pointer: fmt.Sprintf("/tags/%d", i), Detail: fmt.Sprintf("must be 1 to %d printable bytes without comma or bar, and without blanks around them", MaxTag)}}
 		}
 	}
 	return nil
 }
 
-// CheckLabels returns what is wrong with a set of labels at pointer.
-func CheckLabels(pointer string, labels Labels) []FieldError {
+// ValidateLabels returns what is wrong with a set of labels at pointer.
+func ValidateLabels(pointer string, labels Labels) []FieldError {
 	if len(labels) > MaxLabels {
 		return []FieldError{{Pointer: pointer, Detail: fmt.Sprintf("has %d entries; the limit is %d", len(labels), MaxLabels)}}
 	}
 	for _, l := range labels {
-		if l.Key == "" || len(l.Key) > MaxLabelKey || !printable(l.Key) {
-			return []FieldError{{Pointer: pointer, Detail: fmt.Sprintf("key %q must be 1 to %d printable bytes", clip([]byte(l.Key)), MaxLabelKey)}}
+		if l.Key == "" || len(l.Key) > MaxLabelKey || !isPrintable(l.Key) {
+			return []FieldError{{Pointer: pointer, Detail: fmt.Sprintf("key %q must be 1 to %d printable bytes", truncateForError([]byte(l.Key)), MaxLabelKey)}}
 		}
 		if len(l.Value) > MaxLabelValue || !utf8.ValidString(l.Value) {
 			return []FieldError{{Pointer: pointer + "/" + l.Key, Detail: fmt.Sprintf("must be at most %d bytes of UTF-8", MaxLabelValue)}}
@@ -194,11 +194,11 @@ func CheckLabels(pointer string, labels Labels) []FieldError {
 	return nil
 }
 
-// CheckName says in a sentence what is wrong with the name of a type, a queue or
+// ValidateName says in a sentence what is wrong with the name of a type, a queue or
 // an agent; "" means nothing. Names are letters, digits and . _ - : / @. They stand
 // in the paths of URLs, so what clients and proxies take for a part of the way is
 // none: no part between slashes is empty, "." or "..".
-func CheckName(s string) string {
+func ValidateName(s string) string {
 	if s == "" {
 		return "is required"
 	}
@@ -223,7 +223,7 @@ func CheckName(s string) string {
 	return ""
 }
 
-func printable(s string) bool {
+func isPrintable(s string) bool {
 	if !utf8.ValidString(s) {
 		return false
 	}
@@ -287,16 +287,16 @@ func (r Retry) Delay(n int) Duration {
 	}
 	n = max(n, 1)
 	switch r.Backoff {
-	case List:
+	case BackoffList:
 		if len(r.Delays) == 0 {
 			return initial
 		}
 		return r.Delays[min(n, len(r.Delays))-1]
-	case Fixed:
+	case BackoffFixed:
 		return initial
-	case Linear:
+	case BackoffLinear:
 		return min(initial*Duration(n), most)
-	case Exponential:
+	case BackoffExponential:
 	}
 	d := float64(initial) * math.Pow(factor, float64(n-1))
 	if d >= float64(most) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestSpecCheck(t *testing.T) {
+func TestSpecValidate(t *testing.T) {
 	t.Parallel()
 	many := func(n int) Labels {
 		m := map[string]string{}
@@ -31,8 +31,8 @@ func TestSpecCheck(t *testing.T) {
 		{"both payloads", func(s *Spec) { s.Payload, s.PayloadBytes = JSON("1"), []byte{1} }, "/payload_bytes"},
 		{"a payload at the limit", func(s *Spec) { s.PayloadBytes = make([]byte, MaxPayload) }, ""},
 		{"a payload over the limit", func(s *Spec) { s.PayloadBytes = make([]byte, MaxPayload+1) }, "/payload"},
-		{"a payload at the depth limit", func(s *Spec) { s.Payload = nested(MaxDepth) }, ""},
-		{"a payload too deep", func(s *Spec) { s.Payload = nested(MaxDepth + 1) }, "/payload"},
+		{"a payload at the depth limit", func(s *Spec) { s.Payload = nestedJSON(MaxDepth) }, ""},
+		{"a payload too deep", func(s *Spec) { s.Payload = nestedJSON(MaxDepth + 1) }, "/payload"},
 		{"brackets in strings don't count", func(s *Spec) { s.Payload = JSON(`"` + strings.Repeat(`[\"`, 200) + `"`) }, ""},
 		{"priority below", func(s *Spec) { s.Priority = -1 }, "/priority"},
 		{"priority above", func(s *Spec) { s.Priority = 10 }, "/priority"},
@@ -44,9 +44,9 @@ func TestSpecCheck(t *testing.T) {
 		{"a shrinking backoff", func(s *Spec) { s.Retry.Multiplier = 0.5 }, "/retry/multiplier"},
 		{"a multiplier that is no number", func(s *Spec) { s.Retry.Multiplier = math.NaN() }, "/retry/multiplier"},
 		{"a first delay beyond the longest", func(s *Spec) { s.Retry = Retry{Initial: 10 * Second, Max: Second} }, "/retry/initial"},
-		{"a list without delays", func(s *Spec) { s.Retry.Backoff = List }, "/retry/delays"},
+		{"a list without delays", func(s *Spec) { s.Retry.Backoff = BackoffList }, "/retry/delays"},
 		{"delays without a list", func(s *Spec) { s.Retry.Delays = []Duration{1} }, "/retry/delays"},
-		{"a negative delay", func(s *Spec) { s.Retry = Retry{Backoff: List, Delays: []Duration{1, -1}} }, "/retry/delays/1"},
+		{"a negative delay", func(s *Spec) { s.Retry = Retry{Backoff: BackoffList, Delays: []Duration{1, -1}} }, "/retry/delays/1"},
 		{"expires before it may run", func(s *Spec) { s.RunAt, s.ExpiresAt = 2000, 1000 }, "/expires_in"},
 		{"too many tags", func(s *Spec) { s.Tags = slices.Repeat([]string{"x"}, MaxTags+1) }, "/tags"},
 		{"a tag that ends with a blank", func(s *Spec) { s.Tags = []string{"o k", "a "} }, "/tags/1"},
@@ -64,7 +64,7 @@ func TestSpecCheck(t *testing.T) {
 			s := Spec{Type: "email.send"}
 			s.Normalize()
 			tt.change(&s)
-			errs := s.Check()
+			errs := s.Validate()
 			if tt.pointer == "" {
 				if len(errs) != 0 {
 					t.Fatalf("want nothing wrong, got %v", errs)
@@ -78,7 +78,7 @@ func TestSpecCheck(t *testing.T) {
 	}
 }
 
-func nested(levels int) JSON {
+func nestedJSON(levels int) JSON {
 	return JSON(strings.Repeat("[", levels) + strings.Repeat("]", levels))
 }
 
@@ -92,9 +92,9 @@ func TestRetryDelay(t *testing.T) {
 		{"the zero value doubles from a second", Retry{}, []Duration{Second, 2 * Second, 4 * Second, 8 * Second}},
 		{"exponential stops at max", Retry{Initial: Second, Max: 3 * Second}, []Duration{Second, 2 * Second, 3 * Second, 3 * Second}},
 		{"without max a long first delay is kept", Retry{Initial: Hour}, []Duration{Hour, Hour, Hour, Hour}},
-		{"linear adds", Retry{Backoff: Linear, Initial: Second}, []Duration{Second, 2 * Second, 3 * Second, 4 * Second}},
-		{"fixed stays", Retry{Backoff: Fixed, Initial: 5}, []Duration{5, 5, 5, 5}},
-		{"a list repeats its last", Retry{Backoff: List, Delays: []Duration{7, 0, 9}}, []Duration{7, 0, 9, 9}},
+		{"linear adds", Retry{Backoff: BackoffLinear, Initial: Second}, []Duration{Second, 2 * Second, 3 * Second, 4 * Second}},
+		{"fixed stays", Retry{Backoff: BackoffFixed, Initial: 5}, []Duration{5, 5, 5, 5}},
+		{"a list repeats its last", Retry{Backoff: BackoffList, Delays: []Duration{7, 0, 9}}, []Duration{7, 0, 9, 9}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -119,11 +119,11 @@ func TestStateTable(t *testing.T) {
 	t.Run("every state is left by something, and ended states only by people or retention", func(t *testing.T) {
 		t.Parallel()
 		for _, s := range States {
-			if len(table[s]) == 0 {
+			if len(stateTransitions[s]) == 0 {
 				t.Errorf("%s can never be left", s)
 			}
 			for _, a := range Actions {
-				if !s.Terminal() || !Accepts(s, a) {
+				if !s.Terminal() || !ActionAllowed(s, a) {
 					continue
 				}
 				if a != ActRetry && a != ActRedrive && a != ActDelete {
@@ -135,22 +135,22 @@ func TestStateTable(t *testing.T) {
 	t.Run("only dead letters are redriven", func(t *testing.T) {
 		t.Parallel()
 		for _, s := range States {
-			if Accepts(s, ActRedrive) != s.DeadLetter() {
-				t.Errorf("%s: redrive accepted %v", s, Accepts(s, ActRedrive))
+			if ActionAllowed(s, ActRedrive) != s.DeadLetter() {
+				t.Errorf("%s: redrive accepted %v", s, ActionAllowed(s, ActRedrive))
 			}
 		}
 	})
 	t.Run("only pending jobs are dispatched", func(t *testing.T) {
 		t.Parallel()
 		for _, s := range States {
-			if Accepts(s, ActDispatch) != (s == Pending) {
-				t.Errorf("%s: dispatch accepted %v", s, Accepts(s, ActDispatch))
+			if ActionAllowed(s, ActDispatch) != (s == Pending) {
+				t.Errorf("%s: dispatch accepted %v", s, ActionAllowed(s, ActDispatch))
 			}
 		}
 	})
 	t.Run("what is refused says the state", func(t *testing.T) {
 		t.Parallel()
-		if got := Refusal(7, Completed, ActCancel).Error(); got != "job 7 is completed and cannot be cancelled" {
+		if got := WrongStateError(7, Completed, ActCancel).Error(); got != "job 7 is completed and cannot be cancelled" {
 			t.Fatal(got)
 		}
 	})

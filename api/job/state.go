@@ -50,7 +50,7 @@ func (s State) String() string {
 // ParseState is the inverse of String.
 func ParseState(text string) (State, error) {
 	var s State
-	err := parseName(stateNames[:], "a state", []byte(text), &s)
+	err := parseEnum(stateNames[:], "a state", []byte(text), &s)
 	return s, err
 }
 
@@ -156,9 +156,9 @@ func (a Action) String() string {
 type StateSet uint16
 
 // StatesOf returns the set of some states.
-func StatesOf(states ...State) StateSet { return of(states...) }
+func StatesOf(states ...State) StateSet { return stateSetOf(states...) }
 
-func of(states ...State) StateSet {
+func stateSetOf(states ...State) StateSet {
 	var s StateSet
 	for _, x := range states {
 		s |= 1 << x
@@ -181,95 +181,95 @@ func (s StateSet) MarshalJSON() ([]byte, error) { return json.Marshal(s.List()) 
 func (s *StateSet) UnmarshalJSON(b []byte) error {
 	var list []State
 	err := json.Unmarshal(b, &list)
-	*s = of(list...)
+	*s = stateSetOf(list...)
 	return err
 }
 
-// again are the states of a job that waits: for the next attempt after one that did not
+// waitingStates are the states of a job that waits: for the next attempt after one that did not
 // end well, or once more for its dependencies.
-var again = of(Scheduled, Pending)
+var waitingStates = stateSetOf(Scheduled, Pending)
 
-// gone is the "state" of a deleted job.
-const gone State = 0
+// stateDeleted is the "state" of a deleted job.
+const stateDeleted State = 0
 
-// table is the state machine of jobs: for a state and an action, the states that
+// stateTransitions is the state machine of jobs: for a state and an action, the states that
 // may follow. What is not in it is refused.
-var table = map[State]map[Action]StateSet{
+var stateTransitions = map[State]map[Action]StateSet{
 	Scheduled: {
-		ActReady:   of(Pending),
-		ActCancel:  of(Cancelled),
-		ActExpire:  of(Expired),
-		ActRetry:   of(Pending),
-		ActPromote: of(Pending),
-		ActReplace: again,
-		ActAbandon: of(Failed),
-		ActPause:   of(Scheduled),
-		ActResume:  again,
-		ActChange:  of(Scheduled, Pending),
+		ActReady:   stateSetOf(Pending),
+		ActCancel:  stateSetOf(Cancelled),
+		ActExpire:  stateSetOf(Expired),
+		ActRetry:   stateSetOf(Pending),
+		ActPromote: stateSetOf(Pending),
+		ActReplace: waitingStates,
+		ActAbandon: stateSetOf(Failed),
+		ActPause:   stateSetOf(Scheduled),
+		ActResume:  waitingStates,
+		ActChange:  stateSetOf(Scheduled, Pending),
 	},
 	Pending: {
-		ActDispatch: of(Dispatched),
-		ActCancel:   of(Cancelled),
-		ActExpire:   of(Expired),
-		ActReplace:  again,
-		ActPause:    of(Scheduled),
-		ActChange:   of(Scheduled, Pending),
+		ActDispatch: stateSetOf(Dispatched),
+		ActCancel:   stateSetOf(Cancelled),
+		ActExpire:   stateSetOf(Expired),
+		ActReplace:  waitingStates,
+		ActPause:    stateSetOf(Scheduled),
+		ActChange:   stateSetOf(Scheduled, Pending),
 	},
 	Dispatched: {
-		ActStart:         of(Running),
-		ActReport:        of(Dispatched),
-		ActComplete:      of(Completed),
-		ActFail:          again | of(Failed),
-		ActTimeOut:       again | of(TimedOut),
-		ActLose:          again | of(Failed, Cancelled),
-		ActRevoke:        of(Pending, Cancelled),
-		ActCancel:        of(Dispatched),
-		ActConfirmCancel: of(Cancelled),
-		ActSnooze:        of(Scheduled),
+		ActStart:         stateSetOf(Running),
+		ActReport:        stateSetOf(Dispatched),
+		ActComplete:      stateSetOf(Completed),
+		ActFail:          waitingStates | stateSetOf(Failed),
+		ActTimeOut:       waitingStates | stateSetOf(TimedOut),
+		ActLose:          waitingStates | stateSetOf(Failed, Cancelled),
+		ActRevoke:        stateSetOf(Pending, Cancelled),
+		ActCancel:        stateSetOf(Dispatched),
+		ActConfirmCancel: stateSetOf(Cancelled),
+		ActSnooze:        stateSetOf(Scheduled),
 	},
 	Running: {
-		ActReport:        of(Running),
-		ActComplete:      of(Completed),
-		ActFail:          again | of(Failed),
-		ActTimeOut:       again | of(TimedOut),
-		ActLose:          again | of(Failed, Cancelled),
-		ActRevoke:        of(Pending, Cancelled),
-		ActCancel:        of(Running),
-		ActConfirmCancel: of(Cancelled),
-		ActSnooze:        of(Scheduled),
+		ActReport:        stateSetOf(Running),
+		ActComplete:      stateSetOf(Completed),
+		ActFail:          waitingStates | stateSetOf(Failed),
+		ActTimeOut:       waitingStates | stateSetOf(TimedOut),
+		ActLose:          waitingStates | stateSetOf(Failed, Cancelled),
+		ActRevoke:        stateSetOf(Pending, Cancelled),
+		ActCancel:        stateSetOf(Running),
+		ActConfirmCancel: stateSetOf(Cancelled),
+		ActSnooze:        stateSetOf(Scheduled),
 	},
 	Completed: {
-		ActDelete: of(gone),
+		ActDelete: stateSetOf(stateDeleted),
 	},
 	Failed: {
-		ActRetry:   again,
-		ActRedrive: again,
-		ActDelete:  of(gone),
+		ActRetry:   waitingStates,
+		ActRedrive: waitingStates,
+		ActDelete:  stateSetOf(stateDeleted),
 	},
 	TimedOut: {
-		ActRetry:   again,
-		ActRedrive: again,
-		ActDelete:  of(gone),
+		ActRetry:   waitingStates,
+		ActRedrive: waitingStates,
+		ActDelete:  stateSetOf(stateDeleted),
 	},
 	Cancelled: {
-		ActRetry:  again,
-		ActDelete: of(gone),
+		ActRetry:  waitingStates,
+		ActDelete: stateSetOf(stateDeleted),
 	},
 	Expired: {
-		ActRetry:  again,
-		ActDelete: of(gone),
+		ActRetry:  waitingStates,
+		ActDelete: stateSetOf(stateDeleted),
 	},
 }
 
-// Allowed reports whether a job in state s may be acted on by a, and end up in
+// TransitionAllowed reports whether a job in state s may be acted on by a, and end up in
 // next. The state machine asks this before every transition.
-func Allowed(s State, a Action, next State) bool { return table[s][a].Has(next) }
+func TransitionAllowed(s State, a Action, next State) bool { return stateTransitions[s][a].Has(next) }
 
-// Accepts reports whether a job in state s may be acted on by a at all.
-func Accepts(s State, a Action) bool { return table[s][a] != 0 }
+// ActionAllowed reports whether a job in state s may be acted on by a at all.
+func ActionAllowed(s State, a Action) bool { return stateTransitions[s][a] != 0 }
 
-// Refusal is the error for an action that the table does not allow.
-func Refusal(id ID, s State, a Action) *Error {
+// WrongStateError is the error for an action that the table does not allow.
+func WrongStateError(id ID, s State, a Action) *Error {
 	return Errorf(Conflict, "wrong_state", "job %d is %s and cannot be %s", id, s, a).
 		WithHint("GET /v1/jobs/%d says where it stands", id)
 }

@@ -32,15 +32,15 @@ func TestStates(t *testing.T) {
 			for _, a := range Actions {
 				var next []string
 				for _, s := range States {
-					if Allowed(tt.state, a, s) {
+					if TransitionAllowed(tt.state, a, s) {
 						next = append(next, s.String())
 					}
 				}
-				if Allowed(tt.state, a, gone) {
+				if TransitionAllowed(tt.state, a, stateDeleted) {
 					next = append(next, "gone")
 				}
-				if Accepts(tt.state, a) != (len(next) > 0) {
-					t.Errorf("%s is accepted: %t, and leads to %q", a, Accepts(tt.state, a), next)
+				if ActionAllowed(tt.state, a) != (len(next) > 0) {
+					t.Errorf("%s is accepted: %t, and leads to %q", a, ActionAllowed(tt.state, a), next)
 				}
 				if len(next) > 0 {
 					got = append(got, a.String()+"→"+strings.Join(next, "|"))
@@ -56,7 +56,7 @@ func TestStates(t *testing.T) {
 	}
 }
 
-func TestAJobIsWaitingOrActiveOrEnded(t *testing.T) {
+func TestStateCategoriesAreExclusive(t *testing.T) {
 	for _, s := range States {
 		n := 0
 		for _, is := range []bool{s.Waiting(), s.Active(), s.Terminal()} {

@@ -26,7 +26,7 @@ type Steps struct {
 	// results.
 	Done []Step `json:"done,omitempty" msg:"d,omitempty"`
 	// Wait is what the job waits for between two attempts, nil for nothing.
-	Wait *Wait `json:"wait,omitempty" msg:"w,omitempty"`
+	Wait *StepWait `json:"wait,omitempty" msg:"w,omitempty"`
 	// Signals are those for which no step has waited yet, oldest first.
 	Signals []Signal `json:"signals,omitempty" msg:"s,omitempty"`
 }
@@ -39,8 +39,8 @@ type Step struct {
 	At     Time `json:"at" msg:"a"`
 }
 
-// Wait is a step that needs no agent: it ends with a signal or at a time.
-type Wait struct {
+// StepWait is a step that needs no agent: it ends with a signal or at a time.
+type StepWait struct {
 	Step string `json:"step" msg:"n"`
 	// Signal is the name of the signal; "" for a step that only waits for its time.
 	Signal string `json:"signal,omitempty" msg:"s,omitempty"`
@@ -56,8 +56,8 @@ type Signal struct {
 	By      string `json:"by,omitempty" msg:"b,omitempty"`
 }
 
-// StepsOf returns a copy of a job's steps whose lists may be appended to.
-func StepsOf(j *Job) *Steps {
+// CopySteps returns a copy of a job's steps whose lists may be appended to.
+func CopySteps(j *Job) *Steps {
 	if j.Steps == nil {
 		return new(Steps)
 	}
@@ -66,8 +66,8 @@ func StepsOf(j *Job) *Steps {
 	return &s
 }
 
-// Shown returns the steps without what they returned, nil for none.
-func (s *Steps) Shown() *Steps {
+// WithoutResults returns the steps without what they returned, nil for none.
+func (s *Steps) WithoutResults() *Steps {
 	if s == nil || len(s.Done) == 0 && s.Wait == nil {
 		return nil
 	}
@@ -79,8 +79,8 @@ func (s *Steps) Shown() *Steps {
 }
 
 const (
-	// maxSummary limits the size of a Summary, in bytes. A run has one for each of its jobs.
-	maxSummary = 4 << 10
+	// maxSummaryBytes limits the size of a Summary, in bytes. A run has one for each of its jobs.
+	maxSummaryBytes = 4 << 10
 	// stepOverhead is the approximate size of a step in JSON, apart from its name and result.
 	stepOverhead = 48
 )
@@ -92,11 +92,11 @@ func (s *Steps) Summary() *Steps {
 	}
 	from := len(s.Done)
 	for size := 0; from > 0; from-- {
-		if size += stepOverhead + len(s.Done[from-1].Name); size > maxSummary {
+		if size += stepOverhead + len(s.Done[from-1].Name); size > maxSummaryBytes {
 			break
 		}
 	}
-	return (&Steps{Done: s.Done[from:], Wait: s.Wait}).Shown()
+	return (&Steps{Done: s.Done[from:], Wait: s.Wait}).WithoutResults()
 }
 
 // summarySize returns the size of a Summary in bytes.
@@ -107,13 +107,13 @@ func (s *Steps) summarySize() int {
 	return s.Size() + stepOverhead*len(s.Done)
 }
 
-// Ended reports whether a step has.
-func (s *Steps) Ended(name string) bool {
+// HasFinished reports whether a step has.
+func (s *Steps) HasFinished(name string) bool {
 	return slices.ContainsFunc(s.Done, func(x Step) bool { return x.Name == name })
 }
 
-// Waits reports whether the job waits for a signal, or until a time, that a step has named.
-func (s *Steps) Waits() bool { return s != nil && s.Wait != nil }
+// Waiting reports whether the job waits for a signal, or until a time, that a step has named.
+func (s *Steps) Waiting() bool { return s != nil && s.Wait != nil }
 
 // Size is what the steps and signals keep, in bytes.
 func (s *Steps) Size() (n int) {
@@ -129,8 +129,8 @@ func (s *Steps) Size() (n int) {
 	return n
 }
 
-// CheckStep says in a clause why a text can't be the name of a step, "" when it can.
-func CheckStep(name string) string {
+// ValidateStepName says in a clause why a text can't be the name of a step, "" when it can.
+func ValidateStepName(name string) string {
 	if name == "" || len(name) > MaxName || !utf8.ValidString(name) {
 		return "must have 1 to 200 bytes of text"
 	}

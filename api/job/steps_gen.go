@@ -312,7 +312,7 @@ func (z *Steps) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Wait = nil
 			} else {
 				if z.Wait == nil {
-					z.Wait = new(Wait)
+					z.Wait = new(StepWait)
 				}
 				bts, err = z.Wait.UnmarshalMsg(bts)
 				if err != nil {
@@ -371,7 +371,7 @@ func (z *Steps) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Wait) MarshalMsg(b []byte) (o []byte, err error) {
+func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -408,7 +408,7 @@ func (z Wait) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Wait) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -460,7 +460,7 @@ func (z *Wait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Wait) Msgsize() (s int) {
+func (z StepWait) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.StringPrefixSize + len(z.Signal) + 2 + msgp.Int64Size
 	return
 }

@@ -11,7 +11,7 @@ func TestSummaryKeepsTheLatestSteps(t *testing.T) {
 		s.Done = append(s.Done, Step{Name: fmt.Sprint("step-", i), Result: JSON("1")})
 	}
 	got := s.Summary()
-	if last := got.Done[len(got.Done)-1]; len(got.Done) < 60 || got.summarySize() > maxSummary || last.Name != "step-999" || last.Result != nil {
+	if last := got.Done[len(got.Done)-1]; len(got.Done) < 60 || got.summarySize() > maxSummaryBytes || last.Name != "step-999" || last.Result != nil {
 		t.Errorf("the summary has %d steps and %d bytes, and ends with %+v", len(got.Done), got.summarySize(), last)
 	}
 }

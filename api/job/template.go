@@ -2,11 +2,11 @@ package job
 
 import "slices"
 
-// Job returns the spec of a job that the template makes at a moment, with the defaults of its
+// Instantiate returns the spec of a job that the template makes at a moment, with the defaults of its
 // type; nil is none.
-func (t *Template) Job(now Time, defaults *Defaults) Spec {
-	s := t.Filled(defaults)
-	s.Count(now, t.Delay, t.ExpiresIn)
+func (t *Template) Instantiate(now Time, defaults *Defaults) Spec {
+	s := t.WithDefaults(defaults)
+	s.ResolveDelays(now, t.Delay, t.ExpiresIn)
 	if slices.ContainsFunc(s.Concurrency, func(c Concurrency) bool { return c.KeyFrom != "" }) {
 		s.Concurrency = slices.Clone(s.Concurrency)
 		for i := range s.Concurrency {
@@ -32,8 +32,8 @@ func (s *Spec) moveKeyExpression(text *string) {
 	}
 }
 
-// Count sets the moments of a job that are given as durations from now; zero ones say nothing.
-func (s *Spec) Count(now Time, delay, expiresIn Duration) {
+// ResolveDelays sets the moments of a job that are given as durations from now; zero ones say nothing.
+func (s *Spec) ResolveDelays(now Time, delay, expiresIn Duration) {
 	if delay > 0 {
 		s.RunAt = now.Add(delay)
 	}
@@ -42,39 +42,39 @@ func (s *Spec) Count(now Time, delay, expiresIn Duration) {
 	}
 }
 
-// Filled returns the template's spec with the defaults of its type, nil for none. A limit of
+// WithDefaults returns the template's spec with the defaults of its type, nil for none. A limit of
 // the type is left out when its key is to be computed, and the template has been set before
 // the type had that expression.
-func (t *Template) Filled(defaults *Defaults) Spec {
+func (t *Template) WithDefaults(defaults *Defaults) Spec {
 	s := t.Spec
-	if t.Unsaid&FieldConcurrency != 0 {
+	if t.Omitted&FieldConcurrency != 0 {
 		s.Concurrency = nil
 	}
-	if t.Unsaid&FieldRate != 0 {
+	if t.Omitted&FieldRate != 0 {
 		s.Rate = nil
 	}
-	if t.Unsaid&FieldFairness != 0 {
+	if t.Omitted&FieldFairness != 0 {
 		s.FairnessKey = ""
 	}
 	if defaults == nil {
 		return s
 	}
-	defaults.Fill(&s, t.Unsaid)
-	if t.Unsaid&FieldConcurrency != 0 {
-		s.Concurrency = keyed(s.Concurrency, func(c *Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t.keyFrom)
+	defaults.ApplyTo(&s, t.Omitted)
+	if t.Omitted&FieldConcurrency != 0 {
+		s.Concurrency = withResolvedKeys(s.Concurrency, func(c *Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t.resolvedKey)
 	}
-	if t.Unsaid&FieldRate != 0 {
-		s.Rate = keyed(s.Rate, func(r *Rate) (string, *string) { return r.KeyFrom, &r.Key }, t.keyFrom)
+	if t.Omitted&FieldRate != 0 {
+		s.Rate = withResolvedKeys(s.Rate, func(r *Rate) (string, *string) { return r.KeyFrom, &r.Key }, t.resolvedKey)
 	}
-	if t.Unsaid&FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
-		s.FairnessKey = t.keyFrom(defaults.FairnessKeyFrom)
+	if t.Omitted&FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
+		s.FairnessKey = t.resolvedKey(defaults.FairnessKeyFrom)
 	}
 	return s
 }
 
-// keyed returns limits with the keys that their expressions gave, without those of which that
+// withResolvedKeys returns limits with the keys that their expressions gave, without those of which that
 // is not known.
-func keyed[T any](list []T, key func(*T) (from string, to *string), of func(string) string) []T {
+func withResolvedKeys[T any](list []T, key func(*T) (from string, to *string), of func(string) string) []T {
 	if !slices.ContainsFunc(list, func(x T) bool { from, _ := key(&x); return from != "" }) {
 		return list
 	}
@@ -91,9 +91,9 @@ func keyed[T any](list []T, key func(*T) (from string, to *string), of func(stri
 	return done
 }
 
-// keyFrom returns what an expression gave when the template was set, "" for one that it did
+// resolvedKey returns what an expression gave when the template was set, "" for one that it did
 // not have.
-func (t *Template) keyFrom(text string) string {
+func (t *Template) resolvedKey(text string) string {
 	for i := range t.Concurrency {
 		if t.Concurrency[i].KeyFrom == text {
 			return t.Concurrency[i].Key

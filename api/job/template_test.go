@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTemplate_has_the_limits_of_its_type(t *testing.T) {
+func TestTemplateInheritsTypeLimits(t *testing.T) {
 	all := FieldConcurrency | FieldRate | FieldFairness
 	d := &Defaults{
 		Concurrency:     []Concurrency{{KeyFrom: "a", Limit: 3}, {Key: "plain", Limit: 4}, {KeyFrom: "new", Limit: 5}},
@@ -13,23 +13,23 @@ func TestTemplate_has_the_limits_of_its_type(t *testing.T) {
 		FairnessKeyFrom: "b",
 	}
 	// As it is set while the type says the same for other numbers.
-	x := Template{Unsaid: all, FairnessKeyFrom: "b", Spec: Spec{
+	x := Template{Omitted: all, FairnessKeyFrom: "b", Spec: Spec{
 		Type: "x", FairnessKey: "B", Concurrency: []Concurrency{{KeyFrom: "a", Key: "A", Limit: 1}},
 	}}
 	want := Spec{
 		Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "a", "b"},
 		Concurrency: []Concurrency{{Key: "A", Limit: 3}, {Key: "plain", Limit: 4}}, Rate: []Rate{{Key: "A", N: 1, Per: Second}},
 	}
-	if got := x.Job(0, d); !reflect.DeepEqual(got, want) {
+	if got := x.Instantiate(0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := x.Job(0, nil); !reflect.DeepEqual(got, Spec{Type: "x"}) {
+	if got := x.Instantiate(0, nil); !reflect.DeepEqual(got, Spec{Type: "x"}) {
 		t.Errorf("when nothing is said of the type any more: %+v", got)
 	}
 	// What it says itself stays.
-	x.Unsaid = 0
+	x.Omitted = 0
 	want = Spec{Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "b"}, Concurrency: []Concurrency{{Key: "A", Limit: 1}}}
-	if got := x.Job(0, d); !reflect.DeepEqual(got, want) {
+	if got := x.Instantiate(0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if x.Concurrency[0].KeyFrom != "a" || d.Concurrency[0].Key != "" {

@@ -29,8 +29,8 @@ type Twin struct {
 	// Desired is for the agent to be; Reported is what it says.
 	Desired  TwinState `json:"desired" msg:"d"`
 	Reported TwinState `json:"reported" msg:"r"`
-	// Seen is the version of Desired that the agent had when it reported last; zero is none.
-	Seen uint64 `json:"seen,omitempty" msg:"s,omitempty"`
+	// SeenVersion is the version of Desired that the agent had when it reported last; zero is none.
+	SeenVersion uint64 `json:"seen,omitempty" msg:"s,omitempty"`
 	// Error says why the agent could not do what that version asks for; "" when it could.
 	Error string `json:"error,omitempty" msg:"e,omitempty"`
 }
@@ -57,10 +57,10 @@ const (
 	TwinReported
 )
 
-var twinSides = [...]string{"desired", "reported"}
+var twinSideNames = [...]string{"desired", "reported"}
 
 // String returns the word used in API, CLI and docs.
-func (s TwinSide) String() string { return nameOf(twinSides[:], s) }
+func (s TwinSide) String() string { return enumName(twinSideNames[:], s) }
 
 // Key names the twin as it names the agent.
 func (t *Twin) Key() Key { return KeyOf(t.Namespace, t.Agent) }
@@ -76,9 +76,9 @@ func (t *Twin) Side(s TwinSide) *TwinState {
 // Difference is what the agent does not report as it is desired; nil for nothing.
 func (t *Twin) Difference() JSON { return t.Reported.State.Difference(t.Desired.State) }
 
-// CheckTwinState says in a clause why a text can't be a document of a twin, or a patch of one;
+// ValidateTwinState says in a clause why a text can't be a document of a twin, or a patch of one;
 // "" when it can.
-func CheckTwinState(state JSON) string {
+func ValidateTwinState(state JSON) string {
 	switch {
 	case len(state) > MaxTwin:
 		return fmt.Sprintf("has %d bytes; the limit is %d", len(state), MaxTwin)

@@ -54,12 +54,12 @@ type TypeSpec struct {
 	Retention *Retention `json:"retention,omitempty" msg:"re,omitempty"`
 }
 
-// Fields are fields of a submission for which a type may have a default, as a set.
-type Fields uint16
+// FieldSet are fields of a submission for which a type may have a default, as a set.
+type FieldSet uint16
 
 // The fields. The numbers are stored and never change.
 const (
-	FieldQueue Fields = 1 << iota
+	FieldQueue FieldSet = 1 << iota
 	FieldPriority
 	FieldMaxAttempts
 	FieldRetry
@@ -93,7 +93,7 @@ type Defaults struct {
 }
 
 // DefaultsOf takes the fields of s that are named; nil when none is.
-func DefaultsOf(s *Spec, named Fields) *Defaults {
+func DefaultsOf(s *Spec, named FieldSet) *Defaults {
 	if named == 0 {
 		return nil
 	}
@@ -116,9 +116,9 @@ func DefaultsOf(s *Spec, named Fields) *Defaults {
 	return d
 }
 
-// Fill gives s those of the defaults that it does not say itself. It is safe for a nil d. Keys
+// ApplyTo gives s those of the defaults that it does not say itself. It is safe for a nil d. Keys
 // that are to be computed are not there yet.
-func (d *Defaults) Fill(s *Spec, unsaid Fields) {
+func (d *Defaults) ApplyTo(s *Spec, unsaid FieldSet) {
 	if d == nil || unsaid == 0 {
 		return
 	}
@@ -178,8 +178,8 @@ const (
 type ErrorPolicy struct {
 	// Match is compared with the failure's kind, and with kind and message as
 	// "kind: message". A * stands for any text, also for none.
-	Match string      `json:"match" msg:"m"`
-	Do    ErrorAction `json:"do" msg:"d"`
+	Match  string      `json:"match" msg:"m"`
+	Action ErrorAction `json:"do" msg:"d"`
 	// Delay is until the next attempt; zero leaves it to the job's retry policy.
 	Delay Duration `json:"delay,omitempty" msg:"y,omitempty"`
 }
@@ -188,38 +188,38 @@ type ErrorPolicy struct {
 const (
 	// MaxSchema bounds the JSON Schema of a type, in bytes; MaxDepth bounds its nesting.
 	MaxSchema = 64 << 10
-	// MaxErrorPolicies bounds the list of a type, MaxMatch each of its patterns, in bytes.
-	MaxErrorPolicies = 50
-	MaxMatch         = 200
+	// MaxErrorPolicies bounds the list of a type, MaxErrorMatchBytes each of its patterns, in bytes.
+	MaxErrorPolicies   = 50
+	MaxErrorMatchBytes = 200
 )
 
-// Policy returns the first policy for a failure, nil when there is none.
-func (s *TypeSpec) Policy(f *Failure) *ErrorPolicy {
+// ErrorPolicyFor returns the first policy for a failure, nil when there is none.
+func (s *TypeSpec) ErrorPolicyFor(f *Failure) *ErrorPolicy {
 	full := ""
 	for i := range s.Errors {
 		p := &s.Errors[i]
-		if Like(p.Match, f.Kind) {
+		if MatchWildcard(p.Match, f.Kind) {
 			return p
 		}
 		if full == "" {
 			full = f.Kind + ": " + f.Message
 		}
-		if Like(p.Match, full) {
+		if MatchWildcard(p.Match, full) {
 			return p
 		}
 	}
 	return nil
 }
 
-// Same reports whether two definitions are the same.
-func (s *TypeSpec) Same(o *TypeSpec) bool {
+// Equal reports whether two definitions are the same.
+func (s *TypeSpec) Equal(o *TypeSpec) bool {
 	x, err1 := s.MarshalMsg(nil)
 	y, err2 := o.MarshalMsg(nil)
 	return err1 == nil && err2 == nil && bytes.Equal(x, y)
 }
 
-// Like reports whether a text is as a pattern says, in which a * stands for any text.
-func Like(pattern, text string) bool {
+// MatchWildcard reports whether a text is as a pattern says, in which a * stands for any text.
+func MatchWildcard(pattern, text string) bool {
 	first, rest, star := strings.Cut(pattern, "*")
 	text, ok := strings.CutPrefix(text, first)
 	if !ok || !star {
@@ -239,9 +239,9 @@ func Like(pattern, text string) bool {
 	}
 }
 
-// Check returns everything that is wrong with the definition of a type, but for its
+// Validate returns everything that is wrong with the definition of a type, but for its
 // schema, of which only its size and depth are looked at.
-func (s *TypeSpec) Check() []FieldError {
+func (s *TypeSpec) Validate() []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
@@ -249,7 +249,7 @@ func (s *TypeSpec) Check() []FieldError {
 	if n := len(s.Description); n > MaxDescription {
 		bad("/description", "is %d bytes long; the limit is %d", n, MaxDescription)
 	}
-	if !printable(strings.ReplaceAll(s.Description, "\n", "")) {
+	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
 		bad("/description", "has a control character other than the line end")
 	}
 	if n := len(s.Schema); n > MaxSchema {
@@ -259,8 +259,8 @@ func (s *TypeSpec) Check() []FieldError {
 	}
 	probe := Spec{Type: "x"}
 	probe.Normalize()
-	s.Defaults.Fill(&probe, ^Fields(0))
-	for _, e := range probe.Check() {
+	s.Defaults.ApplyTo(&probe, ^FieldSet(0))
+	for _, e := range probe.Validate() {
 		errs = append(errs, FieldError{Pointer: "/defaults" + e.Pointer, Detail: e.Detail})
 	}
 	if n := len(s.Errors); n > MaxErrorPolicies {
@@ -268,18 +268,18 @@ func (s *TypeSpec) Check() []FieldError {
 	}
 	for i, p := range s.Errors {
 		at := fmt.Sprintf("/errors/%d", i)
-		if p.Match == "" || len(p.Match) > MaxMatch || !printable(p.Match) {
-			bad(at+"/match", "must be 1 to %d printable bytes: a kind of error such as \"timeout\", or a pattern with *", MaxMatch)
+		if p.Match == "" || len(p.Match) > MaxErrorMatchBytes || !isPrintable(p.Match) {
+			bad(at+"/match", "must be 1 to %d printable bytes: a kind of error such as \"timeout\", or a pattern with *", MaxErrorMatchBytes)
 		}
-		if p.Do < ErrorRetry || p.Do > ErrorSnooze {
+		if p.Action < ErrorRetry || p.Action > ErrorSnooze {
 			bad(at+"/do", "is required: retry, fail or snooze")
 		}
 		if p.Delay < 0 || p.Delay > MaxDuration {
 			bad(at+"/delay", "is longer than a hundred years")
 		}
-		if p.Do == ErrorFail && p.Delay != 0 {
+		if p.Action == ErrorFail && p.Delay != 0 {
 			bad(at+"/delay", "goes with retry and snooze: after fail nothing follows")
 		}
 	}
-	return append(errs, s.Retention.Check("/retention")...)
+	return append(errs, s.Retention.Validate("/retention")...)
 }

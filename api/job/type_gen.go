@@ -424,7 +424,7 @@ func (z ErrorPolicy) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Match)
 		// string "d"
 		o = append(o, 0xa1, 0x64)
-		o = msgp.AppendUint8(o, uint8(z.Do))
+		o = msgp.AppendUint8(o, uint8(z.Action))
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "y"
 			o = append(o, 0xa1, 0x79)
@@ -466,7 +466,7 @@ func (z *ErrorPolicy) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Do")
 					return
 				}
-				z.Do = ErrorAction(zb0002)
+				z.Action = ErrorAction(zb0002)
 			}
 		case "y":
 			{
@@ -497,14 +497,14 @@ func (z ErrorPolicy) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Fields) MarshalMsg(b []byte) (o []byte, err error) {
+func (z FieldSet) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendUint16(o, uint16(z))
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Fields) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *FieldSet) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	{
 		var zb0001 uint16
 		zb0001, bts, err = msgp.ReadUint16Bytes(bts)
@@ -512,14 +512,14 @@ func (z *Fields) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			err = msgp.WrapError(err)
 			return
 		}
-		(*z) = Fields(zb0001)
+		(*z) = FieldSet(zb0001)
 	}
 	o = bts
 	return
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Fields) Msgsize() (s int) {
+func (z FieldSet) Msgsize() (s int) {
 	s = msgp.Uint16Size
 	return
 }

@@ -79,20 +79,20 @@ type Collected struct {
 	Bytes int `json:"-" msg:"b"`
 }
 
-// Joined says how a submission became a part of a job that was there. Zero is a job of its
+// DedupOutcome says how a submission became a part of a job that was there. Zero is a job of its
 // own, or the one of its idempotency key.
-type Joined uint8
+type DedupOutcome uint8
 
 // The ways. The numbers are stored and never change.
 const (
-	// JoinedReturned changed nothing: the job is unique.
-	JoinedReturned Joined = iota + 1
-	// JoinedReplaced gave the job what the submission says.
-	JoinedReplaced
-	// JoinedDebounced did that, and put the job off.
-	JoinedDebounced
-	// JoinedCollected added its payload to those of the job.
-	JoinedCollected
+	// DedupReturned changed nothing: the job is unique.
+	DedupReturned DedupOutcome = iota + 1
+	// DedupReplaced gave the job what the submission says.
+	DedupReplaced
+	// DedupDebounced did that, and put the job off.
+	DedupDebounced
+	// DedupCollected added its payload to those of the job.
+	DedupCollected
 )
 
 // Bounds of Collect, and its default.
@@ -102,48 +102,48 @@ const (
 )
 
 var (
-	conflictNames = [...]string{"return", "reject", "replace"}
-	joinedNames   = [...]string{"", "returned", "replaced", "debounced", "collected"}
+	conflictNames     = [...]string{"return", "reject", "replace"}
+	dedupOutcomeNames = [...]string{"", "returned", "replaced", "debounced", "collected"}
 )
 
 // String returns the word used in API, CLI and docs.
-func (c OnConflict) String() string { return nameOf(conflictNames[:], c) }
+func (c OnConflict) String() string { return enumName(conflictNames[:], c) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (c OnConflict) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (c *OnConflict) UnmarshalText(text []byte) error {
-	return parseName(conflictNames[:], "what to do on a conflict", text, c)
+	return parseEnum(conflictNames[:], "what to do on a conflict", text, c)
 }
 
 // String returns the word used in API, CLI and docs.
-func (j Joined) String() string { return nameOf(joinedNames[:], j) }
+func (j DedupOutcome) String() string { return enumName(dedupOutcomeNames[:], j) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (j Joined) MarshalText() ([]byte, error) { return []byte(j.String()), nil }
+func (j DedupOutcome) MarshalText() ([]byte, error) { return []byte(j.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (j *Joined) UnmarshalText(text []byte) error {
-	return parseName(joinedNames[:], "a way to join a job", text, j)
+func (j *DedupOutcome) UnmarshalText(text []byte) error {
+	return parseEnum(dedupOutcomeNames[:], "a way to join a job", text, j)
 }
 
-// open are the states of a job that has not ended.
-const open StateSet = 1<<Scheduled | 1<<Pending | 1<<Dispatched | 1<<Running
+// unfinishedStates are the states of a job that has not ended.
+const unfinishedStates StateSet = 1<<Scheduled | 1<<Pending | 1<<Dispatched | 1<<Running
 
-// Holds reports whether a job in state s is in the way of others, with a Period of zero.
-func (u *Unique) Holds(s State) bool {
+// BlocksDuplicatesIn reports whether a job in state s is in the way of others, with a Period of zero.
+func (u *Unique) BlocksDuplicatesIn(s State) bool {
 	if u.States == 0 {
-		return open.Has(s)
+		return unfinishedStates.Has(s)
 	}
 	return u.States.Has(s)
 }
 
-// Meets reports whether a submission may become a part of a job that is there.
-func (s *Spec) Meets() bool { return s.Unique != nil || s.Debounce != nil || s.Collect != nil }
+// Deduplicates reports whether a submission may become a part of a job that is there.
+func (s *Spec) Deduplicates() bool { return s.Unique != nil || s.Debounce != nil || s.Collect != nil }
 
-// Waits reports whether the job can't be dispatched with its submission, whatever its time.
-func (s *Spec) Waits() bool { return s.Debounce != nil || s.Collect != nil || s.DependsOn != nil }
+// Deferred reports whether the job can't be dispatched with its submission, whatever its time.
+func (s *Spec) Deferred() bool { return s.Debounce != nil || s.Collect != nil || s.DependsOn != nil }
 
 // UniqueParts are the words that Unique.By may have besides JSON pointers.
 func UniqueParts() []string { return []string{"payload", "queue", "tags", "type"} }
@@ -154,16 +154,16 @@ const (
 	MaxPointer  = 256
 )
 
-// checkMeeting returns what is wrong with Unique, Debounce and Collect.
-func (s *Spec) checkMeeting() (errs []FieldError) {
-	if !s.Meets() {
+// validateDeduplication returns what is wrong with Unique, Debounce and Collect.
+func (s *Spec) validateDeduplication() (errs []FieldError) {
+	if !s.Deduplicates() {
 		return nil
 	}
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
 	if s.Unique != nil {
-		s.Unique.check(bad)
+		s.Unique.validate(bad)
 		switch {
 		case s.DependsOn != nil && s.Unique.OnConflict == ConflictReplace:
 			bad("/unique/on_conflict", "can't be replace beside depends_on: a job that is replaced keeps what it depends on")
@@ -197,8 +197,8 @@ func (s *Spec) checkMeeting() (errs []FieldError) {
 			bad("/payload", "can't be collected: in a list it would be larger or deeper nested than a payload can be")
 		}
 	}
-	if len(key) > MaxKey || !printable(key) {
-		bad(name+"/key", "must be at most %d printable bytes", MaxKey)
+	if len(key) > MaxKeyBytes || !isPrintable(key) {
+		bad(name+"/key", "must be at most %d printable bytes", MaxKeyBytes)
 	}
 	if wait < Millisecond || wait > MaxDuration {
 		bad(name+"/wait", "is required: how long to wait for other submissions, such as 10s")
@@ -215,13 +215,13 @@ func (s *Spec) checkMeeting() (errs []FieldError) {
 	return errs
 }
 
-func (u *Unique) check(bad func(pointer, format string, args ...any)) {
+func (u *Unique) validate(bad func(pointer, format string, args ...any)) {
 	if len(u.By) > MaxUniqueBy {
 		bad("/unique/by", "has %d entries; the limit is %d", len(u.By), MaxUniqueBy)
 	}
 	for i, part := range u.By {
-		if !slices.Contains(UniqueParts(), part) && (part == "" || part[0] != '/' || len(part) > MaxPointer || !printable(part)) {
-			bad(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", clip([]byte(part)), strings.Join(UniqueParts(), ", "))
+		if !slices.Contains(UniqueParts(), part) && (part == "" || part[0] != '/' || len(part) > MaxPointer || !isPrintable(part)) {
+			bad(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", truncateForError([]byte(part)), strings.Join(UniqueParts(), ", "))
 			break
 		}
 	}

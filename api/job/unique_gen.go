@@ -280,14 +280,14 @@ func (z Debounce) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Joined) MarshalMsg(b []byte) (o []byte, err error) {
+func (z DedupOutcome) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendUint8(o, uint8(z))
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Joined) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *DedupOutcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	{
 		var zb0001 uint8
 		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
@@ -295,14 +295,14 @@ func (z *Joined) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			err = msgp.WrapError(err)
 			return
 		}
-		(*z) = Joined(zb0001)
+		(*z) = DedupOutcome(zb0001)
 	}
 	o = bts
 	return
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Joined) Msgsize() (s int) {
+func (z DedupOutcome) Msgsize() (s int) {
 	s = msgp.Uint8Size
 	return
 }

@@ -18,9 +18,9 @@ import (
 // set". In JSON it is RFC 3339 with milliseconds, and an unset one is "".
 type Time int64
 
-// At converts a time.Time, dropping what is finer than a millisecond. The zero
+// TimeOf converts a time.Time, dropping what is finer than a millisecond. The zero
 // time.Time becomes the zero Time.
-func At(t time.Time) Time {
+func TimeOf(t time.Time) Time {
 	if t.IsZero() {
 		return 0
 	}
@@ -83,12 +83,12 @@ func (t *Time) UnmarshalText(b []byte) error {
 	}
 	v, err := time.Parse(time.RFC3339Nano, string(b))
 	if err != nil {
-		return fmt.Errorf("%q is not an RFC 3339 time such as 2027-01-31T08:00:00Z", clip(b))
+		return fmt.Errorf("%q is not an RFC 3339 time such as 2027-01-31T08:00:00Z", truncateForError(b))
 	}
 	if y := v.UTC().Year(); y < 1970 || y > 9999 {
-		return fmt.Errorf("%q is outside the years 1970 to 9999", clip(b))
+		return fmt.Errorf("%q is outside the years 1970 to 9999", truncateForError(b))
 	}
-	*t = max(At(v), 1) // zero means unset, so the epoch itself moves by a millisecond
+	*t = max(TimeOf(v), 1) // zero means unset, so the epoch itself moves by a millisecond
 	return nil
 }
 
@@ -105,9 +105,9 @@ const (
 	Day                  = 24 * Hour
 )
 
-// For converts a time.Duration, rounding up so that a positive one stays
+// DurationOf converts a time.Duration, rounding up so that a positive one stays
 // positive.
-func For(d time.Duration) Duration {
+func DurationOf(d time.Duration) Duration {
 	ms := Duration(d / time.Millisecond)
 	if d%time.Millisecond > 0 {
 		ms++
@@ -165,7 +165,7 @@ func (d *Duration) UnmarshalText(b []byte) error {
 // ParseDuration reads Go's notation ("1h30m"), optionally led by whole days
 // ("7d", "7d12h"). Negative lengths and those over a hundred years are refused.
 func ParseDuration(s string) (Duration, error) {
-	bad := fmt.Errorf("%q is not a duration such as 250ms, 30s, 1h30m or 7d", clip([]byte(s)))
+	bad := fmt.Errorf("%q is not a duration such as 250ms, 30s, 1h30m or 7d", truncateForError([]byte(s)))
 	rest, days := s, Duration(0)
 	if i := strings.IndexByte(s, 'd'); i > 0 {
 		n := 0
@@ -185,12 +185,12 @@ func ParseDuration(s string) (Duration, error) {
 		}
 	}
 	if v < 0 {
-		return 0, fmt.Errorf("%q is negative", clip([]byte(s)))
+		return 0, fmt.Errorf("%q is negative", truncateForError([]byte(s)))
 	}
-	if d := days + For(v); d <= MaxDuration {
+	if d := days + DurationOf(v); d <= MaxDuration {
 		return d, nil
 	}
-	return 0, fmt.Errorf("%q is longer than a hundred years", clip([]byte(s)))
+	return 0, fmt.Errorf("%q is longer than a hundred years", truncateForError([]byte(s)))
 }
 
 // MaxDuration bounds every duration that a user gives: a hundred years.
@@ -287,8 +287,8 @@ func (l *Labels) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// clip shortens what a user sent so that it can stand in a message.
-func clip(b []byte) string {
+// truncateForError shortens what a user sent so that it can stand in a message.
+func truncateForError(b []byte) string {
 	const most = 64
 	if len(b) <= most {
 		return string(b)

@@ -70,18 +70,18 @@ func TestTime(t *testing.T) {
 	t.Run("text keeps milliseconds in UTC", func(t *testing.T) {
 		t.Parallel()
 		in := time.Date(2027, 3, 4, 5, 6, 7, 89_000_000, time.FixedZone("", 3600))
-		b, err := json.Marshal(At(in))
+		b, err := json.Marshal(TimeOf(in))
 		if err != nil || string(b) != `"2027-03-04T04:06:07.089Z"` {
 			t.Fatalf("got %s, %v", b, err)
 		}
 		var back Time
-		if err := json.Unmarshal(b, &back); err != nil || back != At(in) {
+		if err := json.Unmarshal(b, &back); err != nil || back != TimeOf(in) {
 			t.Fatalf("reads back as %v, %v", back, err)
 		}
 	})
 	t.Run("unset is empty both ways", func(t *testing.T) {
 		t.Parallel()
-		if At(time.Time{}) != 0 || !Time(0).Time().IsZero() || Time(0).Add(Hour) != 0 {
+		if TimeOf(time.Time{}) != 0 || !Time(0).Time().IsZero() || Time(0).Add(Hour) != 0 {
 			t.Fatal("the zero Time must stay unset")
 		}
 	})
@@ -143,7 +143,7 @@ func TestEventID(t *testing.T) {
 	}
 }
 
-func TestWordsAreTheSameBothWays(t *testing.T) {
+func TestEnumNamesRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, s := range States {
 		if back, err := ParseState(s.String()); err != nil || back != s {
@@ -156,7 +156,7 @@ func TestWordsAreTheSameBothWays(t *testing.T) {
 			t.Errorf("outcome %s reads back as %s, %v", o, back, err)
 		}
 	}
-	for b := Exponential; b <= List; b++ {
+	for b := BackoffExponential; b <= BackoffList; b++ {
 		var back Backoff
 		if err := back.UnmarshalText([]byte(b.String())); err != nil || back != b {
 			t.Errorf("backoff %s reads back as %s, %v", b, back, err)

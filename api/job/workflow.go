@@ -37,19 +37,19 @@ type Workflow struct {
 	CreatedAt Time   `json:"created_at" msg:"ca"`
 	UpdatedAt Time   `json:"updated_at" msg:"ua"`
 	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
-	// Triggered means that something begins runs of it by itself: the newest definition says what.
-	Triggered bool `json:"triggered,omitempty" msg:"tr,omitempty"`
+	// HasTriggers means that something begins runs of it by itself: the newest definition says what.
+	HasTriggers bool `json:"triggered,omitempty" msg:"tr,omitempty"`
 	// TriggerBytes estimates the memory of the parsed newest definition if it has event triggers,
 	// and is zero otherwise. The leader keeps such definitions in memory.
 	TriggerBytes int `json:"-" msg:"tb,omitempty"`
-	// Seen is the log index up to which all events have been looked at for its triggers.
-	Seen uint64 `json:"-" msg:"se,omitempty"`
-	// Fault is why a trigger could not begin a run, the last time that one could not; FaultAt is when.
-	Fault   string `json:"trigger_error,omitempty" msg:"f,omitempty"`
-	FaultAt Time   `json:"trigger_error_at,omitempty,omitzero" msg:"fa,omitempty"`
-	// Since is the last id that was given before it was made: runs up to it belong to another workflow
+	// TriggerIndex is the log index up to which all events have been looked at for its triggers.
+	TriggerIndex uint64 `json:"-" msg:"se,omitempty"`
+	// TriggerError is why a trigger could not begin a run, the last time that one could not; TriggerErrorAt is when.
+	TriggerError   string `json:"trigger_error,omitempty" msg:"f,omitempty"`
+	TriggerErrorAt Time   `json:"trigger_error_at,omitempty,omitzero" msg:"fa,omitempty"`
+	// CreatedAfterID is the last id that was given before it was made: runs up to it belong to another workflow
 	// that had its name.
-	Since ID `json:"-" msg:"si,omitempty"`
+	CreatedAfterID ID `json:"-" msg:"si,omitempty"`
 	// Runs counts its runs by state, but for those that are a part of another one.
 	Runs RunCounts `json:"runs" msg:"r"`
 	// OpenChildren counts the open runs that Runs omits because they have a parent.
@@ -90,8 +90,8 @@ func (w *Workflow) VersionBefore(version int) int {
 	return version - 1
 }
 
-// Count adds n to the counter that includes r, if there is one.
-func (w *Workflow) Count(r *Run, n int64) {
+// AddToCounts adds n to the counter that includes r, if there is one.
+func (w *Workflow) AddToCounts(r *Run, n int64) {
 	switch {
 	case r.Parent == nil:
 		w.Runs[r.State] += n
@@ -103,9 +103,9 @@ func (w *Workflow) Count(r *Run, n int64) {
 // Key names the workflow in the whole cluster.
 func (w *Workflow) Key() Key { return KeyOf(w.Namespace, w.Name) }
 
-// Has reports whether a run is one of the workflow, and not of another one that had its name. One without an id
+// OwnsRun reports whether a run is one of the workflow, and not of another one that had its name. One without an id
 // is about to be made.
-func (w *Workflow) Has(r *Run) bool { return r.ID == 0 || r.ID > w.Since }
+func (w *Workflow) OwnsRun(r *Run) bool { return r.ID == 0 || r.ID > w.CreatedAfterID }
 
 // WorkflowVersion is the row of one definition of a workflow. It never changes.
 type WorkflowVersion struct {

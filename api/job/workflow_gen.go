@@ -129,7 +129,7 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Triggered == false {
+	if z.HasTriggers == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
@@ -137,19 +137,19 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Seen == 0 {
+	if z.TriggerIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Fault == "" {
+	if z.TriggerError == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.FaultAt == 0 {
+	if z.TriggerErrorAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Since == 0 {
+	if z.CreatedAfterID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -209,7 +209,7 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
-			o = msgp.AppendBool(o, z.Triggered)
+			o = msgp.AppendBool(o, z.HasTriggers)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "tb"
@@ -219,22 +219,22 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
-			o = msgp.AppendUint64(o, z.Seen)
+			o = msgp.AppendUint64(o, z.TriggerIndex)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendString(o, z.Fault)
+			o = msgp.AppendString(o, z.TriggerError)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
-			o = msgp.AppendInt64(o, int64(z.FaultAt))
+			o = msgp.AppendInt64(o, int64(z.TriggerErrorAt))
 		}
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
-			o = msgp.AppendInt64(o, int64(z.Since))
+			o = msgp.AppendInt64(o, int64(z.CreatedAfterID))
 		}
 		// string "r"
 		o = append(o, 0xa1, 0x72)
@@ -374,7 +374,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tr":
-			z.Triggered, bts, err = msgp.ReadBoolBytes(bts)
+			z.HasTriggers, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Triggered")
 				return
@@ -386,13 +386,13 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "se":
-			z.Seen, bts, err = msgp.ReadUint64Bytes(bts)
+			z.TriggerIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seen")
 				return
 			}
 		case "f":
-			z.Fault, bts, err = msgp.ReadStringBytes(bts)
+			z.TriggerError, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Fault")
 				return
@@ -405,7 +405,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "FaultAt")
 					return
 				}
-				z.FaultAt = Time(zb0006)
+				z.TriggerErrorAt = Time(zb0006)
 			}
 		case "si":
 			{
@@ -415,7 +415,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Since")
 					return
 				}
-				z.Since = ID(zb0007)
+				z.CreatedAfterID = ID(zb0007)
 			}
 		case "r":
 			var zb0008 uint32
@@ -455,7 +455,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.Gaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Fault) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.Gaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
 	return
 }
 

@@ -227,7 +227,7 @@ func (p *Proposer) propose() {
 
 // encode returns a log entry of exactly the size needed: raft keeps it for a while.
 func (p *Proposer) encode(items []command.Item) ([]byte, error) {
-	e := command.Entry{Time: job.At(wallclock.Now()), Version: p.cfg.Version, Items: items}
+	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: p.cfg.Version, Items: items}
 	b, err := e.Append(p.scratch[:0])
 	if err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ func schedule(ctx context.Context, c *client.Client, id, when string, m Measure)
 	_, err = c.PutSchedule(ctx, "measure-"+id, client.ScheduleDefinition{
 		Expressions: []string{when}, Agent: id, Overlap: job.OverlapSkip,
 		Template: client.Submission{Type: "measure", Queue: "device/" + id, Payload: job.JSON(payload)},
-	}, client.Condition{})
+	}, client.Precondition{})
 	return err
 }
 

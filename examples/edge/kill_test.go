@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	}
 	a.Use(func(next agent.HandlerFunc) agent.HandlerFunc {
 		return func(ctx context.Context, j *agent.RawJob) (any, error) {
-			fmt.Println(job.At(j.Tick))
+			fmt.Println(job.TimeOf(j.Tick))
 			return next(ctx, j)
 		}
 	})

@@ -40,11 +40,11 @@ func (*CordonAgents) Kind() Kind { return KindCordonAgents }
 type OrderAgents struct {
 	IDs []string `msg:"i"`
 	// To is zero for an order that has been carried out, of which Done is the index.
-	To     job.Ordered `msg:"t,omitempty"`
-	Now    bool        `msg:"n,omitempty"`
-	Until  job.Time    `msg:"u,omitempty"` // see job.Order
-	Reason string      `msg:"r,omitempty"`
-	Done   uint64      `msg:"d,omitempty"`
+	To     job.OrderAction `msg:"t,omitempty"`
+	Now    bool            `msg:"n,omitempty"`
+	Until  job.Time        `msg:"u,omitempty"` // see job.Order
+	Reason string          `msg:"r,omitempty"`
+	Done   uint64          `msg:"d,omitempty"`
 }
 
 // Kind implements Command.
@@ -52,5 +52,5 @@ func (*OrderAgents) Kind() Kind { return KindOrderAgents }
 
 // Since implements Newer.
 func (c *OrderAgents) Since() int {
-	return sinceIf(c.To == job.ToDrain || c.Until != 0, schemaPlacement)
+	return sinceIf(c.To == job.OrderDrain || c.Until != 0, schemaPlacement)
 }

@@ -423,7 +423,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "To")
 					return
 				}
-				z.To = job.Ordered(zb0003)
+				z.To = job.OrderAction(zb0003)
 			}
 		case "n":
 			z.Now, bts, err = msgp.ReadBoolBytes(bts)

@@ -76,7 +76,7 @@ func clientCancel(c Command, from Origin) bool {
 	case *CancelBatch:
 		size = len(c.Reason)
 	case *TellRun:
-		if c.Message.Word != job.RunCancel {
+		if c.Message.Kind != job.RunCancel {
 			return false
 		}
 		size = len(c.Message.Text) + len(c.Message.Payload)

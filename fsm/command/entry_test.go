@@ -27,7 +27,7 @@ func samples() []Command {
 	failure := &job.Failure{Kind: "exit", Message: "no", Stack: "at main", ExitCode: &code, Permanent: true}
 	spec := job.Spec{
 		Type: "email.send", Queue: "default", Payload: job.JSON(`{"a":1}`), PayloadBytes: []byte{0, 1}, Priority: 9, MaxAttempts: 3,
-		Retry:   job.Retry{Backoff: job.List, Initial: 1, Max: 2, Multiplier: 1.5, Delays: []job.Duration{5, 6}, NoJitter: true},
+		Retry:   job.Retry{Backoff: job.BackoffList, Initial: 1, Max: 2, Multiplier: 1.5, Delays: []job.Duration{5, 6}, NoJitter: true},
 		Timeout: 7, Lease: 8, ExpiresAt: 9, RunAt: 10, Tags: []string{"t"}, Metadata: job.Labels{{Key: "k", Value: "v"}},
 		CorrelationID: "c", Traceparent: "00-1", IdempotencyKey: "key", Retention: 11, Batch: 12,
 		Concurrency: []job.Concurrency{{Key: "k", Limit: 1, Units: 2, WhenFull: job.KeepNewest}},
@@ -35,7 +35,7 @@ func samples() []Command {
 		Unique:    &job.Unique{By: []string{"/a"}, States: 6, Period: 1, OnConflict: job.ConflictReplace, Digest: "d"},
 		Debounce:  &job.Debounce{Key: "k", Wait: 1, MaxWait: 2},
 		Collect:   &job.Collect{Key: "k", Max: 2, Wait: 1},
-		DependsOn: &job.DependsOn{Jobs: []job.ID{1}, Items: []int{2}, OnFailure: job.FailureWaits},
+		DependsOn: &job.DependsOn{Jobs: []job.ID{1}, Items: []int{2}, OnFailure: job.DependencyFailureWait},
 	}
 	assign := Assign{Agent: "a", Session: "s", Node: "n", Rates: []RateMark{{Key: "k", After: 1}}}
 	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, Done: []job.ID{1}, From: &Attempt{Job: 1, Fence: 2}, Of: &job.StepRef{Run: 1, Step: "s", Item: 2}}
@@ -43,9 +43,9 @@ func samples() []Command {
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
 		&AdvanceRun{
-			Run: 1, Turn: 2, Change: job.RunTurn{Seen: 1, Head: job.RunHead{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
-			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, Ended: []job.RunMessage{{Word: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
-			StopRuns: []RunStop{{Run: 4, Word: job.RunUndo, Text: "t", Of: &job.StepRef{Run: 1, Step: "~s"}}},
+			Run: 1, Turn: 2, Change: job.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
+			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, Ended: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
+			StopRuns: []RunStop{{Run: 4, Word: job.RunCompensate, Text: "t", Of: &job.StepRef{Run: 1, Step: "~s"}}},
 			Outputs:  []InboxOutput{{Message: 1, Index: 2, Item: true}},
 		},
 		&Ready{Jobs: []job.ID{1, 2}},
@@ -54,7 +54,7 @@ func samples() []Command {
 		&Progress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
-		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, Next: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LogSeq: 3, Sent: 4, Pattern: "p", Wait: &job.Wait{Step: "s", Signal: "n", Until: 5}, Then: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
+		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, Next: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LogSeq: 3, Sent: 4, Pattern: "p", Wait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, Then: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
 		&Cancel{Job: 1, Reason: "r", Rev: 3},
 		&Expire{Job: 1},
 		&Retry{Job: 1, Rev: 3},
@@ -70,7 +70,7 @@ func samples() []Command {
 		&ForgetAgents{IDs: []string{"a"}},
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, Reset: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
-		&OrderAgents{IDs: []string{"a"}, To: job.ToRestart, Now: true, Until: 2, Reason: "r", Done: 1},
+		&OrderAgents{IDs: []string{"a"}, To: job.OrderRestart, Now: true, Until: 2, Reason: "r", Done: 1},
 		&Init{ClusterID: "c", Replaces: "before", Recovered: true},
 		&Migrate{To: 2},
 		&TrimFeed{Through: 1 << 40},
@@ -80,7 +80,7 @@ func samples() []Command {
 			Spec: job.ScheduleSpec{
 				Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1, End: 2, Exclude: []string{"12-25"}, Jitter: 3,
 				CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: 4, Max: 5}, Overlap: job.OverlapQueueOne,
-				Template: job.Template{Spec: spec, Delay: 6, ExpiresIn: 7, Unsaid: job.FieldQueue},
+				Template: job.Template{Spec: spec, Delay: 6, ExpiresIn: 7, Omitted: job.FieldQueue},
 			},
 		},
 		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, Rev: 6},

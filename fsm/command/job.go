@@ -40,7 +40,7 @@ type Submit struct {
 func (*Submit) Kind() Kind { return KindSubmit }
 
 // Since implements Newer.
-func (c *Submit) Since() int { return c.Spec.Since() }
+func (c *Submit) Since() int { return c.Spec.MinSchemaVersion() }
 
 // Unassign implements Assignable.
 func (c *Submit) Unassign() { c.Assign = nil }
@@ -190,7 +190,7 @@ type Finish struct {
 	Pattern string `msg:"pt,omitempty"`
 	// Wait is what a snoozed job waits for, nil when only for its time. Next is Scheduled then,
 	// and RunAt zero.
-	Wait *job.Wait `msg:"w,omitempty"`
+	Wait *job.StepWait `msg:"w,omitempty"`
 	// Then is the next turn of the run that the job does a step of, which counts when the run has heard
 	// everything else. Nil leaves it to another entry.
 	Then *AdvanceRun `msg:"th,omitempty"`

@@ -1122,7 +1122,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Wait = nil
 			} else {
 				if z.Wait == nil {
-					z.Wait = new(job.Wait)
+					z.Wait = new(job.StepWait)
 				}
 				bts, err = z.Wait.UnmarshalMsg(bts)
 				if err != nil {

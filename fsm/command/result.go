@@ -21,8 +21,8 @@ type Result struct {
 	Jobs []job.ID `msg:"js,omitempty"`
 	// Existing means that Job was there before, and Joined how the submission became a part
 	// of it; zero when its idempotency key has found it.
-	Existing bool       `msg:"x,omitempty"`
-	Joined   job.Joined `msg:"jn,omitempty"`
+	Existing bool             `msg:"x,omitempty"`
+	Joined   job.DedupOutcome `msg:"jn,omitempty"`
 	// Dispatched means that a Submit's Assign was carried out, by this entry: a repeated
 	// result never says so.
 	Dispatched bool `msg:"d,omitempty"`

@@ -207,7 +207,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Joined")
 					return
 				}
-				z.Joined = job.Joined(zb0005)
+				z.Joined = job.DedupOutcome(zb0005)
 			}
 		case "d":
 			z.Dispatched, bts, err = msgp.ReadBoolBytes(bts)

@@ -5,7 +5,7 @@ package command
 //msgp:replace job.ID with:int64
 //msgp:replace job.JSON with:[]byte
 //msgp:replace job.Duration with:int64
-//msgp:replace job.RunWord with:uint8
+//msgp:replace job.RunMessageKind with:uint8
 //msgp:replace job.Key with:string
 
 import "github.com/orrery-io/orrery/api/job"
@@ -74,8 +74,8 @@ func (*TellRun) Kind() Kind { return KindTellRun }
 type AdvanceRun struct {
 	Run job.ID `msg:"r"`
 	// Turn is how many the run had when this one was decided; with another number it is refused.
-	Turn   uint64      `msg:"t,omitempty"`
-	Change job.RunTurn `msg:"c"`
+	Turn   uint64            `msg:"t,omitempty"`
+	Change job.RunTransition `msg:"c"`
 	// Jobs and Runs do steps, which their Of and their Parent name.
 	Jobs []Submit      `msg:"j,omitempty"`
 	Runs []job.RunSpec `msg:"rs,omitempty"`
@@ -100,9 +100,9 @@ type InboxOutput struct {
 
 // RunStop is what a run says to one that it has begun: to end, or to undo what it did.
 type RunStop struct {
-	Run  job.ID      `msg:"r"`
-	Word job.RunWord `msg:"w"`
-	Text string      `msg:"t,omitempty"`
+	Run  job.ID             `msg:"r"`
+	Word job.RunMessageKind `msg:"w"`
+	Text string             `msg:"t,omitempty"`
 	// Of is the step that the run does from now on, when it has ended and is to go on; nil leaves that.
 	Of *job.StepRef `msg:"of,omitempty"`
 }

@@ -744,7 +744,7 @@ func (z *RunStop) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Word")
 					return
 				}
-				z.Word = job.RunWord(zb0003)
+				z.Word = job.RunMessageKind(zb0003)
 			}
 		case "t":
 			z.Text, bts, err = msgp.ReadStringBytes(bts)

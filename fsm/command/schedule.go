@@ -39,7 +39,7 @@ func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
 // Since implements Newer.
 func (c *SetSchedule) Since() int {
-	return max(c.Spec.Template.Since(), sinceIf(c.Spec.Template.Unsaid != 0, schemaPolicies), sinceIf(c.Spec.Workflow != "", schemaRuns),
+	return max(c.Spec.Template.MinSchemaVersion(), sinceIf(c.Spec.Template.Omitted != 0, schemaPolicies), sinceIf(c.Spec.Workflow != "", schemaRuns),
 		sinceIf(c.Spec.Agent != "", schemaLocal))
 }
 

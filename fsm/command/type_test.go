@@ -15,9 +15,9 @@ var (
 			Spec: job.TypeSpec{
 				Description: "mail", Schema: job.JSON(`{"type":"object"}`), Retention: sampleKept,
 				Defaults: &job.Defaults{
-					Queue: "mail", Priority: new(7), MaxAttempts: 3, Retry: &job.Retry{Backoff: job.Fixed, Initial: 5}, Timeout: 6, Lease: 7, Tags: []string{"t"},
+					Queue: "mail", Priority: new(7), MaxAttempts: 3, Retry: &job.Retry{Backoff: job.BackoffFixed, Initial: 5}, Timeout: 6, Lease: 7, Tags: []string{"t"},
 				},
-				Errors: []job.ErrorPolicy{{Match: "smtp*", Do: job.ErrorSnooze, Delay: 8}},
+				Errors: []job.ErrorPolicy{{Match: "smtp*", Action: job.ErrorSnooze, Delay: 8}},
 			},
 			When: Condition{Exists: true, Rev: 9},
 		},
@@ -59,7 +59,7 @@ func TestSince(t *testing.T) {
 		{"a failure", &Finish{Outcome: job.OutcomeFailed}, 1},
 		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schemaPolicies},
 		{"a schedule", &SetSchedule{}, 2},
-		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{Unsaid: 1}}}, schemaPolicies},
+		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{Omitted: 1}}}, schemaPolicies},
 		{"a new kind", &PauseJob{}, schemaPolicies},
 	}
 	for _, tt := range tests {

@@ -94,7 +94,7 @@ func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Res
 		done = l.prepare(items)
 	}
 	l.index++
-	l.now = max(l.now, job.At(time.Now()))
+	l.now = max(l.now, job.TimeOf(time.Now()))
 	e := command.Entry{Time: l.now, Version: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {

@@ -39,7 +39,7 @@ func Ticks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	}
 	for i, planned := range chosen {
 		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
-		if now.Sub(FireAt(row, planned)) > job.OnTime || i < len(chosen)-1 {
+		if now.Sub(FireAt(row, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
 			t.Action, t.Reason = job.TickCaughtUp, fmt.Sprintf("%s late", now.Sub(planned))
 		}
 		ticks = append(ticks, t)
@@ -75,7 +75,7 @@ func choose(row *job.Schedule, rule *cron.Rule, from, through, now job.Time) []j
 		n = c.Max
 	}
 	list := newest(rule, from, through, n)
-	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(FireAt(row, list[0])) > job.OnTime {
+	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(FireAt(row, list[0])) > job.TickGracePeriod {
 		return nil
 	}
 	return list
@@ -103,7 +103,7 @@ func Next(r rule, after job.Time) job.Time {
 	if !ok {
 		return 0
 	}
-	return job.At(next)
+	return job.TimeOf(next)
 }
 
 // newest returns up to n of the newest ticks in (after, through], oldest first. A rule can only
@@ -130,14 +130,14 @@ func FireAt(row *job.Schedule, planned job.Time) job.Time {
 	if row.Jitter == 0 {
 		return planned
 	}
-	return planned.Add(job.For(cron.Jitter(string(row.Key()), planned.Time(), row.Jitter.Duration())))
+	return planned.Add(job.DurationOf(cron.Jitter(string(row.Key()), planned.Time(), row.Jitter.Duration())))
 }
 
 // CompileRule makes the rule of a schedule, of which name, anchor and definition count. The
 // error is a *cron.Error.
 func CompileRule(row *job.Schedule) (*cron.Rule, error) {
 	return cron.New(cron.Config{
-		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), Anchor: row.Anchor.Time(),
+		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), Anchor: row.IntervalAnchor.Time(),
 		Start: row.Start.Time(), End: row.End.Time(), Exclude: row.Exclude,
 	})
 }

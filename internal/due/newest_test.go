@@ -26,7 +26,7 @@ func TestNewestSkipsDenseRanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	month := func(m time.Month) job.Time { return job.At(time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)) }
+	month := func(m time.Month) job.Time { return job.TimeOf(time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)) }
 	r := &countingRule{Rule: parsed}
 	got := newest(r, month(time.January), month(time.December), 3)
 	want := []job.Time{month(time.February).Add(-2 * job.Second), month(time.February).Add(-job.Second), month(time.June)}

@@ -76,7 +76,7 @@ func (c *checker) workflow(source, input string) {
 	c.run("transition", func() string {
 		m := &workflowtest.Machine{}
 		id := m.Start(d, job.JSON(input))
-		if m.Run(id).Turn == 0 {
+		if m.Run(id).TransitionCount == 0 {
 			m.Steps(1)
 		}
 		if err := m.Run(id).Error; err != nil {

@@ -21,7 +21,7 @@ func (d *Definition) Acts(r *job.Run, w World) (acts []Act) {
 		if s == nil || st.State.Ended() {
 			continue
 		}
-		act := Act{Step: s.id, Times: st.Times}
+		act := Act{Step: s.id, Times: st.StartCount}
 		var wrong *fault
 		switch a := s.do.(type) {
 		case *submits:

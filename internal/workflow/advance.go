@@ -15,13 +15,13 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 	t := &turn{
 		view: viewOf(d, r, w), clock: w.Now(), own: make([]bool, len(d.steps)), closed: make([]bool, len(d.steps)),
 		bytes: turnBytes, left: starts,
-		out: &Turn{RunTurn: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}},
+		out: &Turn{RunTransition: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}},
 	}
 	if t.total == nil {
 		t.total = budget.WithLimit(maxTransitionSteps)
 	}
-	t.head = &t.out.Head
-	before := r.RunHead.State
+	t.head = &t.out.Status
+	before := r.RunStatus.State
 	if before == job.RunRunning && t.head.StartedAt == 0 {
 		t.begin()
 	}
@@ -30,7 +30,7 @@ func AdvanceUpTo(d *Definition, r *job.Run, w World, starts int) *Turn {
 	for i := range r.Inbox {
 		// A run that waits for admission takes all messages, because the last one may admit it.
 		if i > 0 && t.total.Used() >= yieldSteps && before != job.RunPending && !before.Ended() {
-			t.out.Seen, t.again = i, true
+			t.out.Consumed, t.again = i, true
 			break
 		}
 		// An earlier leader may have cancelled the jobs of a timeout without recording the timeout.
@@ -69,7 +69,7 @@ func (t *turn) begin() {
 // look finds out what has failed in earlier turns.
 func (t *turn) look() {
 	for i := range t.r.Steps {
-		if st := &t.r.Steps[i]; st.State.Bad() {
+		if st := &t.r.Steps[i]; st.State.Unsuccessful() {
 			if s := t.d.own(st.ID); s != nil {
 				t.broken(s, st)
 			}
@@ -174,23 +174,23 @@ func (t *turn) conclude(state job.RunState) {
 // wake says when the run has to be looked at if nothing happens before.
 func (t *turn) wake() {
 	h := t.head
-	h.Wake = 0
+	h.WakeAt = 0
 	if h.State.Ended() || h.State == job.RunPending {
 		return
 	}
 	if t.again {
-		h.Wake = job.WakeAtOnce
+		h.WakeAt = job.WakeImmediately
 		return
 	}
 	if h.State == job.RunPaused {
 		return
 	}
 	if h.State == job.RunRunning {
-		h.Wake = h.Deadline
+		h.WakeAt = h.Deadline
 	}
 	for _, st := range t.stands {
-		if st != nil && !st.State.Ended() && st.Until > 0 && (h.Wake == 0 || st.Until < h.Wake) {
-			h.Wake = st.Until
+		if st != nil && !st.State.Ended() && st.Until > 0 && (h.WakeAt == 0 || st.Until < h.WakeAt) {
+			h.WakeAt = st.Until
 		}
 	}
 }

@@ -62,13 +62,13 @@ steps:
 			b.ReportAllocs()
 			w := nothing{workflowtest.Begin}
 			for b.Loop() {
-				r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"name":"ann"}`)}, RunHead: job.RunHead{State: job.RunRunning}}
+				r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"name":"ann"}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
 				for turns := 0; r.State == job.RunRunning; turns++ {
 					t := workflow.Advance(d, r, w)
-					r = r.After(&t.RunTurn)
+					r = r.WithTransition(&t.RunTransition)
 					for _, j := range t.Jobs {
 						r.Step(j.Step).Job = job.ID(turns + 2)
-						r.Inbox = []job.RunMessage{{Word: job.RunStepEnded, Step: j.Step, Job: job.ID(turns + 2), State: job.StepCompleted, Payload: job.JSON(`{"n":1}`)}}
+						r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: j.Step, Job: job.ID(turns + 2), State: job.StepCompleted, Payload: job.JSON(`{"n":1}`)}}
 					}
 				}
 				if r.State != job.RunCompleted || len(r.Steps) != 3 {
@@ -100,15 +100,15 @@ func BenchmarkParse(b *testing.B) {
 func BenchmarkLoop(b *testing.B) {
 	d := must(b, "workflow: w\ninput: {all: {type: array}}\nsteps: [{id: each, foreach: \"${{ input.all }}\", job: noop, with: {of: \"${{ item }}\"}}]\n")
 	all := append(bytes.Repeat([]byte("1234567,"), 100_000-1), "1]"...)
-	r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"all":[` + string(all) + `}`)}, RunHead: job.RunHead{State: job.RunRunning}}
+	r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"all":[` + string(all) + `}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
 	w := &oneItem{nothing: nothing{workflowtest.Begin}, it: &job.RunItem{State: job.StepRunning, Job: 7}}
 	t := workflow.Advance(d, r, w)
 	if len(t.Jobs) != 100 {
 		b.Fatalf("%d jobs", len(t.Jobs))
 	}
 	w.it.Output = t.Lists[0].Items // the item also serves as the list's row
-	r = r.After(&t.RunTurn)
-	r.Inbox = []job.RunMessage{{Word: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
+	r = r.WithTransition(&t.RunTransition)
+	r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
 	b.ReportAllocs()
 	for b.Loop() {
 		if t := workflow.Advance(d, r, w); len(t.Jobs) != 1 || len(t.Items) != 1 {

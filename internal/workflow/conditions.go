@@ -87,7 +87,7 @@ func (c *Conditions) Add(d *Definition, stepID string, load func() (*job.Run, Wo
 
 // view returns the shared view of a run.
 func (c *Conditions) view(d *Definition, r *job.Run, w World) *view {
-	key := viewKey{d, r.ID, r.Turn}
+	key := viewKey{d, r.ID, r.TransitionCount}
 	v := c.views[key]
 	if v == nil {
 		v = viewOf(d, r, w)

@@ -35,7 +35,7 @@ func (t *turn) resume(*job.RunMessage) {
 }
 
 // passOn has the runs told for whose end this one waits.
-func (t *turn) passOn(word job.RunWord) {
+func (t *turn) passOn(word job.RunMessageKind) {
 	for _, s := range t.d.steps {
 		st := t.stands[s.index]
 		if st == nil || st.State != job.StepRunning || s.undoes != nil {

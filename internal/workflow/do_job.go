@@ -232,5 +232,5 @@ func Submission(raw []byte) (*job.Template, []job.FieldError) {
 		return nil, []job.FieldError{{Detail: err.Error()}}
 	}
 	made.Normalize()
-	return made, made.Check()
+	return made, made.Validate()
 }

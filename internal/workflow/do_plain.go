@@ -49,7 +49,7 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) action {
 type undoes struct{}
 
 func (a *undoes) begin(t *turn, s *step, sc *scope, _ *job.RunStep) *fault {
-	t.reopen(s, sc, job.RunUndo)
+	t.reopen(s, sc, job.RunCompensate)
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (p *parser) compensation(s *step, n *yaml.Node, path string) {
 	if k == nil {
 		return
 	}
-	u := &step{id: job.UndoPrefix + s.id, kind: k.word, scope: s.scope, undoes: s, in: s.in, within: s.within, branch: s.branch}
+	u := &step{id: job.CompensationPrefix + s.id, kind: k.word, scope: s.scope, undoes: s, in: s.in, within: s.within, branch: s.branch}
 	if s.loop != nil {
 		u.loop = &loop{limit: s.loop.limit, unreachable: s.loop.unreachable}
 		u.loop.bound = s.loop.bound && k.word == "job" && lookup(n, "requires") == nil
@@ -103,7 +103,7 @@ func (s *step) undone() {
 	default:
 		return
 	}
-	s.undo = &step{id: job.UndoPrefix + s.id, kind: s.kind, scope: s.scope, undoes: s, in: s.in, within: s.within, branch: s.branch, do: &undoes{}}
+	s.undo = &step{id: job.CompensationPrefix + s.id, kind: s.kind, scope: s.scope, undoes: s, in: s.in, within: s.within, branch: s.branch, do: &undoes{}}
 	if s.loop != nil {
 		s.undo.loop = &loop{limit: s.loop.limit}
 	}

@@ -30,7 +30,7 @@ func (a *begins) begin(t *turn, s *step, sc *scope, _ *job.RunStep) *fault {
 
 func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) action {
 	a := &begins{workflow: p.text(v, join(path, "workflow"))}
-	if wrong := job.CheckName(a.workflow); wrong != "" {
+	if wrong := job.ValidateName(a.workflow); wrong != "" {
 		p.bad(v, join(path, "workflow"), "the name of the workflow %s", wrong)
 	}
 	if with := lookup(n, "with"); with != nil {
@@ -54,7 +54,7 @@ type steps struct{ body *Definition }
 func (a *steps) begin(t *turn, s *step, sc *scope, st *job.RunStep) *fault {
 	in := sc.item
 	if in == nil { // the steps are repeated
-		in = strconv.AppendInt(nil, int64(st.Times-1), 10)
+		in = strconv.AppendInt(nil, int64(st.StartCount-1), 10)
 	}
 	return t.child(s, sc, Child{Body: s.id, Workflow: t.r.Workflow, Version: t.r.Version, Input: in, StepCount: a.body.StepCount()})
 }

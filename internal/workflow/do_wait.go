@@ -72,7 +72,7 @@ type waits struct {
 }
 
 func (a *waits) begin(t *turn, _ *step, _ *scope, st *job.RunStep) *fault {
-	st.State, st.Since = job.StepWaiting, 0
+	st.State, st.WaitIndex = job.StepWaiting, 0
 	if a.timeout > 0 {
 		st.Until = t.clock.Add(a.timeout)
 	}
@@ -139,7 +139,7 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) action {
 			return true
 		})
 	}
-	switch wrong := job.CheckName(a.signal); {
+	switch wrong := job.ValidateName(a.signal); {
 	case (a.signal == "") == (a.event == nil):
 		p.bad(v, path, "wait needs signal or event, and not both")
 	case a.signal != "" && wrong != "":

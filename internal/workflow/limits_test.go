@@ -48,8 +48,8 @@ func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
 	m := &workflowtest.Machine{}
 	id := m.Start(d, costlyInput())
 	m.Steps(100)
-	if r := m.Run(id); r.State != job.RunCompleted || r.Turn < 4 {
-		t.Errorf("the run is %s after %d transitions: %+v", r.State, r.Turn, r.Error)
+	if r := m.Run(id); r.State != job.RunCompleted || r.TransitionCount < 4 {
+		t.Errorf("the run is %s after %d transitions: %+v", r.State, r.TransitionCount, r.Error)
 	}
 	plan := d.Plan(t.Context(), costlyInput())
 	if plan[0].Will != "run" || plan[11].Will != "maybe" {
@@ -163,7 +163,7 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 	m.Steps(1)
 	rejected := 0
 	for i := range steps {
-		vote := job.RunMessage{Word: job.RunVote, Step: fmt.Sprint("s", i), Approve: true, Payload: job.JSON(`"` + strings.Repeat("x", 64000) + `"`)}
+		vote := job.RunMessage{Kind: job.RunVote, Step: fmt.Sprint("s", i), Approve: true, Payload: job.JSON(`"` + strings.Repeat("x", 64000) + `"`)}
 		if err := d.Vote(m.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
 			rejected++
 		}

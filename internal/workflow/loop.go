@@ -54,7 +54,7 @@ func (t *turn) startLoop(s *step, st *job.RunStep) {
 	fail := func(kind, message string) {
 		t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
 	}
-	st.Loop = &job.Loop{Next: 1}
+	st.Loop = &job.LoopProgress{Next: 1}
 	if s.undoes != nil {
 		of := t.stands[s.undoes.index].Loop
 		st.Loop.Total, st.Loop.Next = of.Completed, of.Total+1
@@ -212,16 +212,16 @@ func (t *turn) fill(s *step, st *job.RunStep) {
 }
 
 // spent reports whether more items have failed than may. What is to be undone is undone as far as it can be.
-func (s *step) spent(l *job.Loop) bool {
+func (s *step) spent(l *job.LoopProgress) bool {
 	return s.undoes == nil && l.Failed > s.loop.tolerate.down(l.Total)
 }
 
 // left reports whether there are items that have not begun.
-func (s *step) left(l *job.Loop) bool {
+func (s *step) left(l *job.LoopProgress) bool {
 	if s.undoes != nil {
 		return l.Completed+l.Failed+l.Running < l.Total
 	}
-	return l.Next <= l.Total || l.Again > 0
+	return l.Next <= l.Total || l.RetryFrom > 0
 }
 
 // fresh reports whether items of a step have ended in this turn.
@@ -270,7 +270,7 @@ func (t *turn) fillItems(s *step, st *job.RunStep) {
 }
 
 // next takes the next item to begin, zero for none: first those that have failed before and are done again.
-func (t *turn) next(s *step, l *job.Loop, batch int64) (n int64, again bool) {
+func (t *turn) next(s *step, l *job.LoopProgress, batch int64) (n int64, again bool) {
 	if n = t.nextAgain(s, l); n > 0 {
 		return n, true
 	}
@@ -282,14 +282,14 @@ func (t *turn) next(s *step, l *job.Loop, batch int64) (n int64, again bool) {
 }
 
 // nextAgain takes the next item that has ended badly and is to be done again; zero is none.
-func (t *turn) nextAgain(s *step, l *job.Loop) (n int64) {
-	if l.Again == 0 {
+func (t *turn) nextAgain(s *step, l *job.LoopProgress) (n int64) {
+	if l.RetryFrom == 0 {
 		return 0
 	}
-	if n = t.find(s.id, l.Again-1, false, job.StepFailed, job.StepCancelled); n == 0 {
-		l.Again = 0
+	if n = t.find(s.id, l.RetryFrom-1, false, job.StepFailed, job.StepCancelled); n == 0 {
+		l.RetryFrom = 0
 	} else {
-		l.Again = n + 1
+		l.RetryFrom = n + 1
 	}
 	return n
 }
@@ -348,7 +348,7 @@ func (t *turn) fillUndo(s *step, st *job.RunStep, items *list, limit int64) {
 			t.item(s, st, &scope{view: t.view, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
 		}
 	}
-	for l.Again > 0 && l.Running < limit {
+	for l.RetryFrom > 0 && l.Running < limit {
 		if t.full() {
 			return
 		}

@@ -139,7 +139,7 @@ func (p *parser) definition(n *yaml.Node) {
 		switch name {
 		case "workflow":
 			d.Name = p.text(v, path)
-			if wrong := job.CheckName(d.Name); wrong != "" {
+			if wrong := job.ValidateName(d.Name); wrong != "" {
 				p.bad(v, path, "the name of the workflow %s", wrong)
 			}
 		case "description":
@@ -308,8 +308,8 @@ func (d *Definition) Key(input job.JSON, b *budget.Budget) (string, *job.RunErro
 	v := viewOf(d, r, nil)
 	v.total = b
 	text, wrong := d.key.text(&scope{view: v})
-	if wrong == nil && len(text) > job.MaxKey {
-		wrong = faultf("it has %d bytes; the limit is %d", len(text), job.MaxKey)
+	if wrong == nil && len(text) > job.MaxKeyBytes {
+		wrong = faultf("it has %d bytes; the limit is %d", len(text), job.MaxKeyBytes)
 	}
 	if wrong != nil {
 		return "", &job.RunError{Kind: expressionKind, Message: "the key of its concurrency: " + wrong.text}

@@ -69,7 +69,7 @@ func (t *turn) arrive(s *step) {
 		if st == nil || !st.State.Ended() {
 			return
 		}
-		if why := st.Error; why != nil && (st.State == job.StepSkipped || st.State.Bad() && !need.goOn) && t.comes() {
+		if why := st.Error; why != nil && (st.State == job.StepSkipped || st.State.Unsuccessful() && !need.goOn) && t.comes() {
 			t.skip(s, "it needs "+need.id+", which "+became(st.State), &job.RunError{Step: why.Step, Kind: "needs", Message: "step \"" + need.id + "\" " + became(st.State)})
 			return
 		}
@@ -139,7 +139,7 @@ func (t *turn) close(s *step) {
 			if x == nil && t.comes() && st.Stopping == 0 || x != nil && !x.State.Ended() {
 				return
 			}
-			if x != nil && x.State.Bad() && !inner.goOn && (worst == nil || x.Order < worst.Order) {
+			if x != nil && x.State.Unsuccessful() && !inner.goOn && (worst == nil || x.EndOrder < worst.EndOrder) {
 				worst = x
 			}
 		}

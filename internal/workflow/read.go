@@ -217,7 +217,7 @@ func (p *parser) retry(s *step, n *yaml.Node, path string) {
 		case "max_attempts":
 			s.tries = p.number(v, path, job.MaxAttempts)
 		case "backoff":
-			s.retry.Backoff = []job.Backoff{job.Exponential, job.Linear, job.Fixed, job.List}[p.word(v, path, "backoff", "exponential", "linear", "fixed", "list")]
+			s.retry.Backoff = []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}[p.word(v, path, "backoff", "exponential", "linear", "fixed", "list")]
 		case "initial":
 			s.retry.Initial = p.duration(v, path)
 		case "max":

@@ -23,7 +23,7 @@ func (v *view) compensations() (undone, left bool) {
 	for _, s := range v.d.steps {
 		if st := v.stands[s.index]; s.undoes != nil && st != nil {
 			undone = undone || st.State == job.StepCompleted || st.Loop != nil && st.Loop.Completed > 0
-			left = left || st.State.Bad()
+			left = left || st.State.Unsuccessful()
 		}
 	}
 	return undone, left
@@ -69,7 +69,7 @@ func (t *turn) retry(m *job.RunMessage) {
 	t.cause, t.lastCause = nil, nil
 	clear(t.closed)
 	for _, s := range t.d.steps {
-		if st := t.stands[s.index]; st != nil && st.State.Bad() {
+		if st := t.stands[s.index]; st != nil && st.State.Unsuccessful() {
 			t.broken(s, st)
 		}
 	}
@@ -78,7 +78,7 @@ func (t *turn) retry(m *job.RunMessage) {
 // redoUndoing has what could not be undone tried again.
 func (t *turn) redoUndoing() {
 	for _, s := range t.d.steps {
-		if st := t.stands[s.index]; s.undoes != nil && st != nil && st.State.Bad() {
+		if st := t.stands[s.index]; s.undoes != nil && st != nil && st.State.Unsuccessful() {
 			t.redo(s)
 		}
 	}
@@ -93,11 +93,11 @@ func (t *turn) redo(s *step) {
 	if in := s.within; in != nil && t.stands[in.index] != nil && t.stands[in.index].State.Ended() {
 		return // its group keeps what it has come to
 	}
-	if !s.last && (st.State == job.StepCompleted || st.State.Bad() && s.goOn) {
+	if !s.last && (st.State == job.StepCompleted || st.State.Unsuccessful() && s.goOn) {
 		return
 	}
 	st = t.edit(s)
-	st.Order, st.EndedAt, st.Error, st.Tries, st.Stopping = 0, 0, nil, 0, 0
+	st.EndOrder, st.EndedAt, st.Error, st.ConsecutiveFailures, st.Stopping = 0, 0, nil, 0, 0
 	_, runs := s.do.(*begins)
 	_, body := s.do.(*steps)
 	switch {
@@ -107,10 +107,10 @@ func (t *turn) redo(s *step) {
 		st.State = job.StepRunning // in the branch that was chosen
 	case s.loop != nil && st.Loop != nil && st.Loop.Total > 0:
 		st.State = job.StepRunning
-		st.Loop.Failed, st.Loop.Again = 0, 1
+		st.Loop.Failed, st.Loop.RetryFrom = 0, 1
 	case (runs || body) && st.Run != 0:
 		st.State = job.StepRunning
-		st.Times++
+		st.StartCount++
 		t.out.Reopen = append(t.out.Reopen, Reopen{Step: s.id, Run: st.Run, Word: job.RunRetry})
 	default:
 		t.forget(s)

@@ -19,7 +19,7 @@ type view struct {
 	d    *Definition
 	r    *job.Run
 	w    World
-	head *job.RunHead
+	head *job.RunStatus
 	// stands is how its steps do, by their index; nil has not begun.
 	stands []*job.RunStep
 	above  *view
@@ -47,7 +47,7 @@ type decoded struct {
 
 // viewOf is a run as it was recorded.
 func viewOf(d *Definition, r *job.Run, w World) *view {
-	v := &view{d: d, r: r, w: w, head: &r.RunHead, stands: make([]*job.RunStep, len(d.steps)), total: inlineBudget(w)}
+	v := &view{d: d, r: r, w: w, head: &r.RunStatus, stands: make([]*job.RunStep, len(d.steps)), total: inlineBudget(w)}
 	v.total.Spend(len(d.steps))
 	for i := range r.Steps {
 		if s := d.own(r.Steps[i].ID); s != nil {

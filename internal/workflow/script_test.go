@@ -146,34 +146,34 @@ func (s *script) command(text string) {
 		s.show(s.m.Run(id))
 		return
 	case "end", "fail", "late":
-		if msg = s.ended(id, words); msg.Word == 0 {
+		if msg = s.ended(id, words); msg.Kind == 0 {
 			return
 		}
 	case "again":
 		id, msg = s.last.run, s.last.msg
 	case "signal":
-		msg = job.RunMessage{Word: job.RunSignal, Name: words[1], Payload: job.JSON(words[2])}
+		msg = job.RunMessage{Kind: job.RunSignal, Name: words[1], Payload: job.JSON(words[2])}
 	case "approve", "reject":
-		msg.Word, msg.Step, msg.Approve = job.RunVote, words[1], words[0] == "approve"
+		msg.Kind, msg.Step, msg.Approve = job.RunVote, words[1], words[0] == "approve"
 	case "event":
 		s.m.Event(job.JSON(strings.TrimPrefix(first, "event ")))
 	case "pause":
-		msg.Word = job.RunPause
+		msg.Kind = job.RunPause
 	case "resume":
-		msg.Word = job.RunResume
+		msg.Kind = job.RunResume
 	case "cancel":
-		msg.Word = job.RunCancel
+		msg.Kind = job.RunCancel
 	case "retry":
-		msg.Word, msg.By, msg.Payload = job.RunRetry, "", job.JSON(words[1])
+		msg.Kind, msg.By, msg.Payload = job.RunRetry, "", job.JSON(words[1])
 		if words[1] == "" {
 			msg.Payload = nil
 		}
 	case "undo":
-		msg.Word = job.RunUndo
+		msg.Kind = job.RunCompensate
 	default:
 		s.t.Fatalf("unknown command %q", first)
 	}
-	if msg.Word != 0 {
+	if msg.Kind != 0 {
 		s.last.run, s.last.msg = id, msg
 		s.m.Tell(id, msg)
 	}
@@ -223,7 +223,7 @@ func (s *script) ended(id job.ID, words []string) job.RunMessage {
 		name = before
 		item, _ = strconv.ParseInt(strings.TrimSuffix(after, "]"), 10, 64)
 	}
-	m := job.RunMessage{Word: job.RunStepEnded, Step: name, Item: item, State: job.StepCompleted, Payload: job.JSON(words[2])}
+	m := job.RunMessage{Kind: job.RunStepEnded, Step: name, Item: item, State: job.StepCompleted, Payload: job.JSON(words[2])}
 	if words[2] == "" {
 		m.Payload = nil
 	}
@@ -235,7 +235,7 @@ func (s *script) ended(id job.ID, words []string) job.RunMessage {
 	} else if st := s.m.Run(id).Step(name); st != nil {
 		m.Job, m.Run = st.Job, st.Run
 		if st.Job == 0 && st.Run == 0 {
-			m.Times = st.Times
+			m.StartCount = st.StartCount
 		}
 	} else {
 		s.say("there is no such step")
@@ -271,18 +271,18 @@ func (s *script) turned(_ *workflow.Definition, before, after *job.Run, t *workf
 		s.say("  + run %s %s%s", workflowtest.Begun{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
 	}
 	for _, o := range t.Reopen {
-		s.say("  + run %d goes on for %s to %s", o.Run, workflowtest.Begun{Step: o.Step, Item: o.Item}, map[job.RunWord]string{job.RunUndo: "undo", job.RunRetry: "try again"}[o.Word])
+		s.say("  + run %d goes on for %s to %s", o.Run, workflowtest.Begun{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.Word])
 	}
 	for _, c := range t.Cancel {
 		s.say("  - stop %s: %s", workflowtest.Begun{Step: c.Step, Item: c.Item}, c.Reason)
 	}
-	if w := after.Wake; w > 0 && w != before.Wake {
+	if w := after.WakeAt; w > 0 && w != before.WakeAt {
 		s.say("  wake in %s", max(0, w.Sub(s.m.Now())))
 	}
 }
 
 func (s *script) step(st *job.RunStep) {
-	if st.Forgotten() {
+	if st.Cleared() {
 		s.say("  %s is forgotten", st.ID)
 		return
 	}

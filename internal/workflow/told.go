@@ -9,7 +9,7 @@ import (
 
 // told takes one message.
 func (t *turn) told(m *job.RunMessage) {
-	switch m.Word {
+	switch m.Kind {
 	case job.RunStepEnded:
 		t.stepEnded(m)
 	case job.RunSignal:
@@ -26,9 +26,9 @@ func (t *turn) told(m *job.RunMessage) {
 		t.cancel(m)
 	case job.RunRetry:
 		t.retry(m)
-	case job.RunUndo:
+	case job.RunCompensate:
 		if t.head.State.Ended() {
-			t.head.State, t.head.Outcome, t.head.Undo, t.head.EndedAt = job.RunCompensating, job.RunCancelled, true, 0
+			t.head.State, t.head.Outcome, t.head.RollingBack, t.head.EndedAt = job.RunCompensating, job.RunCancelled, true, 0
 			t.head.Reason, t.head.Output = "undone by the run that began it", nil
 			t.redoUndoing()
 		}
@@ -64,12 +64,12 @@ func (t *turn) stepEnded(m *job.RunMessage) {
 		t.itemEnded(s, st, m)
 		return
 	}
-	if st.Job != m.Job || st.Run != m.Run || m.Times != 0 && m.Times != st.Times || st.Loop != nil {
+	if st.Job != m.Job || st.Run != m.Run || m.StartCount != 0 && m.StartCount != st.StartCount || st.Loop != nil {
 		return
 	}
 	st = t.edit(s)
-	if st.Inner = m.Inner; st.Inner != nil && t.size() > job.MaxRunSize/2 {
-		st.Inner = nil // it is only displayed, so it must not take the space of outputs
+	if st.JobSteps = m.JobSteps; st.JobSteps != nil && t.size() > job.MaxRunSize/2 {
+		st.JobSteps = nil // it is only displayed, so it must not take the space of outputs
 	}
 	switch {
 	case m.State == job.StepCompleted, s.undoes != nil && m.Run != 0 && m.State == job.StepCancelled:
@@ -88,7 +88,7 @@ func (t *turn) eventReceived(m *job.RunMessage) {
 		return
 	}
 	switch st := t.stands[s.index]; {
-	case m.Times != 0 && m.Times != st.Times:
+	case m.StartCount != 0 && m.StartCount != st.StartCount:
 	case m.Error != nil:
 		t.end(s, t.edit(s), job.StepFailed, &job.RunError{Step: s.id, Kind: m.Error.Kind, Message: m.Error.Message})
 	case t.head.State != job.RunPaused && st.Until > 0 && st.Until <= t.clock && eventTime(m.Payload) > st.Until:

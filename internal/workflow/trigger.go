@@ -105,7 +105,7 @@ func (p *parser) triggers(n *yaml.Node, path string) {
 		if (t.Event == nil) == (t.Webhook == nil) {
 			p.bad(x, at, "a trigger needs event or webhook, and not both")
 		}
-		if wrong := job.CheckName(t.Name); wrong != "" || names[t.Name] {
+		if wrong := job.ValidateName(t.Name); wrong != "" || names[t.Name] {
 			p.bad(x, at, "the name of the trigger %s", orWords(wrong, "is there twice"))
 		}
 		names[t.Name] = true
@@ -165,7 +165,7 @@ func (p *parser) webhook(n *yaml.Node, path string) *Webhook {
 		}
 		return true
 	})
-	if wrong := job.CheckName(w.Name); wrong != "" {
+	if wrong := job.ValidateName(w.Name); wrong != "" {
 		p.bad(n, path, "the name of the webhook %s", wrong)
 	}
 	return w

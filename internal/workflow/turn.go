@@ -34,7 +34,7 @@ type World interface {
 // in which its job or run is there, with the state job.StepRunning. Of others it sets RunStep.Job
 // or RunStep.Run.
 type Turn struct {
-	job.RunTurn
+	job.RunTransition
 	// Jobs are submitted.
 	Jobs []Job
 	// Runs are begun.
@@ -45,7 +45,7 @@ type Turn struct {
 	Cancel []Stop
 	// Pass is job.RunPause or job.RunResume when all runs under way that this one waits for are to be
 	// told the same; zero is nothing.
-	Pass job.RunWord
+	Pass job.RunMessageKind
 }
 
 // Job is a job that does a step, or an item of it.
@@ -75,13 +75,13 @@ type Child struct {
 	Detached bool
 }
 
-// Reopen is a run that has ended and goes on: to undo what it did (job.RunUndo), or where it failed
+// Reopen is a run that has ended and goes on: to undo what it did (job.RunCompensate), or where it failed
 // (job.RunRetry). It ends again, and tells so again.
 type Reopen struct {
 	Step string
 	Item int64
 	Run  job.ID
-	Word job.RunWord
+	Word job.RunMessageKind
 }
 
 // Stop asks a job or a run to stop. The step waits until they have.

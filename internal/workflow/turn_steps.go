@@ -90,7 +90,7 @@ func (t *turn) child(s *step, sc *scope, c Child) *fault {
 // start begins a step.
 func (t *turn) start(s *step) {
 	st := t.edit(s)
-	*st = job.RunStep{ID: s.id, State: job.StepRunning, Times: st.Times + 1, Tries: st.Tries, StartedAt: t.clock, Loop: st.Loop}
+	*st = job.RunStep{ID: s.id, State: job.StepRunning, StartCount: st.StartCount + 1, ConsecutiveFailures: st.ConsecutiveFailures, StartedAt: t.clock, Loop: st.Loop}
 	if s.timeout > 0 {
 		st.Until = t.clock.Add(s.timeout)
 	}
@@ -121,9 +121,9 @@ func (t *turn) start(s *step) {
 func (t *turn) end(s *step, st *job.RunStep, state job.RunStepState, why *job.RunError) {
 	st.State, st.Error, st.Stopping = state, clipError(why, maxText), 0
 	st.EndedAt, st.Until = t.clock, 0
-	t.head.Ended++
-	st.Order = t.head.Ended
-	if state.Bad() {
+	t.head.EndedSteps++
+	st.EndOrder = t.head.EndedSteps
+	if state.Unsuccessful() {
 		t.broken(s, st)
 	}
 }
@@ -151,9 +151,9 @@ func (t *turn) failed(s *step, st *job.RunStep, state job.RunStepState, why *job
 		t.end(s, st, st.Stopping, why)
 		return
 	}
-	if st.Tries++; st.Tries < s.tries && (t.head.State == job.RunRunning || t.head.State == job.RunPaused || t.head.State == job.RunFinishing) {
+	if st.ConsecutiveFailures++; st.ConsecutiveFailures < s.tries && (t.head.State == job.RunRunning || t.head.State == job.RunPaused || t.head.State == job.RunFinishing) {
 		st.State, st.Error = job.StepWaiting, why
-		st.Until = t.clock.Add(max(s.retry.Delay(st.Tries), job.Millisecond))
+		st.Until = t.clock.Add(max(s.retry.Delay(st.ConsecutiveFailures), job.Millisecond))
 		st.Reason = "failed and is tried again: " + clipped(why.Message)
 		return
 	}
@@ -170,7 +170,7 @@ func (t *turn) completed(s *step, st *job.RunStep, output job.JSON) {
 		t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "output", Message: wrong})
 		return
 	}
-	st.Output, st.Tries = output, 0
+	st.Output, st.ConsecutiveFailures = output, 0
 	if _, ok := s.do.(*approves); !ok {
 		st.Reason = ""
 	}
@@ -180,8 +180,8 @@ func (t *turn) completed(s *step, st *job.RunStep, output job.JSON) {
 		case wrong != nil:
 			t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionKind, Message: wrong.text})
 			return
-		case !yes && st.Times >= s.repeat.most:
-			t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + itoa(st.Times) + " times, and " + s.repeat.until.short() + " never came true"})
+		case !yes && st.StartCount >= s.repeat.most:
+			t.end(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + itoa(st.StartCount) + " times, and " + s.repeat.until.short() + " never came true"})
 			return
 		case !yes && t.head.State != job.RunStopping:
 			st.State, st.Reason = job.StepWaiting, "is repeated until "+s.repeat.until.short()
@@ -244,7 +244,7 @@ func (t *turn) broken(s *step, st *job.RunStep) {
 			if s.last {
 				cause = &t.lastCause
 			}
-			if *cause == nil || st.Order < (*cause).Order {
+			if *cause == nil || st.EndOrder < (*cause).EndOrder {
 				*cause = st
 			}
 			return

@@ -12,7 +12,7 @@ func (t *turn) undo() {
 		return // what has ended in this turn can be read in the next one
 	}
 	t.head.State = job.RunFinishing
-	if t.d.fails == compensate || t.head.Undo {
+	if t.d.fails == compensate || t.head.RollingBack {
 		t.head.State = job.RunCompensating
 	}
 }
@@ -35,10 +35,10 @@ func (t *turn) compensating() {
 			continue
 		}
 		st := t.stands[s.index]
-		if st == nil || st.Order < at || st.State != job.StepCompleted && (st.Loop == nil || st.Loop.Completed == 0) {
+		if st == nil || st.EndOrder < at || st.State != job.StepCompleted && (st.Loop == nil || st.Loop.Completed == 0) {
 			continue
 		}
-		next, at = s, st.Order
+		next, at = s, st.EndOrder
 	}
 	if next != nil {
 		if !t.full() {
@@ -57,7 +57,7 @@ func (t *turn) undone() {
 	var left []string
 	var why *job.RunError
 	for _, s := range t.d.steps {
-		if st := t.stands[s.index]; s.undoes != nil && st != nil && st.State.Bad() {
+		if st := t.stands[s.index]; s.undoes != nil && st != nil && st.State.Unsuccessful() {
 			left = append(left, s.undoes.id)
 			why = st.Error
 		}
@@ -76,7 +76,7 @@ func (t *turn) undone() {
 		t.head.Outcome = job.RunFailed
 		t.head.Error = &job.RunError{Step: why.Step, Item: why.Item, Kind: "not_undone", Message: text}
 	}
-	if t.head.Undo || t.ranLast() {
+	if t.head.RollingBack || t.ranLast() {
 		t.conclude(t.head.Outcome)
 		return
 	}
@@ -94,7 +94,7 @@ func (t *turn) ranLast() bool {
 }
 
 // reopen has the run that did a step, or the item of the scope, go on.
-func (t *turn) reopen(s *step, sc *scope, word job.RunWord) {
+func (t *turn) reopen(s *step, sc *scope, word job.RunMessageKind) {
 	of := s
 	if s.undoes != nil {
 		of = s.undoes

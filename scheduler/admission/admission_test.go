@@ -25,7 +25,7 @@ func TestSimpleJobEvaluatesNothing(t *testing.T) {
 		"limit key":      {oneType{Defaults: &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: "queue", Limit: 1}}}}, false},
 		"fairness key":   {oneType{Defaults: &job.Defaults{FairnessKeyFrom: "queue"}}, false},
 	} {
-		a, template := New(tt.typ), &job.Template{Spec: job.Spec{Type: "t"}, Unsaid: ^job.Fields(0)}
+		a, template := New(tt.typ), &job.Template{Spec: job.Spec{Type: "t"}, Omitted: ^job.FieldSet(0)}
 		if _, rejection := a.Job("", template, 1); rejection != nil {
 			t.Errorf("%s: %v", name, rejection)
 		}
@@ -39,7 +39,7 @@ func TestSimpleJobEvaluatesNothing(t *testing.T) {
 func TestTemplateDigestIncludesDefaults(t *testing.T) {
 	a := New(oneType{Defaults: &job.Defaults{Queue: "mail"}})
 	spec := job.Spec{Type: "t", Unique: &job.Unique{By: []string{"queue"}}}
-	template := &job.Template{Spec: spec, Unsaid: job.FieldQueue}
+	template := &job.Template{Spec: spec, Omitted: job.FieldQueue}
 	if rejection := a.Template("", template, 1); rejection != nil {
 		t.Fatal(rejection)
 	}
@@ -156,7 +156,7 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		"missing field":  {template: job.Template{Spec: job.Spec{Concurrency: byTenant}}, rejected: payload(`{}`), admitted: same},
 		"rate":           {template: job.Template{Spec: job.Spec{Rate: []job.Rate{{KeyFrom: "string(priority)"}}}}, rejected: job.Change{Priority: new(9)}, admitted: other},
 		"fairness":       {template: job.Template{FairnessKeyFrom: "payload.tenant"}, rejected: other, admitted: same},
-		"type default":   {template: job.Template{Unsaid: job.FieldConcurrency}, defaults: &job.Defaults{Concurrency: byTenant}, rejected: other, admitted: same},
+		"type default":   {template: job.Template{Omitted: job.FieldConcurrency}, defaults: &job.Defaults{Concurrency: byTenant}, rejected: other, admitted: same},
 	} {
 		a, template := New(oneType{Defaults: tt.defaults}), &tt.template
 		template.Type, template.Payload = "t", job.JSON(`{"tenant":"a","n":1}`)
@@ -164,7 +164,7 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		if rejection != nil || a.Template("", template, 1) != nil {
 			t.Fatalf("%s: %v", name, rejection)
 		}
-		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": template.Job(1, tt.defaults)} {
+		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": template.Instantiate(1, tt.defaults)} {
 			j := &job.Job{Spec: &spec}
 			if r := a.Edit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
 				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)

@@ -81,7 +81,7 @@ func (a *Admitter) evaluate(s *job.Spec, list []givenFrom) (faults []job.FieldEr
 	for _, x := range list {
 		key, fault := a.expressions.Eval(*x.text, vars, a.work)
 		if fault == nil {
-			if wrong := job.CheckLimitKey(key); wrong != "" {
+			if wrong := job.ValidateLimitKey(key); wrong != "" {
 				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", clip(key), wrong)}
 			}
 		}
@@ -103,17 +103,17 @@ func storeKeys(t *job.Template, typ *job.Type, admitted *job.Spec) {
 	spec, fairness := withDefaults(typ, t)
 	t.Concurrency, t.Rate = nil, nil
 	for i, c := range spec.Concurrency {
-		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.Unsaid&job.FieldConcurrency == 0 {
+		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.Omitted&job.FieldConcurrency == 0 {
 			t.Concurrency = append(t.Concurrency, c)
 		}
 	}
 	for i, r := range spec.Rate {
-		if r.Key = admitted.Rate[i].Key; r.KeyFrom != "" || t.Unsaid&job.FieldRate == 0 {
+		if r.Key = admitted.Rate[i].Key; r.KeyFrom != "" || t.Omitted&job.FieldRate == 0 {
 			t.Rate = append(t.Rate, r)
 		}
 	}
 	t.FairnessKeyFrom, t.FairnessKey = fairness, admitted.FairnessKey
-	if fairness == "" && t.Unsaid&job.FieldFairness != 0 {
+	if fairness == "" && t.Omitted&job.FieldFairness != 0 {
 		t.FairnessKey = ""
 	}
 }

@@ -130,7 +130,7 @@ func (s *Service) cancel(ctx context.Context, id job.ID) error {
 		var items []command.Item
 		for _, j := range jobs {
 			if j.CallbackOf == 0 && !j.CancelRequested {
-				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: job.ShortReason(b.CancelReason)}})
+				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: job.TruncateReason(b.CancelReason)}})
 			}
 		}
 		n, e := s.record(ctx, items)
@@ -153,7 +153,7 @@ func (s *Service) cancelNested(ctx context.Context, b *job.Batch) error {
 		var items []command.Item
 		size := 0
 		for i, child := range list {
-			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: job.ShortReason(b.CancelReason)}})
+			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: job.TruncateReason(b.CancelReason)}})
 			size += child.Msgsize()
 			if size > entryBytes || i == len(list)-1 {
 				if _, err := s.record(ctx, items); err != nil {

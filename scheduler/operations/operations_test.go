@@ -72,7 +72,7 @@ func die(l *fsmtest.Log, n int) []job.ID {
 // start begins an operation on all jobs that a filter selects.
 func start(t *testing.T, l *fsmtest.Log, c command.StartOperation, f job.Filter) job.ID {
 	t.Helper()
-	if err := c.Action.Narrow(&f); err != nil {
+	if err := c.Action.RestrictFilter(&f); err != nil {
 		t.Fatal(err)
 	}
 	c.Filter = f.String()

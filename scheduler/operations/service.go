@@ -131,7 +131,7 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 // forgetLoop removes what has ended long ago.
 func (s *Service) forgetLoop(ctx context.Context, _ uint64) error {
 	for leader.Sleep(ctx, forgetEvery) {
-		before, kept := job.At(wallclock.Now()).Add(-keepFor), 0
+		before, kept := job.TimeOf(wallclock.Now()).Add(-keepFor), 0
 		var keys []string
 		for _, o := range s.machine.Operations() {
 			if o.State == job.OperationRunning {

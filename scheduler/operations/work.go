@@ -108,13 +108,13 @@ func (w *work) step(ctx context.Context) (pace time.Duration, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if len(w.jobs) == 0 && w.reached < o.Through {
+	if len(w.jobs) == 0 && w.reached < o.MaxJobID {
 		if err := w.look(ctx, o); err != nil {
 			return 0, err
 		}
 	}
-	last := w.reached >= o.Through
-	if len(w.jobs)+len(o.Again) == 0 && !last && time.Since(w.marked) < markEvery {
+	last := w.reached >= o.MaxJobID
+	if len(w.jobs)+len(o.Revisit) == 0 && !last && time.Since(w.marked) < markEvery {
 		return 0, nil // none fits so far
 	}
 	return w.change(ctx, o, again)
@@ -125,14 +125,14 @@ func (w *work) look(ctx context.Context, o *job.Operation) (err error) {
 	if err := w.s.machine.Flush(ctx); err != nil {
 		return err
 	}
-	w.jobs, w.reached, err = w.s.machine.SelectJobs(ctx, *w.filter, w.reached, o.Through, pageJobs, lookTime)
+	w.jobs, w.reached, err = w.s.machine.SelectJobs(ctx, *w.filter, w.reached, o.MaxJobID, pageJobs, lookTime)
 	return err
 }
 
 // lookAgain returns those jobs that fit of which the row says that somebody else has changed
 // them.
 func (w *work) lookAgain(ctx context.Context, o *job.Operation) (again []fsm.Selected, err error) {
-	for _, id := range o.Again {
+	for _, id := range o.Revisit {
 		j, err := w.s.machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
 			continue
@@ -157,7 +157,7 @@ func (w *work) change(ctx context.Context, o *job.Operation, again []fsm.Selecte
 	if n < len(w.jobs) {
 		c.Position = max(o.Position, w.jobs[n].ID-1)
 	} else {
-		c.Last = w.reached >= o.Through
+		c.Last = w.reached >= o.MaxJobID
 	}
 	results, err := w.s.propose(ctx, command.Item{Namespace: o.Namespace, Command: c})
 	if err == nil {

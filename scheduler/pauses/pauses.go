@@ -65,7 +65,7 @@ func (s *Service) Lead(ctx context.Context, term uint64) error {
 // loop resumes what is over, and sleeps until the next end or the next pause.
 func (s *Service) loop(ctx context.Context, kick <-chan struct{}) error {
 	for {
-		now := job.At(wallclock.Now())
+		now := job.TimeOf(wallclock.Now())
 		items, next := s.over(now)
 		if len(items) > 0 {
 			if _, err := s.propose(ctx, items...); err != nil && ctx.Err() == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 )
 
-func in(d time.Duration) job.Time { return job.At(time.Now().Add(d)) }
+func in(d time.Duration) job.Time { return job.TimeOf(time.Now().Add(d)) }
 
 func pass(d time.Duration) {
 	time.Sleep(d)

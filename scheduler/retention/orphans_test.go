@@ -32,8 +32,8 @@ func startChildren(l *fsmtest.Log, parents ...job.ID) (ids []job.ID) {
 func completeRuns(l *fsmtest.Log, ids ...job.ID) {
 	var ends []command.Command
 	for _, id := range ids {
-		head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
-		ends = append(ends, &command.AdvanceRun{Run: id, Change: job.RunTurn{Head: head, Ended: true}})
+		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
+		ends = append(ends, &command.AdvanceRun{Run: id, Change: job.RunTransition{Status: head, Ended: true}})
 	}
 	l.Record(ends...)
 }

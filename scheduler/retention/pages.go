@@ -63,7 +63,7 @@ func (t *table[T]) sweep(ctx context.Context, s *Service) error {
 
 // begin takes out the pages, and returns those that need not be read now.
 func (t *table[T]) begin(s *Service) (known []page) {
-	r, now := s.rules(), job.At(wallclock.Now())
+	r, now := s.rules(), job.TimeOf(wallclock.Now())
 	if t.rules != nil && t.rules.same(r) {
 		gone := func(namespace string) bool { return !s.machine.HasNamespace(namespace) }
 		known = slices.DeleteFunc(t.pages, func(p page) bool { return p.due <= now || slices.ContainsFunc(p.namespaces, gone) })
@@ -78,7 +78,7 @@ func (t *table[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p p
 		return p, false, err
 	}
 	p = page{after: after, due: math.MaxInt64}
-	now := job.At(wallclock.Now())
+	now := job.TimeOf(wallclock.Now())
 	var ids []job.ID
 	size := 0
 	for _, row := range rows {
@@ -97,5 +97,5 @@ func (t *table[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p p
 // keptIn is how long a job of a namespace is kept that has ended so, unless it, its type or its queue say otherwise.
 func (r *rules) keptIn(namespace string, state job.State) job.Duration {
 	space := r.namespaces[namespace]
-	return cmp.Or(space.Of(state), r.cluster[state])
+	return cmp.Or(space.ForState(state), r.cluster[state])
 }

@@ -63,7 +63,7 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 // sweep goes once through all ended jobs, and says how many it looked at and how many
 // it removed.
 func (s *Service) sweep(ctx context.Context, before *looked) (read, removed int, err error) {
-	r, now := s.rules(), job.At(wallclock.Now())
+	r, now := s.rules(), job.TimeOf(wallclock.Now())
 	before.begin(r, now)
 	q := fsm.EndedQuery{Limit: sweepSlice, Now: now, Keep: r.shortest(), Named: r.named(), Skip: before.skip}
 	for {
@@ -110,14 +110,14 @@ func (s *Service) remove(ctx context.Context, rows []fsm.Ended, sweep *looked) (
 // forgetAgents removes the rows of agents that have been gone for long, and of all that are
 // gone when such rows take too much memory.
 func (s *Service) forgetAgents(ctx context.Context) error {
-	before := job.At(time.Now())
+	before := job.TimeOf(time.Now())
 	if !s.machine.Crowded() {
 		before = before.Add(-s.machine.Settings().Settings().AgentRetention)
 	}
 	var ids []string
 	for _, row := range s.machine.Agents() {
 		// What operators have said of an agent is to hold when it comes back.
-		gone := row.Status.Gone() && !row.Instructed()
+		gone := row.Status.Offline() && !row.HasOperatorSettings()
 		if gone && row.DisconnectedAt <= before {
 			ids = append(ids, string(row.Key()))
 		}
@@ -139,7 +139,7 @@ func (s *Service) forgetSticky(ctx context.Context) error {
 	if s.machine.Crowded() {
 		keep = 2 * job.Hour
 	}
-	before := job.At(wallclock.Now()).Add(-keep)
+	before := job.TimeOf(wallclock.Now()).Add(-keep)
 	if !s.machine.HasStickyBefore(before) {
 		return nil
 	}

@@ -90,5 +90,5 @@ func (r *rules) keepUntil(row *fsm.Ended) job.Time {
 func (r *rules) keptFor(row *fsm.Ended) job.Duration {
 	namespace, _ := row.Queue.Split()
 	typ, queue, space := r.types[job.KeyOf(namespace, row.Type)], r.queues[row.Queue], r.namespaces[namespace]
-	return cmp.Or(typ.Of(row.State), queue.Of(row.State), space.Of(row.State))
+	return cmp.Or(typ.ForState(row.State), queue.ForState(row.State), space.ForState(row.State))
 }

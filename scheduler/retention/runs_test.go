@@ -22,8 +22,8 @@ func TestEndedRuns(t *testing.T) {
 			return l.Record(&command.StartRun{Spec: own})[0].Job
 		}
 		end := func(id job.ID) {
-			head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
-			l.Record(&command.AdvanceRun{Run: id, Change: job.RunTurn{Head: head, Ended: true}})
+			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
+			l.Record(&command.AdvanceRun{Run: id, Change: job.RunTransition{Status: head, Ended: true}})
 		}
 		exists := func(id job.ID) bool {
 			_, err := l.Machine.WorkflowRun(t.Context(), id)
@@ -74,8 +74,8 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		sweep("once more", 7)
 		set(l, "retention_completed", job.Hour)
 		sweep("by other rules", all)
-		head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
-		l.Record(&command.AdvanceRun{Run: first, Change: job.RunTurn{Head: head, Ended: true}})
+		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
+		l.Record(&command.AdvanceRun{Run: first, Change: job.RunTransition{Status: head, Ended: true}})
 		pass(time.Hour)
 		sweep("when one that was open may be due", all)
 		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
@@ -94,8 +94,8 @@ func TestCausedRunsOutliveShortRetention(t *testing.T) {
 		for _, cause := range []string{"", "event", "run"} {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Cause: job.RunCause{Kind: cause}}
 			ids[cause] = l.Record(&command.StartRun{Spec: spec})[0].Job
-			head := job.RunHead{State: job.RunCompleted, EndedAt: job.At(time.Now())}
-			l.Record(&command.AdvanceRun{Run: ids[cause], Change: job.RunTurn{Head: head, Ended: true}})
+			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
+			l.Record(&command.AdvanceRun{Run: ids[cause], Change: job.RunTransition{Status: head, Ended: true}})
 		}
 		for _, early := range []bool{true, false} {
 			pass(8 * time.Minute)

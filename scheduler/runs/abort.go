@@ -50,11 +50,11 @@ func definitionError(err error) bool {
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
 func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*turn, error) {
-	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: job.RunTurn{Seen: len(r.Inbox), Head: r.RunHead}}
+	c := &command.AdvanceRun{Run: r.ID, Turn: r.TransitionCount, Change: job.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}}
 	w := &world{term: t, ctx: ctx, run: r, now: t.wall()}
-	if h := &c.Change.Head; !h.State.Ended() || r.Told(job.RunUndo) || r.Told(job.RunRetry) {
+	if h := &c.Change.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, abortError(cause)
-		h.Acts, h.Wake, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
+		h.NeedsLeader, h.WakeAt, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
 		c.Change.Ended = true
 		for i := range r.Steps {
 			if !r.Steps[i].State.Ended() {
@@ -65,7 +65,7 @@ func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*turn, error
 	if w.fault != nil {
 		return nil, w.fault
 	}
-	return &turn{run: r, next: r.After(&c.Change), command: c, aborts: true}, nil
+	return &turn{run: r, next: r.WithTransition(&c.Change), command: c, aborts: true}, nil
 }
 
 func abortError(cause error) *job.RunError {
@@ -83,10 +83,10 @@ func abortError(cause error) *job.RunError {
 func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *world) {
 	const reason = "the run was aborted"
 	why := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
-	c.Change.Head.Ended++
+	c.Change.Status.EndedSteps++
 	step := job.RunStep{
-		ID: open.ID, State: job.StepCancelled, Job: open.Job, Run: open.Run, Times: open.Times, Branch: open.Branch,
-		StartedAt: open.StartedAt, EndedAt: w.now, Order: c.Change.Head.Ended, Error: why,
+		ID: open.ID, State: job.StepCancelled, Job: open.Job, Run: open.Run, StartCount: open.StartCount, Branch: open.Branch,
+		StartedAt: open.StartedAt, EndedAt: w.now, EndOrder: c.Change.Status.EndedSteps, Error: why,
 	}
 	if open.Job != 0 || open.Run != 0 {
 		t.stop(c, &workflow.Stop{Job: open.Job, Run: open.Run, Reason: reason}, w)

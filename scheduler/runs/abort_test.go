@@ -74,7 +74,7 @@ func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 		r := b.run(b.start("{}"))
 		synctest.Wait()
 		r = new(*b.run(r.ID))
-		r.Inbox = []job.RunMessage{{Word: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
+		r.Inbox = []job.RunMessage{{Kind: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
 		leader := b.service.term.Load()
 		_, err := leader.turnOf(b.t.Context(), r, &world{term: leader, ctx: b.t.Context(), run: r, now: leader.wall()})
 		if !permanent(err) || abortError(err).Kind != "too_large" {
@@ -125,7 +125,7 @@ steps:
 		synctest.Wait()
 		agents := b.service.Agents
 		b.service.Agents = func(string, string) []string { panic("bug") }
-		signal := &command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunSignal, Name: "go"}}
+		signal := &command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "go"}}
 		b.Record(signal)
 		time.Sleep(maxPanics * lookAgain)
 		b.wantDone("[]")

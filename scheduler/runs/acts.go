@@ -48,7 +48,7 @@ func (a *act) same(x *workflow.Act) bool { return a.what.Step == x.Step && a.wha
 func (t *term) begin(ctx context.Context, r *job.Run, want []workflow.Act) {
 	if slices.ContainsFunc(want, func(a workflow.Act) bool { return a.Event != nil }) {
 		row, err := t.Machine.WorkflowRun(ctx, r.ID)
-		if err != nil || row.Turn != r.Turn {
+		if err != nil || row.TransitionCount != r.TransitionCount {
 			return // there is another turn, which says what is wanted now
 		}
 		r = row // since when it waits is known once it is recorded
@@ -232,7 +232,7 @@ func (t *term) do(ctx context.Context, a *act) {
 // result returns the command that records the result of the step. The error can quote a remote
 // server, so it is shortened before it enters the log.
 func (a *act) result(output job.JSON, failed *job.RunError) command.Item {
-	m := job.RunMessage{Word: job.RunStepEnded, Step: a.what.Step, Times: a.what.Times, State: job.StepCompleted, Payload: output}
+	m := job.RunMessage{Kind: job.RunStepEnded, Step: a.what.Step, StartCount: a.what.Times, State: job.StepCompleted, Payload: output}
 	if failed != nil {
 		failed.Step = a.what.Step
 		m.State, m.Payload, m.Error = job.StepFailed, nil, workflow.ClipError(failed)

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *bundle) send(id job.ID, word job.RunWord, text string) {
+func (b *bundle) send(id job.ID, word job.RunMessageKind, text string) {
 	b.t.Helper()
-	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: word, Text: text}})
+	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: word, Text: text}})
 }
 
 func (b *bundle) item(id job.ID, step string, n int64) *job.RunItem {
@@ -112,14 +112,14 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 		id := b.start("{}")
 		synctest.Wait()
 		b.stop()
-		for _, word := range []job.RunWord{job.RunStepEnded, job.RunSignal} { // results do not count
+		for _, word := range []job.RunMessageKind{job.RunStepEnded, job.RunSignal} { // results do not count
 			messages := make([]command.Command, 1000)
 			for i := range messages {
-				messages[i] = &command.TellRun{Run: id, Message: job.RunMessage{Word: word}}
+				messages[i] = &command.TellRun{Run: id, Message: job.RunMessage{Kind: word}}
 			}
 			b.Record(messages...)
 		}
-		b.wantRejected(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunSignal}}, "run_busy")
+		b.wantRejected(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal}}, "run_busy")
 		for range 3 {
 			b.send(id, job.RunPause, "")
 			b.send(id, job.RunCancel, "")
@@ -137,7 +137,7 @@ func TestPauseAfterResumeIsNotDeduplicated(t *testing.T) {
 		id := b.start("{}")
 		synctest.Wait()
 		b.stop()
-		for _, word := range []job.RunWord{job.RunPause, job.RunResume, job.RunPause} {
+		for _, word := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunPause} {
 			b.send(id, word, "")
 		}
 		b.lead()
@@ -154,7 +154,7 @@ func TestDescendantsDoNotCopyTheReason(t *testing.T) {
 		child := b.item(id, "a", 1).Child
 		grandchild := b.item(child, "b", 1).Child
 		for _, tc := range []struct {
-			word job.RunWord
+			word job.RunMessageKind
 			verb string
 		}{{job.RunPause, "paused"}, {job.RunCancel, "cancelled"}} {
 			b.send(id, tc.word, "user text")
@@ -185,7 +185,7 @@ func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
 		b.retry(grandchild)
 		b.Record(&command.DeleteRuns{Runs: []job.ID{id}})
 		for _, run := range []job.ID{child, grandchild} {
-			b.wantRejected(&command.TellRun{Run: run, Message: job.RunMessage{Word: job.RunRetry}}, "parent_deleted")
+			b.wantRejected(&command.TellRun{Run: run, Message: job.RunMessage{Kind: job.RunRetry}}, "parent_deleted")
 		}
 		b.lead()
 		b.wantEnd(grandchild, job.RunFailed, "was deleted")

@@ -34,12 +34,12 @@ func (b *bundle) wantChain(runs int, limit string) {
 	}
 	var faults []string
 	for _, w := range b.Machine.Workflows() {
-		faults = append(faults, w.Fault)
+		faults = append(faults, w.TriggerError)
 	}
 	reported := strings.Contains(fmt.Sprint(faults), limit)
 	for _, r := range list {
-		if !r.State.Ended() || r.Caused != nil && r.Caused.Open != 0 {
-			b.t.Fatalf("run %d is %s with totals %+v", r.ID, r.State, r.Caused)
+		if !r.State.Ended() || r.ChainTotals != nil && r.ChainTotals.Open != 0 {
+			b.t.Fatalf("run %d is %s with totals %+v", r.ID, r.State, r.ChainTotals)
 		}
 		reported = reported || r.Error != nil && r.Error.Kind == job.CodeChainLimit && strings.Contains(r.Error.Message, limit)
 	}
@@ -150,7 +150,7 @@ func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
 		b.set("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
 		b.Record(&command.SetQueue{Queue: "q", Paused: true})
 		b.wantDone("[page ]")
-		if b.Machine.Workflow("broken1").Fault == "" {
+		if b.Machine.Workflow("broken1").TriggerError == "" {
 			b.t.Error("the error of the second trigger was not recorded")
 		}
 	})

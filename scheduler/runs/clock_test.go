@@ -19,7 +19,7 @@ func (b *bundle) wantCompleted(id job.ID) {
 	b.t.Helper()
 	synctest.Wait()
 	if r := b.run(id); r.State != job.RunCompleted {
-		b.t.Errorf("the run is %s, and is to be looked at at %s; it is %s", r.State, r.Wake, b.service.wall())
+		b.t.Errorf("the run is %s, and is to be looked at at %s; it is %s", r.State, r.WakeAt, b.service.wall())
 	}
 }
 

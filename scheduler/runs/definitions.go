@@ -150,17 +150,17 @@ func (d *Definitions) named(name job.Key, version int) bool {
 // OfRun returns what a run does: a workflow, or what a step of it does again and again.
 func (d *Definitions) OfRun(ctx context.Context, r *job.Run) (*workflow.Definition, error) {
 	key := job.KeyOf(r.Namespace, r.Workflow)
-	if w := d.machine.Workflow(key); w != nil && !w.Has(r) {
+	if w := d.machine.Workflow(key); w != nil && !w.OwnsRun(r) {
 		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the workflow %q of the run was deleted, and there is another one with its name", r.Workflow)
 	}
 	whole, err := d.Of(ctx, key, r.Version)
-	if err != nil || r.Body == "" {
+	if err != nil || r.LoopStep == "" {
 		return whole, err
 	}
-	if body := whole.Body(r.Body); body != nil {
+	if body := whole.Body(r.LoopStep); body != nil {
 		return body, nil
 	}
-	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no steps in step %s", r.Version, r.Workflow, r.Body)
+	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no steps in step %s", r.Version, r.Workflow, r.LoopStep)
 }
 
 // Begin returns what a run of a workflow is begun with, in its newest version when version is zero.
@@ -217,7 +217,7 @@ func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error)
 		return nil, err
 	}
 	defer budget.ClientParsing.Acquire()()
-	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.At(wallclock.Now())}
+	w := &world{term: &term{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
 	reasons := workflow.Explain(def, r, w)
 	return reasons, w.fault
 }
@@ -229,7 +229,7 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 	refused := func(why, hint string) error {
 		return job.Errorf(job.Conflict, "wrong_state", "run %d is %s, and %s", r.ID, r.State, why).WithHint("%s", hint)
 	}
-	switch m.Word { //nolint:exhaustive // others are not said by people
+	switch m.Kind { //nolint:exhaustive // others are not said by people
 	case job.RunRetry:
 		if !ended || r.State == job.RunCompleted {
 			return refused("goes on where it failed only once it has", "begin another run instead")
@@ -259,7 +259,7 @@ func (d *Definitions) Hears(ctx context.Context, r *job.Run, m *job.RunMessage) 
 			return refused("hears nothing any more", "begin another run instead, or have this one retried")
 		}
 		full := len(r.Signals) >= job.MaxRunSignals || r.SignalBytes()+len(m.Payload) > job.MaxRunSignalBytes
-		if m.Word == job.RunSignal && full && !d.awaits(ctx, r, m.Name) {
+		if m.Kind == job.RunSignal && full && !d.awaits(ctx, r, m.Name) {
 			return refused(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), r.SignalBytes()>>10),
 				"send the signal when a step waits for it")
 		}
@@ -286,7 +286,7 @@ func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMess
 	if why := def.Retry(r); why != nil {
 		return why
 	}
-	if m.Payload == nil || r.Body != "" { // the input of an item has no schema
+	if m.Payload == nil || r.LoopStep != "" { // the input of an item has no schema
 		return nil
 	}
 	spec, err := d.Begin(ctx, r.Namespace, r.Workflow, r.Version, m.Payload)
@@ -299,7 +299,7 @@ func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMess
 	}
 	for i := range r.Steps {
 		if s := &r.Steps[i]; s.State == job.StepCompleted && def.Approval(s.ID) != nil {
-			if spec.Input.Equal(r.Given()) {
+			if spec.Input.Equal(r.EffectiveInput()) {
 				break
 			}
 			return job.Errorf(job.Conflict, "input_approved", "step %s of run %d was approved for a different input", s.ID, r.ID).

@@ -48,7 +48,7 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 
 		// A transition that was computed before the deletion cannot reopen the child.
 		child := b.run(b.run(id).Step("a").Run)
-		reopen := &command.AdvanceRun{Run: child.ID, Turn: child.Turn, Change: job.RunTurn{Head: job.RunHead{State: job.RunRunning}}}
+		reopen := &command.AdvanceRun{Run: child.ID, Turn: child.TransitionCount, Change: job.RunTransition{Status: job.RunStatus{State: job.RunRunning}}}
 		b.wantRejected(reopen, "workflow_not_found")
 
 		b.retry(id)

@@ -40,7 +40,7 @@ func waitsForDisk(x *turn, level disk.Level) bool {
 // stopping reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
 // steps cannot be cancelled.
 func stopping(r *job.Run) bool {
-	return r.State == job.RunStopping || r.State != job.RunCompensating && r.State != job.RunFinishing && r.Told(job.RunCancel)
+	return r.State == job.RunStopping || r.State != job.RunCompensating && r.State != job.RunFinishing && r.HasMessage(job.RunCancel)
 }
 
 // minimalStop replaces full, a transition of a stopping run that would wait for disk space, with
@@ -65,7 +65,7 @@ func (t *term) minimalStop(ctx context.Context, d *workflow.Definition, w *world
 // to that message.
 func referToInbox(c *command.AdvanceRun, inbox []job.RunMessage) {
 	messages := make(map[*byte]int) // a transition passes payloads on without copying them
-	for i := range inbox[:c.Change.Seen] {
+	for i := range inbox[:c.Change.Consumed] {
 		if p := inbox[i].Payload; len(p) > 0 {
 			messages[&p[0]] = i
 		}

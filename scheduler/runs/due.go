@@ -149,7 +149,7 @@ func (t *term) find(ctx context.Context, after *fsm.Woken, horizon job.Time) err
 		if len(list) < dueAtOnce {
 			// All that wait for a time are read again, also those whose time has come: by a clock
 			// that is set back it hasn't. Those that had their turn are not among them.
-			*after = fsm.Woken{At: job.WakeAtOnce, ID: math.MaxInt64}
+			*after = fsm.Woken{At: job.WakeImmediately, ID: math.MaxInt64}
 			return nil
 		}
 	}

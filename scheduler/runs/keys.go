@@ -85,10 +85,10 @@ func (k *keys) take() (list []keyed, fresh bool) {
 // waitsForKey reports whether a run has to wait until it is admitted, whatever else it was told: it has yet to
 // begin, or is to go on where it failed.
 func waitsForKey(r *job.Run) bool {
-	if r.Key == "" || r.Told(job.RunAdmit) {
+	if r.Key == "" || r.HasMessage(job.RunAdmit) {
 		return false
 	}
-	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.Told(job.RunRetry) && !r.RetryCancelled()
+	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !r.RetryCancelled()
 }
 
 // changed has the key of a run looked at, because the run has come or ended. Of one that is there no more
@@ -173,8 +173,8 @@ func (t *term) admitKey(ctx context.Context, x keyed) error {
 		return err
 	}
 	var items []command.Item
-	tell := func(r *job.Run, word job.RunWord, text string) {
-		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: job.RunMessage{Word: word, Text: text}}})
+	tell := func(r *job.Run, word job.RunMessageKind, text string) {
+		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: word, Text: text}}})
 	}
 	going, queued := 0, false
 	for _, r := range open {
@@ -190,7 +190,7 @@ func (t *term) admitKey(ctx context.Context, x keyed) error {
 		}
 		switch waits := waitsForKey(r); {
 		case full == job.CancelOldest && i < len(open)-limit:
-			if r.State != job.RunStopping && !r.Told(job.RunCancel) {
+			if r.State != job.RunStopping && !r.HasMessage(job.RunCancel) {
 				tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
 			}
 		case !waits:

@@ -16,7 +16,7 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 		id := b.start("{}")
 		synctest.Wait()
 		signal := func(name string) {
-			m := job.RunMessage{Word: job.RunSignal, Name: name}
+			m := job.RunMessage{Kind: job.RunSignal, Name: name}
 			if err := b.defs.Hears(b.t.Context(), b.run(id), &m); err != nil {
 				b.t.Fatal(err)
 			}
@@ -58,7 +58,7 @@ func TestWaitingRunWithUnreadableDefinitionFailsAfterFailover(t *testing.T) {
 func TestUnreadableTriggersAreReportedOnTheWorkflow(t *testing.T) {
 	playOnce(t, "{workflow: w, triggers: [{event: {type: queue.paused}}], steps: [{job: one}]}", false, func(b *bundle) {
 		b.leadWithStricterParser()
-		if fault := b.Machine.Workflow(job.KeyOf("", "w")).Fault; !strings.Contains(fault, "can't read version 1") {
+		if fault := b.Machine.Workflow(job.KeyOf("", "w")).TriggerError; !strings.Contains(fault, "can't read version 1") {
 			b.t.Errorf("fault = %q, want the parse error", fault)
 		}
 	})

@@ -256,7 +256,7 @@ func (t *term) resolve(m *matcher, x *wait, event job.JSON, failed *job.RunError
 	}
 	t.watch.close(x)
 	m.results = append(m.results, command.Item{Namespace: x.run.Namespace, Command: &command.TellRun{
-		Run: x.run.ID, Message: job.RunMessage{Word: job.RunEvent, Step: x.step, Times: x.times, Payload: event, Error: failed},
+		Run: x.run.ID, Message: job.RunMessage{Kind: job.RunEvent, Step: x.step, StartCount: x.times, Payload: event, Error: failed},
 	}})
 }
 

@@ -229,7 +229,7 @@ func TestListCacheIsLimitedAndReleased(t *testing.T) {
 			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.bytes, limit)
 		}
 		for _, id := range ids {
-			b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+			b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		}
 		b.work()
 		synctest.Wait()

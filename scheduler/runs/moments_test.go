@@ -24,7 +24,7 @@ func TestKeys_told(t *testing.T) {
 	playOnce(t, keyed1, false, func(b *bundle) {
 		b.stop() // so that it has not heard it
 		id := b.start("{}")
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunSignal, Name: "early"}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "early"}})
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestKeys_told(t *testing.T) {
 		if err := (&term{Service: s}).admitKey(b.t.Context(), keyedOf(b.run(id))); err != nil {
 			b.t.Fatal(err)
 		}
-		if !b.run(id).Told(job.RunAdmit) {
+		if !b.run(id).HasMessage(job.RunAdmit) {
 			b.t.Error("it is not admitted")
 		}
 	})
@@ -60,7 +60,7 @@ func TestDeleted_child(t *testing.T) {
 	play(t, source, func(b *bundle) {
 		b.fails["two"] = true
 		id := b.start("{}")
-		child := b.round()[0].Of.Run
+		child := b.round()[0].RunStep.Run
 		synctest.Wait()
 		if r := b.Record(&command.DeleteRuns{Runs: []job.ID{child}})[0]; r.Count != 0 {
 			b.t.Error("it was deleted")
@@ -173,7 +173,7 @@ func TestKeys_long(t *testing.T) {
 		for want := range slices.Chunk(ids, 30) {
 			var got []job.ID
 			for _, j := range b.round() {
-				got = append(got, j.Of.Run)
+				got = append(got, j.RunStep.Run)
 			}
 			if slices.Sort(got); !slices.Equal(got, want) {
 				b.t.Fatalf("runs %v go on, want %v", got, want)

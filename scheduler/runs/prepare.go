@@ -67,7 +67,7 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 			return
 		}
 		for _, p := range made {
-			if x := p.turn; p.item < len(results) && results[p.item].Turned && (x.next.Wake != 0 || len(x.acts) > 0 || x.run.Acts) {
+			if x := p.turn; p.item < len(results) && results[p.item].Turned && (x.next.WakeAt != 0 || len(x.acts) > 0 || x.run.NeedsLeader) {
 				t.adopt(x.run.Namespace, results[p.item].Run)
 			}
 		}
@@ -79,7 +79,7 @@ func (t *term) first(namespace string, spec *job.RunSpec, b *budget.Budget) *tur
 	if spec.Key != "" {
 		return nil
 	}
-	r := &job.Run{Namespace: namespace, RunSpec: *spec, RunHead: job.RunHead{State: job.RunRunning}}
+	r := &job.Run{Namespace: namespace, RunSpec: *spec, RunStatus: job.RunStatus{State: job.RunRunning}}
 	if t.Definitions.named(job.KeyOf(namespace, spec.Workflow), spec.Version) {
 		return nil // nobody knows its id yet
 	}
@@ -92,15 +92,15 @@ func (t *term) then(c *command.Finish, made []prepared, b *budget.Budget) *turn 
 		return nil
 	}
 	j := t.Machine.JobInMemory(c.Job)
-	if j == nil || j.Of == nil || j.Of.Item > 0 /* items are not in memory */ || j.Fence != c.Fence || j.CancelRequested {
+	if j == nil || j.RunStep == nil || j.RunStep.Item > 0 /* items are not in memory */ || j.Fence != c.Fence || j.CancelRequested {
 		return nil
 	}
 	for _, p := range made {
-		if p.turn.run.ID == j.Of.Run {
+		if p.turn.run.ID == j.RunStep.Run {
 			return nil // one at a time
 		}
 	}
-	row := t.Machine.RunInMemory(j.Of.Run)
+	row := t.Machine.RunInMemory(j.RunStep.Run)
 	if row == nil || len(row.Inbox) > 0 {
 		return nil
 	}

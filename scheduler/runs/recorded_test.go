@@ -45,7 +45,7 @@ func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
 		b.fails["visit"] = true
 		b.wantEnd(id, job.RunFailed, "")
 		b.fails["visit"] = false
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
 		b.wantDone("[visit 2 visit 3]")
 	})
 }
@@ -107,12 +107,12 @@ func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
 		id := b.start(`{"hosts":[1,2,3]}`)
 		b.wantEnd(id, job.RunFailed, "")
 		b.fails["visit"] = false
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
 		b.wantDone("[]")
 		if r := b.run(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
 			b.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
 		}
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
 		b.wantDone("[visit 1 visit 2 visit 3]")
 	})
 }
@@ -141,10 +141,10 @@ func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
 		b.fails["deploy"] = true
 		id := b.start(`{"a":1,"b":2}`)
 		synctest.Wait()
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunVote, Approve: true}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
 		b.wantEnd(id, job.RunFailed, "")
 		retry := func(input string) error {
-			return b.defs.Hears(b.t.Context(), b.run(id), &job.RunMessage{Word: job.RunRetry, Payload: job.JSON(input)})
+			return b.defs.Hears(b.t.Context(), b.run(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
 		}
 		if err := retry(`{"b": 2, "a": 1}`); err != nil {
 			b.t.Errorf("retry with the same input: %v", err)
@@ -160,7 +160,7 @@ func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
 	if d == nil {
 		t.Fatal(problems)
 	}
-	r := &job.Run{RunHead: job.RunHead{State: job.RunRunning}, Steps: []job.RunStep{{ID: "ask", State: job.StepRunning}}}
+	r := &job.Run{RunStatus: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "ask", State: job.StepRunning}}}
 	if acts := d.Acts(r, &world{run: r}); len(acts) != 1 || acts[0].Failed == nil {
 		t.Errorf("acts = %+v", acts)
 	}

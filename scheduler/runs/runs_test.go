@@ -347,7 +347,7 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 		}
 		b.Record(&command.SetQueue{Queue: "late"})
 		synctest.Wait()
-		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 2 || !strings.Contains(w.Fault, "trigger wrong") {
+		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 2 || !strings.Contains(w.TriggerError, "trigger wrong") {
 			t.Errorf("workflow %+v", w)
 		}
 	})
@@ -362,7 +362,7 @@ func TestKeys_retry(t *testing.T) {
 		b.fails["one"] = false
 		second := b.start("{}")
 		synctest.Wait()
-		b.Record(&command.TellRun{Run: first, Message: job.RunMessage{Word: job.RunRetry}})
+		b.Record(&command.TellRun{Run: first, Message: job.RunMessage{Kind: job.RunRetry}})
 		synctest.Wait()
 		if r, s := b.run(first), b.run(second); r.State != job.RunFailed || s.State != job.RunRunning {
 			b.t.Errorf("while the second one runs the first is %s, the second %s", r.State, s.State)
@@ -379,7 +379,7 @@ func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 	play(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *bundle) {
 		id := b.start("")
 		signal := func(name string) error {
-			m := job.RunMessage{Word: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
+			m := job.RunMessage{Kind: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
 			err := b.defs.Hears(b.t.Context(), b.run(id), &m)
 			if err == nil {
 				b.Record(&command.TellRun{Run: id, Message: m})

@@ -104,7 +104,7 @@ const shards = 4
 func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := &term{Service: s, log: s.Log.With(obs.Term(number)), due: newDue(), keys: newKeys(), acts: newActs(), watch: newWatch(s.Machine.LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
-	told := s.Machine.SubscribeTo(s.Machine.LastEvent(), job.RunSubmitted, job.RunTold, job.RunEnded)
+	told := s.Machine.SubscribeTo(s.Machine.LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
 		t.shards[i] = newShard()
 	}
@@ -146,7 +146,7 @@ func (t *term) follow(ctx context.Context, told *fsm.Subscription) error {
 			} else {
 				t.lists.take(events[i].Subject.ID) // releases them
 			}
-			if events[i].Type != job.RunTold {
+			if events[i].Type != job.RunNotified {
 				t.changed(ctx, events[i].Subject.ID)
 			}
 		}
@@ -172,4 +172,4 @@ func (t *term) shardOf(id job.ID) *shard {
 }
 
 // wall is the wall clock in the words of the log.
-func (s *Service) wall() job.Time { return job.At(s.clock()) }
+func (s *Service) wall() job.Time { return job.TimeOf(s.clock()) }

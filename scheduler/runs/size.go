@@ -89,8 +89,8 @@ func (*overBudget) Error() string { return "the transition exceeds its size budg
 // that is at its limit, one failed start ends a loop, so there is no need to store a thousand.
 func (t *term) startsFor(r *job.Run) int {
 	if r.Chain != nil && r.Chain.Root != 0 {
-		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.Caused != nil &&
-			(root.Caused.Open >= job.MaxChainOpen || root.Caused.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
+		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.ChainTotals != nil &&
+			(root.ChainTotals.Open >= job.MaxChainOpen || root.ChainTotals.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
 			return 1
 		}
 	}
@@ -162,7 +162,7 @@ func (t *term) stopInParts(ctx context.Context, x *turn) bool {
 	c.StopJobs = nil
 	c.StopRuns = slices.DeleteFunc(c.StopRuns, func(s command.RunStop) bool {
 		if s.Of == nil { // others become the child of a step, atomically with the transition
-			add(&command.TellRun{Run: s.Run, Message: job.RunMessage{Word: s.Word, Text: s.Text}})
+			add(&command.TellRun{Run: s.Run, Message: job.RunMessage{Kind: s.Word, Text: s.Text}})
 		}
 		return s.Of == nil
 	})

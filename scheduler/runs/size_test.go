@@ -21,7 +21,7 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
 			b.t.Fatalf("%d jobs were created while disk space was low", n)
 		}
-		b.Record(&command.TellRun{Run: cancelled, Message: job.RunMessage{Word: job.RunCancel}})
+		b.Record(&command.TellRun{Run: cancelled, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(cancelled, job.RunCancelled, "")
 
 		b.diskLevel.Store(int32(disk.OK))
@@ -55,8 +55,8 @@ func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
 		b.diskLevel.Store(int32(disk.Critical))
 		id := b.start("{}")
 		time.Sleep(time.Minute)
-		if r := b.run(id); r.Turn > 1 {
-			b.t.Fatalf("the run is %s after %d transitions", r.State, r.Turn)
+		if r := b.run(id); r.TransitionCount > 1 {
+			b.t.Fatalf("the run is %s after %d transitions", r.State, r.TransitionCount)
 		}
 		b.diskLevel.Store(int32(disk.Low))
 		time.Sleep(time.Minute)
@@ -69,7 +69,7 @@ func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
 	})
 }
@@ -79,7 +79,7 @@ func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Low))
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		time.Sleep(time.Minute)
 		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
 			b.t.Errorf("%d jobs were created while disk space was low", n)
@@ -97,7 +97,7 @@ func TestManyJobsAreCancelledInParts(t *testing.T) {
 			}
 			return nil
 		})
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
 		if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
 			b.t.Errorf("%d jobs were cancelled, want 100", n)
@@ -131,16 +131,16 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 	playOnce(t, `{workflow: w, steps: [{foreach: "${{ range(200) }}", limit: 200, steps: [{foreach: "${{ range(2) }}", steps: [{delay: 1h}]}]}]}`, false, func(b *bundle) {
 		id := b.start("{}")
 		time.Sleep(time.Minute)
-		if open := b.run(id).Caused.Open; open != 600 {
+		if open := b.run(id).ChainTotals.Open; open != 600 {
 			b.t.Errorf("the chain has %d open runs, want 600", open)
 		}
-		if steps := b.run(id).Caused.OpenSteps; steps != 600 {
+		if steps := b.run(id).ChainTotals.OpenSteps; steps != 600 {
 			b.t.Errorf("the chain has %d steps in open runs, want 600", steps)
 		}
 		b.diskLevel.Store(int32(disk.Critical))
-		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunCancel}})
+		b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		b.wantEnd(id, job.RunCancelled, "")
-		if totals := b.run(id).Caused; totals.Open != 0 || totals.OpenSteps != 0 {
+		if totals := b.run(id).ChainTotals; totals.Open != 0 || totals.OpenSteps != 0 {
 			b.t.Errorf("the chain still has open runs: %+v", totals)
 		}
 	})

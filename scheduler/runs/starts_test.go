@@ -19,7 +19,7 @@ func (b *bundle) set(name, fields string) {
 
 func (b *bundle) retry(id job.ID) {
 	b.t.Helper()
-	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Word: job.RunRetry}})
+	b.Record(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
 }
 
 func (b *bundle) wantDone(want string) {
@@ -106,8 +106,8 @@ workflow: w
 input: {k: {type: string, default: x}, n: {type: integer, default: 1}}
 concurrency: {key: "${{ input.k }}"}
 steps: [{id: a, job: one, compensate: {job: undo}}]`
-	in := func(state job.RunState) job.Run { return job.Run{RunHead: job.RunHead{State: state}} }
-	retry := func(input string) job.RunMessage { return job.RunMessage{Word: job.RunRetry, Payload: job.JSON(input)} }
+	in := func(state job.RunState) job.Run { return job.Run{RunStatus: job.RunStatus{State: state}} }
+	retry := func(input string) job.RunMessage { return job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)} }
 	undone, full := in(job.RunFailed), in(job.RunRunning)
 	undone.Steps = []job.RunStep{{ID: "~a", State: job.StepCompleted}}
 	full.Signals = make([]job.Signal, job.MaxRunSignals)
@@ -122,8 +122,8 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			{"retry with a wrong input", in(job.RunFailed), retry(`{"n":"one"}`), "the input /n"},
 			{"retry with another key", in(job.RunFailed), retry(`{"k":"y"}`), "another key"},
 			{"retry gets the defaults", in(job.RunFailed), retry(`{}`), `"n":1`},
-			{"pause before the start", in(job.RunPending), job.RunMessage{Word: job.RunPause}, "can't be paused"},
-			{"one signal too many", full, job.RunMessage{Word: job.RunSignal, Name: "s"}, "100 signals"},
+			{"pause before the start", in(job.RunPending), job.RunMessage{Kind: job.RunPause}, "can't be paused"},
+			{"one signal too many", full, job.RunMessage{Kind: job.RunSignal, Name: "s"}, "100 signals"},
 		} {
 			tt.run.RunSpec = job.RunSpec{Workflow: "w", Version: 1, Key: "x"}
 			err := b.defs.Hears(b.t.Context(), &tt.run, &tt.message)

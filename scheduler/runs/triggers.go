@@ -55,7 +55,7 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 	from, _ = t.Machine.Applied()
 	heldBytes := 0
 	for _, w := range t.Machine.Workflows() {
-		if !w.Triggered {
+		if !w.HasTriggers {
 			continue
 		}
 		d, err := t.Definitions.load(ctx, w.Key(), w.Version)
@@ -97,12 +97,12 @@ func (t *term) triggers(ctx context.Context) (list []trigger, from uint64, types
 // since returns the index of the log behind which a trigger listens. One that the newest version has added does
 // not see what happened before that.
 func (t *term) since(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
-	if w.Seen >= w.Rev {
-		return w.Seen
+	if w.TriggerIndex >= w.Rev {
+		return w.TriggerIndex
 	}
 	before, err := t.Definitions.Of(ctx, w.Key(), w.VersionBefore(w.Version))
 	if err == nil && slices.ContainsFunc(before.Triggers, func(x workflow.Trigger) bool { return x.Name == of.Name && x.Event != nil }) {
-		return w.Seen
+		return w.TriggerIndex
 	}
 	return w.Rev
 }
@@ -191,10 +191,10 @@ func (t *term) originOf(ctx context.Context, e *job.Event) *job.Run {
 	case e.Subject.Kind == job.KindRun:
 		of = &job.StepRef{Run: e.Subject.ID}
 	case e.Row != nil:
-		of = e.Row.Of
+		of = e.Row.RunStep
 	case e.Job != 0:
 		if j, err := t.Machine.Job(ctx, e.Job); err == nil {
-			of = j.Of
+			of = j.RunStep
 		}
 	}
 	return t.runOf(ctx, of)
@@ -215,7 +215,7 @@ func (t *term) runOf(ctx context.Context, of *job.StepRef) *job.Run {
 // causedBy reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
 // about a fault of its triggers. A trigger that saw those would go on for ever.
 func (t *term) causedBy(ctx context.Context, e *job.Event, origin *job.Run, name string) bool {
-	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowUntriggered) {
+	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed) {
 		return true
 	}
 	for r := origin; r != nil; r = t.runOf(ctx, r.Parent) {
@@ -233,7 +233,7 @@ func (t *term) ofItem(ctx context.Context, e *job.Event) bool {
 		return false
 	}
 	r, err := t.Machine.WorkflowRun(ctx, e.Subject.ID)
-	return err == nil && r.Body != ""
+	return err == nil && r.LoopStep != ""
 }
 
 // triggered adds the runs that an event starts to out, or the reasons why they cannot start.
@@ -256,9 +256,9 @@ func (t *term) triggered(ctx context.Context, list []trigger, e *job.Event, work
 		if t.causedBy(ctx, e, origin, name) {
 			continue
 		}
-		f := firing{workflow: x.workflow, trigger: x.name, event: e.ID, afterFault: e.Type == job.WorkflowUntriggered}
+		f := firing{workflow: x.workflow, trigger: x.name, event: e.ID, afterFault: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
-			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterFault
+			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
 		b := work.budget(x.workflow, e)
 		if b.Err() != nil {

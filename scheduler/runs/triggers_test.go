@@ -99,7 +99,7 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		b.stop()
 		b.lead()
 		b.wantDone("[]")
-		if fault := b.Machine.Workflow("w").Fault; fault != "" {
+		if fault := b.Machine.Workflow("w").TriggerError; fault != "" {
 			b.t.Errorf("trigger error: %s", fault)
 		}
 	})
@@ -172,7 +172,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 			}
 			b.lead()
 			b.wantDone("[]")
-			if fault := b.Machine.Workflow("w").Fault; !strings.Contains(fault, "missed events") {
+			if fault := b.Machine.Workflow("w").TriggerError; !strings.Contains(fault, "missed events") {
 				b.t.Errorf("trigger error = %q", fault)
 			}
 		})

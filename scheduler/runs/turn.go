@@ -120,7 +120,7 @@ func (t *term) report(ctx context.Context, x *turn) {
 		}
 		t.log.Log(ctx, level, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
 	}
-	for i := range x.run.Inbox[:x.command.Change.Seen] {
+	for i := range x.run.Inbox[:x.command.Change.Consumed] {
 		// A message from a child run only passes the child's error on.
 		if m := &x.run.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
 			t.chainLimited(ctx, m.Error.Message)
@@ -155,8 +155,8 @@ func (x *turn) item() command.Item {
 
 // recorded does what follows from a turn that was recorded.
 func (t *term) recorded(ctx context.Context, x *turn) {
-	if x.next.Wake != 0 && !x.next.State.Ended() {
-		t.due.at(x.next.Wake, t.wall(), x.run.ID)
+	if x.next.WakeAt != 0 && !x.next.State.Ended() {
+		t.due.at(x.next.WakeAt, t.wall(), x.run.ID)
 	}
 	t.begin(ctx, x.next, x.acts)
 }
@@ -171,7 +171,7 @@ func (t *term) decide(ctx context.Context, s *shard, id job.ID, level disk.Level
 		return nil, err
 	}
 	now := t.wall()
-	if len(r.Inbox) == 0 && r.Turn > 0 && (r.Wake == 0 || r.Wake > now || r.State.Ended()) || len(r.Inbox) == 0 && waitsForKey(r) {
+	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && waitsForKey(r) {
 		if s.isAdopted(id) {
 			return nil, t.adopted(ctx, r, now)
 		}
@@ -251,9 +251,9 @@ func (t *term) transition(ctx context.Context, d *workflow.Definition, w *world,
 	if w.fault != nil {
 		return nil, w.fault
 	}
-	next := r.After(&what.RunTurn)
+	next := r.WithTransition(&what.RunTransition)
 	x := &turn{run: r, next: next, acts: d.Acts(next, w)}
-	what.Head.Acts = len(x.acts) > 0
+	what.Status.NeedsLeader = len(x.acts) > 0
 	if idle(r, what) {
 		return nil, nil //nolint:nilnil // nothing has changed
 	}
@@ -273,18 +273,18 @@ func (t *term) transition(ctx context.Context, d *workflow.Definition, w *world,
 
 // idle reports whether a turn changes nothing.
 func idle(r *job.Run, t *workflow.Turn) bool {
-	return r.Turn > 0 && t.Seen == 0 && len(t.Steps)+len(t.Items)+len(t.Jobs)+len(t.Runs)+len(t.Reopen)+len(t.Cancel) == 0 && t.Pass == 0 &&
-		reflect.DeepEqual(t.Head, r.RunHead)
+	return r.TransitionCount > 0 && t.Consumed == 0 && len(t.Steps)+len(t.Items)+len(t.Jobs)+len(t.Runs)+len(t.Reopen)+len(t.Cancel) == 0 && t.Pass == 0 &&
+		reflect.DeepEqual(t.Status, r.RunStatus)
 }
 
 // commands makes the command of a turn.
 func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *world, limit sizeLimit) error {
 	r := x.run
-	c := &command.AdvanceRun{Run: r.ID, Turn: r.Turn, Change: what.RunTurn}
+	c := &command.AdvanceRun{Run: r.ID, Turn: r.TransitionCount, Change: what.RunTransition}
 	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
 		e.Step, e.Item = step, item
-		c.Ended = append(c.Ended, job.RunMessage{Word: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.ClipError(e)})
+		c.Ended = append(c.Ended, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.ClipError(e)})
 	}
 	for i := range what.Jobs {
 		j := &what.Jobs[i]
@@ -320,7 +320,7 @@ func (t *term) commands(ctx context.Context, x *turn, what *workflow.Turn, w *wo
 			return err
 		}
 		if child.Detached {
-			c.Ended = append(c.Ended, job.RunMessage{Word: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
+			c.Ended = append(c.Ended, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
 		}
 	}
 	for _, again := range what.Reopen {
@@ -380,7 +380,7 @@ func (t *term) admitStep(r *job.Run, template *job.Template, w *world, work *bud
 
 // child is the spec of a run that a run begins.
 func (t *term) child(ctx context.Context, r *job.Run, c *workflow.Child, work *budget.Budget) (*job.RunSpec, *job.RunError) {
-	spec := &job.RunSpec{Workflow: r.Workflow, Version: r.Version, Body: c.Body, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
+	spec := &job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.Body, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
 	if spec.Depth > job.MaxRunDepth {
 		return nil, &job.RunError{Kind: "run", Message: fmt.Sprintf("runs are nested %d levels deep, which is the limit", job.MaxRunDepth)}
 	}

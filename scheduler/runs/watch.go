@@ -97,7 +97,7 @@ func (w *watch) set(r *job.Run, want []workflow.Act, inherited bool) {
 		st := find(want[i].Step)
 		x := w.find(r.ID, st)
 		if x == nil {
-			x = &wait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, times: st.Times, since: st.Since, inherited: inherited}
+			x = &wait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, times: st.StartCount, since: st.WaitIndex, inherited: inherited}
 			w.add(x, want[i].Event.Types)
 		}
 		next = append(next, x)
@@ -115,7 +115,7 @@ func (w *watch) set(r *job.Run, want []workflow.Act, inherited bool) {
 // find returns the wait of a step, or nil. The caller holds w.mu.
 func (w *watch) find(run job.ID, st *job.RunStep) *wait {
 	for _, x := range w.waits[run] {
-		if x.step == st.ID && x.times == st.Times && x.since == st.Since {
+		if x.step == st.ID && x.times == st.StartCount && x.since == st.WaitIndex {
 			return x
 		}
 	}

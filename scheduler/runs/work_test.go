@@ -38,7 +38,7 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 		}
 		const events = 30
 		pause(events)
-		started, fault := runs["costly"].Load(), b.Machine.Workflow("costly").Fault
+		started, fault := runs["costly"].Load(), b.Machine.Workflow("costly").TriggerError
 		if runs["w"].Load() != events || started == 0 || started == events || !strings.Contains(fault, "triggers exceed their work limit") {
 			b.t.Errorf("%d and %d runs for %d events; trigger error: %s", runs["w"].Load(), started, events, fault)
 		}
@@ -80,7 +80,7 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 			end.Result = job.JSON(`{"a":"` + costlyValue + `"}`)
 			b.Record(end)
 		}
-		largest := b.largestTransition(func(c *command.AdvanceRun) int { return c.Change.Seen })
+		largest := b.largestTransition(func(c *command.AdvanceRun) int { return c.Change.Consumed })
 		b.lead()
 		b.wantEnd(id, job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {

@@ -17,7 +17,7 @@ func planMany(b *testing.B, n int) (t *term, start job.Time) {
 	b.Helper()
 	l, stop := fsmtest.Open(b, b.TempDir())
 	b.Cleanup(stop)
-	start = job.At(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+	start = job.TimeOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 	payload := job.JSON(fmt.Sprintf(`{"text":"%0190d"}`, 1))
 	commands := make([]command.Command, 0, 1000)
 	for i := range n {
@@ -81,7 +81,7 @@ func BenchmarkDecide(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	row.Cursor = job.At(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+	row.Cursor = job.TimeOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 	b.ReportAllocs()
 	for b.Loop() {
 		d := deciding{row: row, rule: rule, now: row.Cursor.Add(job.Minute)}

@@ -87,7 +87,7 @@ func (t *term) runsToCancel(ctx context.Context, row *job.Schedule, after job.ID
 	runs, next, err := t.machine.Runs(ctx, fsm.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPage)
 	for _, r := range runs {
 		if r.ID > row.ID && r.Cause.Kind == fsm.CauseSchedule && r.Cause.Name == row.Name {
-			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Word: job.RunCancel, Text: cancelReason(row)}})
+			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: job.RunCancel, Text: cancelReason(row)}})
 		}
 	}
 	return cancels, next, err

@@ -175,7 +175,7 @@ func (t *term) cancelCommand(ctx context.Context, c *command.Cancel) command.Com
 	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
 		return c
 	}
-	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Word: job.RunCancel, Text: c.Reason}}
+	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Kind: job.RunCancel, Text: c.Reason}}
 }
 
 // target is the result of admitting the job or run that a schedule starts.

@@ -9,8 +9,8 @@ import (
 
 func TestAPlanOfTheYear2500IsWaitedFor(t *testing.T) {
 	p := newPlans()
-	p.load(&job.Schedule{Name: "late", Next: job.At(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC))})
-	now := job.At(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
+	p.load(&job.Schedule{Name: "late", Next: job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC))})
+	now := job.TimeOf(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
 	if due, wait := p.take(now); due != nil || wait < 290*365*24*time.Hour {
 		t.Errorf("plan %v is due, the next in %s", due, wait)
 	}

@@ -96,4 +96,4 @@ func (t *term) follow(ctx context.Context, changes *fsm.Subscription) error {
 }
 
 // wall is the wall clock in the words of the log.
-func wall() job.Time { return job.At(wallclock.Now()) }
+func wall() job.Time { return job.TimeOf(wallclock.Now()) }

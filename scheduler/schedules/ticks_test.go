@@ -22,8 +22,8 @@ func (b *bundle) schedule(name, expression string, change func(*job.ScheduleSpec
 		change(&s)
 	}
 	s.Normalize()
-	now := job.At(time.Now())
-	row := &job.Schedule{Name: name, ScheduleSpec: s, Anchor: now}
+	now := job.TimeOf(time.Now())
+	row := &job.Schedule{Name: name, ScheduleSpec: s, IntervalAnchor: now}
 	if old, err := b.Machine.Schedule(job.Key(name)); err == nil {
 		row = new(*old)
 		row.ScheduleSpec = s
@@ -133,7 +133,7 @@ func TestTicks(t *testing.T) {
 			var last job.Time
 			late := false
 			ticks := b.made("s")
-			for at := b.row("s").Anchor + 10_000; at <= job.At(time.Now())-30_000; at += 10_000 {
+			for at := b.row("s").IntervalAnchor + 10_000; at <= job.TimeOf(time.Now())-30_000; at += 10_000 {
 				if len(ticks[at]) != 1 {
 					t.Fatalf("tick %s has %d jobs", clock(at), len(ticks[at]))
 				}
@@ -305,7 +305,7 @@ func TestPause(t *testing.T) {
 	t.Run("it ends by itself, also under another leader", func(t *testing.T) {
 		play(t, func(b *bundle) {
 			b.schedule("s", "@every 10s", nil)
-			until := job.At(time.Now().Add(25 * time.Second))
+			until := job.TimeOf(time.Now().Add(25 * time.Second))
 			b.record(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
 			b.pass(5 * time.Second)
 			b.leadAgain()
@@ -507,7 +507,7 @@ func TestRejectedTickIsSkipped(t *testing.T) {
 
 func TestTickUsesLimitAddedToType(t *testing.T) {
 	play(t, func(b *bundle) {
-		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Unsaid = job.FieldConcurrency })
+		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Omitted = job.FieldConcurrency })
 		defaults := &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: `"in:" + queue`, Limit: 1}}}
 		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
 		b.pass(10 * time.Second)
@@ -575,7 +575,7 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 			for id := first; id < first+open; id++ {
 				if workflow == "" {
 					b.is(id, job.Cancelled)
-				} else if r, err := b.Machine.WorkflowRun(b.t.Context(), id); err != nil || !r.Told(job.RunCancel) {
+				} else if r, err := b.Machine.WorkflowRun(b.t.Context(), id); err != nil || !r.HasMessage(job.RunCancel) {
 					b.t.Fatalf("run %d was not cancelled: %v", id, err)
 				}
 			}

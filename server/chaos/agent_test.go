@@ -139,7 +139,7 @@ func runAgent(ctx context.Context) error {
 	agent.Handle(a, tickType, func(ctx context.Context, j *agent.Job[work]) (outcome, error) {
 		// All jobs of a schedule have the same payload: how long one takes is up to its
 		// id, and what it is for the agent is told beside it.
-		j.Args.Token = tickToken(j.Schedule, job.At(j.Tick))
+		j.Args.Token = tickToken(j.Schedule, job.TimeOf(j.Tick))
 		j.Args.Steps = int(int64(j.ID) % int64(j.Args.Steps+1))
 		return rec.work(ctx, j, s)
 	})

@@ -97,7 +97,7 @@ func (l *callLoad) draw(r *rand.Rand, token string) *called {
 		x.parts = 1 + r.IntN(20)
 	}
 	if r.IntN(4) == 0 {
-		x.opts.Stall = 250 * time.Millisecond
+		x.opts.IdleTimeout = 250 * time.Millisecond
 	}
 	return x
 }
@@ -134,7 +134,7 @@ func (l *callLoad) plain(ctx context.Context, r *rand.Rand, x *called, q questio
 		panic(err)
 	}
 	url := l.load.addrs[r.IntN(len(l.load.addrs))] + "/v1/agents/" + x.agent + "/call/" + callType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
-	x.opts.Stall = 0
+	x.opts.IdleTimeout = 0
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		panic(err)
@@ -144,13 +144,13 @@ func (l *callLoad) plain(ctx context.Context, r *rand.Rand, x *called, q questio
 	req.Header.Set("Authorization", "Bearer "+token)
 	resp, err := l.http.Do(req)
 	if err != nil {
-		x.refused = client.CodeNoAnswer
+		x.refused = client.CodeNoResponse
 		return
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
-		x.refused = client.CodeNoAnswer
+		x.refused = client.CodeNoResponse
 		return
 	}
 	if resp.StatusCode == http.StatusOK {

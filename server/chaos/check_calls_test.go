@@ -129,7 +129,7 @@ func (x *called) wrongEnd() (wrong []string) {
 	case "timeout":
 		ok = x.took >= x.opts.Timeout && len(x.end.Silent) > 0
 	case "stalled":
-		ok = x.opts.Stall > 0 && x.took >= x.opts.Stall && len(x.end.Silent) > 0
+		ok = x.opts.IdleTimeout > 0 && x.took >= x.opts.IdleTimeout && len(x.end.Silent) > 0
 	}
 	if !ok || len(x.answers)+len(x.end.Silent) != x.end.Asked {
 		wrong = append(wrong, fmt.Sprintf("it is said to have ended like this: %+v; there were %d answers", *x.end, len(x.answers)))

@@ -33,7 +33,7 @@ func (e *env) drain(ctx context.Context) time.Duration {
 		var err error
 		left, err = e.list(limited, e.nodes[0], client.Filter{Types: []string{"work", tickType, "exec", limitedType, pacedType, outputType}, States: active})
 		left = slices.DeleteFunc(left, func(j *job.Job) bool {
-			return j.State == job.Scheduled && j.ReadyAt > job.At(time.Now().Add(stillness)) && ahead(e.jumps, j.ReadyAt)
+			return j.State == job.Scheduled && j.ReadyAt > job.TimeOf(time.Now().Add(stillness)) && ahead(e.jumps, j.ReadyAt)
 		})
 		if err == nil && len(left) == 0 {
 			return time.Since(start)

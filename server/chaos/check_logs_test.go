@@ -83,15 +83,15 @@ func checkLog(j *job.Job, a *job.Attempt, lines []client.LogLine, logged int, f 
 	where := fmt.Sprintf("the log of attempt %d (%d) of job %d, %s", a.Number, a.Fence, j.ID, a.Outcome)
 	last, missing := int64(0), int64(0)
 	for _, l := range lines {
-		if l.Seq != last+l.Cut+1 {
-			f.violated(10, "%s: line %d comes after line %d, and says that %d are missing", where, l.Seq, last, l.Cut)
+		if l.Seq != last+l.DroppedLines+1 {
+			f.violated(10, "%s: line %d comes after line %d, and says that %d are missing", where, l.Seq, last, l.DroppedLines)
 			return
 		}
 		if want := logLine(uint64(a.Fence), int(l.Seq)); l.Text != want {
 			f.violated(10, "%s: line %d is %q", where, l.Seq, l.Text)
 			return
 		}
-		last, missing = l.Seq, missing+l.Cut
+		last, missing = l.Seq, missing+l.DroppedLines
 	}
 	switch a.Outcome {
 	case job.OutcomeCompleted, job.OutcomeFailed:

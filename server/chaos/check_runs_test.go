@@ -52,7 +52,7 @@ func (e *env) heldBack(ctx context.Context, r *client.Run) bool {
 	if len(e.jumps) == 0 {
 		return false
 	}
-	late := func(at job.Time) bool { return at > job.At(time.Now().Add(stillness)) && ahead(e.jumps, at) }
+	late := func(at job.Time) bool { return at > job.TimeOf(time.Now().Add(stillness)) && ahead(e.jumps, at) }
 	e.flows.mu.Lock()
 	defer e.flows.mu.Unlock()
 	if e.flows.late == nil {
@@ -147,7 +147,7 @@ func jobsOfRuns(jobs []*job.Job, late map[string]bool, f *findings) map[string]f
 	did := map[string]flowSeen{}
 	for _, j := range slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return int(a.ID - b.ID) }) {
 		var w flowWork
-		if err := json.Unmarshal(j.Payload, &w); err != nil || j.Of == nil {
+		if err := json.Unmarshal(j.Payload, &w); err != nil || j.RunStep == nil {
 			f.violated(21, "job %d has the payload %s, and is of no run", j.ID, j.Payload)
 			continue
 		}

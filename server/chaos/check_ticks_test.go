@@ -273,7 +273,7 @@ func checkTicks(events []job.Event, lives []*scheduleLife, jumps []jump, f *find
 				_ = m.planned.UnmarshalText([]byte(ev.Detail)) // take has complained
 				seen.jobs[ev.Job] = m
 			}
-		case ev.Ended() && owner[ev.Job] != nil:
+		case ev.EndsJob() && owner[ev.Job] != nil:
 			s := owner[ev.Job]
 			delete(s.open, ev.Job)
 			s.lastEnd = ev.Time

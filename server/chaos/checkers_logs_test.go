@@ -11,7 +11,7 @@ import (
 
 func TestCheckLog(t *testing.T) {
 	line := func(seq, cut int64) client.LogLine {
-		return client.LogLine{LogLine: job.LogLine{Seq: seq, Cut: cut, Text: logLine(7, int(seq))}}
+		return client.LogLine{LogLine: job.LogLine{Seq: seq, DroppedLines: cut, Text: logLine(7, int(seq))}}
 	}
 	wrong := line(2, 0)
 	wrong.Text = logLine(6, 2)

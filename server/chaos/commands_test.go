@@ -89,7 +89,7 @@ func (e *env) stampsOfCommands() string { return filepath.Join(e.folder, "comman
 // command returns a job whose command runs for the given number of steps.
 func (e *env) command(steps int) client.Submission {
 	return client.Submission{
-		Type: "exec", Retry: client.Retry{Backoff: job.Fixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
+		Type: "exec", Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
 		Payload: map[string]any{"argv": []string{os.Args[0]}, "env": map[string]any{
 			roleEnv: commandRole, commandEnv: e.stampsOfCommands(), commandSteps: steps,
 		}},

@@ -179,8 +179,8 @@ func processFaults() []fault {
 func (e *env) jump(ctx context.Context, n *node, by, hold time.Duration) error {
 	e.say("  clock of %s jumps by %s", n.name, by)
 	set := func(d time.Duration) error {
-		now := job.At(time.Now())
-		e.jumps = append(e.jumps, jump{at: now, by: job.For(max(by, time.Duration(onItsWay)*time.Millisecond)), back: job.For(max(0, -by))})
+		now := job.TimeOf(time.Now())
+		e.jumps = append(e.jumps, jump{at: now, by: job.DurationOf(max(by, time.Duration(onItsWay)*time.Millisecond)), back: job.DurationOf(max(0, -by))})
 		return n.advance(d)
 	}
 	if err := set(by); err != nil {

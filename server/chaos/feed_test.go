@@ -72,7 +72,7 @@ func feedOf(ctx context.Context, n *node) ([]job.Event, error) {
 		return nil, err
 	}
 	var events []job.Event
-	for e, err := range c.Events(ctx, client.EventOptions{After: new(job.EventID), Stored: true}) {
+	for e, err := range c.Events(ctx, client.EventOptions{After: new(job.EventID), NoFollow: true}) {
 		if err != nil {
 			return nil, fmt.Errorf("feed of %s: %w", n.name, err)
 		}

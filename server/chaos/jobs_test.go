@@ -69,7 +69,7 @@ func (l *jobLoad) submit(ctx context.Context, seed, who uint64) {
 // one submits a job, and cancels or retries it at times.
 func (l *jobLoad) one(ctx context.Context, c *client.Client, r *rand.Rand, token string) {
 	w := work{Token: token, Kind: "quick"}
-	s := client.Submission{Type: "work", Metadata: map[string]string{"token": token}, Retry: client.Retry{Backoff: job.Fixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20}
+	s := client.Submission{Type: "work", Metadata: map[string]string{"token": token}, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20}
 	switch k := r.IntN(100); {
 	case k < 10:
 		w.Kind, w.Steps = "slow", 10+r.IntN(60)

@@ -79,7 +79,7 @@ func (e *env) putSchedules(ctx context.Context, expression string) error {
 			for name := range names {
 				_, err := c.PutSchedule(ctx, name, client.ScheduleDefinition{
 					Expressions: []string{expression}, Template: client.Submission{Type: idleType},
-				}, client.Condition{})
+				}, client.Precondition{})
 				if err != nil {
 					cancel(fmt.Errorf("put %s: %w", name, err))
 				}
@@ -122,7 +122,7 @@ func (e *env) measureLag(ctx context.Context, minutes int) error {
 	var ticks []lateTick
 	var wg sync.WaitGroup
 	want := e.schedules * minutes
-	wg.Go(func() { ticks = hear(hearing, follower, job.At(from), job.At(to), want) })
+	wg.Go(func() { ticks = hear(hearing, follower, job.TimeOf(from), job.TimeOf(to), want) })
 	pauseFor(ctx, time.Until(from))
 	before, err := e.histogram(ctx, l)
 	if err == nil {

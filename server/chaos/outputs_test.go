@@ -55,7 +55,7 @@ func (l *outputLoad) submit(ctx, watching context.Context, seed uint64) {
 		if r.IntN(4) == 0 { // more than is kept for who comes late
 			s = sending{Lines: 20_000 + r.IntN(50_000), AtOnce: 4000, Pause: 1}
 		}
-		j, err := c.Submit(ctx, client.Submission{Type: outputType, Payload: s, MaxAttempts: 20, Retry: client.Retry{Backoff: job.Fixed, Initial: 50 * time.Millisecond}})
+		j, err := c.Submit(ctx, client.Submission{Type: outputType, Payload: s, MaxAttempts: 20, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
 		if err != nil {
 			continue // whether it is there or not, nobody follows it
 		}

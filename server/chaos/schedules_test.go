@@ -76,7 +76,7 @@ func (t routine) definition() client.ScheduleDefinition {
 		Expressions: []string{t.every},
 		CatchUp:     client.CatchUp{Policy: t.catchUp.Policy, Window: t.catchUp.Window.Duration(), Max: t.catchUp.Max},
 		Overlap:     t.overlap,
-		Template:    client.Submission{Type: tickType, Payload: t.work, Retry: client.Retry{Backoff: job.Fixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
+		Template:    client.Submission{Type: tickType, Payload: t.work, Retry: client.Retry{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
 	}
 }
 
@@ -134,9 +134,9 @@ func (l *scheduleLoad) certainly(ctx context.Context, r *rand.Rand, what string,
 // create makes a schedule that is not there.
 func (l *scheduleLoad) create(ctx context.Context, r *rand.Rand, t routine) (x *scheduleLife) {
 	l.certainly(ctx, r, "making schedule "+t.name, func(ctx context.Context, c *client.Client) error {
-		row, err := c.PutSchedule(ctx, t.name, t.definition(), client.Condition{})
+		row, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 		if err == nil {
-			x = &scheduleLife{routine: t, id: row.ID, anchor: row.Anchor}
+			x = &scheduleLife{routine: t, id: row.ID, anchor: row.IntervalAnchor}
 		}
 		return err
 	})
@@ -151,7 +151,7 @@ func (l *scheduleLoad) create(ctx context.Context, r *rand.Rand, t routine) (x *
 // renew deletes a schedule and makes it anew.
 func (l *scheduleLoad) renew(ctx context.Context, r *rand.Rand, t routine) *scheduleLife {
 	if !l.certainly(ctx, r, "deleting schedule "+t.name, func(ctx context.Context, c *client.Client) error {
-		err := c.DeleteSchedule(ctx, t.name, client.Condition{})
+		err := c.DeleteSchedule(ctx, t.name, client.Precondition{})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusNotFound {
 			return nil // an earlier try did it
 		}
@@ -187,14 +187,14 @@ func (l *scheduleLoad) keep(ctx context.Context, seed uint64, t routine, number 
 				t.every = cronSecond
 			}
 			l.certainly(ctx, r, "changing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
-				_, err := c.PutSchedule(ctx, t.name, t.definition(), client.Condition{})
+				_, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 				return err
 			})
 		case renews:
 			x = l.renew(ctx, r, t)
 		}
 		row, err := l.load.client(r).Schedule(ctx, t.name)
-		if err == nil && row.NextAt.Sub(job.At(time.Now())) > job.For(aheadLimit) {
+		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(aheadLimit) {
 			x = l.renew(ctx, r, t)
 		}
 	}
@@ -260,7 +260,7 @@ func (l *scheduleLoad) close(ctx context.Context, seed uint64) {
 	}
 	pauseFor(ctx, settleTime)
 	for _, x := range l.living() {
-		x.at = job.At(time.Now())
+		x.at = job.TimeOf(time.Now())
 		l.certainly(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
 			x.row, err = c.PauseSchedule(ctx, x.name, "the end", time.Time{})
 			return err

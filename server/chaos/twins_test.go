@@ -73,7 +73,7 @@ func (l *twinLoad) set(ctx context.Context, c *client.Client, agent, name string
 	x.open = 1
 	n := x.done + 1
 	l.mu.Unlock()
-	if _, err := c.PatchDesired(ctx, agent, map[string]int{name: n}, client.Condition{}); err != nil {
+	if _, err := c.PatchDesired(ctx, agent, map[string]int{name: n}, client.Precondition{}); err != nil {
 		return false
 	}
 	l.mu.Lock()
@@ -96,7 +96,7 @@ func (l *twinLoad) add(ctx context.Context, c *client.Client, agent string) {
 	x := of(l.sums, agent, sumField)
 	x.open++
 	l.mu.Unlock()
-	_, err = c.PatchDesired(ctx, agent, map[string]int{sumField: state[sumField] + 1}, client.Condition{Revision: t.Desired.Version})
+	_, err = c.PatchDesired(ctx, agent, map[string]int{sumField: state[sumField] + 1}, client.Precondition{Revision: t.Desired.Version})
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {

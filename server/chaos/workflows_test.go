@@ -65,7 +65,7 @@ func (l *flowLoad) use(ctx context.Context, seed, who uint64, pace time.Duration
 	for i := range l.flows {
 		f := &l.flows[i]
 		l.certainly(ctx, r, "setting workflow "+f.name, func(ctx context.Context, c *client.Client) error {
-			_, err := c.PutWorkflow(ctx, f.name, []byte(f.definition()), client.Condition{})
+			_, err := c.PutWorkflow(ctx, f.name, []byte(f.definition()), client.Precondition{})
 			return err
 		})
 	}

@@ -91,7 +91,7 @@ type agentSummary struct {
 func (e *episode) view(namespace string) *view {
 	synctest.Wait()
 	const query = "?consistency=linearizable&limit=500&state="
-	v := &view{episode: e, namespace: namespace, now: job.At(time.Now()), agents: map[string][]agentSummary{}}
+	v := &view{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agents: map[string][]agentSummary{}}
 	v.jobs = list[*job.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
 	v.batches = list[*job.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
 	v.runs = e.openRuns(namespace)
@@ -213,13 +213,13 @@ func (v *view) jobCauses(j *job.Job) (causes []string) {
 	switch {
 	case j.State.Active():
 		return nil
-	case j.ExpiresAt != 0 && j.ExpiresAt < v.now && !j.Begun():
+	case j.ExpiresAt != 0 && j.ExpiresAt < v.now && !j.EverStarted():
 		return nil
 	case j.Paused != nil && (j.Paused.Until == 0 || j.Paused.Until > v.now):
 		return []string{"paused"}
 	case j.State == job.Pending:
 		return v.pendingCauses(j)
-	case j.Steps.Waits() && j.ReadyAt == 0:
+	case j.Steps.Waiting() && j.ReadyAt == 0:
 		return []string{j.Steps.Wait.Signal}
 	case j.ReadyAt > v.now:
 		return []string{j.ReadyAt.String()}
@@ -231,7 +231,7 @@ func (v *view) jobCauses(j *job.Job) (causes []string) {
 		}
 		// A job waits for a failed dependency to be retried if its policy is "wait", or if it was
 		// retried itself. The API does not show the latter.
-		patient := slices.Contains(dependency.Tie().Patient, j.ID)
+		patient := slices.Contains(dependency.CopyRelations().AwaitingRetry, j.ID)
 		if !dependency.State.Terminal() || patient && dependency.State != job.Completed {
 			causes = append(causes, id.String())
 		}
@@ -296,8 +296,8 @@ func (v *view) runCauses(r *job.Run) (causes []string) {
 		}
 	}
 	for _, j := range v.jobs {
-		if j.Of != nil && j.Of.Run == r.ID {
-			causes = append(causes, j.Of.Step)
+		if j.RunStep != nil && j.RunStep.Run == r.ID {
+			causes = append(causes, j.RunStep.Step)
 		}
 	}
 	for _, child := range v.runs {
@@ -319,7 +319,7 @@ func (v *view) keyHeld(r *job.Run) bool {
 // stays in its final state until it gets the key.
 func (v *view) retryWaitsForKey(id job.ID) bool {
 	r, err := v.node.Load().machine.WorkflowRun(v.t.Context(), id)
-	return err == nil && r.State.Ended() && r.Key != "" && r.Told(job.RunRetry) && !r.RetryCancelled() && v.keyHeld(r)
+	return err == nil && r.State.Ended() && r.Key != "" && r.HasMessage(job.RunRetry) && !r.RetryCancelled() && v.keyHeld(r)
 }
 
 func (v *view) batchCauses(b *job.Batch) (causes []string) {

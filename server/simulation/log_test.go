@@ -137,7 +137,7 @@ func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
 	}
 	for id, rev := range seen {
 		// An event need not change the row, so it may show the revision from the backup.
-		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.Trail, index) && rev < l.revisions[id] {
+		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.EventIndexes, index) && rev < l.revisions[id] {
 			l.fail("entry %d gives job %d revision %d after %d", index, id, rev, l.revisions[id])
 		}
 		l.revisions[id] = max(l.revisions[id], rev)
@@ -273,7 +273,7 @@ func (c *consensus) bootstrap() error {
 	if c.cfg.Machine.ClusterID() != "" {
 		return nil
 	}
-	e := command.Entry{Time: job.At(time.Now()), Version: c.cfg.Version, Items: []command.Item{
+	e := command.Entry{Time: job.TimeOf(time.Now()), Version: c.cfg.Version, Items: []command.Item{
 		{Command: &command.Migrate{To: fsm.NewestSchema}}, {Command: &command.Init{ClusterID: "simulation"}},
 	}}
 	data, err := e.Append(nil)

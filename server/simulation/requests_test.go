@@ -127,7 +127,7 @@ func (g *gen) submission() obj {
 	}
 	return with(o, pick(g,
 		obj{"delay": g.duration()}, obj{"run_at": secondsFromNow(g.IntN(20) - 5)},
-		obj{"idempotency_key": pick(g, g.key(), g.unique("key-"), fill(job.MaxKey))},
+		obj{"idempotency_key": pick(g, g.key(), g.unique("key-"), fill(job.MaxKeyBytes))},
 		obj{"unique": with(obj{"by": []any{pick(g, "queue", "queue", "tags", "payload")}}, g.some(60, "on_conflict", pick(g, "return", "reject", "replace", "replace")),
 			pick(g, obj{}, obj{}, obj{"period": "5s"}, obj{"states": []any{"scheduled", "pending"}}))},
 		obj{"debounce": with(obj{"key": g.key(), "wait": "2s"}, g.some(50, "max_wait", "5s"))},

@@ -42,7 +42,7 @@ type run struct {
 	agents *agents
 	// cpu is what this process used between the marks.
 	cpuBegin, cpuEnd time.Duration
-	lines            []*client.CallLine // that callers share
+	lines            []*client.CallConn // that callers share
 	idle             *Idle
 	before           survey
 	stage            atomic.Pointer[stage]

@@ -17,7 +17,7 @@ func (r *run) callAgents(ctx context.Context) error {
 		return err
 	}
 	for range r.cfg.Shared {
-		line := r.api.CallLine()
+		line := r.api.NewCallConn()
 		defer line.Close()
 		r.lines = append(r.lines, line)
 	}

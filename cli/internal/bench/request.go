@@ -91,7 +91,7 @@ func (c formConfig) item() []byte {
 		Queue     string       `json:"queue"`
 		Payload   string       `json:"payload"`
 		Retention job.Duration `json:"retention,omitempty"`
-	}{JobType, c.queue, zeroStamp + string(payload), job.For(c.retention)}
+	}{JobType, c.queue, zeroStamp + string(payload), job.DurationOf(c.retention)}
 	b, err := json.Marshal(s)
 	if err != nil {
 		panic(err) // strings and numbers can be encoded

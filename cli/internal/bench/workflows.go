@@ -58,7 +58,7 @@ func Workflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, er
 		return nil, err
 	}
 	definition := "workflow: " + w.name + "\nsteps:\n" + strings.Repeat(fmt.Sprintf("  - {job: %s, queue: %s}\n", w.name, w.name), cfg.Steps) + "retention: 1m\ndefaults: {retention: 1m}\n"
-	if _, err := w.api.PutWorkflow(ctx, w.name, []byte(definition), client.Condition{}); err != nil {
+	if _, err := w.api.PutWorkflow(ctx, w.name, []byte(definition), client.Precondition{}); err != nil {
 		return nil, err
 	}
 	life, end := context.WithCancel(ctx)
@@ -70,7 +70,7 @@ func Workflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, er
 	if rep.P50, rep.P99, err = w.alone(ctx); err == nil {
 		rep.Rate, err = w.many(ctx)
 	}
-	if tidy := w.api.DeleteWorkflow(context.WithoutCancel(ctx), w.name, client.Condition{}); err == nil {
+	if tidy := w.api.DeleteWorkflow(context.WithoutCancel(ctx), w.name, client.Precondition{}); err == nil {
 		err = tidy
 	}
 	return rep, err

@@ -195,7 +195,7 @@ func (c *call) line(now time.Time, level, text string) {
 // text implements told.
 func (c *call) text(now time.Time, level, text string, more bool) {
 	for piece, rest := range pieces(text) {
-		_ = c.send(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.At(now)), Level: level, Text: piece, More: rest || more}})
+		_ = c.send(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more}})
 	}
 }
 

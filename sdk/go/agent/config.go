@@ -154,7 +154,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.Queues = []string{job.DefaultQueue}
 	}
 	name := func(field, value string) {
-		if detail := job.CheckName(value); detail != "" {
+		if detail := job.ValidateName(value); detail != "" {
 			bad("%s %q %s", field, value, detail)
 		}
 	}
@@ -166,7 +166,7 @@ func (c Config) withDefaults() (Config, error) {
 	for i, q := range c.Queues {
 		name(fmt.Sprintf("Queues[%d]", i), q)
 	}
-	for _, e := range job.CheckLabels("Labels", job.LabelsOf(c.Labels)) {
+	for _, e := range job.ValidateLabels("Labels", job.LabelsOf(c.Labels)) {
 		bad("%s %s", e.Pointer, e.Detail)
 	}
 	if c.Slots < 0 || c.Slots > job.MaxSlots {
@@ -275,7 +275,7 @@ func hostname() string {
 // cleanName puts a hyphen for each character that a name can't have.
 func cleanName(host string) string {
 	host = strings.Map(func(r rune) rune {
-		if job.CheckName("x"+string(r)) != "" {
+		if job.ValidateName("x"+string(r)) != "" {
 			return '-'
 		}
 		return r

@@ -19,7 +19,7 @@ func TestNew(t *testing.T) {
 		expectAll(t, "addresses", a.cfg.Addrs, "http://localhost:7700")
 		expectAll(t, "queues", a.cfg.Queues, "default")
 		expect(t, "drain", a.cfg.DrainTimeout, defaultDrain)
-		if a.cfg.Slots < 1 || a.ID() == b.ID() || !strings.HasPrefix(a.ID(), a.cfg.Name+"-") || job.CheckName(a.ID()) != "" {
+		if a.cfg.Slots < 1 || a.ID() == b.ID() || !strings.HasPrefix(a.ID(), a.cfg.Name+"-") || job.ValidateName(a.ID()) != "" {
 			t.Errorf("slots %d, ids %s and %s", a.cfg.Slots, a.ID(), b.ID())
 		}
 	})

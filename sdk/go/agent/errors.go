@@ -199,10 +199,10 @@ func stopped(r *wire.Result, cause, err error) bool {
 		r.Outcome = "failed"
 		r.Error = failureOf(err)
 		if s, ok := errors.AsType[*suspension](err); ok {
-			r.Outcome, r.Snooze, r.Wait, r.Error = "snoozed", int64(job.For(s.time)), &s.wait, nil
+			r.Outcome, r.Snooze, r.Wait, r.Error = "snoozed", int64(job.DurationOf(s.time)), &s.wait, nil
 		}
 		if s, ok := errors.AsType[*snoozeError](err); ok && !r.Error.Permanent {
-			r.Outcome, r.Snooze = "snoozed", int64(job.For(s.wait))
+			r.Outcome, r.Snooze = "snoozed", int64(job.DurationOf(s.wait))
 			if r.Error.Kind == "error" {
 				r.Error.Kind = "snoozed"
 			}

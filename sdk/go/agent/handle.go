@@ -47,7 +47,7 @@ func Handle[In, Out any](a *Agent, typ string, fn func(ctx context.Context, j *J
 }
 
 func (a *Agent) register(typ string, h HandlerFunc) {
-	if detail := job.CheckName(typ); detail != "" {
+	if detail := job.ValidateName(typ); detail != "" {
 		panic(fmt.Sprintf("agent: the job type %q %s", typ, detail))
 	}
 	a.setup.Lock()

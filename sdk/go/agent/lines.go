@@ -93,7 +93,7 @@ func pieces(text string) iter.Seq2[string, bool] {
 // goes on with what is added next.
 func (at *attempt) text(now time.Time, level, text string, more bool) {
 	for piece, rest := range pieces(text) {
-		at.addLine(wire.LogLine{Time: int64(job.At(now)), Level: level, Text: piece, More: rest || more})
+		at.addLine(wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more})
 	}
 }
 

@@ -110,7 +110,7 @@ func (at *localAttempt) text(now time.Time, level, text string, more bool) {
 	defer b.mu.Unlock()
 	for piece, rest := range pieces(text) {
 		b.seq++
-		l := wire.LogLine{Seq: b.seq, Time: int64(job.At(now)), Level: level, Text: piece, More: rest || more}
+		l := wire.LogLine{Seq: b.seq, Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more}
 		b.lines = append(b.lines, l)
 		if b.bytes += costOf(&l); b.bytes > maxLocalLog {
 			_, freed := b.leaveOut(0, len(b.lines), b.bytes-maxLocalLog/4*3)

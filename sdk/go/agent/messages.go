@@ -46,7 +46,7 @@ func (a *Agent) Publish(topic string, part any) error {
 	if err := encodeSafely(&r, part); err != nil {
 		return err
 	}
-	if detail := job.CheckName(topic); topic != "" && detail != "" {
+	if detail := job.ValidateName(topic); topic != "" && detail != "" {
 		return fmt.Errorf("agent: the topic %q %s", topic, detail)
 	}
 	if a.exec.out.offline() {

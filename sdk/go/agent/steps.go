@@ -93,7 +93,7 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 		}
 		return fn(ctx)
 	}
-	if wrong := job.CheckStep(name); wrong != "" {
+	if wrong := job.ValidateStepName(name); wrong != "" {
 		return out, Permanent(errors.New("agent: the name of a step " + wrong))
 	}
 	result, done, err := at.steps.begin(name)
@@ -158,7 +158,7 @@ func WaitUpTo(ctx context.Context, signal string, d time.Duration) (job.JSON, er
 	if at == nil {
 		return nil, errors.New("agent: only the handler of a job can wait for a signal")
 	}
-	if wrong := job.CheckName(signal); wrong != "" {
+	if wrong := job.ValidateName(signal); wrong != "" {
 		return nil, Permanent(errors.New("agent: the name of a signal " + wrong))
 	}
 	payload, err := at.steps.wait("signal "+signal, signal, d)

@@ -29,7 +29,7 @@ func TestWaits_have_names_of_their_own(t *testing.T) {
 				t.Fatalf("wait %d after %.20s does not begin", n+1, before)
 			}
 			name := s.left().wait.Step
-			if wrong := job.CheckStep(name); wrong != "" {
+			if wrong := job.ValidateStepName(name); wrong != "" {
 				t.Errorf("%q %s", name, wrong)
 			}
 			done = append(done, wire.DoneStep{Name: name})

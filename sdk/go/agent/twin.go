@@ -87,7 +87,7 @@ func encodeTwin(fields any) (job.JSON, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode what the twin reports: %w", err)
 	}
-	if wrong := job.CheckTwinState(state); wrong != "" {
+	if wrong := job.ValidateTwinState(state); wrong != "" {
 		return nil, errors.New("agent: what the twin reports " + wrong)
 	}
 	return state, nil

@@ -97,7 +97,7 @@ func (c *Client) AgentHistory(ctx context.Context, id string) ([]job.AgentChange
 // LabelAgent changes the labels that the server gives an agent, which win over its own. Those whose
 // value is nil are removed.
 func (c *Client) LabelAgent(ctx context.Context, id string, labels map[string]*string) (*Agent, error) {
-	return c.instruct(ctx, http.MethodPatch, id, "", labelsBody(labels))
+	return c.changeAgent(ctx, http.MethodPatch, id, "", labelsBody(labels))
 }
 
 func labelsBody(labels map[string]*string) any {
@@ -107,12 +107,12 @@ func labelsBody(labels map[string]*string) any {
 // CordonAgent keeps an agent from beginning jobs, also while it is away; what runs goes on. The
 // reason may be empty, and a zero until is for ever.
 func (c *Client) CordonAgent(ctx context.Context, id, reason string, until time.Time) (*Agent, error) {
-	return c.instruct(ctx, http.MethodPost, id, "/cordon", pauseBody{reason, until})
+	return c.changeAgent(ctx, http.MethodPost, id, "/cordon", pauseBody{reason, until})
 }
 
 // UncordonAgent undoes CordonAgent, and calls off an order that was not carried out yet.
 func (c *Client) UncordonAgent(ctx context.Context, id string) (*Agent, error) {
-	return c.instruct(ctx, http.MethodPost, id, "/uncordon", nil)
+	return c.changeAgent(ctx, http.MethodPost, id, "/uncordon", nil)
 }
 
 // AgentOrder says how an agent is to go.
@@ -129,20 +129,20 @@ type plainAgentOrder AgentOrder // without its methods
 
 // MarshalJSON writes what the API reads.
 func (o AgentOrder) MarshalJSON() ([]byte, error) {
-	return encode(struct {
+	return encodeJSON(struct {
 		plainAgentOrder
 		Within job.Duration `json:"within,omitempty"`
-	}{plainAgentOrder(o), job.For(o.Within)})
+	}{plainAgentOrder(o), job.DurationOf(o.Within)})
 }
 
 // OrderAgent has an agent end, begin anew, or drain, when its jobs have ended.
-func (c *Client) OrderAgent(ctx context.Context, id string, to job.Ordered, o AgentOrder) (*Agent, error) {
-	return c.instruct(ctx, http.MethodPost, id, "/"+to.String(), o)
+func (c *Client) OrderAgent(ctx context.Context, id string, to job.OrderAction, o AgentOrder) (*Agent, error) {
+	return c.changeAgent(ctx, http.MethodPost, id, "/"+to.String(), o)
 }
 
-func (c *Client) instruct(ctx context.Context, method, id, verb string, body any) (*Agent, error) {
+func (c *Client) changeAgent(ctx context.Context, method, id, verb string, body any) (*Agent, error) {
 	a := new(Agent)
-	r := request{method: method, path: "/v1/agents/" + url.PathEscape(id) + verb, body: body, repeat: true}
+	r := request{method: method, path: "/v1/agents/" + url.PathEscape(id) + verb, body: body, idempotent: true}
 	if err := c.call(ctx, r, a); err != nil {
 		return nil, err
 	}
@@ -172,30 +172,30 @@ func (c *Client) AgentsBy(selector string) *SelectedAgents {
 
 // Label is LabelAgent for all of them.
 func (s *SelectedAgents) Label(ctx context.Context, labels map[string]*string) (*InstructedAgents, error) {
-	return s.instruct(ctx, http.MethodPatch, "", labelsBody(labels))
+	return s.change(ctx, http.MethodPatch, "", labelsBody(labels))
 }
 
 // Cordon is CordonAgent for all of them.
 func (s *SelectedAgents) Cordon(ctx context.Context, reason string, until time.Time) (*InstructedAgents, error) {
-	return s.instruct(ctx, http.MethodPost, "/cordon", pauseBody{reason, until})
+	return s.change(ctx, http.MethodPost, "/cordon", pauseBody{reason, until})
 }
 
 // Uncordon is UncordonAgent for all of them.
 func (s *SelectedAgents) Uncordon(ctx context.Context) (*InstructedAgents, error) {
-	return s.instruct(ctx, http.MethodPost, "/uncordon", nil)
+	return s.change(ctx, http.MethodPost, "/uncordon", nil)
 }
 
 // Order is OrderAgent for all of them.
-func (s *SelectedAgents) Order(ctx context.Context, to job.Ordered, o AgentOrder) (*InstructedAgents, error) {
-	return s.instruct(ctx, http.MethodPost, "/"+to.String(), o)
+func (s *SelectedAgents) Order(ctx context.Context, to job.OrderAction, o AgentOrder) (*InstructedAgents, error) {
+	return s.change(ctx, http.MethodPost, "/"+to.String(), o)
 }
 
-func (s *SelectedAgents) instruct(ctx context.Context, method, verb string, body any) (*InstructedAgents, error) {
+func (s *SelectedAgents) change(ctx context.Context, method, verb string, body any) (*InstructedAgents, error) {
 	return s.send(ctx, method, "/v1/agents"+verb, body)
 }
 
 func (s *SelectedAgents) send(ctx context.Context, method, path string, body any) (*InstructedAgents, error) {
-	r := request{method: method, path: path, query: url.Values{"selector": {s.selector}}, body: body, repeat: true}
+	r := request{method: method, path: path, query: url.Values{"selector": {s.selector}}, body: body, idempotent: true}
 	if s.DryRun {
 		r.query.Set("dry_run", "true")
 	}
@@ -206,7 +206,7 @@ func (s *SelectedAgents) send(ctx context.Context, method, path string, body any
 	return x, nil
 }
 
-// ForgetAgent removes an agent that is gone, with what operators have said of it.
-func (c *Client) ForgetAgent(ctx context.Context, id string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: "/v1/agents/" + url.PathEscape(id), repeat: true}, nil)
+// DeleteAgent removes an agent that is gone, with what operators have said of it.
+func (c *Client) DeleteAgent(ctx context.Context, id string) error {
+	return c.call(ctx, request{method: http.MethodDelete, path: "/v1/agents/" + url.PathEscape(id), idempotent: true}, nil)
 }

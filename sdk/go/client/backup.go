@@ -21,14 +21,14 @@ import (
 // What a node may take until a backup begins, and for a whole restore, beyond
 // Config.Timeout; and how long nothing may arrive of a backup that has begun.
 const (
-	backupWait  = 30 * time.Minute
-	restoreWait = 24 * time.Hour
-	stallTime   = time.Minute
+	backupTimeout      = 30 * time.Minute
+	restoreTimeout     = 24 * time.Hour
+	backupStallTimeout = time.Minute
 )
 
-// Progress is told how many bytes of a backup or a restore are done, of how many;
+// ProgressFunc is told how many bytes of a backup or a restore are done, of how many;
 // total is -1 when that is not known. It is called by one goroutine, often.
-type Progress func(done, total int64)
+type ProgressFunc func(done, total int64)
 
 // BackupInfo describes a backup that was downloaded.
 type BackupInfo struct {
@@ -43,7 +43,7 @@ type BackupInfo struct {
 // acknowledged before the call. The file appears at path, and takes the place of an
 // older one, only when it is complete, has the checksum that the node gave, and is
 // synced. progress may be nil.
-func (c *Client) Backup(ctx context.Context, path string, progress Progress) (info BackupInfo, err error) {
+func (c *Client) Backup(ctx context.Context, path string, progress ProgressFunc) (info BackupInfo, err error) {
 	dir := filepath.Dir(path)
 	file, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*")
 	if err != nil {
@@ -84,11 +84,11 @@ func syncDir(dir string) error {
 }
 
 // BackupTo writes a backup to w. What w got is a backup only when the error is nil.
-func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress Progress) (info BackupInfo, err error) {
+func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFunc) (info BackupInfo, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	resp, err := c.do(ctx, request{
-		method: http.MethodPost, path: "/v1/cluster/backup", wait: backupWait, stream: true,
+		method: http.MethodPost, path: "/v1/cluster/backup", wait: backupTimeout, stream: true,
 		header: http.Header{"Accept": {"application/octet-stream"}},
 	})
 	if err != nil {
@@ -96,46 +96,46 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress Progress) (
 	}
 	defer resp.Body.Close()
 	info.Anomalies, _ = strconv.Atoi(resp.Header.Get("Orrery-Anomalies")) // a proxy may have removed it
-	stalled := time.AfterFunc(stallTime, func() { cancel(errSlow) })
+	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errTimeout) })
 	defer stalled.Stop()
 	sum := sha256.New()
-	from := &counted{r: resp.Body, total: resp.ContentLength, tell: func(done, total int64) {
-		stalled.Reset(stallTime)
+	from := &progressReader{r: resp.Body, total: resp.ContentLength, report: func(done, total int64) {
+		stalled.Reset(backupStallTimeout)
 		if progress != nil {
 			progress(done, total)
 		}
 	}}
-	to := &blamed{w: io.MultiWriter(sum, w)}
+	to := &errorTrackingWriter{w: io.MultiWriter(sum, w)}
 	info.Size, err = io.Copy(to, from)
 	switch {
 	case to.err != nil:
 		return info, fmt.Errorf("back up: %w", to.err)
-	case errors.Is(context.Cause(ctx), errSlow):
-		return info, brokenBackup(resp, info.Size, errSlow)
+	case errors.Is(context.Cause(ctx), errTimeout):
+		return info, interruptedBackupError(resp, info.Size, errTimeout)
 	case ctx.Err() != nil:
 		return info, context.Cause(ctx)
 	case err != nil:
-		return info, brokenBackup(resp, info.Size, err)
-	case !sameDigest(resp.Header.Get("Repr-Digest"), sum):
+		return info, interruptedBackupError(resp, info.Size, err)
+	case !digestMatches(resp.Header.Get("Repr-Digest"), sum):
 		return info, &Error{
-			Status: resp.StatusCode, Code: CodeBadAnswer,
-			Detail: fmt.Sprintf("the backup arrived with another checksum than %s gave: it was changed on the way", base(resp)),
+			Status: resp.StatusCode, Code: CodeBadResponse,
+			Detail: fmt.Sprintf("the backup arrived with another checksum than %s gave: it was changed on the way", responseOrigin(resp)),
 			Hint:   "try again, and look at what is between here and the node",
 		}
 	}
 	return info, nil
 }
 
-func brokenBackup(resp *http.Response, size int64, err error) *Error {
+func interruptedBackupError(resp *http.Response, size int64, err error) *Error {
 	return &Error{
-		Code: CodeNoAnswer, cause: err,
-		Detail: fmt.Sprintf("the backup broke off after %d of %d bytes from %s", size, resp.ContentLength, base(resp)),
+		Code: CodeNoResponse, cause: err,
+		Detail: fmt.Sprintf("the backup broke off after %d of %d bytes from %s", size, resp.ContentLength, responseOrigin(resp)),
 		Hint:   "try again; the node's log may say why",
 	}
 }
 
-// sameDigest compares a Repr-Digest header with a sum. A proxy may have removed it.
-func sameDigest(header string, sum hash.Hash) bool {
+// digestMatches compares a Repr-Digest header with a sum. A proxy may have removed it.
+func digestMatches(header string, sum hash.Hash) bool {
 	for part := range strings.SplitSeq(header, ",") {
 		if text, ok := strings.CutPrefix(strings.TrimSpace(part), "sha-256=:"); ok {
 			want, err := base64.StdEncoding.DecodeString(strings.TrimSuffix(text, ":"))
@@ -151,12 +151,12 @@ type RestoreOptions struct {
 	// planned since it was made.
 	PauseSchedules bool
 	// Progress is told how much was sent; nil is fine.
-	Progress Progress
+	Progress ProgressFunc
 }
 
 // Restore replaces everything in the cluster with what a backup holds. The cluster
 // checks the file before it replaces anything. When the error is of the code
-// CodeNoAnswer, look at the cluster: it may be restored, or not.
+// CodeNoResponse, look at the cluster: it may be restored, or not.
 func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) (*Cluster, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -173,16 +173,16 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 		query.Set("pause_schedules", "true")
 	}
 	r := request{
-		method: http.MethodPost, path: "/v1/cluster/restore", wait: restoreWait, query: query,
+		method: http.MethodPost, path: "/v1/cluster/restore", wait: restoreTimeout, query: query,
 		header: http.Header{
 			"Content-Type": {"application/octet-stream"},
 			"Repr-Digest":  {"sha-256=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"},
 			// What is refused shall be refused before it is sent.
 			"Expect": {"100-continue"},
 		},
-		size: size,
-		open: func() io.Reader {
-			return &counted{r: io.NewSectionReader(file, 0, size), total: size, tell: opts.Progress}
+		bodySize: size,
+		openBody: func() io.Reader {
+			return &progressReader{r: io.NewSectionReader(file, 0, size), total: size, report: opts.Progress}
 		},
 	}
 	cl := new(Cluster)
@@ -192,31 +192,31 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 	return cl, nil
 }
 
-// counted tells how much of it was read.
-type counted struct {
+// progressReader tells how much of it was read.
+type progressReader struct {
 	r           io.Reader
 	done, total int64
-	tell        Progress
+	report      ProgressFunc
 }
 
 // Read implements io.Reader.
-func (c *counted) Read(p []byte) (int, error) {
+func (c *progressReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.done += int64(n)
-	if n > 0 && c.tell != nil {
-		c.tell(c.done, c.total)
+	if n > 0 && c.report != nil {
+		c.report(c.done, c.total)
 	}
 	return n, err
 }
 
-// blamed keeps the error of writing, to tell it from one of reading.
-type blamed struct {
+// errorTrackingWriter keeps the error of writing, to tell it from one of reading.
+type errorTrackingWriter struct {
 	w   io.Writer
 	err error
 }
 
 // Write implements io.Writer.
-func (b *blamed) Write(p []byte) (int, error) {
+func (b *errorTrackingWriter) Write(p []byte) (int, error) {
 	n, err := b.w.Write(p)
 	if err != nil {
 		b.err = err

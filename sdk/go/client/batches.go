@@ -45,7 +45,7 @@ type Attempt struct {
 	Fence job.Fence
 }
 
-func (a Attempt) set(q url.Values) {
+func (a Attempt) addToQuery(q url.Values) {
 	if a.Job != 0 {
 		q.Set("from", a.Job.String())
 	}
@@ -81,8 +81,8 @@ func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 // is durable.
 func (c *Client) CreateBatch(ctx context.Context, d BatchDefinition) (*CreatedBatch, error) {
 	b := new(CreatedBatch)
-	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, repeat: true}
-	d.From.set(r.query)
+	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, idempotent: true}
+	d.From.addToQuery(r.query)
 	if err := c.call(ctx, r, b); err != nil {
 		return nil, err
 	}
@@ -108,8 +108,8 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []Submission, o
 	if err != nil {
 		return nil, err
 	}
-	r := request{method: http.MethodPost, path: batchPath(id) + "/jobs", query: url.Values{}, body: body, repeat: true}
-	opts.From.set(r.query)
+	r := request{method: http.MethodPost, path: batchPath(id) + "/jobs", query: url.Values{}, body: body, idempotent: true}
+	opts.From.addToQuery(r.query)
 	if opts.Atomic {
 		r.query.Set("atomic", "true")
 	}
@@ -118,26 +118,26 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []Submission, o
 
 // CloseBatch has an open batch end with the last of its jobs.
 func (c *Client) CloseBatch(ctx context.Context, id job.ID) (*Batch, error) {
-	return c.batch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/close", repeat: true})
+	return c.requestBatch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/close", idempotent: true})
 }
 
 // CancelBatch cancels what has not ended of a batch, nested batches included, which may take
 // a while: look at its State. The reason is kept and may be empty.
 func (c *Client) CancelBatch(ctx context.Context, id job.ID, reason string) (*Batch, error) {
-	return c.batch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: reasonBody{reason}, repeat: true})
+	return c.requestBatch(ctx, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: reasonBody{reason}, idempotent: true})
 }
 
 // DeleteBatch forgets a batch that has ended. Its jobs stay.
 func (c *Client) DeleteBatch(ctx context.Context, id job.ID) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: batchPath(id), repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: batchPath(id), idempotent: true}, nil)
 }
 
 // Batch returns a batch as it is now.
 func (c *Client) Batch(ctx context.Context, id job.ID) (*Batch, error) {
-	return c.batch(ctx, request{method: http.MethodGet, path: batchPath(id)})
+	return c.requestBatch(ctx, request{method: http.MethodGet, path: batchPath(id)})
 }
 
-func (c *Client) batch(ctx context.Context, r request) (*Batch, error) {
+func (c *Client) requestBatch(ctx context.Context, r request) (*Batch, error) {
 	b := new(Batch)
 	if err := c.call(ctx, r, b); err != nil {
 		return nil, err
@@ -148,8 +148,8 @@ func (c *Client) batch(ctx context.Context, r request) (*Batch, error) {
 // WaitBatch returns the batch once it has ended, well or badly; look at its State. It goes on
 // through the restart of a node as Wait does, and returns what that would.
 func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*Batch, error) {
-	return waitFor(ctx, func(poll time.Duration) (*Batch, error) {
-		return c.batch(ctx, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
+	return pollUntilEnded(ctx, func(poll time.Duration) (*Batch, error) {
+		return c.requestBatch(ctx, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
 	}, func(b *Batch) bool { return b.State.Ended() })
 }
 
@@ -198,7 +198,7 @@ func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*
 	}
 	q := url.Values{}
 	for key, value := range map[string]string{
-		"state": strings.Join(texts(opts.States), ","), "tag": strings.Join(opts.Tags, ","), "text": opts.Text,
+		"state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","), "text": opts.Text,
 	} {
 		if value != "" {
 			q.Set(key, value)
@@ -210,7 +210,7 @@ func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paged(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Batch, string, error) {
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Batch, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &p)
 		return p.Batches, p.NextCursor, err

@@ -9,7 +9,7 @@ import (
 )
 
 func TestCreateBatch(t *testing.T) {
-	b := setup(t, answer(201, `{"id":7,"state":"running","jobs":{"pending":2},"progress":{"total":2},"job_ids":[8,9]}`))
+	b := setup(t, respondWith(201, `{"id":7,"state":"running","jobs":{"pending":2},"progress":{"total":2},"job_ids":[8,9]}`))
 	x, err := b.client.CreateBatch(t.Context(), client.BatchDefinition{
 		Description: "d", Parent: 3, Jobs: []client.Submission{{Type: "a", Delay: time.Second}, {Type: "b"}},
 		OnSuccess: &client.Submission{Type: "c", ExpiresIn: time.Hour}, From: client.Attempt{Job: 5, Fence: 6},
@@ -17,7 +17,7 @@ func TestCreateBatch(t *testing.T) {
 	if err != nil || x.ID != 7 || x.State != job.BatchRunning || x.Jobs[job.Pending] != 2 || len(x.JobIDs) != 2 || x.Progress.Total != 2 {
 		t.Fatalf("got %+v, %v", x, err)
 	}
-	c := b.seen()[0]
+	c := b.requests()[0]
 	want := `{"description":"d","parent":3,"jobs":[{"type":"a","delay":"1s"},{"type":"b"}],"on_success":{"type":"c","expires_in":"1h"}}`
 	if c.body != want || c.path != "/v1/batches" || c.query.Encode() != "fence=6&from=5" {
 		t.Errorf("%s?%s\n%s, want\n%s", c.path, c.query.Encode(), c.body, want)
@@ -25,26 +25,26 @@ func TestCreateBatch(t *testing.T) {
 }
 
 func TestAddToBatch(t *testing.T) {
-	b := setup(t, answer(200, `{"items":[{"status":201,"id":8}],"accepted":1}`))
+	b := setup(t, respondWith(200, `{"items":[{"status":201,"id":8}],"accepted":1}`))
 	res, err := b.client.AddToBatch(t.Context(), 7, []client.Submission{{Type: "a"}}, client.AddOptions{Atomic: true})
 	if err != nil || res.Items[0].ID != 8 {
 		t.Errorf("got %+v, %v", res, err)
 	}
-	if c := b.seen()[0]; c.path != "/v1/batches/7/jobs" || c.query.Encode() != "atomic=true" || c.body != `[{"type":"a"}]` {
+	if c := b.requests()[0]; c.path != "/v1/batches/7/jobs" || c.query.Encode() != "atomic=true" || c.body != `[{"type":"a"}]` {
 		t.Errorf("%s?%s %s", c.path, c.query.Encode(), c.body)
 	}
-	if _, err := b.client.AddToBatch(t.Context(), 7, nil, client.AddOptions{}); err != nil || len(b.seen()) != 1 {
+	if _, err := b.client.AddToBatch(t.Context(), 7, nil, client.AddOptions{}); err != nil || len(b.requests()) != 1 {
 		t.Errorf("nothing was added with %v", err)
 	}
 }
 
 func TestWaitBatch(t *testing.T) {
-	b := setup(t, answer(200, `{"id":7,"state":"running"}`), drop, drop, answer(200, `{"id":7,"state":"failed"}`))
+	b := setup(t, respondWith(200, `{"id":7,"state":"running"}`), dropConnection, dropConnection, respondWith(200, `{"id":7,"state":"failed"}`))
 	x, err := b.client.WaitBatch(t.Context(), 7)
 	if err != nil || x.State != job.BatchFailed {
 		t.Errorf("got %+v, %v", x, err)
 	}
-	if got := b.seen()[0].query.Get("wait"); got != "30s" {
+	if got := b.requests()[0].query.Get("wait"); got != "30s" {
 		t.Errorf("wait %q", got)
 	}
 }

@@ -36,9 +36,9 @@ func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts Ca
 // Expired reports whether the call's time has run out, or that of its stall timer.
 func (e *CallEnd) Expired() bool { return e.Reason == "timeout" || e.Reason == "stalled" }
 
-// Answers are what has come of a Broadcast. Each agent that was asked is in one of Results,
+// BroadcastResult are what has come of a Broadcast. Each agent that was asked is in one of Results,
 // Failures and Silent, by its id.
-type Answers[R any] struct {
+type BroadcastResult[R any] struct {
 	Results map[string]R
 	// Failures are each a *CallError, or say why a result can't be decoded.
 	Failures map[string]error
@@ -47,9 +47,9 @@ type Answers[R any] struct {
 
 // Broadcast calls all agents that fit, or as many as opts.Target says, and decodes what they
 // return. The error is about the call itself; what had come before it is returned too.
-func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (Answers[R], error) {
+func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (BroadcastResult[R], error) {
 	opts.Target = cmp.Or(opts.Target, "all")
-	all := Answers[R]{Results: map[string]R{}, Failures: map[string]error{}}
+	all := BroadcastResult[R]{Results: map[string]R{}, Failures: map[string]error{}}
 	for p, err := range c.Call(ctx, typ, args, opts) {
 		switch {
 		case err != nil:

@@ -33,9 +33,9 @@ type CallOptions struct {
 	Sentinel job.JSON
 	// Timeout is how long the handlers have; Stall ends the call when nobody has said anything
 	// for so long. Zero is 30 s, and never.
-	Timeout, Stall time.Duration
-	// Forget returns as soon as the agents have the call.
-	Forget bool
+	Timeout, IdleTimeout time.Duration
+	// FireAndForget returns as soon as the agents have the call.
+	FireAndForget bool
 	// Input is what the handlers read while they run (agent.RawJob.Input), at the pace of the
 	// slowest: raw bytes, or JSON values when it comes from Values. Without a Timeout they have
 	// a day then. A Read may still be under way when the call has ended.
@@ -45,44 +45,44 @@ type CallOptions struct {
 // Values returns the JSON of each value, a line each, as input for a call.
 func Values[T any](all iter.Seq[T]) io.Reader {
 	next, stop := iter.Pull(all)
-	return &values{next: func() (any, bool) { return next() }, stop: stop}
+	return &jsonLinesReader{next: func() (any, bool) { return next() }, stop: stop}
 }
 
-// values encodes what next returns.
-type values struct {
-	next func() (any, bool)
-	stop func()
-	rest []byte
+// jsonLinesReader encodes what next returns.
+type jsonLinesReader struct {
+	next   func() (any, bool)
+	stop   func()
+	unread []byte
 }
 
 // Read implements io.Reader.
-func (v *values) Read(p []byte) (int, error) {
-	if len(v.rest) == 0 {
+func (v *jsonLinesReader) Read(p []byte) (int, error) {
+	if len(v.unread) == 0 {
 		one, ok := v.next()
 		if !ok {
 			return 0, io.EOF
 		}
-		b, err := encode(one)
+		b, err := encodeJSON(one)
 		if err != nil {
 			v.stop()
 			return 0, err
 		}
-		v.rest = append(b, '\n')
+		v.unread = append(b, '\n')
 	}
-	n := copy(p, v.rest)
-	v.rest = v.rest[n:]
+	n := copy(p, v.unread)
+	v.unread = v.unread[n:]
 	return n, nil
 }
 
-// unread is an input that was not read yet, so that a request can be sent once more.
-type unread struct {
+// readTracker is an input that was not read yet, so that a request can be sent once more.
+type readTracker struct {
 	io.Reader
-	begun atomic.Bool
+	started atomic.Bool
 }
 
 // Read implements io.Reader.
-func (u *unread) Read(p []byte) (int, error) {
-	u.begun.Store(true)
+func (u *readTracker) Read(p []byte) (int, error) {
+	u.started.Store(true)
 	return u.Reader.Read(p)
 }
 
@@ -147,10 +147,10 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 				yield(CallPart{}, context.Cause(ctx))
 				return
 			case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-				yield(CallPart{}, &Error{Code: CodeNoAnswer, Detail: "the call broke off", Hint: "the node's log may say why"})
+				yield(CallPart{}, &Error{Code: CodeNoResponse, Detail: "the call broke off", Hint: "the node's log may say why"})
 				return
 			default:
-				yield(CallPart{}, badStream(err))
+				yield(CallPart{}, streamDecodeError(err))
 				return
 			}
 			if !yield(p, nil) || p.End != nil {
@@ -175,19 +175,19 @@ func callRequest(typ string, args any, opts CallOptions) (request, error) {
 	set("target", opts.Target, opts.Target != "" && opts.Agent == "")
 	set("enough", strconv.Itoa(opts.Enough), opts.Enough > 0 && opts.Agent == "")
 	set("timeout", opts.Timeout.String(), opts.Timeout > 0)
-	set("stall", opts.Stall.String(), opts.Stall > 0)
-	set("mode", "forget", opts.Forget)
+	set("stall", opts.IdleTimeout.String(), opts.IdleTimeout > 0)
+	set("mode", "forget", opts.FireAndForget)
 	set("sentinel", string(opts.Sentinel), len(opts.Sentinel) > 0)
 	if opts.Input != nil {
 		return withInput(r, args, opts.Input)
 	}
 	if raw, ok := args.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
-		r.body = encoded(raw)
+		r.body = rawBody(raw)
 		return r, nil
 	}
 	if args != nil {
-		body, err := encode(args)
+		body, err := encodeJSON(args)
 		if err != nil {
 			return r, err
 		}
@@ -200,23 +200,23 @@ func callRequest(typ string, args any, opts CallOptions) (request, error) {
 func withInput(r request, args any, input io.Reader) (request, error) {
 	r.query.Set("input", "true")
 	if args != nil {
-		payload, err := encode(args)
+		payload, err := encodeJSON(args)
 		if err != nil {
 			return r, err
 		}
-		r.header.Set("Orrery-Payload", ascii(payload))
+		r.header.Set("Orrery-Payload", escapeNonASCII(payload))
 	}
 	r.header.Set("Content-Type", "application/octet-stream")
-	if _, ok := input.(*values); ok {
+	if _, ok := input.(*jsonLinesReader); ok {
 		r.header.Set("Content-Type", "application/x-ndjson")
 	}
-	body := &unread{Reader: input}
-	r.open, r.size, r.spent = func() io.Reader { return io.NopCloser(body) }, -1, body.begun.Load
+	body := &readTracker{Reader: input}
+	r.openBody, r.bodySize, r.bodyConsumed = func() io.Reader { return io.NopCloser(body) }, -1, body.started.Load
 	return r, nil
 }
 
-// ascii is JSON that fits into a header.
-func ascii(text []byte) string {
+// escapeNonASCII is JSON that fits into a header.
+func escapeNonASCII(text []byte) string {
 	var b strings.Builder
 	for _, c := range string(text) {
 		switch {
@@ -236,7 +236,7 @@ func ascii(text []byte) string {
 // answer that is not a good one is a *CallError.
 func Ask[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (R, error) {
 	var r R
-	answer, end, err := c.ask(ctx, typ, args, opts)
+	answer, end, err := c.firstAnswer(ctx, typ, args, opts)
 	switch {
 	case err != nil:
 		return r, err
@@ -248,9 +248,9 @@ func Ask[R any](ctx context.Context, c *Client, typ string, args any, opts CallO
 	return r, decodeAnswer(answer, &r)
 }
 
-// ask returns the first answer or, when there is none, how the call has ended. One that streams
+// firstAnswer returns the first answer or, when there is none, how the call has ended. One that streams
 // nothing has a plain answer, after which the connection serves others.
-func (c *Client) ask(ctx context.Context, typ string, args any, opts CallOptions) (*CallAnswer, *CallEnd, error) {
+func (c *Client) firstAnswer(ctx context.Context, typ string, args any, opts CallOptions) (*CallAnswer, *CallEnd, error) {
 	if opts.Input != nil {
 		for p, err := range c.Call(ctx, typ, args, opts) {
 			if err != nil || p.Answer != nil || p.End != nil {

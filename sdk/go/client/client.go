@@ -50,23 +50,23 @@ type Config struct {
 
 // Client speaks with the nodes of one cluster.
 type Client struct {
-	addrs   []string
-	token   string
-	http    *http.Client
-	timeout time.Duration
-	agent   string
+	addrs     []string
+	token     string
+	http      *http.Client
+	timeout   time.Duration
+	userAgent string
 	// namespace is sent with every request, unless it is empty.
 	namespace string
 	// current is the index in addrs of the node that answered last.
 	current atomic.Int64
-	// shared are the submissions under way.
-	shared sharing
+	// batcher are the submissions under way.
+	batcher submitBatcher
 }
 
 // New checks the configuration. It does not connect.
 func New(cfg Config) (*Client, error) {
-	c := &Client{token: cfg.Token, http: cfg.HTTP, timeout: cfg.Timeout, agent: cfg.UserAgent, namespace: cfg.Namespace}
-	c.shared.c = c
+	c := &Client{token: cfg.Token, http: cfg.HTTP, timeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace}
+	c.batcher.c = c
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
 			continue
@@ -88,8 +88,8 @@ func New(cfg Config) (*Client, error) {
 	if c.timeout <= 0 {
 		c.timeout = 30 * time.Second
 	}
-	if c.agent == "" {
-		c.agent = "orrery-client"
+	if c.userAgent == "" {
+		c.userAgent = "orrery-client"
 	}
 	if c.token != "" && !cfg.Insecure {
 		for _, addr := range c.addrs {
@@ -109,14 +109,14 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.http = newHTTP(secure)
+	c.http = newHTTPClient(secure)
 	return c, nil
 }
 
 // Addrs returns the addresses of the nodes, normalized.
 func (c *Client) Addrs() []string { return slices.Clone(c.addrs) }
 
-func newHTTP(secure *tls.Config) *http.Client {
+func newHTTPClient(secure *tls.Config) *http.Client {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
 	return trust.WithoutRedirects(&http.Client{
 		Transport: &http.Transport{

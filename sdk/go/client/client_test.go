@@ -14,24 +14,24 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// call is a request as the test node saw it.
-type call struct {
+// recordedRequest is a request as the test node saw it.
+type recordedRequest struct {
 	method, path string
 	query        url.Values
 	header       http.Header
 	body         string
 }
 
-// bundle is a test node whose answers are scripted, and a client of it.
-type bundle struct {
+// fakeServer is a test node whose answers are scripted, and a client of it.
+type fakeServer struct {
 	client *client.Client
 	server *httptest.Server
 
 	mu    sync.Mutex
-	calls []call
+	calls []recordedRequest
 }
 
-func (b *bundle) seen() []call {
+func (b *fakeServer) requests() []recordedRequest {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.calls
@@ -39,14 +39,14 @@ func (b *bundle) seen() []call {
 
 // setup starts a node that answers the nth request with answers[n], and every
 // further one with the last.
-func setup(t *testing.T, answers ...http.HandlerFunc) *bundle {
+func setup(t *testing.T, answers ...http.HandlerFunc) *fakeServer {
 	t.Helper()
-	b := &bundle{}
+	b := &fakeServer{}
 	b.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		b.mu.Lock()
 		n := len(b.calls)
-		b.calls = append(b.calls, call{r.Method, r.URL.EscapedPath(), r.URL.Query(), r.Header.Clone(), string(body)})
+		b.calls = append(b.calls, recordedRequest{r.Method, r.URL.EscapedPath(), r.URL.Query(), r.Header.Clone(), string(body)})
 		b.mu.Unlock()
 		answers[min(n, len(answers)-1)](w, r)
 	}))
@@ -58,7 +58,7 @@ func setup(t *testing.T, answers ...http.HandlerFunc) *bundle {
 	return b
 }
 
-func answer(status int, body string) http.HandlerFunc {
+func respondWith(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		kind := "application/json"
 		if status >= 400 {
@@ -70,8 +70,8 @@ func answer(status int, body string) http.HandlerFunc {
 	}
 }
 
-// drop closes the connection without an answer.
-func drop(w http.ResponseWriter, _ *http.Request) {
+// dropConnection closes the connection without an answer.
+func dropConnection(w http.ResponseWriter, _ *http.Request) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err == nil {
 		_ = conn.Close()
@@ -128,14 +128,14 @@ func TestNew(t *testing.T) {
 }
 
 func TestQueue(t *testing.T) {
-	b := setup(t, answer(200, `{"name":"a/b","counts":{"completed":3}}`), answer(200, `{"name":"c"}`))
+	b := setup(t, respondWith(200, `{"name":"a/b","counts":{"completed":3}}`), respondWith(200, `{"name":"c"}`))
 	if q, err := b.client.Queue(t.Context(), "a/b", true); err != nil || q.Name != "a/b" || q.Counts[job.Completed] != 3 {
 		t.Fatalf("queue %+v, %v", q, err)
 	}
 	if q, err := b.client.Queue(t.Context(), "c", false); err != nil || q.Name != "c" {
 		t.Fatalf("queue %+v, %v", q, err)
 	}
-	seen := b.seen()
+	seen := b.requests()
 	if seen[0].path != "/v1/queues/a%2Fb" || seen[0].query.Get("consistency") != "linearizable" || len(seen[1].query) != 0 {
 		t.Errorf("requests %+v", seen)
 	}
@@ -143,12 +143,12 @@ func TestQueue(t *testing.T) {
 
 func TestQueuesAndDeadLetters(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"queues":[{"name":"a/b","paused":true,"reason":"r","counts":{"pending":3,"failed":1}}]}`),
-		answer(200, `{}`),
-		answer(204, ``),
-		answer(200, `{"groups":[{"type":"x","error_kind":"panic","message":"m","count":2}],"jobs":[{"id":3,"state":"failed"}]}`),
-		answer(200, `{"matched":2,"changed":0}`),
-		answer(200, `{"matched":2,"changed":2}`),
+		respondWith(200, `{"queues":[{"name":"a/b","paused":true,"reason":"r","counts":{"pending":3,"failed":1}}]}`),
+		respondWith(200, `{}`),
+		respondWith(204, ``),
+		respondWith(200, `{"groups":[{"type":"x","error_kind":"panic","message":"m","count":2}],"jobs":[{"id":3,"state":"failed"}]}`),
+		respondWith(200, `{"matched":2,"changed":0}`),
+		respondWith(200, `{"matched":2,"changed":2}`),
 	)
 	qs, err := b.client.Queues(t.Context())
 	if err != nil || qs[0].Name != "a/b" || qs[0].Counts[job.Pending] != 3 {
@@ -164,40 +164,40 @@ func TestQueuesAndDeadLetters(t *testing.T) {
 	if err != nil || d.Groups[0].Count != 2 || d.Jobs[0].State != job.Failed {
 		t.Fatalf("dead letters %+v, %v", d, err)
 	}
-	if a, err := b.client.Purge(t.Context(), client.Selection{Filter: &client.Filter{}, DryRun: true}); err != nil || a.Matched != 2 {
+	if a, err := b.client.Purge(t.Context(), client.DeadLetterSelection{Filter: &client.Filter{}, DryRun: true}); err != nil || a.Matched != 2 {
 		t.Fatalf("preview %+v, %v", a, err)
 	}
-	if a, err := b.client.Redrive(t.Context(), client.Selection{IDs: []job.ID{3, 4}}); err != nil || a.Changed != 2 {
+	if a, err := b.client.Redrive(t.Context(), client.DeadLetterSelection{IDs: []job.ID{3, 4}}); err != nil || a.Changed != 2 {
 		t.Fatalf("redrive %+v, %v", a, err)
 	}
 	want := []string{
 		"GET /v1/queues ", `POST /v1/queues/a%2Fb/pause {"reason":"deploy"}`, "DELETE /v1/queues/a%2Fb ", "GET /v1/dead-letters ",
 		`POST /v1/dead-letters/purge {"filter":{}}`, `POST /v1/dead-letters/redrive {"ids":[3,4]}`,
 	}
-	for i, c := range b.seen() {
+	for i, c := range b.requests() {
 		if got := c.method + " " + c.path + " " + c.body; got != want[i] {
 			t.Errorf("request %d is %s, want %s", i, got, want[i])
 		}
 	}
-	if got := b.seen()[3].query.Encode(); got != "consistency=linearizable&limit=5&type=x" {
+	if got := b.requests()[3].query.Encode(); got != "consistency=linearizable&limit=5&type=x" {
 		t.Errorf("dead letters were asked for with %s", got)
 	}
-	if q := b.seen()[4].query["dry_run"]; len(q) != 1 || q[0] != "true" {
+	if q := b.requests()[4].query["dry_run"]; len(q) != 1 || q[0] != "true" {
 		t.Errorf("dry_run %v", q)
 	}
 }
 
 func TestAgents(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"agents":[{"id":"a1","name":"n","slots":4,"status":"ready","load":{"held":2,"slots":4}},{"id":"a2","status":"lost"}]}`),
-		answer(200, `{"id":"x/y","status":"draining"}`),
+		respondWith(200, `{"agents":[{"id":"a1","name":"n","slots":4,"status":"ready","load":{"held":2,"slots":4}},{"id":"a2","status":"lost"}]}`),
+		respondWith(200, `{"id":"x/y","status":"draining"}`),
 	)
 	as, err := b.client.Agents(t.Context())
 	if err != nil || as[0].Load.Held != 2 || as[1].Load != nil || as[1].Status != job.AgentLost {
 		t.Errorf("agents %+v, %v", as, err)
 	}
 	a, err := b.client.Agent(t.Context(), "x/y")
-	if err != nil || a.ID != "x/y" || b.seen()[1].path != "/v1/agents/x%2Fy" {
-		t.Errorf("agent %+v, %v, %s", a, err, b.seen()[1].path)
+	if err != nil || a.ID != "x/y" || b.requests()[1].path != "/v1/agents/x%2Fy" {
+		t.Errorf("agent %+v, %v, %s", a, err, b.requests()[1].path)
 	}
 }

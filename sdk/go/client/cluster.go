@@ -131,9 +131,9 @@ type Verification struct {
 
 // What the node may take beyond Config.Timeout.
 const (
-	changeWait   = 10 * time.Second
-	snapshotWait = 2 * time.Minute
-	verifyWait   = 10 * time.Minute
+	membershipChangeTimeout = 10 * time.Second
+	snapshotTimeout         = 2 * time.Minute
+	verifyTimeout           = 10 * time.Minute
 )
 
 // Cluster returns the cluster as the node that answers sees it. It needs no leader.
@@ -164,7 +164,7 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 // Join tells the node that answers of another one, by the address of its cluster
 // port. The one that has never been in a cluster joins that of the other.
 func (c *Client) Join(ctx context.Context, address string) (*Cluster, error) {
-	return c.change(ctx, "join", map[string]any{"address": address}, true)
+	return c.changeMembership(ctx, "join", map[string]any{"address": address}, true)
 }
 
 // RemoveMember takes a server out of the cluster for good. It is refused when too few
@@ -175,18 +175,18 @@ func (c *Client) RemoveMember(ctx context.Context, id string, force bool) (*Clus
 	if force {
 		body["force"] = true
 	}
-	return c.change(ctx, "remove", body, false)
+	return c.changeMembership(ctx, "remove", body, false)
 }
 
 // Drain makes a node give its agents away and take no new ones, until it is called
 // with on false.
 func (c *Client) Drain(ctx context.Context, id string, on bool) (*Cluster, error) {
-	return c.change(ctx, "drain", map[string]any{"id": id, "on": on}, true)
+	return c.changeMembership(ctx, "drain", map[string]any{"id": id, "on": on}, true)
 }
 
-func (c *Client) change(ctx context.Context, verb string, body map[string]any, repeat bool) (*Cluster, error) {
+func (c *Client) changeMembership(ctx context.Context, verb string, body map[string]any, repeat bool) (*Cluster, error) {
 	cl := new(Cluster)
-	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, wait: changeWait, repeat: repeat}
+	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, wait: membershipChangeTimeout, idempotent: repeat}
 	if err := c.call(ctx, r, cl); err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 	var answer struct {
 		Leader string `json:"leader"`
 	}
-	r := request{method: http.MethodPost, path: "/v1/cluster/transfer", wait: changeWait}
+	r := request{method: http.MethodPost, path: "/v1/cluster/transfer", wait: membershipChangeTimeout}
 	if to != "" {
 		r.body = map[string]string{"to": to}
 	}
@@ -211,7 +211,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 // error.
 func (c *Client) Verify(ctx context.Context) (*Verification, error) {
 	v := new(Verification)
-	r := request{method: http.MethodPost, path: "/v1/cluster/verify", wait: verifyWait, repeat: true}
+	r := request{method: http.MethodPost, path: "/v1/cluster/verify", wait: verifyTimeout, idempotent: true}
 	if err := c.call(ctx, r, v); err != nil {
 		return nil, err
 	}
@@ -224,7 +224,7 @@ func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {
 	var answer struct {
 		Index uint64 `json:"index"`
 	}
-	r := request{method: http.MethodPost, path: "/v1/cluster/snapshot", wait: snapshotWait, repeat: true}
+	r := request{method: http.MethodPost, path: "/v1/cluster/snapshot", wait: snapshotTimeout, idempotent: true}
 	err = c.call(ctx, r, &answer)
 	return answer.Index, err
 }

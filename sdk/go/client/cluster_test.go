@@ -18,12 +18,12 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-const clusterAnswer = `{"cluster_id":"c1","version":"v1","node":"n2","leader":"n1","term":3,"servers":[{"id":"n1","voter":true}],` +
+const clusterResponse = `{"cluster_id":"c1","version":"v1","node":"n2","leader":"n1","term":3,"servers":[{"id":"n1","voter":true}],` +
 	`"members":[{"id":"n1","address":"10.0.0.1:7701","voter":true,"leader":true,"http":"http://10.0.0.1:7700","version":"v1","alive":true,"applied":9,"lag":0},` +
 	`{"id":"n2","alive":true,"lag":4,"last_contact":"2027-01-31T08:00:00Z","installing":{"bytes":1,"size":4},"draining":true}]}`
 
 func TestCluster(t *testing.T) {
-	b := setup(t, answer(200, clusterAnswer))
+	b := setup(t, respondWith(200, clusterResponse))
 	cl, err := b.client.Cluster(t.Context())
 	if err != nil || cl.Leader != "n1" || cl.Term != 3 || !cl.Servers[0].Voter || len(cl.Members) != 2 {
 		t.Fatalf("cluster %+v, %v", cl, err)
@@ -35,17 +35,17 @@ func TestCluster(t *testing.T) {
 	if err != nil || len(members) != 2 || !members[0].Leader || members[0].ID != "n1" {
 		t.Errorf("members %+v, %v", members, err)
 	}
-	b = setup(t, answer(200, `{"node":"n2","servers":[],"members_error":"the cluster has no leader at the moment"}`))
+	b = setup(t, respondWith(200, `{"node":"n2","servers":[],"members_error":"the cluster has no leader at the moment"}`))
 	if _, err := b.client.Members(t.Context()); !errors.Is(err, job.ErrNotLeader) || !strings.Contains(err.Error(), "no leader at the moment") {
 		t.Errorf("error %v", err)
 	}
 }
 
-func TestCluster_changes(t *testing.T) {
+func TestMembershipChanges(t *testing.T) {
 	b := setup(t,
-		answer(200, clusterAnswer), answer(200, clusterAnswer), answer(200, clusterAnswer), answer(200, clusterAnswer),
-		answer(200, `{"leader":"n2"}`), answer(200, `{"leader":"n3"}`),
-		answer(200, `{"index":7,"equal":false,"hashes":{"n1":"a","n2":"b"},"missing":["n3"]}`), answer(200, `{"index":8}`),
+		respondWith(200, clusterResponse), respondWith(200, clusterResponse), respondWith(200, clusterResponse), respondWith(200, clusterResponse),
+		respondWith(200, `{"leader":"n2"}`), respondWith(200, `{"leader":"n3"}`),
+		respondWith(200, `{"index":7,"equal":false,"hashes":{"n1":"a","n2":"b"},"missing":["n3"]}`), respondWith(200, `{"index":8}`),
 	)
 	c, ctx := b.client, t.Context()
 	if cl, err := c.Join(ctx, "10.0.0.3:7701"); err != nil || len(cl.Members) != 2 {
@@ -74,7 +74,7 @@ func TestCluster_changes(t *testing.T) {
 		`join {"address":"10.0.0.3:7701"}`, `remove {"id":"n3"}`, `remove {"force":true,"id":"n3"}`, `drain {"id":"n2","on":false}`,
 		`transfer `, `transfer {"to":"n3"}`, `verify `, `snapshot `,
 	}
-	for i, got := range b.seen() {
+	for i, got := range b.requests() {
 		if text := got.method + " " + got.path + " " + got.body; text != "POST /v1/cluster/"+want[i] {
 			t.Errorf("request %d is %s, want %s", i, text, want[i])
 		}
@@ -95,7 +95,7 @@ func backupNode(content []byte, digest string) http.HandlerFunc {
 	}
 }
 
-func names(t *testing.T, dir string) []string {
+func fileNames(t *testing.T, dir string) []string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -128,7 +128,7 @@ func TestBackup(t *testing.T) {
 	}{
 		{"it breaks off", breaks, "the backup broke off after 1000 of 1000000 bytes from http://"},
 		{"it was changed on the way", backupNode(content, digest([]byte("x"))), "another checksum"},
-		{"it is refused", answer(409, `{"code":"c","detail":"not now"}`), "not now"},
+		{"it is refused", respondWith(409, `{"code":"c","detail":"not now"}`), "not now"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := setup(t, tt.answer).client.Backup(t.Context(), path, nil)
@@ -136,7 +136,7 @@ func TestBackup(t *testing.T) {
 				t.Errorf("error %v, want %q", err, tt.want)
 			}
 			old, _ := os.ReadFile(path)
-			if got := names(t, dir); len(got) != 1 || string(old) != "of yesterday" {
+			if got := fileNames(t, dir); len(got) != 1 || string(old) != "of yesterday" {
 				t.Errorf("the folder holds %v, the file %.20q", got, old)
 			}
 		})
@@ -149,10 +149,10 @@ func TestBackup(t *testing.T) {
 	if err != nil || size != int64(len(content)) || last != size || total != size {
 		t.Errorf("%d bytes (%d of %d), %v", size, last, total, err)
 	}
-	if got, _ := os.ReadFile(path); !bytes.Equal(got, content) || len(names(t, dir)) != 1 {
-		t.Errorf("%d bytes, %v", len(got), names(t, dir))
+	if got, _ := os.ReadFile(path); !bytes.Equal(got, content) || len(fileNames(t, dir)) != 1 {
+		t.Errorf("%d bytes, %v", len(got), fileNames(t, dir))
 	}
-	if got := b.seen()[0].header.Get("Accept"); got != "application/octet-stream" {
+	if got := b.requests()[0].header.Get("Accept"); got != "application/octet-stream" {
 		t.Errorf("Accept %q", got)
 	}
 	if _, err := b.client.Backup(t.Context(), filepath.Join(dir, "no", "b.db"), nil); !errors.Is(err, os.ErrNotExist) {
@@ -180,13 +180,13 @@ func TestRestore(t *testing.T) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := setup(t, answer(200, clusterAnswer))
+	b := setup(t, respondWith(200, clusterResponse))
 	last := int64(0)
 	cl, err := b.client.Restore(t.Context(), path, client.RestoreOptions{PauseSchedules: true, Progress: func(done, _ int64) { last = done }})
 	if err != nil || cl.ClusterID != "c1" || last != int64(len(content)) {
 		t.Fatalf("%+v %v, %d bytes", cl, err, last)
 	}
-	got := b.seen()[0]
+	got := b.requests()[0]
 	if got.path != "/v1/cluster/restore" || got.query.Get("confirm") != "true" || got.body != string(content) ||
 		got.header.Get("Repr-Digest") != digest(content) || got.header.Get("Content-Type") != "application/octet-stream" ||
 		got.header.Get("Content-Length") != "500000" {
@@ -194,33 +194,33 @@ func TestRestore(t *testing.T) {
 	}
 
 	// It is not sent twice when nobody knows what became of it.
-	b = setup(t, drop)
-	if _, err := b.client.Restore(t.Context(), path, client.RestoreOptions{}); err == nil || len(b.seen()) != 1 {
-		t.Errorf("%v after %d requests", err, len(b.seen()))
+	b = setup(t, dropConnection)
+	if _, err := b.client.Restore(t.Context(), path, client.RestoreOptions{}); err == nil || len(b.requests()) != 1 {
+		t.Errorf("%v after %d requests", err, len(b.requests()))
 	}
 	if _, err := b.client.Restore(t.Context(), path+"x", client.RestoreOptions{}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
 }
 
-// TestRestore_that_is_refused is not sent at all.
-func TestRestore_that_is_refused(t *testing.T) {
+// TestRestoreRejected is not sent at all.
+func TestRestoreRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "b.db")
 	if err := os.WriteFile(path, make([]byte, 1<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	sent := int64(0)
-	b := refusing(t)
+	b := rejectingClient(t)
 	_, err := b.Restore(t.Context(), path, client.RestoreOptions{Progress: func(done, _ int64) { sent = done }})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != 409 || sent != 0 {
 		t.Errorf("error %v, %d bytes were sent", err, sent)
 	}
 }
 
-// refusing is a client of a node that refuses without reading.
-func refusing(t *testing.T) *client.Client {
+// rejectingClient is a client of a node that refuses without reading.
+func rejectingClient(t *testing.T) *client.Client {
 	t.Helper()
-	srv := httptest.NewServer(answer(409, `{"code":"no","detail":"not now"}`))
+	srv := httptest.NewServer(respondWith(409, `{"code":"no","detail":"not now"}`))
 	t.Cleanup(srv.Close)
 	c, err := client.New(client.Config{Addr: srv.URL})
 	if err != nil {

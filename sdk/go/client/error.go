@@ -27,12 +27,12 @@ const (
 	// CodeUntrusted means that what answers could not prove that it is a node of the
 	// cluster, or doesn't speak https: it was told nothing.
 	CodeUntrusted = "untrusted"
-	// CodeNoAnswer means that a node took the request and did not answer: what it
+	// CodeNoResponse means that a node took the request and did not answer: what it
 	// asked for may have happened.
-	CodeNoAnswer = "no_answer"
-	// CodeBadAnswer means that what answered is not a node, or not one that this
+	CodeNoResponse = "no_answer"
+	// CodeBadResponse means that what answered is not a node, or not one that this
 	// version understands.
-	CodeBadAnswer = "bad_answer"
+	CodeBadResponse = "bad_answer"
 	// CodeInvalidName means that no queue, schedule or agent can have the name that was
 	// given: nothing was sent. Nodes answer with it, too.
 	CodeInvalidName = "invalid_name"
@@ -126,9 +126,9 @@ func (e *Error) Kind() job.ErrorKind {
 	switch e.Code {
 	case CodeUnreachable:
 		return job.Unavailable
-	case CodeNoAnswer, job.ErrOutcomeUnknown.Code:
+	case CodeNoResponse, job.ErrOutcomeUnknown.Code:
 		return job.Unknown
-	case CodeBadAnswer:
+	case CodeBadResponse:
 		return job.Internal
 	case CodeInvalidName:
 		return job.Invalid
@@ -155,14 +155,14 @@ func (e *Error) Kind() job.ErrorKind {
 	return job.Internal
 }
 
-// maxProblem bounds what is read of a refusal, in bytes.
-const maxProblem = 1 << 20
+// maxErrorBody bounds what is read of a refusal, in bytes.
+const maxErrorBody = 1 << 20
 
-// refusal makes an Error of an answer that is not a success. It reads the body
+// errorFromResponse makes an Error of an answer that is not a success. It reads the body
 // and does not close it.
-func refusal(addr string, resp *http.Response) *Error {
+func errorFromResponse(addr string, resp *http.Response) *Error {
 	e := &Error{}
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody))
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	isProblem := kind == "application/problem+json" || kind == "application/json"
 	if trust.RequiresTLS(resp.StatusCode, body) {
@@ -173,7 +173,7 @@ func refusal(addr string, resp *http.Response) *Error {
 	}
 	if !isProblem || json.Unmarshal(body, e) != nil {
 		e = &Error{
-			Code:   CodeBadAnswer,
+			Code:   CodeBadResponse,
 			Detail: fmt.Sprintf("%s answered %s, not as a node does", addr, resp.Status),
 			Hint:   "check that the address is that of an Orrery node",
 		}
@@ -191,16 +191,16 @@ func refusal(addr string, resp *http.Response) *Error {
 	return e
 }
 
-// unanswered makes an Error of a request that failed before an answer came.
-func unanswered(addr string, err error) *Error {
-	e := &Error{Code: CodeNoAnswer, cause: err}
+// transportError makes an Error of a request that failed before an answer came.
+func transportError(addr string, err error) *Error {
+	e := &Error{Code: CodeNoResponse, cause: err}
 	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
 		e.Code, e.Detail, e.Hint = CodeUntrusted, text, hint
 		return e
 	}
 	var cert *net.OpError
 	switch {
-	case errors.Is(err, errSlow):
+	case errors.Is(err, errTimeout):
 		e.Detail = fmt.Sprintf("%s did not answer in time", addr)
 		e.Hint = "the node may be overloaded or cut off; what was asked for may still happen"
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -209,20 +209,20 @@ func unanswered(addr string, err error) *Error {
 		e.Hint = `start one with "orrery dev", or give the address of a running one`
 	case errors.As(err, &cert) && cert.Op == "dial":
 		e.Code = CodeUnreachable
-		e.Detail = fmt.Sprintf("%s cannot be reached: %s", addr, rootText(err))
+		e.Detail = fmt.Sprintf("%s cannot be reached: %s", addr, rootCauseMessage(err))
 		e.Hint = "check the address and the network"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		e.Detail = fmt.Sprintf("%s closed the connection without answering", addr)
 		e.Hint = "the node may have stopped; what was asked for may have happened"
 	default:
-		e.Detail = fmt.Sprintf("%s: %s", addr, rootText(err))
+		e.Detail = fmt.Sprintf("%s: %s", addr, rootCauseMessage(err))
 	}
 	return e
 }
 
-// rootText is the text of the innermost error: the outer ones repeat method,
+// rootCauseMessage is the text of the innermost error: the outer ones repeat method,
 // address and each other.
-func rootText(err error) string {
+func rootCauseMessage(err error) string {
 	for {
 		inner := errors.Unwrap(err)
 		if inner == nil {
@@ -232,17 +232,17 @@ func rootText(err error) string {
 	}
 }
 
-// beforeSending reports whether the request certainly reached nobody.
-func (e *Error) beforeSending() bool {
+// neverSent reports whether the request certainly reached nobody.
+func (e *Error) neverSent() bool {
 	return e.Code == CodeUnreachable || e.Code == CodeUntrusted
 }
 
-// turnedAway reports whether a try has done nothing, and can't tell what an earlier one did.
-func (e *Error) turnedAway() bool {
+// rejectedWithoutEffect reports whether a try has done nothing, and can't tell what an earlier one did.
+func (e *Error) rejectedWithoutEffect() bool {
 	switch e.Kind() {
 	case job.Unavailable, job.Overloaded, job.Unauthorized, job.Forbidden:
 		return true
 	default:
-		return e.beforeSending()
+		return e.neverSent()
 	}
 }

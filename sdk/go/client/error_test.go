@@ -15,10 +15,10 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-func TestRepeat(t *testing.T) {
-	unavailable := answer(503, `{"status":503,"code":"no_leader","detail":"the cluster has no leader at the moment"}`)
-	unknown := answer(504, `{"status":504,"code":"outcome_unknown","detail":"it may or may not have happened"}`)
-	ok := answer(200, `{"id":7,"state":"pending"}`)
+func TestRetriesIdempotentRequests(t *testing.T) {
+	unavailable := respondWith(503, `{"status":503,"code":"no_leader","detail":"the cluster has no leader at the moment"}`)
+	unknown := respondWith(504, `{"status":504,"code":"outcome_unknown","detail":"it may or may not have happened"}`)
+	ok := respondWith(200, `{"id":7,"state":"pending"}`)
 	submit := func(ctx context.Context, c *client.Client) error {
 		_, err := c.Submit(ctx, client.Submission{Type: "echo"})
 		return err
@@ -32,7 +32,7 @@ func TestRepeat(t *testing.T) {
 		return err
 	}
 	purge := func(ctx context.Context, c *client.Client) error {
-		_, err := c.Purge(ctx, client.Selection{IDs: []job.ID{7}})
+		_, err := c.Purge(ctx, client.DeadLetterSelection{IDs: []job.ID{7}})
 		return err
 	}
 	tests := []struct {
@@ -43,14 +43,14 @@ func TestRepeat(t *testing.T) {
 		code    string // "" when it must succeed
 	}{
 		{"a submission after no leader", submit, []http.HandlerFunc{unavailable, ok}, 2, ""},
-		{"a submission after a dropped connection", submit, []http.HandlerFunc{drop, ok}, 2, ""},
+		{"a submission after a dropped connection", submit, []http.HandlerFunc{dropConnection, ok}, 2, ""},
 		{"a submission after an unknown outcome", submit, []http.HandlerFunc{unknown, ok}, 2, ""},
-		{"a read after a dropped connection", get, []http.HandlerFunc{drop, ok}, 2, ""},
+		{"a read after a dropped connection", get, []http.HandlerFunc{dropConnection, ok}, 2, ""},
 		{"once only", submit, []http.HandlerFunc{unavailable}, 2, "no_leader"},
-		{"an action after a dropped connection", cancel, []http.HandlerFunc{drop, ok}, 2, ""},
-		{"not a bulk operation after a dropped connection", purge, []http.HandlerFunc{drop, ok}, 1, client.CodeNoAnswer},
+		{"an action after a dropped connection", cancel, []http.HandlerFunc{dropConnection, ok}, 2, ""},
+		{"not a bulk operation after a dropped connection", purge, []http.HandlerFunc{dropConnection, ok}, 1, client.CodeNoResponse},
 		{"not a bulk operation after no leader", purge, []http.HandlerFunc{unavailable, ok}, 1, "no_leader"},
-		{"not what can never succeed", submit, []http.HandlerFunc{answer(422, `{"code":"invalid"}`), ok}, 1, "invalid"},
+		{"not what can never succeed", submit, []http.HandlerFunc{respondWith(422, `{"code":"invalid"}`), ok}, 1, "invalid"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestRepeat(t *testing.T) {
 			case tt.code != "" && (e == nil || e.Code != tt.code):
 				t.Errorf("error %v, want code %s", err, tt.code)
 			}
-			calls := b.seen()
+			calls := b.requests()
 			// The transport repeats a GET by itself when a kept connection was closed.
 			if len(calls) != tt.calls {
 				t.Fatalf("%d requests, want %d", len(calls), tt.calls)
@@ -76,8 +76,8 @@ func TestRepeat(t *testing.T) {
 	}
 }
 
-func TestGoesOnToTheNextNode(t *testing.T) {
-	b := setup(t, answer(200, `{"id":7,"state":"cancelled"}`))
+func TestFailsOverToNextNode(t *testing.T) {
+	b := setup(t, respondWith(200, `{"id":7,"state":"cancelled"}`))
 	c, err := client.New(client.Config{Addrs: []string{closedAddr(t), closedAddr(t), b.server.URL}})
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestGoesOnToTheNextNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := b.seen(); len(got) != 2 || got[0].body != `{"reason":"no longer needed"}` || got[0].path != "/v1/jobs/7/cancel" {
+	if got := b.requests(); len(got) != 2 || got[0].body != `{"reason":"no longer needed"}` || got[0].path != "/v1/jobs/7/cancel" {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -102,10 +102,10 @@ func TestErrors(t *testing.T) {
 		want   string
 		status int
 	}{
-		{"a problem with fields", answer(422, problem), "the submission is invalid: type is required; priority is 99; it must be 0 to 9 (see /docs)", 422},
-		{"only a title", answer(409, `{"title":"Conflict"}`), "conflict", 409},
-		{"an empty problem", answer(409, `{}`), "the node answered 409 Conflict", 409},
-		{"unauthorized", answer(401, `{"detail":"a token is required"}`), "a token is required (give the node's token)", 401},
+		{"a problem with fields", respondWith(422, problem), "the submission is invalid: type is required; priority is 99; it must be 0 to 9 (see /docs)", 422},
+		{"only a title", respondWith(409, `{"title":"Conflict"}`), "conflict", 409},
+		{"an empty problem", respondWith(409, `{}`), "the node answered 409 Conflict", 409},
+		{"unauthorized", respondWith(401, `{"detail":"a token is required"}`), "a token is required (give the node's token)", 401},
 		{"something else answers", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/html")
 			w.WriteHeader(404)
@@ -114,11 +114,11 @@ func TestErrors(t *testing.T) {
 		{"a redirect is not followed", func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "http://example.invalid/", http.StatusFound)
 		}, "answered 302 Found, not as a node does", 302},
-		{"a success that is no JSON", answer(200, `<html>`), "cannot be read", 200},
+		{"a success that is no JSON", respondWith(200, `<html>`), "cannot be read", 200},
 		{"a success that is cut off", func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Length", "100")
 			_, _ = io.WriteString(w, `{"id":`)
-			drop(w, r)
+			dropConnection(w, r)
 		}, "closed the connection without answering", 0},
 	}
 	for _, tt := range tests {
@@ -137,18 +137,18 @@ func TestErrors(t *testing.T) {
 }
 
 func TestErrors_matchSentinels(t *testing.T) {
-	b := setup(t, answer(404, `{"code":"job_not_found","detail":"there is no job 7"}`))
+	b := setup(t, respondWith(404, `{"code":"job_not_found","detail":"there is no job 7"}`))
 	_, err := b.client.Get(t.Context(), 7)
 	if !errors.Is(err, job.ErrJobNotFound) || errors.Is(err, job.ErrQueueNotFound) {
 		t.Errorf("%v does not match the sentinel", err)
 	}
 }
 
-// nodeFunc answers in place of a node, without a network, so that time in a bubble
+// roundTripFunc answers in place of a node, without a network, so that time in a bubble
 // goes on.
-type nodeFunc func(*http.Request) *httptest.ResponseRecorder
+type roundTripFunc func(*http.Request) *httptest.ResponseRecorder
 
-func (f nodeFunc) RoundTrip(r *http.Request) (*http.Response, error) {
+func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp := f(r).Result()
 	resp.Request = r
 	return resp, nil
@@ -157,7 +157,7 @@ func (f nodeFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 func overloaded(seconds string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	w.Header().Set("Retry-After", seconds)
-	answer(429, `{"code":"overloaded","detail":"a follower is far behind"}`)(w, nil)
+	respondWith(429, `{"code":"overloaded","detail":"a follower is far behind"}`)(w, nil)
 	return w
 }
 
@@ -168,20 +168,20 @@ func TestOverloaded(t *testing.T) {
 		var at []time.Duration
 		var ids []string
 		began := time.Now()
-		node := nodeFunc(func(r *http.Request) *httptest.ResponseRecorder {
+		node := roundTripFunc(func(r *http.Request) *httptest.ResponseRecorder {
 			at, ids = append(at, time.Since(began)), append(ids, r.Header.Get("Orrery-Request-Id"))
 			if len(at) < 4 {
 				return overloaded("1")
 			}
 			w := httptest.NewRecorder()
-			answer(200, `{"matched":1,"changed":1}`)(w, r)
+			respondWith(200, `{"matched":1,"changed":1}`)(w, r)
 			return w
 		})
 		c, err := client.New(client.Config{Addrs: []string{"a:1", "b:1"}, HTTP: &http.Client{Transport: node}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Purge(t.Context(), client.Selection{IDs: []job.ID{7}}); err != nil {
+		if _, err := c.Purge(t.Context(), client.DeadLetterSelection{IDs: []job.ID{7}}); err != nil {
 			t.Fatal(err)
 		}
 		for i := 1; i < len(at); i++ {
@@ -192,10 +192,10 @@ func TestOverloaded(t *testing.T) {
 	})
 }
 
-func TestOverloaded_for_too_long(t *testing.T) {
+func TestOverloadedUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		node := nodeFunc(func(*http.Request) *httptest.ResponseRecorder { return overloaded("3") })
+		node := roundTripFunc(func(*http.Request) *httptest.ResponseRecorder { return overloaded("3") })
 		c, err := client.New(client.Config{HTTP: &http.Client{Transport: node}})
 		if err != nil {
 			t.Fatal(err)
@@ -219,13 +219,13 @@ func TestOverloaded_for_too_long(t *testing.T) {
 func TestShuttingDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		node := nodeFunc(func(r *http.Request) *httptest.ResponseRecorder {
+		node := roundTripFunc(func(r *http.Request) *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()
 			if r.URL.Host == "a:1" {
 				w.Header().Set("Retry-After", "1")
-				answer(503, `{"code":"shutting_down"}`)(w, r)
+				respondWith(503, `{"code":"shutting_down"}`)(w, r)
 			} else {
-				answer(201, `{"id":7,"state":"pending"}`)(w, r)
+				respondWith(201, `{"id":7,"state":"pending"}`)(w, r)
 			}
 			return w
 		})
@@ -239,7 +239,7 @@ func TestShuttingDown(t *testing.T) {
 	})
 }
 
-func TestErrors_nobodyListens(t *testing.T) {
+func TestConnectionRefused(t *testing.T) {
 	addr := closedAddr(t)
 	c, err := client.New(client.Config{Addr: addr})
 	if err != nil {
@@ -261,8 +261,8 @@ func TestErrors_slowNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = c.Get(t.Context(), 7)
-	if err == nil || !strings.Contains(err.Error(), "did not answer in time") || len(b.seen()) != 1 {
-		t.Errorf("error %v after %d requests", err, len(b.seen()))
+	if err == nil || !strings.Contains(err.Error(), "did not answer in time") || len(b.requests()) != 1 {
+		t.Errorf("error %v after %d requests", err, len(b.requests()))
 	}
 }
 

@@ -29,33 +29,33 @@ type EventOptions struct {
 	Jobs      []job.ID
 	JobTypes  []string
 	Schedules []string
-	// Stored ends behind the newest event that there was at the call, instead of
+	// NoFollow ends behind the newest event that there was at the call, instead of
 	// following.
-	Stored bool
+	NoFollow bool
 }
 
 const (
-	oldest = "oldest"
-	latest = "latest"
+	cursorOldest = "oldest"
+	cursorLatest = "latest"
 )
 
-// values is the query, without where to begin.
-func (o EventOptions) values() url.Values {
+// query is the query, without where to begin.
+func (o EventOptions) query() url.Values {
 	q := url.Values{}
 	set := func(name string, values []string) {
 		if len(values) > 0 {
 			q.Set(name, strings.Join(values, ","))
 		}
 	}
-	set("types", texts(o.Types))
+	set("types", stringsOf(o.Types))
 	set("kind", o.Kinds)
 	set("namespace", o.Namespaces)
 	set("subject", o.Subjects)
 	set("queue", o.Queues)
-	set("job", texts(o.Jobs))
+	set("job", stringsOf(o.Jobs))
 	set("job_type", o.JobTypes)
 	set("schedule", o.Schedules)
-	if o.Stored {
+	if o.NoFollow {
 		q.Set("follow", "false")
 	}
 	return q
@@ -71,19 +71,19 @@ const CodeEventsTrimmed = "events_trimmed"
 // such as one with the code CodeEventsTrimmed when After is older than what is kept.
 func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Event, error] {
 	return func(yield func(job.Event, error) bool) {
-		if opts.Stored && opts.After == nil {
+		if opts.NoFollow && opts.After == nil {
 			return // nothing has happened after now
 		}
-		if err := c.followEvents(ctx, opts, yield); err != errDone { //nolint:errorlint // it is never wrapped
+		if err := c.followEvents(ctx, opts, yield); err != errStreamDone { //nolint:errorlint // it is never wrapped
 			yield(job.Event{}, err)
 		}
 	}
 }
 
-// newest fetches the place of the newest event, and what happened while it was
+// latestEventCursor fetches the place of the newest event, and what happened while it was
 // asked for.
-func (c *Client) newest(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
-	q.Set("after", latest)
+func (c *Client) latestEventCursor(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
+	q.Set("after", cursorLatest)
 	var page struct {
 		Events []job.Event `json:"events"`
 		Next   string      `json:"next"`
@@ -95,35 +95,35 @@ func (c *Client) newest(ctx context.Context, q url.Values) (events []job.Event, 
 // followEvents yields what happens behind a place. The error is never nil.
 func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func(job.Event, error) bool) error {
 	var last job.EventID
-	q := opts.values()
+	q := opts.query()
 	if opts.After == nil {
 		// The place is fetched first: a stream that broke off before its first
 		// event would otherwise be taken up too late.
-		events, next, err := c.newest(ctx, opts.values())
+		events, next, err := c.latestEventCursor(ctx, opts.query())
 		if err != nil {
 			return err
 		}
 		for _, e := range events {
 			last = e.ID
 			if !yield(e, nil) {
-				return errDone
+				return errStreamDone
 			}
 		}
 		q.Set("after", next)
 	} else {
 		last = *opts.After
-		q.Set("after", place(last))
+		q.Set("after", eventCursor(last))
 	}
 	each := func(ev sseEvent) (bool, error) {
 		switch ev.Name {
 		case "error":
-			return false, problem(ev.Data)
+			return false, decodeStreamError(ev.Data)
 		case "end":
 			return false, nil
 		}
 		var e job.Event
 		if err := json.Unmarshal(ev.Data, &e); err != nil {
-			return false, badStream(err)
+			return false, streamDecodeError(err)
 		}
 		if !last.Less(e.ID) {
 			return true, nil
@@ -135,19 +135,19 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 	return c.follow(ctx, r, each)
 }
 
-// place writes where to begin.
-func place(id job.EventID) string {
+// eventCursor writes where to begin.
+func eventCursor(id job.EventID) string {
 	if id == (job.EventID{}) {
-		return oldest
+		return cursorOldest
 	}
 	return id.String()
 }
 
-// problem makes an Error of one that came inside a stream.
-func problem(data []byte) error {
+// decodeStreamError makes an Error of one that came inside a stream.
+func decodeStreamError(data []byte) error {
 	e := &Error{}
 	if err := json.Unmarshal(data, e); err != nil {
-		return badStream(err)
+		return streamDecodeError(err)
 	}
 	return e
 }

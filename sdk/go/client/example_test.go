@@ -51,7 +51,7 @@ func ExampleWait() {
 		return
 	}
 	_, err = client.Wait[Receipt](ctx, c, j.ID)
-	if ended, ok := errors.AsType[*client.EndedError](err); ok {
+	if ended, ok := errors.AsType[*client.NoResultError](err); ok {
 		fmt.Println(ended.Job.State, "after attempt", ended.Job.Attempt())
 		fmt.Println(ended.Job.Error.Kind, "-", ended.Job.Error.Message)
 	}
@@ -66,7 +66,7 @@ func ExampleClient_SubmitAndWait() {
 	j, err := exampleClient().SubmitAndWait(ctx, client.Submission{
 		Type:    "email.send",
 		Payload: Email{To: "ada@example.org"},
-		Retry:   client.Retry{Backoff: job.Fixed, Initial: 5 * time.Second},
+		Retry:   client.Retry{Backoff: job.BackoffFixed, Initial: 5 * time.Second},
 		Timeout: 30 * time.Second,
 	})
 	if err != nil {
@@ -161,10 +161,10 @@ func ExampleClient_Events() {
 			return
 		}
 		// Keep e.ID to go on behind it later.
-		if e.Type == job.JobSubmitted || e.Ended() {
+		if e.Type == job.JobSubmitted || e.EndsJob() {
 			fmt.Println(e.Type, e.Queue, e.State)
 		}
-		if e.Ended() {
+		if e.EndsJob() {
 			break
 		}
 	}
@@ -205,7 +205,7 @@ func ExampleClient_PutSchedule() {
 			Timeout: 10 * time.Minute,
 		},
 	}
-	s, err := c.PutSchedule(ctx, "nightly", nightly, client.Condition{Absent: true})
+	s, err := c.PutSchedule(ctx, "nightly", nightly, client.Precondition{Absent: true})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -222,11 +222,11 @@ func ExampleClient_PutSchedule() {
 	}
 
 	// A second one under the name is refused while Absent says that there is none.
-	_, err = c.PutSchedule(ctx, "nightly", nightly, client.Condition{Absent: true})
+	_, err = c.PutSchedule(ctx, "nightly", nightly, client.Precondition{Absent: true})
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		fmt.Println(e.Code)
 	}
-	if err := c.DeleteSchedule(ctx, "nightly", client.Condition{Revision: s.Rev}); err != nil {
+	if err := c.DeleteSchedule(ctx, "nightly", client.Precondition{Revision: s.Rev}); err != nil {
 		fmt.Println(err)
 	}
 	// Output:
@@ -250,7 +250,7 @@ func ExampleError() {
 // The world is what the examples speak with: a node and an agent in this process.
 // startWorld starts the one that there is; stopWorld is nil until it has.
 var (
-	startWorld = sync.OnceValues(newWorld)
+	startWorld = sync.OnceValues(startExampleServer)
 	stopWorld  func()
 )
 
@@ -263,7 +263,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-func newWorld() (url string, err error) {
+func startExampleServer() (url string, err error) {
 	data, err := os.MkdirTemp("", "examples-")
 	if err != nil {
 		return "", err

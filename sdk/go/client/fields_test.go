@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// fill sets every field of v, so that tests know of those that are added later.
-func fill(v reflect.Value) {
+// fillEveryField sets every field of v, so that tests know of those that are added later.
+func fillEveryField(v reflect.Value) {
 	for _, sample := range []any{job.JSON(`{"a":1}`), time.Second, time.Unix(1e9, 0).UTC(), map[string]string{"k": "v"}} {
 		if v.Type() == reflect.TypeOf(sample) {
 			v.Set(reflect.ValueOf(sample))
@@ -21,14 +21,14 @@ func fill(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for _, field := range v.Fields() {
-			fill(field)
+			fillEveryField(field)
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem())
+		fillEveryField(v.Elem())
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		fill(v.Index(0))
+		fillEveryField(v.Index(0))
 	case reflect.String, reflect.Interface:
 		v.Set(reflect.ValueOf("a \"b\"\n<ü>").Convert(v.Type()))
 	case reflect.Bool:
@@ -38,7 +38,7 @@ func fill(v reflect.Value) {
 	}
 }
 
-func throughJSON[T any](t *testing.T, v *T) *T {
+func jsonRoundTrip[T any](t *testing.T, v *T) *T {
 	t.Helper()
 	back := new(T)
 	text, err := json.Marshal(v)
@@ -51,17 +51,17 @@ func throughJSON[T any](t *testing.T, v *T) *T {
 	return back
 }
 
-func TestSubmission_every_field_is_sent(t *testing.T) {
+func TestSubmissionEncodesEveryField(t *testing.T) {
 	for field := range reflect.TypeFor[client.Submission]().Fields() {
 		s := new(client.Submission)
-		fill(reflect.ValueOf(s).Elem().FieldByIndex(field.Index))
-		if back := throughJSON(t, s); !reflect.DeepEqual(back, s) {
+		fillEveryField(reflect.ValueOf(s).Elem().FieldByIndex(field.Index))
+		if back := jsonRoundTrip(t, s); !reflect.DeepEqual(back, s) {
 			t.Errorf("%s: got %+v, want %+v", field.Name, back, s)
 		}
 	}
 }
 
-func TestSubmission_raw_payload(t *testing.T) {
+func TestSubmissionRawPayload(t *testing.T) {
 	for payload, want := range map[string]string{
 		"":                                      `{"type":"a"}`,
 		"{ \"b\": 1.0,\n\"b\": \"<\\u00fc> \"}": `{"type":"a","payload":{"b":1.0,"b":"<\u00fc> "}}`,
@@ -75,17 +75,17 @@ func TestSubmission_raw_payload(t *testing.T) {
 	}
 }
 
-// TestRows_say_what_JSON_says also fails for a new field that JSON hides and rows would show.
-func TestRows_say_what_JSON_says(t *testing.T) {
+// TestMessagePackRowsMatchJSON also fails for a new field that JSON hides and rows would show.
+func TestMessagePackRowsMatchJSON(t *testing.T) {
 	var j, before job.Job
-	fill(reflect.ValueOf(&j).Elem())
-	fill(reflect.ValueOf(&before).Elem())
+	fillEveryField(reflect.ValueOf(&j).Elem())
+	fillEveryField(reflect.ValueOf(&before).Elem())
 	rows, err := job.AppendRows(nil, []*job.Job{&j})
 	if err != nil || !reflect.DeepEqual(j, before) {
 		t.Fatalf("encoding has changed the job, or failed: %v", err)
 	}
 	got, err := job.DecodeRows(rows)
-	if want := throughJSON(t, &j); err != nil || !reflect.DeepEqual(got, []*job.Job{want}) {
+	if want := jsonRoundTrip(t, &j); err != nil || !reflect.DeepEqual(got, []*job.Job{want}) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }

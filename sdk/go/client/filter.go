@@ -37,21 +37,21 @@ type Filter struct {
 	Query string
 }
 
-// values writes the filter in the grammar that the API has everywhere.
-func (f Filter) values() url.Values {
+// query writes the filter in the grammar that the API has everywhere.
+func (f Filter) query() url.Values {
 	q, _ := url.ParseQuery(f.Query) // what can't be read the node misses, or refuses
 	set := func(key, value string) {
 		if value != "" {
 			q.Add(key, value)
 		}
 	}
-	set("state", strings.Join(texts(f.States), ","))
+	set("state", strings.Join(stringsOf(f.States), ","))
 	set("queue", strings.Join(f.Queues, ","))
 	set("type", strings.Join(f.Types, ","))
 	set("tag", strings.Join(f.Tags, ","))
 	set("agent", strings.Join(f.Agents, ","))
 	set("schedule", strings.Join(f.Schedules, ","))
-	set("batch", strings.Join(texts(f.Batches), ","))
+	set("batch", strings.Join(stringsOf(f.Batches), ","))
 	set("error_kind", strings.Join(f.ErrorKinds, ","))
 	set("error_group", f.ErrorGroup)
 	for k, v := range f.Metadata {
@@ -59,17 +59,17 @@ func (f Filter) values() url.Values {
 	}
 	set("correlation_id", f.CorrelationID)
 	set("text", f.Text)
-	set("created_after", job.At(f.CreatedAfter).String())
-	set("created_before", job.At(f.CreatedBefore).String())
-	set("finished_after", job.At(f.FinishedAfter).String())
-	set("finished_before", job.At(f.FinishedBefore).String())
+	set("created_after", job.TimeOf(f.CreatedAfter).String())
+	set("created_before", job.TimeOf(f.CreatedBefore).String())
+	set("finished_after", job.TimeOf(f.FinishedAfter).String())
+	set("finished_before", job.TimeOf(f.FinishedBefore).String())
 	return q
 }
 
 // body is the filter as it stands in a request's body: an object, or text when some names
 // are there more than once.
 func (f Filter) body() any {
-	q := f.values()
+	q := f.query()
 	m := make(map[string]string, len(q))
 	for k, values := range q {
 		if len(values) > 1 {
@@ -80,8 +80,8 @@ func (f Filter) body() any {
 	return m
 }
 
-// texts returns what each of items is called.
-func texts[T fmt.Stringer](items []T) []string {
+// stringsOf returns what each of items is called.
+func stringsOf[T fmt.Stringer](items []T) []string {
 	out := make([]string, len(items))
 	for i, x := range items {
 		out[i] = x.String()

@@ -9,31 +9,31 @@ import (
 	"time"
 )
 
-// errDone ends a stream of which its reader wants no more.
-var errDone = errors.New("done")
+// errStreamDone ends a stream of which its reader wants no more.
+var errStreamDone = errors.New("done")
 
-// steadyStream is how long a connection without events must have lasted to be one that
+// minHealthyStreamAge is how long a connection without events must have lasted to be one that
 // was good, and that something on the way cut because nothing was said on it.
-const steadyStream = time.Second
+const minHealthyStreamAge = time.Second
 
 // follow reads a stream of server-sent events and takes an interrupted one up
-// again with Last-Event-ID, until each reports that it wants no more (errDone), or
+// again with Last-Event-ID, until each reports that it wants no more (errStreamDone), or
 // a cause remains that does not pass. A stream that cannot even be begun is an
 // error at once.
 func (c *Client) follow(ctx context.Context, r request, each func(sseEvent) (more bool, err error)) error {
-	patience := newPatience()
-	lastID, begun := r.after, false
+	patience := newReconnectBackoff()
+	lastID, begun := r.lastEventID, false
 	for {
 		began := time.Now()
 		answered, events, err := c.followOnce(ctx, r, &lastID, each)
 		begun = begun || answered
 		switch {
-		case ctx.Err() != nil, !begun, !passing(err):
+		case ctx.Err() != nil, !begun, !isTransient(err):
 			return err
-		case events > 0, answered && time.Since(began) >= steadyStream:
-			patience = newPatience()
+		case events > 0, answered && time.Since(began) >= minHealthyStreamAge:
+			patience = newReconnectBackoff()
 		}
-		if !patience.retry(ctx, err) {
+		if !patience.wait(ctx, err) {
 			return err
 		}
 	}
@@ -59,13 +59,13 @@ func (c *Client) followOnce(ctx context.Context, r request, lastID *string, each
 		ev, err := events.Next()
 		switch {
 		case errors.Is(err, errEventTooLong):
-			return true, n, badStream(err)
+			return true, n, streamDecodeError(err)
 		case err != nil && ctx.Err() != nil:
 			return true, n, context.Cause(ctx)
 		case errors.Is(err, io.EOF):
-			return true, n, &Error{Code: CodeNoAnswer, Detail: base(resp) + " ended the stream"}
+			return true, n, &Error{Code: CodeNoResponse, Detail: responseOrigin(resp) + " ended the stream"}
 		case err != nil:
-			return true, n, unanswered(base(resp), err)
+			return true, n, transportError(responseOrigin(resp), err)
 		}
 		n++
 		more, err := each(ev)
@@ -73,11 +73,11 @@ func (c *Client) followOnce(ctx context.Context, r request, lastID *string, each
 		case err != nil:
 			return true, n, err
 		case !more:
-			return true, n, errDone
+			return true, n, errStreamDone
 		}
 	}
 }
 
-func badStream(err error) error {
-	return &Error{Code: CodeBadAnswer, cause: err, Detail: fmt.Sprintf("the stream cannot be read: %v", err)}
+func streamDecodeError(err error) error {
+	return &Error{Code: CodeBadResponse, cause: err, Detail: fmt.Sprintf("the stream cannot be read: %v", err)}
 }

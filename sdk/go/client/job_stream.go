@@ -18,9 +18,9 @@ type WatchOptions struct {
 	Attempt int
 	// After is the ID of the last part that was read, also at another node.
 	After string
-	// Skip has the handler not wait for this reader, which then misses output that it reads too
+	// DropIfSlow has the handler not wait for this reader, which then misses output that it reads too
 	// slowly.
-	Skip bool
+	DropIfSlow bool
 }
 
 // JobPart is one thing that comes of a job while it is done. Besides ID and Attempt one field is set.
@@ -45,12 +45,12 @@ type JobEnd struct {
 	Error *job.Failure `json:"error,omitempty"`
 }
 
-func (o *WatchOptions) values() url.Values {
+func (o *WatchOptions) query() url.Values {
 	q := url.Values{}
 	if o.Attempt > 0 {
 		q.Set("attempt", strconv.Itoa(o.Attempt))
 	}
-	if o.Skip {
+	if o.DropIfSlow {
 		q.Set("skip", "true")
 	}
 	return q
@@ -60,18 +60,18 @@ func (o *WatchOptions) values() url.Values {
 // connection is taken up again where it broke off, at another node if need be.
 func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.Seq2[JobPart, error] {
 	return func(yield func(JobPart, error) bool) {
-		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.values(), stream: true, after: opts.After}
+		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), stream: true, lastEventID: opts.After}
 		err := c.follow(ctx, r, func(ev sseEvent) (more bool, err error) {
 			if ev.Name == "error" {
-				return false, problem(ev.Data)
+				return false, decodeStreamError(ev.Data)
 			}
 			var p JobPart
 			if err := json.Unmarshal(ev.Data, &p); err != nil {
-				return false, badStream(err)
+				return false, streamDecodeError(err)
 			}
 			return yield(p, nil) && p.End == nil, nil
 		})
-		if err != nil && err != errDone { //nolint:errorlint // it is never wrapped
+		if err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
 			yield(JobPart{}, err)
 		}
 	}
@@ -81,7 +81,7 @@ func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.S
 // ended. What was sent before and is not kept any more is missing at the beginning; reading fails
 // when something is missing after that. The caller closes it.
 func (c *Client) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.ReadCloser, error) {
-	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.values(), stream: true, header: http.Header{}}
+	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), stream: true, header: http.Header{}}
 	r.header.Set("Accept", "application/octet-stream")
 	if opts.After != "" {
 		r.header.Set("Last-Event-Id", opts.After)

@@ -86,7 +86,7 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*JobType
 	if opts.Paused != nil {
 		q.Set("paused", strconv.FormatBool(*opts.Paused))
 	}
-	return paged(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*JobType, string, error) {
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*JobType, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/types", query: q}, &p)
 		return p.Types, p.NextCursor, err
@@ -96,10 +96,10 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*JobType
 // Type returns what is said of a type of jobs. The error is job.ErrTypeNotFound when that is
 // nothing; there may be jobs of it all the same.
 func (c *Client) Type(ctx context.Context, name string) (*JobType, error) {
-	return c.typeOf(ctx, request{method: http.MethodGet, path: typePath(name, "")})
+	return c.requestType(ctx, request{method: http.MethodGet, path: typePath(name, "")})
 }
 
-func (c *Client) typeOf(ctx context.Context, r request) (*JobType, error) {
+func (c *Client) requestType(ctx context.Context, r request) (*JobType, error) {
 	t := new(JobType)
 	if err := c.call(ctx, r, t); err != nil {
 		return nil, err
@@ -108,37 +108,37 @@ func (c *Client) typeOf(ctx context.Context, r request) (*JobType, error) {
 }
 
 // PutType says something of a type of jobs, in place of what was said before. A pause stays.
-func (c *Client) PutType(ctx context.Context, name string, d TypeDefinition, when Condition) (*JobType, error) {
+func (c *Client) PutType(ctx context.Context, name string, d TypeDefinition, when Precondition) (*JobType, error) {
 	return c.PutTypeBody(ctx, name, d, when)
 }
 
 // PutTypeBody is PutType with a body of any kind that encodes as the JSON of a definition, such
 // as a json.RawMessage.
-func (c *Client) PutTypeBody(ctx context.Context, name string, body any, when Condition) (*JobType, error) {
-	return c.typeOf(ctx, request{method: http.MethodPut, path: typePath(name, ""), body: body, header: when.header(), repeat: true})
+func (c *Client) PutTypeBody(ctx context.Context, name string, body any, when Precondition) (*JobType, error) {
+	return c.requestType(ctx, request{method: http.MethodPut, path: typePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // DeleteType forgets what is said of a type, with its pause. Its jobs stay.
-func (c *Client) DeleteType(ctx context.Context, name string, when Condition) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: typePath(name, ""), header: when.header(), repeat: true}, nil)
+func (c *Client) DeleteType(ctx context.Context, name string, when Precondition) error {
+	return c.call(ctx, request{method: http.MethodDelete, path: typePath(name, ""), header: when.header(), idempotent: true}, nil)
 }
 
 // PauseType has no job of a type started until the type is resumed or, unless it is zero,
 // until a time; what runs goes on. The reason is kept and may be empty. Nothing need be said of
 // the type yet.
 func (c *Client) PauseType(ctx context.Context, name, reason string, until time.Time) (*JobType, error) {
-	return c.typeOf(ctx, request{method: http.MethodPost, path: typePath(name, "pause"), body: pauseBody{reason, until}, repeat: true})
+	return c.requestType(ctx, request{method: http.MethodPost, path: typePath(name, "pause"), body: pauseBody{reason, until}, idempotent: true})
 }
 
 // ResumeType undoes PauseType.
 func (c *Client) ResumeType(ctx context.Context, name string) (*JobType, error) {
-	return c.typeOf(ctx, request{method: http.MethodPost, path: typePath(name, "resume"), repeat: true})
+	return c.requestType(ctx, request{method: http.MethodPost, path: typePath(name, "resume"), idempotent: true})
 }
 
 // SystemLimits returns the limits that hold for everybody and that nobody can change, by name.
-func (c *Client) SystemLimits(ctx context.Context) ([]job.Bound, error) {
+func (c *Client) SystemLimits(ctx context.Context) ([]job.SystemLimit, error) {
 	var all struct {
-		Limits []job.Bound `json:"limits"`
+		Limits []job.SystemLimit `json:"limits"`
 	}
 	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/limits/system"}, &all)
 	return all.Limits, err

@@ -14,7 +14,7 @@ func jobPath(id job.ID) string { return "/v1/jobs/" + id.String() }
 
 // Get returns a job as it is now.
 func (c *Client) Get(ctx context.Context, id job.ID) (*job.Job, error) {
-	return c.get(ctx, id, 0)
+	return c.getJob(ctx, id, 0)
 }
 
 // Explanation says why a job is where it is.
@@ -41,7 +41,7 @@ func (c *Client) Explain(ctx context.Context, id job.ID) (*Explanation, error) {
 // emptyJob is for an answer to be read into: whatever that leaves out, its fields can be read.
 func emptyJob() *job.Job { return &job.Job{Spec: new(job.Spec)} }
 
-func (c *Client) get(ctx context.Context, id job.ID, wait time.Duration) (*job.Job, error) {
+func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*job.Job, error) {
 	r := request{method: http.MethodGet, path: jobPath(id), wait: wait}
 	if wait > 0 {
 		r.query = url.Values{"wait": {wait.String()}}
@@ -58,22 +58,22 @@ func (c *Client) get(ctx context.Context, id job.ID, wait time.Duration) (*job.J
 // behind a proxy that cuts connections on which nothing is said. When it ends with an
 // error, the returned job is as it was last seen, nil when it never was.
 func (c *Client) Wait(ctx context.Context, id job.ID) (*job.Job, error) {
-	return waitFor(ctx, func(poll time.Duration) (*job.Job, error) { return c.get(ctx, id, poll) }, func(j *job.Job) bool { return j.State.Terminal() })
+	return pollUntilEnded(ctx, func(poll time.Duration) (*job.Job, error) { return c.getJob(ctx, id, poll) }, func(j *job.Job) bool { return j.State.Terminal() })
 }
 
-// waitFor asks for something until it has ended. get waits for that for up to so long. With an
+// pollUntilEnded asks for something until it has ended. get waits for that for up to so long. With an
 // error comes what was seen last.
-func waitFor[T any](ctx context.Context, get func(poll time.Duration) (*T, error), ended func(*T) bool) (*T, error) {
+func pollUntilEnded[T any](ctx context.Context, get func(poll time.Duration) (*T, error), ended func(*T) bool) (*T, error) {
 	var last *T
-	patience, poll := newPatience(), longPoll
+	patience, poll := newReconnectBackoff(), maxPollWait
 	for {
 		began := time.Now()
 		x, err := get(poll)
 		if err != nil {
-			if time.Since(began) >= shortPoll && cutOff(err) {
-				poll = max(poll/2, shortPoll)
+			if time.Since(began) >= minPollWait && isProxyTimeout(err) {
+				poll = max(poll/2, minPollWait)
 			}
-			if !patience.retry(ctx, err) {
+			if !patience.wait(ctx, err) {
 				return last, err
 			}
 			continue
@@ -82,10 +82,10 @@ func waitFor[T any](ctx context.Context, get func(poll time.Duration) (*T, error
 		if ended(x) {
 			return x, nil
 		}
-		patience = newPatience()
+		patience = newReconnectBackoff()
 		// A node that answers early must not be asked in a tight loop.
 		if time.Since(began) < time.Second {
-			if err := pause(ctx, 100*time.Millisecond); err != nil {
+			if err := sleep(ctx, 100*time.Millisecond); err != nil {
 				return last, err
 			}
 		}
@@ -94,35 +94,35 @@ func waitFor[T any](ctx context.Context, get func(poll time.Duration) (*T, error
 
 // Cancel ends a waiting job, and asks a running one to stop; look at its State.
 // The reason is kept with the job and may be empty.
-func (c *Client) Cancel(ctx context.Context, id job.ID, reason string, opts ...ActOption) (*job.Job, error) {
-	return c.act(ctx, id, "cancel", reasonBody{reason}, opts)
+func (c *Client) Cancel(ctx context.Context, id job.ID, reason string, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "cancel", reasonBody{reason}, opts)
 }
 
 // Signal sends a signal to a job: the first step that waits for one of this name gets the payload,
 // which is encoded as JSON, also when it begins to wait later.
-func (c *Client) Signal(ctx context.Context, id job.ID, name string, payload any, opts ...ActOption) (*job.Job, error) {
-	return c.act(ctx, id, "signals/"+url.PathEscape(name), payload, opts)
+func (c *Client) Signal(ctx context.Context, id job.ID, name string, payload any, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "signals/"+url.PathEscape(name), payload, opts)
 }
 
 // Retry makes an ended job run again, or one between two attempts run now.
-func (c *Client) Retry(ctx context.Context, id job.ID, opts ...ActOption) (*job.Job, error) {
-	return c.act(ctx, id, "retry", nil, opts)
+func (c *Client) Retry(ctx context.Context, id job.ID, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "retry", nil, opts)
 }
 
 // Promote makes a delayed job run now.
-func (c *Client) Promote(ctx context.Context, id job.ID, opts ...ActOption) (*job.Job, error) {
-	return c.act(ctx, id, "promote", nil, opts)
+func (c *Client) Promote(ctx context.Context, id job.ID, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "promote", nil, opts)
 }
 
 // PauseJob keeps a waiting job from being started until it is resumed or, unless it is zero,
 // until a time. The reason is kept and may be empty. A running job is refused.
-func (c *Client) PauseJob(ctx context.Context, id job.ID, reason string, until time.Time, opts ...ActOption) (*job.Job, error) {
-	return c.act(ctx, id, "pause", pauseBody{reason, until}, opts)
+func (c *Client) PauseJob(ctx context.Context, id job.ID, reason string, until time.Time, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "pause", pauseBody{reason, until}, opts)
 }
 
 // ResumeJob undoes PauseJob. The job gets its place in the queue back.
-func (c *Client) ResumeJob(ctx context.Context, id job.ID, opts ...ActOption) (*job.Job, error) {
-	return c.act(ctx, id, "resume", nil, opts)
+func (c *Client) ResumeJob(ctx context.Context, id job.ID, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "resume", nil, opts)
 }
 
 type reasonBody struct {
@@ -134,20 +134,20 @@ type pauseBody struct {
 	Until  time.Time `json:"until,omitzero"`
 }
 
-// ActOption says when something is done to a job.
-type ActOption func(*Condition)
+// ActionOption says when something is done to a job.
+type ActionOption func(*Precondition)
 
 // AtRevision has it done only while the job has this revision, as Job.Rev was when it was
 // read; otherwise the error has the code CodePreconditionFailed.
-func AtRevision(rev uint64) ActOption { return func(w *Condition) { w.Revision = rev } }
+func AtRevision(rev uint64) ActionOption { return func(w *Precondition) { w.Revision = rev } }
 
-func (c *Client) act(ctx context.Context, id job.ID, verb string, body any, opts []ActOption) (*job.Job, error) {
+func (c *Client) jobAction(ctx context.Context, id job.ID, verb string, body any, opts []ActionOption) (*job.Job, error) {
 	j := emptyJob()
-	var when Condition
+	var when Precondition
 	for _, o := range opts {
 		o(&when)
 	}
-	r := request{method: http.MethodPost, path: jobPath(id) + "/" + verb, body: body, header: when.header(), repeat: true}
+	r := request{method: http.MethodPost, path: jobPath(id) + "/" + verb, body: body, header: when.header(), idempotent: true}
 	if err := c.call(ctx, r, j); err != nil {
 		return nil, err
 	}
@@ -164,9 +164,9 @@ const (
 	CheckpointPart Part = "checkpoint"
 )
 
-// Read returns a part of a job: JSON as text, or raw bytes. A job without it is an error
+// ReadPart returns a part of a job: JSON as text, or raw bytes. A job without it is an error
 // with the code "no_" and the part.
-func (c *Client) Read(ctx context.Context, id job.ID, part Part) ([]byte, error) {
+func (c *Client) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, error) {
 	resp, err := c.do(ctx, request{
 		method: http.MethodGet, path: jobPath(id) + "/" + string(part), header: http.Header{"Accept": {"*/*"}},
 	})
@@ -174,7 +174,7 @@ func (c *Client) Read(ctx context.Context, id job.ID, part Part) ([]byte, error)
 		return nil, err
 	}
 	defer resp.Body.Close()
-	return read(ctx, resp)
+	return readBody(ctx, resp)
 }
 
 // JobEvents returns what happened to one job, oldest first.
@@ -205,11 +205,11 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[*job.Job,
 		Jobs       []*job.Job `json:"jobs"`
 		NextCursor string     `json:"next_cursor"`
 	}
-	q := opts.values()
+	q := opts.query()
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paged(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*job.Job, string, error) {
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*job.Job, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/jobs", query: q}, &p)
 		return p.Jobs, p.NextCursor, err

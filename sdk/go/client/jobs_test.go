@@ -14,11 +14,11 @@ import (
 )
 
 func TestSubmit(t *testing.T) {
-	b := setup(t, answer(201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`))
+	b := setup(t, respondWith(201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`))
 	j, err := b.client.Submit(t.Context(), client.Submission{
 		Type: "echo", Payload: json.RawMessage(`{"a":"<&>"}`), Priority: new(0), Delay: 90 * time.Second,
 		RunAt: time.Unix(1, 0).UTC(), Tags: []string{"x"},
-		Retry: client.Retry{Backoff: job.Fixed, Initial: time.Second},
+		Retry: client.Retry{Backoff: job.BackoffFixed, Initial: time.Second},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -26,7 +26,7 @@ func TestSubmit(t *testing.T) {
 	if j.ID != 7 || j.State != job.Pending {
 		t.Errorf("got job %d %s", j.ID, j.State)
 	}
-	c := b.seen()[0]
+	c := b.requests()[0]
 	want := `{"type":"echo","payload":{"a":"<&>"},"priority":0,"run_at":"1970-01-01T00:00:01Z",` +
 		`"retry":{"backoff":"fixed","initial":"1s"},"tags":["x"],"delay":"1m30s"}`
 	if c.body != want {
@@ -39,29 +39,29 @@ func TestSubmit(t *testing.T) {
 }
 
 func TestSubmit_bareTypeSendsNothingElse(t *testing.T) {
-	b := setup(t, answer(201, `{"id":1}`))
+	b := setup(t, respondWith(201, `{"id":1}`))
 	if _, err := b.client.Submit(t.Context(), client.Submission{Type: "echo"}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.seen()[0].body; got != `{"type":"echo"}` {
+	if got := b.requests()[0].body; got != `{"type":"echo"}` {
 		t.Errorf("body %s", got)
 	}
 }
 
 func TestSubmit_unencodablePayload(t *testing.T) {
-	b := setup(t, answer(201, `{}`))
+	b := setup(t, respondWith(201, `{}`))
 	_, err := b.client.Submit(t.Context(), client.Submission{Type: "echo", Payload: func() {}})
-	if err == nil || !strings.Contains(err.Error(), "encode") || len(b.seen()) != 0 {
-		t.Errorf("error %v after %d requests", err, len(b.seen()))
+	if err == nil || !strings.Contains(err.Error(), "encode") || len(b.requests()) != 0 {
+		t.Errorf("error %v after %d requests", err, len(b.requests()))
 	}
 }
 
 func TestSubmitAndWait(t *testing.T) {
 	b := setup(t,
-		answer(201, `{"id":7,"state":"running"}`),
-		answer(200, `{"id":7,"state":"running"}`),
-		drop, drop, // one try and its repetition
-		answer(200, `{"id":7,"state":"completed","result":{"n":1}}`),
+		respondWith(201, `{"id":7,"state":"running"}`),
+		respondWith(200, `{"id":7,"state":"running"}`),
+		dropConnection, dropConnection, // one try and its repetition
+		respondWith(200, `{"id":7,"state":"completed","result":{"n":1}}`),
 	)
 	j, err := b.client.SubmitAndWait(t.Context(), client.Submission{Type: "echo"})
 	if err != nil {
@@ -70,7 +70,7 @@ func TestSubmitAndWait(t *testing.T) {
 	if j.State != job.Completed || string(j.Result) != `{"n":1}` {
 		t.Errorf("got %s %s", j.State, j.Result)
 	}
-	calls := b.seen()
+	calls := b.requests()
 	if got := calls[0].header.Get("Prefer"); got != "" {
 		t.Errorf("Prefer %q: who ends the waiting wouldn't know for which job", got)
 	}
@@ -81,7 +81,7 @@ func TestSubmitAndWait(t *testing.T) {
 
 func TestSubmitAndWait_endsWithContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	b := setup(t, answer(201, `{"id":7,"state":"running"}`), func(_ http.ResponseWriter, r *http.Request) {
+	b := setup(t, respondWith(201, `{"id":7,"state":"running"}`), func(_ http.ResponseWriter, r *http.Request) {
 		cancel()
 		<-r.Context().Done()
 	})
@@ -92,15 +92,15 @@ func TestSubmitAndWait_endsWithContext(t *testing.T) {
 }
 
 func TestWait_unknownJob(t *testing.T) {
-	b := setup(t, answer(404, `{"code":"job_not_found"}`))
-	if _, err := b.client.Wait(t.Context(), 7); !errors.Is(err, job.ErrJobNotFound) || len(b.seen()) != 1 {
-		t.Errorf("error %v after %d requests", err, len(b.seen()))
+	b := setup(t, respondWith(404, `{"code":"job_not_found"}`))
+	if _, err := b.client.Wait(t.Context(), 7); !errors.Is(err, job.ErrJobNotFound) || len(b.requests()) != 1 {
+		t.Errorf("error %v after %d requests", err, len(b.requests()))
 	}
 }
 
-func TestActions_at_a_revision(t *testing.T) {
-	refused := answer(412, `{"code":"precondition_failed","detail":"job 7 was changed meanwhile"}`)
-	b := setup(t, answer(200, `{"id":7}`), refused, refused)
+func TestActionsAtRevision(t *testing.T) {
+	refused := respondWith(412, `{"code":"precondition_failed","detail":"job 7 was changed meanwhile"}`)
+	b := setup(t, respondWith(200, `{"id":7}`), refused, refused)
 	if _, err := b.client.Cancel(t.Context(), 7, "no"); err != nil {
 		t.Fatal(err)
 	}
@@ -110,14 +110,14 @@ func TestActions_at_a_revision(t *testing.T) {
 	}
 	_, _ = b.client.Promote(t.Context(), 7, client.AtRevision(4))
 	for i, want := range []string{"", `"3"`, `"4"`} {
-		if got := b.seen()[i].header.Get("If-Match"); got != want {
+		if got := b.requests()[i].header.Get("If-Match"); got != want {
 			t.Errorf("request %d: If-Match %s", i, got)
 		}
 	}
 }
 
 func TestSubmitBatch(t *testing.T) {
-	b := setup(t, answer(200, `{"items":[{"status":201,"job":{"id":7,"state":"pending"}},{"status":200,"id":3},`+
+	b := setup(t, respondWith(200, `{"items":[{"status":201,"job":{"id":7,"state":"pending"}},{"status":200,"id":3},`+
 		`{"status":422,"problem":{"status":422,"code":"invalid","detail":"no"}}],"accepted":2,"refused":1}`))
 	jobs := []client.Submission{{Type: "a"}, {Type: "b"}, {Type: "?"}}
 	res, err := b.client.SubmitBatch(t.Context(), jobs, client.BatchOptions{Atomic: true})
@@ -127,11 +127,11 @@ func TestSubmitBatch(t *testing.T) {
 	if res.Items[0].ID != 7 || res.Items[1].ID != 3 || res.Items[2].Problem.Code != "invalid" || res.Accepted != 2 {
 		t.Errorf("got %+v", res)
 	}
-	if q := b.seen()[0].query; q["atomic"][0] != "true" {
+	if q := b.requests()[0].query; q["atomic"][0] != "true" {
 		t.Errorf("query %v", q)
 	}
-	if res, err := b.client.SubmitBatch(t.Context(), nil, client.BatchOptions{}); err != nil || len(res.Items) != 0 || len(b.seen()) != 1 {
-		t.Errorf("an empty batch: %v, %v, %d requests", res, err, len(b.seen()))
+	if res, err := b.client.SubmitBatch(t.Context(), nil, client.BatchOptions{}); err != nil || len(res.Items) != 0 || len(b.requests()) != 1 {
+		t.Errorf("an empty batch: %v, %v, %d requests", res, err, len(b.requests()))
 	}
 	if _, err := b.client.SubmitBatch(t.Context(), jobs[:1], client.BatchOptions{}); err == nil {
 		t.Error("an answer for another number of jobs was taken")
@@ -140,8 +140,8 @@ func TestSubmitBatch(t *testing.T) {
 
 func TestList(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"jobs":[{"id":9,"state":"failed"},{"id":8,"state":"failed"}],"next_cursor":"c1"}`),
-		answer(200, `{"jobs":[{"id":7,"state":"failed"}],"next_cursor":"c2"}`),
+		respondWith(200, `{"jobs":[{"id":9,"state":"failed"},{"id":8,"state":"failed"}],"next_cursor":"c1"}`),
+		respondWith(200, `{"jobs":[{"id":7,"state":"failed"}],"next_cursor":"c2"}`),
 	)
 	opts := client.ListOptions{
 		Filter: client.Filter{
@@ -160,7 +160,7 @@ func TestList(t *testing.T) {
 	if len(ids) != 3 || ids[2] != 7 {
 		t.Errorf("ids %v", ids)
 	}
-	first, second := b.seen()[0].query, b.seen()[1].query
+	first, second := b.requests()[0].query, b.requests()[1].query
 	for k, want := range map[string]string{
 		"state": "failed,timed_out", "queue": "a", "meta.env": "prod", "created_after": "1970-01-01T00:00:01.000Z",
 		"limit": "2", "consistency": "linearizable",
@@ -175,7 +175,7 @@ func TestList(t *testing.T) {
 }
 
 func TestList_endsWithAnError(t *testing.T) {
-	b := setup(t, answer(200, `{"jobs":[{"id":9}],"next_cursor":"c1"}`), answer(400, `{"code":"bad_cursor"}`))
+	b := setup(t, respondWith(200, `{"jobs":[{"id":9}],"next_cursor":"c1"}`), respondWith(400, `{"code":"bad_cursor"}`))
 	n, last := 0, error(nil)
 	for _, err := range b.client.List(t.Context(), client.ListOptions{}) {
 		n, last = n+1, err

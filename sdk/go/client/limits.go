@@ -23,8 +23,8 @@ type Limit struct {
 type KeyUse struct {
 	// Concurrency and Rate are in force: what is declared for the key, else what the newest
 	// jobs say. Zero and nil are none.
-	Concurrency int       `json:"concurrency,omitempty"`
-	Rate        *job.Pace `json:"rate,omitempty"`
+	Concurrency int            `json:"concurrency,omitempty"`
+	Rate        *job.RateLimit `json:"rate,omitempty"`
 	// Running are the units that count against its concurrency.
 	Running int `json:"running,omitempty"`
 	// Waiting are jobs that wait because one of its limits is full; More means that there
@@ -63,19 +63,19 @@ func (c *Client) Limits(ctx context.Context, prefix string) (limits []Limit, mor
 // Limit returns one key or pattern. The code of the error is limit_not_found when nothing
 // is declared for it and no job names it.
 func (c *Client) Limit(ctx context.Context, key string) (*Limit, error) {
-	return c.limitOf(ctx, request{method: http.MethodGet, path: limitPath(key)})
+	return c.requestLimit(ctx, request{method: http.MethodGet, path: limitPath(key)})
 }
 
 // SetLimit declares a limit: Key, Description, Concurrency, Rate and Weight of l count. It
 // replaces what was declared for the key, and is in force at once.
 func (c *Client) SetLimit(ctx context.Context, l job.Limit) (*Limit, error) {
 	body := struct {
-		Description string    `json:"description,omitempty"`
-		Concurrency int       `json:"concurrency,omitempty"`
-		Rate        *job.Pace `json:"rate,omitempty"`
-		Weight      int       `json:"weight,omitempty"`
+		Description string         `json:"description,omitempty"`
+		Concurrency int            `json:"concurrency,omitempty"`
+		Rate        *job.RateLimit `json:"rate,omitempty"`
+		Weight      int            `json:"weight,omitempty"`
 	}{l.Description, l.Concurrency, l.Rate, l.Weight}
-	return c.limitOf(ctx, request{method: http.MethodPut, path: limitPath(l.Key), body: body, repeat: true})
+	return c.requestLimit(ctx, request{method: http.MethodPut, path: limitPath(l.Key), body: body, idempotent: true})
 }
 
 // LimitChange says what becomes different about a limit: fields that are nil stay as they
@@ -83,22 +83,22 @@ func (c *Client) SetLimit(ctx context.Context, l job.Limit) (*Limit, error) {
 type LimitChange struct {
 	Description *string
 	Concurrency *int
-	Rate        *job.Pace
+	Rate        *job.RateLimit
 	Weight      *int
 }
 
 // MarshalJSON writes what the API reads.
 func (x LimitChange) MarshalJSON() ([]byte, error) {
 	patch := map[string]any{}
-	change(patch, "description", x.Description)
-	change(patch, "concurrency", x.Concurrency)
-	change(patch, "rate", x.Rate)
-	change(patch, "weight", x.Weight)
+	addToPatch(patch, "description", x.Description)
+	addToPatch(patch, "concurrency", x.Concurrency)
+	addToPatch(patch, "rate", x.Rate)
+	addToPatch(patch, "weight", x.Weight)
 	return json.Marshal(patch)
 }
 
-// change puts a field into a merge patch: none that is nil, null for zero.
-func change[T comparable](patch map[string]any, name string, to *T) {
+// addToPatch puts a field into a merge patch: none that is nil, null for zero.
+func addToPatch[T comparable](patch map[string]any, name string, to *T) {
 	switch {
 	case to == nil:
 	case *to == *new(T):
@@ -110,27 +110,27 @@ func change[T comparable](patch map[string]any, name string, to *T) {
 
 // ChangeLimit changes parts of what is declared for a key, and declares it when nothing is.
 func (c *Client) ChangeLimit(ctx context.Context, key string, change LimitChange) (*Limit, error) {
-	return c.limitOf(ctx, request{method: http.MethodPatch, path: limitPath(key), body: change, repeat: true})
+	return c.requestLimit(ctx, request{method: http.MethodPatch, path: limitPath(key), body: change, idempotent: true})
 }
 
 // PauseLimit has nothing start that names a key, or one that fits a pattern, until the key is
 // resumed or, unless it is zero, until a time; what runs goes on. The reason is kept and may be
 // empty. Nothing need be declared for the key.
 func (c *Client) PauseLimit(ctx context.Context, key, reason string, until time.Time) (*Limit, error) {
-	return c.limitOf(ctx, request{method: http.MethodPost, path: limitPath(key) + "/pause", body: pauseBody{reason, until}, repeat: true})
+	return c.requestLimit(ctx, request{method: http.MethodPost, path: limitPath(key) + "/pause", body: pauseBody{reason, until}, idempotent: true})
 }
 
 // ResumeLimit undoes PauseLimit.
 func (c *Client) ResumeLimit(ctx context.Context, key string) (*Limit, error) {
-	return c.limitOf(ctx, request{method: http.MethodPost, path: limitPath(key) + "/resume", repeat: true})
+	return c.requestLimit(ctx, request{method: http.MethodPost, path: limitPath(key) + "/resume", idempotent: true})
 }
 
 // DeleteLimit takes back a declaration.
 func (c *Client) DeleteLimit(ctx context.Context, key string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: limitPath(key), repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: limitPath(key), idempotent: true}, nil)
 }
 
-func (c *Client) limitOf(ctx context.Context, r request) (*Limit, error) {
+func (c *Client) requestLimit(ctx context.Context, r request) (*Limit, error) {
 	l := new(Limit)
 	if err := c.call(ctx, r, l); err != nil {
 		return nil, err

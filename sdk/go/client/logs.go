@@ -48,8 +48,8 @@ type LogOptions struct {
 	// Before, without Follow, ends before the line of the attempt with that number. With
 	// Tail it reads backwards, from the newest lines to the oldest.
 	Before int64
-	// OnCut is called before the line in front of which some are missing.
-	OnCut func(LogCut)
+	// OnGap is called before the line in front of which some are missing.
+	OnGap func(LogCut)
 }
 
 // Logs yields the lines of a job's log, oldest first. It ends after the first
@@ -65,7 +65,7 @@ func (c *Client) Logs(ctx context.Context, id job.ID, opts LogOptions) iter.Seq2
 	}
 }
 
-func (o LogOptions) values() url.Values {
+func (o LogOptions) query() url.Values {
 	q := url.Values{}
 	if o.Attempt > 0 {
 		q.Set("attempt", strconv.Itoa(o.Attempt))
@@ -82,20 +82,20 @@ func (o LogOptions) values() url.Values {
 	return q
 }
 
-// cut tells what is missing before a line.
-func (o LogOptions) cut(l LogLine) {
-	if l.Cut > 0 && o.OnCut != nil {
-		o.OnCut(LogCut{Attempt: l.Attempt, Lines: l.Cut, Bytes: l.CutBytes, After: l.Seq - l.Cut - 1})
+// reportGap tells what is missing before a line.
+func (o LogOptions) reportGap(l LogLine) {
+	if l.DroppedLines > 0 && o.OnGap != nil {
+		o.OnGap(LogCut{Attempt: l.Attempt, Lines: l.DroppedLines, Bytes: l.DroppedBytes, After: l.Seq - l.DroppedLines - 1})
 	}
 }
 
-const logPage = 1000
+const logPageSize = 1000
 
 func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield func(LogLine, error) bool) {
-	q := opts.values()
+	q := opts.query()
 	left := opts.Limit
 	for {
-		size := logPage
+		size := logPageSize
 		if opts.Limit > 0 {
 			size = min(size, left)
 		}
@@ -110,7 +110,7 @@ func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield 
 			return
 		}
 		for _, l := range page.Lines {
-			opts.cut(l)
+			opts.reportGap(l)
 			if !yield(l, nil) {
 				return
 			}
@@ -128,7 +128,7 @@ func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield 
 }
 
 func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yield func(LogLine, error) bool) {
-	q := opts.values()
+	q := opts.query()
 	q.Set("follow", "true")
 	var seen LogLine
 	each := func(ev sseEvent) (more bool, err error) {
@@ -136,19 +136,19 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 		case "log":
 			var l LogLine
 			if err := json.Unmarshal(ev.Data, &l); err != nil {
-				return false, badStream(err)
+				return false, streamDecodeError(err)
 			}
 			// After a reconnection some may come again.
 			if l.Fence < seen.Fence || l.Fence == seen.Fence && l.Seq <= seen.Seq {
 				return true, nil
 			}
 			seen = l
-			opts.cut(l)
+			opts.reportGap(l)
 			return yield(l, nil), nil
 		case "progress":
 			var p job.Progress
 			if err := json.Unmarshal(ev.Data, &p); err != nil {
-				return false, badStream(err)
+				return false, streamDecodeError(err)
 			}
 			if opts.OnProgress != nil {
 				opts.OnProgress(p)
@@ -156,12 +156,12 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 		case "end":
 			return false, nil
 		case "error":
-			return false, problem(ev.Data)
+			return false, decodeStreamError(ev.Data)
 		}
 		return true, nil
 	}
 	r := request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q, stream: true}
-	if err := c.follow(ctx, r, each); err != nil && err != errDone { //nolint:errorlint // it is never wrapped
+	if err := c.follow(ctx, r, each); err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
 		yield(LogLine{}, err)
 	}
 }

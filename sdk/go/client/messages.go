@@ -29,7 +29,7 @@ func (c *Client) SendMessage(ctx context.Context, agent, topic string, message a
 	}
 	if raw, ok := message.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
-		r.body = encoded(raw)
+		r.body = rawBody(raw)
 	}
 	return c.call(ctx, r, nil)
 }
@@ -42,11 +42,11 @@ func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[AgentMess
 		err := c.follow(ctx, r, func(ev sseEvent) (more bool, err error) {
 			var m AgentMessage
 			if err := json.Unmarshal(ev.Data, &m); err != nil {
-				return false, badStream(err)
+				return false, streamDecodeError(err)
 			}
 			return yield(m, nil), nil
 		})
-		if err != nil && err != errDone { //nolint:errorlint // it is never wrapped
+		if err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
 			yield(AgentMessage{}, err)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // A name that means another place in a URL is refused before anything is sent.
-func TestNames_that_are_none(t *testing.T) {
-	b := setup(t, answer(200, `{}`))
+func TestInvalidNamesAreRejected(t *testing.T) {
+	b := setup(t, respondWith(200, `{}`))
 	c := b.client
 	for what, do := range map[string]func(context.Context, string) error{
 		"a queue, read":     func(ctx context.Context, n string) error { _, err := c.Queue(ctx, n, false); return err },
@@ -21,7 +21,7 @@ func TestNames_that_are_none(t *testing.T) {
 		"an agent, read":    func(ctx context.Context, n string) error { _, err := c.Agent(ctx, n); return err },
 		"a schedule, read":  func(ctx context.Context, n string) error { _, err := c.Schedule(ctx, n); return err },
 		"a schedule, run":   func(ctx context.Context, n string) error { _, err := c.RunSchedule(ctx, n, ""); return err },
-		"a schedule, ended": func(ctx context.Context, n string) error { return c.DeleteSchedule(ctx, n, client.Condition{}) },
+		"a schedule, ended": func(ctx context.Context, n string) error { return c.DeleteSchedule(ctx, n, client.Precondition{}) },
 	} {
 		for _, name := range []string{".", "..", "", "a/../b", "a b"} {
 			err := do(t.Context(), name)
@@ -35,7 +35,7 @@ func TestNames_that_are_none(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if n := len(b.seen()); n != 7 {
+	if n := len(b.requests()); n != 7 {
 		t.Errorf("%d requests were sent, want 7", n)
 	}
 }

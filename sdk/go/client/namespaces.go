@@ -31,7 +31,7 @@ func (c *Client) Namespaces(ctx context.Context) ([]Namespace, error) {
 
 // Namespace returns one namespace.
 func (c *Client) Namespace(ctx context.Context, name string) (*Namespace, error) {
-	return c.namespaceOf(ctx, request{method: http.MethodGet, path: namespacePath(name)})
+	return c.requestNamespace(ctx, request{method: http.MethodGet, path: namespacePath(name)})
 }
 
 // SetNamespace makes a namespace, or gives it another description, which may be empty.
@@ -39,22 +39,22 @@ func (c *Client) SetNamespace(ctx context.Context, name, description string) (*N
 	body := struct {
 		Description string `json:"description,omitempty"`
 	}{description}
-	return c.namespaceOf(ctx, request{method: http.MethodPut, path: namespacePath(name), body: body, repeat: true})
+	return c.requestNamespace(ctx, request{method: http.MethodPut, path: namespacePath(name), body: body, idempotent: true})
 }
 
 // DeleteNamespace removes a namespace that holds no jobs, schedules, workflows, types or connected
 // agents. The code of the error is namespace_not_empty when it does.
 func (c *Client) DeleteNamespace(ctx context.Context, name string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: namespacePath(name), repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: namespacePath(name), idempotent: true}, nil)
 }
 
 // SetNamespaceRetention says how long jobs of a namespace are kept after they ended, also
 // those that have ended already; the zero value leaves it to the settings of the cluster.
 func (c *Client) SetNamespaceRetention(ctx context.Context, name string, keep Retention) (*Namespace, error) {
-	return c.namespaceOf(ctx, request{method: http.MethodPut, path: namespacePath(name) + "/retention", body: keep, repeat: true})
+	return c.requestNamespace(ctx, request{method: http.MethodPut, path: namespacePath(name) + "/retention", body: keep, idempotent: true})
 }
 
-func (c *Client) namespaceOf(ctx context.Context, r request) (*Namespace, error) {
+func (c *Client) requestNamespace(ctx context.Context, r request) (*Namespace, error) {
 	n := new(Namespace)
 	if err := c.call(ctx, r, n); err != nil {
 		return nil, err

@@ -36,11 +36,11 @@ type changeJSON struct {
 }
 
 func (c *Change) json() changeJSON {
-	return changeJSON{c.Priority, c.Queue, c.RunAt, job.For(c.Delay), c.Payload, c.PayloadBytes}
+	return changeJSON{c.Priority, c.Queue, c.RunAt, job.DurationOf(c.Delay), c.Payload, c.PayloadBytes}
 }
 
 // MarshalJSON writes the body of PATCH /v1/jobs/{id}.
-func (c Change) MarshalJSON() ([]byte, error) { return encode(c.json()) }
+func (c Change) MarshalJSON() ([]byte, error) { return encodeJSON(c.json()) }
 
 // IsZero reports whether nothing changes.
 func (c Change) IsZero() bool {
@@ -49,13 +49,13 @@ func (c Change) IsZero() bool {
 
 // Set changes a job that waits, and returns it as it is then. One that an agent has, or that
 // has ended, is refused with the code wrong_state.
-func (c *Client) Set(ctx context.Context, id job.ID, what Change, opts ...ActOption) (*job.Job, error) {
-	var when Condition
+func (c *Client) Set(ctx context.Context, id job.ID, what Change, opts ...ActionOption) (*job.Job, error) {
+	var when Precondition
 	for _, o := range opts {
 		o(&when)
 	}
 	j := emptyJob()
-	r := request{method: http.MethodPatch, path: jobPath(id), body: what, header: when.header(), repeat: true}
+	r := request{method: http.MethodPatch, path: jobPath(id), body: what, header: when.header(), idempotent: true}
 	if err := c.call(ctx, r, j); err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (c *Client) Set(ctx context.Context, id job.ID, what Change, opts ...ActOpt
 
 // Delete removes a job that has ended, with its log.
 func (c *Client) Delete(ctx context.Context, id job.ID) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: jobPath(id), repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: jobPath(id), idempotent: true}, nil)
 }
 
 // Bulk says what an operation does, and to which jobs.
@@ -114,7 +114,7 @@ type Preview struct {
 // nothing.
 func (c *Client) PreviewOperation(ctx context.Context, b Bulk) (*Preview, error) {
 	p := new(Preview)
-	r := request{method: http.MethodPost, path: "/v1/operations", query: url.Values{"dry_run": {"true"}}, body: b.json(), repeat: true}
+	r := request{method: http.MethodPost, path: "/v1/operations", query: url.Values{"dry_run": {"true"}}, body: b.json(), idempotent: true}
 	if err := c.call(ctx, r, p); err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (c *Client) PreviewOperation(ctx context.Context, b Bulk) (*Preview, error)
 
 // StartOperation has something done to all jobs that a filter selects, in the background.
 func (c *Client) StartOperation(ctx context.Context, b Bulk) (*Operation, error) {
-	return c.operation(ctx, request{method: http.MethodPost, path: "/v1/operations", body: b.json(), repeat: true})
+	return c.requestOperation(ctx, request{method: http.MethodPost, path: "/v1/operations", body: b.json(), idempotent: true})
 }
 
 // Operations returns all operations, the newest first. Those that ended a week ago are gone.
@@ -140,17 +140,17 @@ func (c *Client) Operations(ctx context.Context) ([]Operation, error) {
 func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (*Operation, error) {
 	r := request{method: http.MethodGet, path: operationPath(id), wait: wait}
 	if wait > 0 {
-		r.query = url.Values{"wait": {job.For(wait).String()}}
+		r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
 	}
-	return c.operation(ctx, r)
+	return c.requestOperation(ctx, r)
 }
 
 // CancelOperation stops an operation. What it has done stays done.
 func (c *Client) CancelOperation(ctx context.Context, id job.ID) (*Operation, error) {
-	return c.operation(ctx, request{method: http.MethodPost, path: operationPath(id) + "/cancel", repeat: true})
+	return c.requestOperation(ctx, request{method: http.MethodPost, path: operationPath(id) + "/cancel", idempotent: true})
 }
 
-func (c *Client) operation(ctx context.Context, r request) (*Operation, error) {
+func (c *Client) requestOperation(ctx context.Context, r request) (*Operation, error) {
 	o := new(Operation)
 	if err := c.call(ctx, r, o); err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 )
 
 func TestChange(t *testing.T) {
-	b := setup(t, answer(200, `{"id":7,"state":"pending","priority":0}`), answer(204, ``))
+	b := setup(t, respondWith(200, `{"id":7,"state":"pending","priority":0}`), respondWith(204, ``))
 	at := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 	j, err := b.client.Set(t.Context(), 7, client.Change{Priority: new(0), Queue: "q", RunAt: at, Payload: []int{1}}, client.AtRevision(3))
 	if err != nil || j.ID != 7 {
@@ -19,23 +19,23 @@ func TestChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{`PATCH /v1/jobs/7 {"priority":0,"queue":"q","run_at":"2030-01-02T03:04:05Z","payload":[1]}`, "DELETE /v1/jobs/7 "}
-	for i, c := range b.seen() {
+	for i, c := range b.requests() {
 		if got := c.method + " " + c.path + " " + c.body; got != want[i] {
 			t.Errorf("request %d is %s, want %s", i, got, want[i])
 		}
 	}
-	if got := b.seen()[0].header.Get("If-Match"); got != `"3"` {
+	if got := b.requests()[0].header.Get("If-Match"); got != `"3"` {
 		t.Errorf("If-Match is %s", got)
 	}
 }
 
 func TestOperations(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"dry_run":true,"filter":"state=failed","matched":12,"at_least":true}`),
-		answer(202, `{"id":9,"action":"redrive","filter":"state=failed","state":"running","total":12,"progress":0}`),
-		answer(200, `{"operations":[{"id":9,"action":"redrive","state":"running","done":6,"progress":50}]}`),
-		answer(200, `{"id":9,"action":"redrive","state":"completed","done":11,"failed":1,"errors":[{"job":3,"message":"no"}],"progress":100}`),
-		answer(200, `{"id":9,"action":"redrive","state":"cancelled"}`),
+		respondWith(200, `{"dry_run":true,"filter":"state=failed","matched":12,"at_least":true}`),
+		respondWith(202, `{"id":9,"action":"redrive","filter":"state=failed","state":"running","total":12,"progress":0}`),
+		respondWith(200, `{"operations":[{"id":9,"action":"redrive","state":"running","done":6,"progress":50}]}`),
+		respondWith(200, `{"id":9,"action":"redrive","state":"completed","done":11,"failed":1,"errors":[{"job":3,"message":"no"}],"progress":100}`),
+		respondWith(200, `{"id":9,"action":"redrive","state":"cancelled"}`),
 	)
 	what := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: client.Change{Queue: "again"}, PerSecond: 100}
 	if p, err := b.client.PreviewOperation(t.Context(), what); err != nil || p.Matched != 12 || !p.AtLeast {
@@ -58,7 +58,7 @@ func TestOperations(t *testing.T) {
 		"POST /v1/operations?dry_run=true " + body, "POST /v1/operations? " + body, "GET /v1/operations? ",
 		"GET /v1/operations/9?wait=1m ", "POST /v1/operations/9/cancel? ",
 	}
-	for i, c := range b.seen() {
+	for i, c := range b.requests() {
 		if got := c.method + " " + c.path + "?" + c.query.Encode() + " " + c.body; got != want[i] {
 			t.Errorf("request %d is %s, want %s", i, got, want[i])
 		}
@@ -66,7 +66,7 @@ func TestOperations(t *testing.T) {
 }
 
 func TestFilterText(t *testing.T) {
-	b := setup(t, answer(200, `{"jobs":[]}`), answer(200, `{"matched":0}`))
+	b := setup(t, respondWith(200, `{"jobs":[]}`), respondWith(200, `{"matched":0}`))
 	f := client.Filter{Query: "state=failed&tag=a", Tags: []string{"b"}, ErrorGroup: "x-1"}
 	for _, err := range b.client.List(t.Context(), client.ListOptions{Filter: f}) {
 		t.Fatal(err)
@@ -74,16 +74,16 @@ func TestFilterText(t *testing.T) {
 	if _, err := b.client.PreviewOperation(t.Context(), client.Bulk{Action: job.BulkRetry, Filter: f}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.seen()[0].query; len(got["tag"]) != 2 || got.Get("state") != "failed" || got.Get("error_group") != "x-1" {
+	if got := b.requests()[0].query; len(got["tag"]) != 2 || got.Get("state") != "failed" || got.Get("error_group") != "x-1" {
 		t.Errorf("the list was asked for with %v", got)
 	}
-	if got, want := b.seen()[1].body, `{"action":"retry","filter":"error_group=x-1&state=failed&tag=a&tag=b"}`; got != want {
+	if got, want := b.requests()[1].body, `{"action":"retry","filter":"error_group=x-1&state=failed&tag=a&tag=b"}`; got != want {
 		t.Errorf("the preview was asked for with %s, want %s", got, want)
 	}
 }
 
 func TestStats(t *testing.T) {
-	b := setup(t, answer(200, `{"counts":{"pending":3},"completed_last_minute":60,"failed_last_minute":1,"queues":2,
+	b := setup(t, respondWith(200, `{"counts":{"pending":3},"completed_last_minute":60,"failed_last_minute":1,"queues":2,
 		"types":[{"type":"mail","counts":{"pending":3},"oldest_waiting_at":"2030-01-02T03:04:05Z","completed_last_minute":60,"failed_last_minute":1}]}`))
 	s, err := b.client.Stats(t.Context())
 	if err != nil || s.Counts[job.Pending] != 3 || s.CompletedLastMinute != 60 || s.Types[0].OldestWaitingAt == 0 {

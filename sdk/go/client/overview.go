@@ -81,18 +81,18 @@ type Changes struct {
 // is not told. It ends after the first error.
 func (c *Client) Changes(ctx context.Context, every time.Duration) iter.Seq2[Changes, error] {
 	return func(yield func(Changes, error) bool) {
-		q := url.Values{"every": {job.For(every).String()}, "namespace": {cmp.Or(c.namespace, job.DefaultNamespace)}}
+		q := url.Values{"every": {job.DurationOf(every).String()}, "namespace": {cmp.Or(c.namespace, job.DefaultNamespace)}}
 		err := c.follow(ctx, request{method: http.MethodGet, path: "/v1/changes", query: q, stream: true}, func(ev sseEvent) (bool, error) {
 			if ev.Name == "error" {
-				return false, problem(ev.Data)
+				return false, decodeStreamError(ev.Data)
 			}
 			var m Changes
 			if err := json.Unmarshal(ev.Data, &m); err != nil {
-				return false, badStream(err)
+				return false, streamDecodeError(err)
 			}
 			return yield(m, nil), nil
 		})
-		if err != errDone { //nolint:errorlint // it is never wrapped
+		if err != errStreamDone { //nolint:errorlint // it is never wrapped
 			yield(Changes{}, err)
 		}
 	}

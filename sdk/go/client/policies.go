@@ -17,8 +17,8 @@ type Retention struct {
 // MarshalJSON writes what the API reads.
 func (r Retention) MarshalJSON() ([]byte, error) {
 	return json.Marshal(job.Retention{
-		Completed: job.For(r.Completed), Failed: job.For(r.Failed), TimedOut: job.For(r.TimedOut),
-		Cancelled: job.For(r.Cancelled), Expired: job.For(r.Expired),
+		Completed: job.DurationOf(r.Completed), Failed: job.DurationOf(r.Failed), TimedOut: job.DurationOf(r.TimedOut),
+		Cancelled: job.DurationOf(r.Cancelled), Expired: job.DurationOf(r.Expired),
 	})
 }
 
@@ -45,7 +45,7 @@ type ErrorPolicy struct {
 
 // MarshalJSON writes what the API reads.
 func (p ErrorPolicy) MarshalJSON() ([]byte, error) {
-	return json.Marshal(job.ErrorPolicy{Match: p.Match, Do: p.Do, Delay: job.For(p.Delay)})
+	return json.Marshal(job.ErrorPolicy{Match: p.Match, Action: p.Do, Delay: job.DurationOf(p.Delay)})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes.
@@ -54,7 +54,7 @@ func (p *ErrorPolicy) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &w); err != nil {
 		return err
 	}
-	*p = ErrorPolicy{w.Match, w.Do, w.Delay.Duration()}
+	*p = ErrorPolicy{w.Match, w.Action, w.Delay.Duration()}
 	return nil
 }
 
@@ -69,7 +69,7 @@ type defaultsJSON struct {
 
 // MarshalJSON writes what the API reads.
 func (d TypeDefaults) MarshalJSON() ([]byte, error) {
-	return json.Marshal(defaultsJSON{plainDefaults(d), job.For(d.Timeout), job.For(d.Lease)})
+	return json.Marshal(defaultsJSON{plainDefaults(d), job.DurationOf(d.Timeout), job.DurationOf(d.Lease)})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes.

@@ -16,15 +16,15 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// impatient is the listener of a node behind a proxy that cuts a connection on which
+// idleTimeoutListener is the listener of a node behind a proxy that cuts a connection on which
 // nothing was said for some time.
-type impatient struct {
+type idleTimeoutListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	idle   time.Duration
 }
 
-func (l *impatient) Accept() (net.Conn, error) {
+func (l *idleTimeoutListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -33,42 +33,42 @@ func (l *impatient) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *impatient) Close() error {
+func (l *idleTimeoutListener) Close() error {
 	close(l.closed)
 	return nil
 }
 
-func (l *impatient) Addr() net.Addr { return &net.TCPAddr{} }
+func (l *idleTimeoutListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (l *impatient) dial(context.Context, string, string) (net.Conn, error) {
+func (l *idleTimeoutListener) dial(context.Context, string, string) (net.Conn, error) {
 	near, far := net.Pipe()
-	l.conns <- &watched{far, time.AfterFunc(l.idle, func() { _ = far.Close() }), l.idle}
+	l.conns <- &idleTimeoutConn{far, time.AfterFunc(l.idle, func() { _ = far.Close() }), l.idle}
 	return near, nil
 }
 
-// watched is a connection that is closed when it is idle.
-type watched struct {
+// idleTimeoutConn is a connection that is closed when it is idle.
+type idleTimeoutConn struct {
 	net.Conn
 	timer *time.Timer
 	idle  time.Duration
 }
 
-func (c *watched) Read(b []byte) (int, error) {
+func (c *idleTimeoutConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.timer.Reset(c.idle)
 	return n, err
 }
 
-func (c *watched) Write(b []byte) (int, error) {
+func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 	c.timer.Reset(c.idle)
 	return c.Conn.Write(b)
 }
 
-// behind runs body in a bubble, with a client whose connections go through such a proxy.
-func behind(t *testing.T, idle time.Duration, node http.Handler, body func(*testing.T, *client.Client)) {
+// runBehindProxy runs body in a bubble, with a client whose connections go through such a proxy.
+func runBehindProxy(t *testing.T, idle time.Duration, node http.Handler, body func(*testing.T, *client.Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &impatient{conns: make(chan net.Conn), closed: make(chan struct{}), idle: idle}
+		l := &idleTimeoutListener{conns: make(chan net.Conn), closed: make(chan struct{}), idle: idle}
 		srv := &http.Server{Handler: node}
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = srv.Serve(l) })
@@ -86,8 +86,8 @@ func behind(t *testing.T, idle time.Duration, node http.Handler, body func(*test
 	})
 }
 
-// TestWait_through_a_proxy waits for a job of ten minutes.
-func TestWait_through_a_proxy(t *testing.T) {
+// TestWaitThroughProxy waits for a job of ten minutes.
+func TestWaitThroughProxy(t *testing.T) {
 	for name, gateway := range map[string]time.Duration{"that cuts the connection": 0, "that answers by itself": 5 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			var ends time.Time
@@ -112,7 +112,7 @@ func TestWait_through_a_proxy(t *testing.T) {
 				}
 				_, _ = fmt.Fprintf(w, `{"id":7,"type":"x","state":%q}`, state)
 			})
-			behind(t, 5*time.Second, node, func(t *testing.T, c *client.Client) {
+			runBehindProxy(t, 5*time.Second, node, func(t *testing.T, c *client.Client) {
 				ends = time.Now().Add(10 * time.Minute)
 				j, err := c.Wait(t.Context(), 7)
 				if err != nil || !j.State.Terminal() {
@@ -129,9 +129,9 @@ func TestWait_through_a_proxy(t *testing.T) {
 	}
 }
 
-// streamed answers with server-sent events behind the one of Last-Event-ID: each at its
+// serveTimedEvents answers with server-sent events behind the one of Last-Event-ID: each at its
 // time, and nothing in between, not even a comment.
-func streamed(w http.ResponseWriter, r *http.Request, from time.Time, at []time.Duration, event func(n int) string, end string) {
+func serveTimedEvents(w http.ResponseWriter, r *http.Request, from time.Time, at []time.Duration, event func(n int) string, end string) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	rc := http.NewResponseController(w)
 	_ = rc.Flush()
@@ -149,14 +149,14 @@ func streamed(w http.ResponseWriter, r *http.Request, from time.Time, at []time.
 	_, _ = io.WriteString(w, end)
 }
 
-// TestFollow_through_a_proxy follows what is silent for minutes, loses nothing and repeats
+// TestFollowThroughProxy follows what is silent for minutes, loses nothing and repeats
 // nothing.
-func TestFollow_through_a_proxy(t *testing.T) {
+func TestFollowThroughProxy(t *testing.T) {
 	at := []time.Duration{time.Second, 4 * time.Minute, 4*time.Minute + time.Second, 9 * time.Minute, 9*time.Minute + 4*time.Second}
 	var from time.Time
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
-		streamed(w, r, from, at, func(n int) string {
+		serveTimedEvents(w, r, from, at, func(n int) string {
 			return fmt.Sprintf("id: 1.%d\nevent: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":%d,\"text\":\"%d\"}\n\n", n, n, n)
 		}, "event: end\ndata: {}\n\n")
 	})
@@ -165,11 +165,11 @@ func TestFollow_through_a_proxy(t *testing.T) {
 			_, _ = io.WriteString(w, `{"events":[],"next":"1.0"}`)
 			return
 		}
-		streamed(w, r, from, at, func(n int) string {
+		serveTimedEvents(w, r, from, at, func(n int) string {
 			return fmt.Sprintf("id: 1.%d\nevent: job.ready\ndata: {\"id\":\"1.%d\",\"type\":\"job.ready\"}\n\n", n, n)
 		}, "")
 	})
-	behind(t, 5*time.Second, mux, func(t *testing.T, c *client.Client) {
+	runBehindProxy(t, 5*time.Second, mux, func(t *testing.T, c *client.Client) {
 		from = time.Now()
 		var got []string
 		for l, err := range c.Logs(t.Context(), 7, client.LogOptions{Follow: true}) {
@@ -182,7 +182,7 @@ func TestFollow_through_a_proxy(t *testing.T) {
 			t.Errorf("lines %q", got)
 		}
 	})
-	behind(t, 5*time.Second, mux, func(t *testing.T, c *client.Client) {
+	runBehindProxy(t, 5*time.Second, mux, func(t *testing.T, c *client.Client) {
 		from = time.Now()
 		var got []string
 		for e, err := range c.Events(t.Context(), client.EventOptions{}) {

@@ -69,14 +69,14 @@ func (c *Client) PauseQueue(ctx context.Context, name, reason string) error {
 
 // PauseQueueUntil is PauseQueue with an end: the queue goes on by itself then.
 func (c *Client) PauseQueueUntil(ctx context.Context, name, reason string, until time.Time) error {
-	return c.setQueue(ctx, name, "pause", pauseBody{reason, until})
+	return c.queueAction(ctx, name, "pause", pauseBody{reason, until})
 }
 
 // SetQueueRetention says how long jobs of a queue are kept after they ended, also those that
 // have ended already; the zero value says nothing any more.
 func (c *Client) SetQueueRetention(ctx context.Context, name string, keep Retention) (*Queue, error) {
 	q := new(Queue)
-	r := request{method: http.MethodPut, path: "/v1/queues/" + url.PathEscape(name) + "/retention", body: keep, repeat: true}
+	r := request{method: http.MethodPut, path: "/v1/queues/" + url.PathEscape(name) + "/retention", body: keep, idempotent: true}
 	if err := c.call(ctx, r, q); err != nil {
 		return nil, err
 	}
@@ -87,17 +87,17 @@ func (c *Client) SetQueueRetention(ctx context.Context, name string, keep Retent
 // its pause. The next job makes it anew. The error is job.ErrQueueNotFound when there is
 // none.
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: "/v1/queues/" + url.PathEscape(name), repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: "/v1/queues/" + url.PathEscape(name), idempotent: true}, nil)
 }
 
 // ResumeQueue undoes PauseQueue.
 func (c *Client) ResumeQueue(ctx context.Context, name string) error {
-	return c.setQueue(ctx, name, "resume", nil)
+	return c.queueAction(ctx, name, "resume", nil)
 }
 
-func (c *Client) setQueue(ctx context.Context, name, verb string, body any) error {
+func (c *Client) queueAction(ctx context.Context, name, verb string, body any) error {
 	path := "/v1/queues/" + url.PathEscape(name) + "/" + verb
-	return c.call(ctx, request{method: http.MethodPost, path: path, body: body, repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodPost, path: path, body: body, idempotent: true}, nil)
 }
 
 // DeadGroup is the dead letters of one type that failed alike: with one kind of error, and
@@ -144,7 +144,7 @@ type DeadLetterOptions struct {
 // DeadLetters returns the dead letters that a filter selects, grouped, and the
 // newest of them.
 func (c *Client) DeadLetters(ctx context.Context, opts DeadLetterOptions) (*DeadLetters, error) {
-	q := opts.values()
+	q := opts.query()
 	if opts.Limit > 0 {
 		q.Set("limit", strconv.Itoa(opts.Limit))
 	}
@@ -158,9 +158,9 @@ func (c *Client) DeadLetters(ctx context.Context, opts DeadLetterOptions) (*Dead
 	return d, nil
 }
 
-// Selection names dead letters: by id, or by filter. An empty Filter selects all
+// DeadLetterSelection names dead letters: by id, or by filter. An empty Filter selects all
 // of them.
-type Selection struct {
+type DeadLetterSelection struct {
 	IDs    []job.ID
 	Filter *Filter
 	// Payload and Queue replace those of the jobs that are redriven, unless they are zero.
@@ -181,16 +181,16 @@ type Affected struct {
 
 // Redrive takes jobs out of the dead letters and runs them again, with a full set
 // of attempts.
-func (c *Client) Redrive(ctx context.Context, s Selection) (Affected, error) {
-	return c.changeDead(ctx, "redrive", s)
+func (c *Client) Redrive(ctx context.Context, s DeadLetterSelection) (Affected, error) {
+	return c.deadLetterAction(ctx, "redrive", s)
 }
 
 // Purge removes jobs from the dead letters for good.
-func (c *Client) Purge(ctx context.Context, s Selection) (Affected, error) {
-	return c.changeDead(ctx, "purge", s)
+func (c *Client) Purge(ctx context.Context, s DeadLetterSelection) (Affected, error) {
+	return c.deadLetterAction(ctx, "purge", s)
 }
 
-func (c *Client) changeDead(ctx context.Context, verb string, s Selection) (Affected, error) {
+func (c *Client) deadLetterAction(ctx context.Context, verb string, s DeadLetterSelection) (Affected, error) {
 	body := struct {
 		IDs     []job.ID `json:"ids,omitempty"`
 		Filter  any      `json:"filter,omitempty"`
@@ -200,7 +200,7 @@ func (c *Client) changeDead(ctx context.Context, verb string, s Selection) (Affe
 	if s.Filter != nil {
 		body.Filter = s.Filter.body()
 	}
-	r := request{method: http.MethodPost, path: "/v1/dead-letters/" + verb, body: body, repeat: s.DryRun}
+	r := request{method: http.MethodPost, path: "/v1/dead-letters/" + verb, body: body, idempotent: s.DryRun}
 	if s.DryRun {
 		r.query = url.Values{"dry_run": {"true"}}
 	}

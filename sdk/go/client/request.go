@@ -25,32 +25,32 @@ import (
 // request, so that it happens once.
 const requestIDHeader = "Orrery-Request-Id"
 
-var errSlow = errors.New("no answer in time")
+var errTimeout = errors.New("no answer in time")
 
 // request is one call of the API.
 type request struct {
-	method, path string
-	query        url.Values
-	header       http.Header
-	heads        *http.Header // gets those of the answer; may be nil
+	method, path   string
+	query          url.Values
+	header         http.Header
+	responseHeader *http.Header // gets those of the answer; may be nil
 	// body is encoded as JSON; nil sends none.
 	body any
-	// open returns a body of size bytes that is sent as it is, instead of body; nil
+	// openBody returns a body of size bytes that is sent as it is, instead of body; nil
 	// sends none. It is called for each try.
-	open func() io.Reader
-	size int64
-	// spent reports whether what open returns was begun to be read, and can't be sent again; nil
+	openBody func() io.Reader
+	bodySize int64
+	// bodyConsumed reports whether what open returns was begun to be read, and can't be sent again; nil
 	// means never. A size of -1 is one that is not known.
-	spent func() bool
+	bodyConsumed func() bool
 	// wait is how long the node is asked to wait before it answers.
 	wait time.Duration
-	// repeat means that sending it a second time does no harm. It is implied by
+	// idempotent means that sending it a second time does no harm. It is implied by
 	// GET.
-	repeat bool
+	idempotent bool
 	// stream means that the answer is read for as long as it lasts; after is the id of the event
 	// that a followed one goes on after.
-	stream bool
-	after  string
+	stream      bool
+	lastEventID string
 }
 
 // call does a request and decodes the answer into out, unless that is nil.
@@ -60,37 +60,37 @@ func (c *Client) call(ctx context.Context, r request, out any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if r.heads != nil {
-		*r.heads = resp.Header
+	if r.responseHeader != nil {
+		*r.responseHeader = resp.Header
 	}
 	if out == nil {
-		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxProblem))
+		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxErrorBody))
 		return nil
 	}
-	data, err := read(ctx, resp)
+	data, err := readBody(ctx, resp)
 	if err != nil {
 		return err
 	}
-	if err := decode(resp.Header.Get("Content-Type"), data, out); err != nil {
+	if err := decodeResponse(resp.Header.Get("Content-Type"), data, out); err != nil {
 		return &Error{
-			Status: resp.StatusCode, Code: CodeBadAnswer, cause: err,
-			Detail: fmt.Sprintf("the answer of %s to %s %s cannot be read: %v", base(resp), r.method, r.path, err),
+			Status: resp.StatusCode, Code: CodeBadResponse, cause: err,
+			Detail: fmt.Sprintf("the answer of %s to %s %s cannot be read: %v", responseOrigin(resp), r.method, r.path, err),
 			Hint:   "check that the address is that of an Orrery node, and that its version fits",
 		}
 	}
 	return nil
 }
 
-// decode reads an answer of a media type into out.
-func decode(media string, data []byte, out any) error {
+// decodeResponse reads an answer of a media type into out.
+func decodeResponse(media string, data []byte, out any) error {
 	if res, ok := out.(*BatchResult); ok && media == job.RowsMediaType {
 		return res.decodeRows(data)
 	}
 	return json.Unmarshal(data, out)
 }
 
-// read returns all of an answer.
-func read(ctx context.Context, resp *http.Response) ([]byte, error) {
+// readBody returns all of an answer.
+func readBody(ctx context.Context, resp *http.Response) ([]byte, error) {
 	const believed = 1 << 20 // of Content-Length, before the bytes have come
 	data := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), believed)+bytes.MinRead))
 	_, err := data.ReadFrom(resp.Body)
@@ -100,13 +100,13 @@ func read(ctx context.Context, resp *http.Response) ([]byte, error) {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, context.Canceled):
-		return nil, unanswered(base(resp), errSlow)
+		return nil, transportError(responseOrigin(resp), errTimeout)
 	}
-	return nil, unanswered(base(resp), err)
+	return nil, transportError(responseOrigin(resp), err)
 }
 
-// base is the address of the node that answered.
-func base(resp *http.Response) string {
+// responseOrigin is the address of the node that answered.
+func responseOrigin(resp *http.Response) string {
 	return resp.Request.URL.Scheme + "://" + resp.Request.URL.Host
 }
 
@@ -114,13 +114,13 @@ func base(resp *http.Response) string {
 // then to the others, and at least a second time when repeating is harmless. The
 // caller closes the body of a successful answer.
 func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
-	if err := checkPath(r.path); err != nil {
+	if err := validatePathName(r.path); err != nil {
 		return nil, err
 	}
 	var body []byte
 	if r.body != nil {
 		var err error
-		if body, err = encode(r.body); err != nil {
+		if body, err = encodeJSON(r.body); err != nil {
 			return nil, err
 		}
 	}
@@ -131,7 +131,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		// The same in every try.
 		r.header.Set(requestIDHeader, rand.Text())
 	}
-	r.repeat = r.repeat || r.method == http.MethodGet
+	r.idempotent = r.idempotent || r.method == http.MethodGet
 	var outcome error // of the last try that has come through: it may have been recorded
 	tries := max(2, len(c.addrs))
 	began := time.Now()
@@ -143,20 +143,20 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			return resp, nil
 		}
 		e, ok := errors.AsType[*Error](err)
-		if !ok || r.spent != nil && r.spent() {
+		if !ok || r.bodyConsumed != nil && r.bodyConsumed() {
 			return nil, err
 		}
-		if r.method != http.MethodGet && !e.turnedAway() {
+		if r.method != http.MethodGet && !e.rejectedWithoutEffect() {
 			outcome = err
 		}
 		if e.Status == http.StatusTooManyRequests {
 			// The cluster asks everybody to be slower: nothing was recorded, and
 			// another node would say the same.
-			d := crowdPause(e.RetryAfter)
+			d := overloadDelay(e.RetryAfter)
 			if time.Since(began)+d > c.timeout {
 				return nil, cmp.Or(outcome, err)
 			}
-			if err := pause(ctx, d); err != nil {
+			if err := sleep(ctx, d); err != nil {
 				return nil, err
 			}
 			try--
@@ -165,7 +165,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if e.Code == CodeUnreachable {
 			unreachable++
 		}
-		if try >= tries || !again(e, r.repeat) {
+		if try >= tries || !canRetry(e, r.idempotent) {
 			if n := len(c.addrs); n > 1 && unreachable == n {
 				e.Detail = fmt.Sprintf("none of %s can be reached: %s", strings.Join(c.addrs, ", "), e.Detail)
 			}
@@ -175,16 +175,16 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if len(c.addrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
 			continue
 		}
-		if err := pause(ctx, min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)); err != nil {
+		if err := sleep(ctx, min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// checkPath refuses a path in which a queue, a schedule or an agent has a name that none
+// validatePathName refuses a path in which a queue, a schedule or an agent has a name that none
 // can have. Such a request would reach something else: "." and ".." are steps on the way
 // for all that a path goes through.
-func checkPath(path string) error {
+func validatePathName(path string) error {
 	collection, rest, named := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
 	what := ""
 	switch collection {
@@ -203,54 +203,54 @@ func checkPath(path string) error {
 	if err != nil {
 		return fmt.Errorf("path %s: %w", path, err)
 	}
-	if fault := job.CheckName(name); fault != "" {
+	if fault := job.ValidateName(name); fault != "" {
 		return &Error{Code: CodeInvalidName, Detail: fmt.Sprintf("%q is not the name of %s: it %s", name, what, fault)}
 	}
 	return nil
 }
 
-// crowdPause is how long to wait when many were asked to come back after the same
+// overloadDelay is how long to wait when many were asked to come back after the same
 // time: up to half as long again, so that they don't all come at once.
-func crowdPause(asked time.Duration) time.Duration {
+func overloadDelay(asked time.Duration) time.Duration {
 	asked = min(max(asked, 100*time.Millisecond), 10*time.Second)
 	return asked + mathrand.N(asked/2)
 }
 
-// again reports whether a request that failed like this may be sent once more.
-func again(e *Error, harmless bool) bool {
+// canRetry reports whether a request that failed like this may be sent once more.
+func canRetry(e *Error, harmless bool) bool {
 	switch {
-	case e.beforeSending():
+	case e.neverSent():
 		return true
 	case !harmless:
 		return false
 	}
-	return e.Code == CodeNoAnswer && !errors.Is(e, errSlow) ||
+	return e.Code == CodeNoResponse && !errors.Is(e, errTimeout) ||
 		e.Status == http.StatusServiceUnavailable || e.Code == job.ErrOutcomeUnknown.Code
 }
 
 // send does one try. The error is an *Error, or why ctx ended.
 func (c *Client) send(ctx context.Context, addr string, r request, body []byte) (*http.Response, error) {
 	inner, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(c.timeout+r.wait, func() { cancel(errSlow) })
+	timer := time.AfterFunc(c.timeout+r.wait, func() { cancel(errTimeout) })
 	stop := func() {
 		timer.Stop()
 		cancel(nil)
 	}
 	var from io.Reader = bytes.NewReader(body)
-	if r.open != nil {
-		from = r.open()
+	if r.openBody != nil {
+		from = r.openBody()
 	}
 	req, err := http.NewRequestWithContext(inner, r.method, addr+r.path, from)
 	if err != nil {
 		stop()
 		return nil, fmt.Errorf("%s %s: %w", r.method, r.path, err)
 	}
-	if r.open != nil {
-		req.ContentLength = r.size
+	if r.openBody != nil {
+		req.ContentLength = r.bodySize
 	}
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
-	req.Header.Set("User-Agent", c.agent)
+	req.Header.Set("User-Agent", c.userAgent)
 	if c.namespace != "" {
 		req.Header.Set(job.NamespaceHeader, c.namespace)
 	}
@@ -269,42 +269,42 @@ func (c *Client) send(ctx context.Context, addr string, r request, body []byte) 
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		if errors.Is(context.Cause(inner), errSlow) {
-			err = errSlow
+		if errors.Is(context.Cause(inner), errTimeout) {
+			err = errTimeout
 		}
-		return nil, unanswered(addr, err)
+		return nil, transportError(addr, err)
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		defer stop()
 		defer resp.Body.Close()
-		return nil, refusal(addr, resp)
+		return nil, errorFromResponse(addr, resp)
 	}
 	if r.stream {
 		timer.Stop()
 	}
-	resp.Body = &releasing{ReadCloser: resp.Body, release: stop}
+	resp.Body = &cancelOnClose{ReadCloser: resp.Body, release: stop}
 	return resp, nil
 }
 
-// releasing frees the request's timer and context together with the body.
-type releasing struct {
+// cancelOnClose frees the request's timer and context together with the body.
+type cancelOnClose struct {
 	io.ReadCloser
 	release func()
 }
 
 // Close closes the body.
-func (b *releasing) Close() error {
+func (b *cancelOnClose) Close() error {
 	err := b.ReadCloser.Close()
 	b.release()
 	return err
 }
 
-// encoded is a body that is JSON already.
-type encoded []byte
+// rawBody is a body that is JSON already.
+type rawBody []byte
 
-// encode returns the body of a request.
-func encode(v any) (encoded, error) {
-	if text, ok := v.(encoded); ok {
+// encodeJSON returns the body of a request.
+func encodeJSON(v any) (rawBody, error) {
+	if text, ok := v.(rawBody); ok {
 		return text, nil
 	}
 	text, err := jsonobject.Append(nil, v)
@@ -314,8 +314,8 @@ func encode(v any) (encoded, error) {
 	return text, nil
 }
 
-// pause waits, and returns why ctx ended when it does first.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits, and returns why ctx ended when it does first.
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

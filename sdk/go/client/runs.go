@@ -39,11 +39,11 @@ func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts 
 		Version int      `json:"version,omitempty"`
 		Tags    []string `json:"tags,omitempty"`
 	}{input, opts.Version, opts.Tags}
-	r := request{method: http.MethodPost, path: workflowPath(workflow) + "/runs", body: body, repeat: true, header: http.Header{}}
+	r := request{method: http.MethodPost, path: workflowPath(workflow) + "/runs", body: body, idempotent: true, header: http.Header{}}
 	if opts.Key != "" {
 		r.header.Set("Idempotency-Key", opts.Key)
 	}
-	return c.run(ctx, r)
+	return c.requestRun(ctx, r)
 }
 
 // PlannedStep is what can be said of a step before a run begins.
@@ -65,11 +65,11 @@ func (c *Client) PlanRun(ctx context.Context, workflow string, input any, versio
 	var x struct {
 		Steps []PlannedStep `json:"steps"`
 	}
-	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, repeat: true}, &x)
+	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, idempotent: true}, &x)
 	return x.Steps, err
 }
 
-func (c *Client) run(ctx context.Context, r request) (*Run, error) {
+func (c *Client) requestRun(ctx context.Context, r request) (*Run, error) {
 	x := new(Run)
 	if err := c.call(ctx, r, x); err != nil {
 		return nil, err
@@ -79,41 +79,41 @@ func (c *Client) run(ctx context.Context, r request) (*Run, error) {
 
 // Run returns a run with its steps, and with the graph of its definition.
 func (c *Client) Run(ctx context.Context, id job.ID) (*Run, error) {
-	return c.run(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"graph": {"true"}}})
+	return c.requestRun(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"graph": {"true"}}})
 }
 
 // WaitRun returns the run once it has ended, well or badly; look at its State. It goes on through the
 // restart of a node as Wait does, and returns what that would.
 func (c *Client) WaitRun(ctx context.Context, id job.ID) (*Run, error) {
-	return waitFor(ctx, func(poll time.Duration) (*Run, error) {
-		return c.run(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
+	return pollUntilEnded(ctx, func(poll time.Duration) (*Run, error) {
+		return c.requestRun(ctx, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
 	}, func(r *Run) bool { return r.State.Ended() })
 }
 
-// tell says something to a run, and returns it as it stands once that was heard.
-func (c *Client) tell(ctx context.Context, id job.ID, what string, body any) (*Run, error) {
-	return c.run(ctx, request{method: http.MethodPost, path: runPath(id) + "/" + what, body: body, repeat: true})
+// runAction says something to a run, and returns it as it stands once that was heard.
+func (c *Client) runAction(ctx context.Context, id job.ID, what string, body any) (*Run, error) {
+	return c.requestRun(ctx, request{method: http.MethodPost, path: runPath(id) + "/" + what, body: body, idempotent: true})
 }
 
 // PauseRun has a run begin no steps until it is resumed; what runs goes on.
 func (c *Client) PauseRun(ctx context.Context, id job.ID, reason string) (*Run, error) {
-	return c.tell(ctx, id, "pause", reasonBody{reason})
+	return c.runAction(ctx, id, "pause", reasonBody{reason})
 }
 
 // ResumeRun has a paused run go on.
 func (c *Client) ResumeRun(ctx context.Context, id job.ID) (*Run, error) {
-	return c.tell(ctx, id, "resume", nil)
+	return c.runAction(ctx, id, "resume", nil)
 }
 
 // CancelRun asks what a run has begun to stop, and has it end as cancelled.
 func (c *Client) CancelRun(ctx context.Context, id job.ID, reason string) (*Run, error) {
-	return c.tell(ctx, id, "cancel", reasonBody{reason})
+	return c.runAction(ctx, id, "cancel", reasonBody{reason})
 }
 
 // RetryRun has a run that did not complete go on where it failed: what has completed keeps its result. An
 // input that isn't nil replaces the one that it had.
 func (c *Client) RetryRun(ctx context.Context, id job.ID, input any) (*Run, error) {
-	return c.tell(ctx, id, "retry", struct {
+	return c.runAction(ctx, id, "retry", struct {
 		Input any `json:"input,omitempty"`
 	}{input})
 }
@@ -121,7 +121,7 @@ func (c *Client) RetryRun(ctx context.Context, id job.ID, input any) (*Run, erro
 // SignalRun tells a run something: the first step that waits for a signal of this name gets the payload,
 // also when it begins to wait later.
 func (c *Client) SignalRun(ctx context.Context, id job.ID, name string, payload any) (*Run, error) {
-	return c.tell(ctx, id, "signals/"+url.PathEscape(name), payload)
+	return c.runAction(ctx, id, "signals/"+url.PathEscape(name), payload)
 }
 
 // Vote is an answer to a step that waits for an approval.
@@ -133,17 +133,17 @@ type Vote struct {
 
 // Approve says yes to a step that waits for an approval, Reject says no.
 func (c *Client) Approve(ctx context.Context, id job.ID, step string, v Vote) (*Run, error) {
-	return c.tell(ctx, id, "steps/"+url.PathEscape(step)+"/approve", v)
+	return c.runAction(ctx, id, "steps/"+url.PathEscape(step)+"/approve", v)
 }
 
 // Reject says no to a step that waits for an approval.
 func (c *Client) Reject(ctx context.Context, id job.ID, step string, v Vote) (*Run, error) {
-	return c.tell(ctx, id, "steps/"+url.PathEscape(step)+"/reject", v)
+	return c.runAction(ctx, id, "steps/"+url.PathEscape(step)+"/reject", v)
 }
 
 // DeleteRun deletes a finished run. Its child runs are deleted in the background. Its jobs stay.
 func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: runPath(id), repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: runPath(id), idempotent: true}, nil)
 }
 
 // ExplainRun says in sentences why a run has not ended, and what to do next.
@@ -161,7 +161,7 @@ func (c *Client) RunItems(ctx context.Context, id job.ID, step string, states ..
 	return func(yield func(*job.RunItem, error) bool) {
 		q := url.Values{"limit": {"1000"}}
 		if len(states) > 0 {
-			q.Set("state", strings.Join(texts(states), ","))
+			q.Set("state", strings.Join(stringsOf(states), ","))
 		}
 		for {
 			var page struct {
@@ -207,7 +207,7 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*Run, 
 	}
 	q := url.Values{}
 	for key, value := range map[string]string{
-		"workflow": opts.Workflow, "state": strings.Join(texts(opts.States), ","), "tag": strings.Join(opts.Tags, ","),
+		"workflow": opts.Workflow, "state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","),
 	} {
 		if value != "" {
 			q.Set(key, value)
@@ -219,7 +219,7 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*Run, 
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paged(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Run, string, error) {
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Run, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &p)
 		return p.Runs, p.NextCursor, err
@@ -250,6 +250,6 @@ func (c *Client) StartRuns(ctx context.Context, workflow string, runs []RunStart
 	var x struct {
 		Runs []StartedRun `json:"runs"`
 	}
-	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, repeat: true}, &x)
+	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, idempotent: true}, &x)
 	return x.Runs, err
 }

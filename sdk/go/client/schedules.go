@@ -119,7 +119,7 @@ type ScheduleOptions struct {
 	Linearizable bool
 }
 
-func (o *ScheduleOptions) values() url.Values {
+func (o *ScheduleOptions) query() url.Values {
 	q := url.Values{}
 	for key, value := range map[string]string{
 		"state": strings.Join(o.States, ","), "prefix": o.Prefix, "text": o.Text,
@@ -142,7 +142,7 @@ func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[
 		Schedules  []*Schedule `json:"schedules"`
 		NextCursor string      `json:"next_cursor"`
 	}
-	return paged(opts.Limit, opts.PageSize, opts.values(), func(q url.Values) ([]*Schedule, string, error) {
+	return paginate(opts.Limit, opts.PageSize, opts.query(), func(q url.Values) ([]*Schedule, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/schedules", query: q}, &p)
 		return p.Schedules, p.NextCursor, err
@@ -151,10 +151,10 @@ func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[
 
 // Schedule returns a schedule as it is now.
 func (c *Client) Schedule(ctx context.Context, name string) (*Schedule, error) {
-	return c.schedule(ctx, request{method: http.MethodGet, path: schedulePath(name, "")})
+	return c.requestSchedule(ctx, request{method: http.MethodGet, path: schedulePath(name, "")})
 }
 
-func (c *Client) schedule(ctx context.Context, r request) (*Schedule, error) {
+func (c *Client) requestSchedule(ctx context.Context, r request) (*Schedule, error) {
 	s := new(Schedule)
 	if err := c.call(ctx, r, s); err != nil {
 		return nil, err
@@ -162,16 +162,16 @@ func (c *Client) schedule(ctx context.Context, r request) (*Schedule, error) {
 	return s, nil
 }
 
-// Condition says of which revision a schedule must be to be changed. The zero value
+// Precondition says of which revision a schedule must be to be changed. The zero value
 // takes any.
-type Condition struct {
+type Precondition struct {
 	// Revision is that of the schedule as it was read; zero means any.
 	Revision uint64
 	// Absent means that there must be none yet. Only PutSchedule knows it.
 	Absent bool
 }
 
-func (w Condition) header() http.Header {
+func (w Precondition) header() http.Header {
 	h := http.Header{}
 	if w.Revision != 0 {
 		h.Set("If-Match", `"`+strconv.FormatUint(w.Revision, 10)+`"`)
@@ -187,32 +187,32 @@ const CodePreconditionFailed = "precondition_failed"
 
 // PutSchedule makes a schedule or gives it another definition. A pause and the history
 // stay. When the times change it starts counting from now on.
-func (c *Client) PutSchedule(ctx context.Context, name string, d ScheduleDefinition, when Condition) (*Schedule, error) {
+func (c *Client) PutSchedule(ctx context.Context, name string, d ScheduleDefinition, when Precondition) (*Schedule, error) {
 	return c.PutScheduleBody(ctx, name, d, when)
 }
 
 // PutScheduleBody is PutSchedule with a body of any kind that encodes as the JSON of a
 // definition, such as a json.RawMessage.
-func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, when Condition) (*Schedule, error) {
-	return c.schedule(ctx, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), repeat: true})
+func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, when Precondition) (*Schedule, error) {
+	return c.requestSchedule(ctx, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // PatchSchedule changes some fields of a schedule: patch encodes as a JSON merge patch
 // (RFC 7396) on a ScheduleDefinition.
-func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Condition) (*Schedule, error) {
-	return c.schedule(ctx, request{method: http.MethodPatch, path: schedulePath(name, ""), body: patch, header: when.header(), repeat: true})
+func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Precondition) (*Schedule, error) {
+	return c.requestSchedule(ctx, request{method: http.MethodPatch, path: schedulePath(name, ""), body: patch, header: when.header(), idempotent: true})
 }
 
 // DeleteSchedule removes a schedule with its history. Jobs that it made stay.
-func (c *Client) DeleteSchedule(ctx context.Context, name string, when Condition) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: schedulePath(name, ""), header: when.header(), repeat: true}, nil)
+func (c *Client) DeleteSchedule(ctx context.Context, name string, when Precondition) error {
+	return c.call(ctx, request{method: http.MethodDelete, path: schedulePath(name, ""), header: when.header(), idempotent: true}, nil)
 }
 
 // RunSchedule makes a job of a schedule now, beside the planned ones, and returns it
 // as recorded. The reason is kept in the history and may be empty.
 func (c *Client) RunSchedule(ctx context.Context, name, reason string) (*job.Job, error) {
 	j := emptyJob()
-	r := request{method: http.MethodPost, path: schedulePath(name, "run"), body: reasonBody{reason}, repeat: true}
+	r := request{method: http.MethodPost, path: schedulePath(name, "run"), body: reasonBody{reason}, idempotent: true}
 	if err := c.call(ctx, r, j); err != nil {
 		return nil, err
 	}
@@ -222,12 +222,12 @@ func (c *Client) RunSchedule(ctx context.Context, name, reason string) (*job.Job
 // PauseSchedule has nothing fire until the schedule is resumed or, unless it is zero,
 // until a time. The reason is shown with the schedule and may be empty.
 func (c *Client) PauseSchedule(ctx context.Context, name, reason string, until time.Time) (*Schedule, error) {
-	return c.schedule(ctx, request{method: http.MethodPost, path: schedulePath(name, "pause"), body: pauseBody{reason, until}, repeat: true})
+	return c.requestSchedule(ctx, request{method: http.MethodPost, path: schedulePath(name, "pause"), body: pauseBody{reason, until}, idempotent: true})
 }
 
 // ResumeSchedule undoes PauseSchedule. What was planned meanwhile does not fire.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) (*Schedule, error) {
-	return c.schedule(ctx, request{method: http.MethodPost, path: schedulePath(name, "resume"), repeat: true})
+	return c.requestSchedule(ctx, request{method: http.MethodPost, path: schedulePath(name, "resume"), idempotent: true})
 }
 
 // Backfill says for which range of the past jobs are made.
@@ -258,7 +258,7 @@ type Backfilled struct {
 // job.MaxBackfill, all of them or none.
 func (c *Client) BackfillSchedule(ctx context.Context, name string, b Backfill) (*Backfilled, error) {
 	res := new(Backfilled)
-	r := request{method: http.MethodPost, path: schedulePath(name, "backfill"), body: b, repeat: true}
+	r := request{method: http.MethodPost, path: schedulePath(name, "backfill"), body: b, idempotent: true}
 	if err := c.call(ctx, r, res); err != nil {
 		return nil, err
 	}
@@ -273,7 +273,7 @@ func (c *Client) NextTicks(ctx context.Context, name string, n int, from time.Ti
 		q.Set("n", strconv.Itoa(n))
 	}
 	if !from.IsZero() {
-		q.Set("from", job.At(from).String())
+		q.Set("from", job.TimeOf(from).String())
 	}
 	next := new(NextTicks)
 	if err := c.call(ctx, request{method: http.MethodGet, path: schedulePath(name, "next"), query: q}, next); err != nil {
@@ -309,7 +309,7 @@ func (c *Client) PreviewSchedule(ctx context.Context, d ScheduleDefinition, opts
 // a definition and the fields name, n and from.
 func (c *Client) PreviewScheduleBody(ctx context.Context, body any) (*SchedulePreview, error) {
 	p := new(SchedulePreview)
-	r := request{method: http.MethodPost, path: "/v1/schedules/preview", body: body, repeat: true}
+	r := request{method: http.MethodPost, path: "/v1/schedules/preview", body: body, idempotent: true}
 	if err := c.call(ctx, r, p); err != nil {
 		return nil, err
 	}
@@ -338,7 +338,7 @@ func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paged(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Tick, string, error) {
+	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*Tick, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &p)
 		return p.Ticks, p.NextCursor, err

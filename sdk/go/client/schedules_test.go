@@ -13,17 +13,17 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-const nightly = `{"id":3,"name":"nightly","expressions":["0 3 * * *"],"timezone":"Europe/Berlin","overlap":"skip","catch_up":{"policy":"all","window":"2h","max":5},` +
+const nightlyScheduleJSON = `{"id":3,"name":"nightly","expressions":["0 3 * * *"],"timezone":"Europe/Berlin","overlap":"skip","catch_up":{"policy":"all","window":"2h","max":5},` +
 	`"template":{"type":"report","queue":"slow","payload":{"a":1},"delay":"10s"},"revision":17,"paused":true,"paused_until":"2027-01-31T08:00:00.000Z",` +
 	`"ticks":{"fired":4,"missed":1,"skipped":0,"paused":0},"open":1,"open_jobs":[9],"state":"paused","next_at":"2027-02-01T02:00:00.000Z","summary":"at 03:00 every day","warnings":["w"]}`
 
 func TestPutSchedule(t *testing.T) {
-	b := setup(t, answer(201, nightly))
+	b := setup(t, respondWith(201, nightlyScheduleJSON))
 	s, err := b.client.PutSchedule(t.Context(), "a/b", client.ScheduleDefinition{
 		Expressions: []string{"0 3 * * *"}, Timezone: "Europe/Berlin", Overlap: job.OverlapSkip, Exclude: []string{"12-24"}, Jitter: time.Minute,
 		CatchUp:  client.CatchUp{Policy: job.CatchUpAll, Max: 5},
 		Template: client.Submission{Type: "report", Payload: json.RawMessage(`{"a":"<&>"}`), Priority: new(0)},
-	}, client.Condition{Absent: true})
+	}, client.Precondition{Absent: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestPutSchedule(t *testing.T) {
 		s.CatchUp.Policy != job.CatchUpAll || s.Overlap != job.OverlapSkip || string(s.Template.Payload) != `{"a":1}` || s.Template.Delay != 10*job.Second || len(s.Warnings) != 1 {
 		t.Errorf("got %+v", s)
 	}
-	c := b.seen()[0]
+	c := b.requests()[0]
 	want := `{"expressions":["0 3 * * *"],"timezone":"Europe/Berlin","exclude":["12-24"],"catch_up":{"policy":"all","max":5},"overlap":"skip",` +
 		`"template":{"type":"report","payload":{"a":"<&>"},"priority":0},"jitter":"1m"}`
 	if c.method != http.MethodPut || c.path != "/v1/schedules/a%2Fb" || c.body != want || c.header.Get("If-None-Match") != "*" || c.header.Get("If-Match") != "" || c.header.Get("Orrery-Request-Id") == "" {
@@ -40,23 +40,23 @@ func TestPutSchedule(t *testing.T) {
 }
 
 func TestPutSchedule_bareDefinitionSendsNothingElse(t *testing.T) {
-	b := setup(t, answer(200, nightly))
-	if _, err := b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{Expressions: []string{"@daily"}, Template: client.Submission{Type: "x"}}, client.Condition{Revision: 17}); err != nil {
+	b := setup(t, respondWith(200, nightlyScheduleJSON))
+	if _, err := b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{Expressions: []string{"@daily"}, Template: client.Submission{Type: "x"}}, client.Precondition{Revision: 17}); err != nil {
 		t.Fatal(err)
 	}
-	if c := b.seen()[0]; c.body != `{"expressions":["@daily"],"template":{"type":"x"}}` || c.header.Get("If-Match") != `"17"` || c.header.Get("If-None-Match") != "" {
+	if c := b.requests()[0]; c.body != `{"expressions":["@daily"],"template":{"type":"x"}}` || c.header.Get("If-Match") != `"17"` || c.header.Get("If-None-Match") != "" {
 		t.Errorf("%s with %v", c.body, c.header)
 	}
 }
 
 func TestPutSchedule_refused(t *testing.T) {
-	b := setup(t, answer(400, `{"code":"invalid_schedule","detail":"one thing in the request is wrong","errors":[{"pointer":"/expressions/0","detail":"at position 3: 25 is no hour","position":3}]}`),
-		answer(412, `{"code":"precondition_failed","detail":"schedule s is there already"}`))
-	_, err := b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{}, client.Condition{})
+	b := setup(t, respondWith(400, `{"code":"invalid_schedule","detail":"one thing in the request is wrong","errors":[{"pointer":"/expressions/0","detail":"at position 3: 25 is no hour","position":3}]}`),
+		respondWith(412, `{"code":"precondition_failed","detail":"schedule s is there already"}`))
+	_, err := b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{}, client.Precondition{})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Errors[0].Position != 3 || !strings.Contains(err.Error(), "expressions/0 at position 3: 25 is no hour") {
 		t.Errorf("error %v", err)
 	}
-	_, err = b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{}, client.Condition{Absent: true})
+	_, err = b.client.PutSchedule(t.Context(), "s", client.ScheduleDefinition{}, client.Precondition{Absent: true})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodePreconditionFailed {
 		t.Errorf("error %v", err)
 	}
@@ -64,8 +64,8 @@ func TestPutSchedule_refused(t *testing.T) {
 
 func TestSchedules(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"schedules":[{"name":"a","summary":"x"},{"name":"b"}],"next_cursor":"c1"}`),
-		answer(200, `{"schedules":[{"name":"c"}]}`),
+		respondWith(200, `{"schedules":[{"name":"a","summary":"x"},{"name":"b"}],"next_cursor":"c1"}`),
+		respondWith(200, `{"schedules":[{"name":"c"}]}`),
 	)
 	var names []string
 	opts := client.ScheduleOptions{States: []string{"active", "paused"}, Prefix: "p", Text: "t", Types: []string{"x"}, Queues: []string{"q"}, Tags: []string{"g", "h"}, PageSize: 2, Linearizable: true}
@@ -78,29 +78,29 @@ func TestSchedules(t *testing.T) {
 	if !slices.Equal(names, []string{"a", "b", "c"}) {
 		t.Errorf("names %q", names)
 	}
-	if got := b.seen()[0].query.Encode(); got != "consistency=linearizable&limit=2&prefix=p&queue=q&state=active%2Cpaused&tag=g%2Ch&text=t&type=x" {
+	if got := b.requests()[0].query.Encode(); got != "consistency=linearizable&limit=2&prefix=p&queue=q&state=active%2Cpaused&tag=g%2Ch&text=t&type=x" {
 		t.Errorf("asked with %s", got)
 	}
-	if got := b.seen()[1].query["cursor"]; !slices.Equal(got, []string{"c1"}) {
+	if got := b.requests()[1].query["cursor"]; !slices.Equal(got, []string{"c1"}) {
 		t.Errorf("second page with %q", got)
 	}
 }
 
 func TestScheduleActions(t *testing.T) {
 	until := time.UnixMilli(1801382400000).UTC()
-	b := setup(t, answer(200, nightly))
+	b := setup(t, respondWith(200, nightlyScheduleJSON))
 	for _, do := range []func() error{
 		func() error { _, err := b.client.Schedule(t.Context(), "s"); return err },
 		func() error { _, err := b.client.PauseSchedule(t.Context(), "s", "why", until); return err },
 		func() error { _, err := b.client.PauseSchedule(t.Context(), "s", "", time.Time{}); return err },
 		func() error { _, err := b.client.ResumeSchedule(t.Context(), "s"); return err },
 		func() error {
-			_, err := b.client.PatchSchedule(t.Context(), "s", map[string]any{"jitter": nil}, client.Condition{Revision: 4})
+			_, err := b.client.PatchSchedule(t.Context(), "s", map[string]any{"jitter": nil}, client.Precondition{Revision: 4})
 			return err
 		},
-		func() error { return b.client.DeleteSchedule(t.Context(), "s", client.Condition{Revision: 4}) },
+		func() error { return b.client.DeleteSchedule(t.Context(), "s", client.Precondition{Revision: 4}) },
 		func() error {
-			_, err := b.client.PutScheduleBody(t.Context(), "s", json.RawMessage(`{"x":1}`), client.Condition{})
+			_, err := b.client.PutScheduleBody(t.Context(), "s", json.RawMessage(`{"x":1}`), client.Precondition{})
 			return err
 		},
 	} {
@@ -112,7 +112,7 @@ func TestScheduleActions(t *testing.T) {
 		"GET /v1/schedules/s ", `POST /v1/schedules/s/pause {"reason":"why","until":"2027-01-31T08:00:00Z"}`, "POST /v1/schedules/s/pause {}",
 		"POST /v1/schedules/s/resume ", `PATCH /v1/schedules/s {"jitter":null}`, "DELETE /v1/schedules/s ", `PUT /v1/schedules/s {"x":1}`,
 	}
-	for i, c := range b.seen() {
+	for i, c := range b.requests() {
 		if got := c.method + " " + c.path + " " + c.body; got != want[i] {
 			t.Errorf("request %d is %s, want %s", i, got, want[i])
 		}
@@ -124,9 +124,9 @@ func TestScheduleActions(t *testing.T) {
 
 func TestRunAndBackfillSchedule(t *testing.T) {
 	b := setup(t,
-		answer(201, `{"id":9,"schedule":"s","state":"pending"}`),
-		answer(200, `{"count":2,"first":"2027-01-31T08:00:00.000Z","last":"2027-01-31T09:00:00.000Z","jobs":[10,11]}`),
-		answer(422, `{"code":"too_many_ticks","detail":"there are 25000"}`),
+		respondWith(201, `{"id":9,"schedule":"s","state":"pending"}`),
+		respondWith(200, `{"count":2,"first":"2027-01-31T08:00:00.000Z","last":"2027-01-31T09:00:00.000Z","jobs":[10,11]}`),
+		respondWith(422, `{"code":"too_many_ticks","detail":"there are 25000"}`),
 	)
 	j, err := b.client.RunSchedule(t.Context(), "s", "why")
 	if err != nil || j.ID != 9 || j.Schedule != "s" {
@@ -140,7 +140,7 @@ func TestRunAndBackfillSchedule(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	want := []string{`{"reason":"why"}`, `{"from":"2027-01-31T08:00:00Z","dry_run":true}`, `{"from":"1970-01-01T00:00:00.001Z","to":"1970-01-01T00:00:00.002Z"}`}
-	for i, c := range b.seen() {
+	for i, c := range b.requests() {
 		if c.body != want[i] {
 			t.Errorf("body %d is %s, want %s", i, c.body, want[i])
 		}
@@ -149,7 +149,7 @@ func TestRunAndBackfillSchedule(t *testing.T) {
 
 func TestNextTicksAndPreview(t *testing.T) {
 	const planned = `"next":[{"planned_at":"2027-03-28T01:00:00.000Z","fires_at":"2027-03-28T01:00:05.000Z","local":"2027-03-28T03:00:00+02:00","zone":"CEST"}]`
-	b := setup(t, answer(200, `{`+planned+`,"paused":true}`), answer(200, `{`+planned+`}`), answer(200, `{"summary":"s","plain":["0 3 * * *"],"warnings":["w"],`+planned+`}`))
+	b := setup(t, respondWith(200, `{`+planned+`,"paused":true}`), respondWith(200, `{`+planned+`}`), respondWith(200, `{"summary":"s","plain":["0 3 * * *"],"warnings":["w"],`+planned+`}`))
 	next, err := b.client.NextTicks(t.Context(), "s", 3, time.UnixMilli(1801382400000))
 	if err != nil || !next.Paused || next.Next[0].Zone != "CEST" || next.Next[0].FiresAt.Sub(next.Next[0].PlannedAt) != 5*job.Second {
 		t.Errorf("%+v, %v", next, err)
@@ -161,7 +161,7 @@ func TestNextTicksAndPreview(t *testing.T) {
 	if err != nil || p.Summary != "s" || p.Plain[0] != "0 3 * * *" || len(p.Next) != 1 || p.Warnings[0] != "w" {
 		t.Errorf("%+v, %v", p, err)
 	}
-	calls := b.seen()
+	calls := b.requests()
 	if got := calls[0].query.Encode(); got != "from=2027-01-31T08%3A00%3A00.000Z&n=3" {
 		t.Errorf("asked with %s", got)
 	}
@@ -175,8 +175,8 @@ func TestNextTicksAndPreview(t *testing.T) {
 
 func TestTicks(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"ticks":[{"seq":2,"planned_at":"2027-01-31T08:00:00.000Z","count":3,"at_least":true,"action":"missed","reason":"late"}],"next_cursor":"c"}`),
-		answer(200, `{"ticks":[{"seq":1,"action":"caught_up","job":4,"late":"1m30s"}],"next_cursor":"d"}`),
+		respondWith(200, `{"ticks":[{"seq":2,"planned_at":"2027-01-31T08:00:00.000Z","count":3,"at_least":true,"action":"missed","reason":"late"}],"next_cursor":"c"}`),
+		respondWith(200, `{"ticks":[{"seq":1,"action":"caught_up","job":4,"late":"1m30s"}],"next_cursor":"d"}`),
 	)
 	var ticks []*client.Tick
 	for x, err := range b.client.Ticks(t.Context(), "s", client.TickOptions{Limit: 2, PageSize: 1, Linearizable: true}) {
@@ -188,17 +188,17 @@ func TestTicks(t *testing.T) {
 	if len(ticks) != 2 || ticks[0].Action != job.TickMissed || ticks[0].Count != 3 || !ticks[0].AtLeast || ticks[1].Late != 90*job.Second || ticks[1].Job != 4 {
 		t.Errorf("%+v", ticks)
 	}
-	if got := b.seen()[1].query.Encode(); got != "consistency=linearizable&cursor=c&limit=1" || b.seen()[1].path != "/v1/schedules/s/ticks" {
-		t.Errorf("asked %s with %s", b.seen()[1].path, got)
+	if got := b.requests()[1].query.Encode(); got != "consistency=linearizable&cursor=c&limit=1" || b.requests()[1].path != "/v1/schedules/s/ticks" {
+		t.Errorf("asked %s with %s", b.requests()[1].path, got)
 	}
 }
 
 func TestScheduleFilters(t *testing.T) {
-	b := setup(t, answer(200, `{"jobs":[]}`))
+	b := setup(t, respondWith(200, `{"jobs":[]}`))
 	for range b.client.List(t.Context(), client.ListOptions{Filter: client.Filter{Schedules: []string{"a", "b"}}}) {
 		t.Error("a job")
 	}
-	if got := b.seen()[0].query["schedule"]; !slices.Equal(got, []string{"a,b"}) {
+	if got := b.requests()[0].query["schedule"]; !slices.Equal(got, []string{"a,b"}) {
 		t.Errorf("schedule %q", got)
 	}
 }

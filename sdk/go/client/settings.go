@@ -34,7 +34,7 @@ type Setting struct {
 
 // Settings returns the settings of the cluster.
 func (c *Client) Settings(ctx context.Context) (*Settings, error) {
-	return c.settings(ctx, request{method: http.MethodGet, path: "/v1/settings"})
+	return c.requestSettings(ctx, request{method: http.MethodGet, path: "/v1/settings"})
 }
 
 // SettingsChange says what is to become of settings.
@@ -60,10 +60,10 @@ func (c *Client) ChangeSettings(ctx context.Context, change SettingsChange) (*Se
 	if change.Revision != nil {
 		h.Set("If-Match", `"`+strconv.FormatUint(*change.Revision, 10)+`"`)
 	}
-	return c.settings(ctx, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, repeat: true})
+	return c.requestSettings(ctx, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
 }
 
-func (c *Client) settings(ctx context.Context, r request) (*Settings, error) {
+func (c *Client) requestSettings(ctx context.Context, r request) (*Settings, error) {
 	s := new(Settings)
 	if err := c.call(ctx, r, s); err != nil {
 		return nil, err

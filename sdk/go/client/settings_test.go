@@ -9,7 +9,7 @@ import (
 
 func TestSettings(t *testing.T) {
 	const body = `{"revision":17,"updated_at":"2027-01-31T08:00:00.000Z","settings":[{"name":"max_lost","value":"2","default":"5","set":true,"unit":"count","range":"0 to 100","description":"d"}]}`
-	b := setup(t, answer(200, body), answer(200, body))
+	b := setup(t, respondWith(200, body), respondWith(200, body))
 	s, err := b.client.Settings(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func TestSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := b.seen()[1]
+	c := b.requests()[1]
 	if c.method != http.MethodPatch || c.path != "/v1/settings" || c.body != `{"ack_timeout":null,"max_lost":"2"}` || c.header.Get("If-Match") != `"0"` {
 		t.Errorf("%s %s %s with %v", c.method, c.path, c.body, c.header)
 	}

@@ -9,12 +9,12 @@ import (
 	"strings"
 )
 
-// maxEvent bounds one server-sent event, in bytes of its lines. The largest that
+// maxSSEEventBytes bounds one server-sent event, in bytes of its lines. The largest that
 // a node sends carries a job with its payload and result.
-const maxEvent = 8 << 20
+const maxSSEEventBytes = 8 << 20
 
 // errEventTooLong ends a stream whose sender does not keep to the bound.
-var errEventTooLong = fmt.Errorf("a server-sent event is longer than %d bytes", maxEvent)
+var errEventTooLong = fmt.Errorf("a server-sent event is longer than %d bytes", maxSSEEventBytes)
 
 // sseEvent is one event of a stream.
 type sseEvent struct {
@@ -36,13 +36,13 @@ type sseReader struct {
 	id    string
 	limit int
 	// afterCR means that a LF that follows belongs to the line before.
-	afterCR bool
-	begun   bool
-	line    []byte
+	afterCR    bool
+	checkedBOM bool
+	line       []byte
 }
 
 func newSSEReader(r io.Reader) *sseReader {
-	return &sseReader{r: bufio.NewReaderSize(r, 32<<10), limit: maxEvent}
+	return &sseReader{r: bufio.NewReaderSize(r, 32<<10), limit: maxSSEEventBytes}
 }
 
 // Next returns the next event. It returns io.EOF at the end of the stream.
@@ -106,8 +106,8 @@ func (s *sseReader) readLine() ([]byte, error) {
 		case skip:
 			continue
 		case b == '\n' || b == '\r':
-			if !s.begun {
-				s.begun = true
+			if !s.checkedBOM {
+				s.checkedBOM = true
 				s.line = bytes.TrimPrefix(s.line, []byte("\ufeff"))
 			}
 			return s.line, nil

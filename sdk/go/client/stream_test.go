@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// stream answers with server-sent events, and then drops the connection.
-func stream(text string) http.HandlerFunc {
+// respondWithSSE answers with server-sent events, and then drops the connection.
+func respondWithSSE(text string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, text)
@@ -22,17 +22,17 @@ func stream(text string) http.HandlerFunc {
 	}
 }
 
-func event(index int, kind string) string {
+func sseEventText(index int, kind string) string {
 	return fmt.Sprintf("id: %d.0\nevent: %s\ndata: {\"id\":\"%d.0\",\"type\":%q,\"job\":%d}\n\n", index, kind, index, kind, index)
 }
 
 func TestEvents(t *testing.T) {
 	b := setup(t,
-		stream(": hello\n\n"+event(4, "job.submitted")+event(5, "job.dispatched")+"id: 6.0\ndata: {\"id\":\"6"),
-		answer(503, `{"code":"no_leader"}`),
-		drop,
-		stream(event(5, "job.dispatched")+event(6, "job.completed")),
-		answer(410, `{"code":"events_trimmed"}`),
+		respondWithSSE(": hello\n\n"+sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")+"id: 6.0\ndata: {\"id\":\"6"),
+		respondWith(503, `{"code":"no_leader"}`),
+		dropConnection,
+		respondWithSSE(sseEventText(5, "job.dispatched")+sseEventText(6, "job.completed")),
+		respondWith(410, `{"code":"events_trimmed"}`),
 	)
 	var got []uint64
 	var last error
@@ -50,7 +50,7 @@ func TestEvents(t *testing.T) {
 	if e, ok := errors.AsType[*client.Error](last); !ok || e.Code != "events_trimmed" {
 		t.Errorf("ended with %v", last)
 	}
-	calls := b.seen()
+	calls := b.requests()
 	if q := calls[0].query; q["after"][0] != "3.0" || q["types"][0] != "job.submitted,job.completed" || q["job"][0] != "4,5" || q["job_type"][0] != "echo" {
 		t.Errorf("query %v", q)
 	}
@@ -65,15 +65,15 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-func TestEvents_endsWhenToldTo(t *testing.T) {
-	b := setup(t, stream(event(4, "job.submitted")+event(5, "job.dispatched")))
+func TestEventsStopsOnBreak(t *testing.T) {
+	b := setup(t, respondWithSSE(sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")))
 	n := 0
 	for range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
 		n++
 		break
 	}
-	if n != 1 || len(b.seen()) != 1 || b.seen()[0].query["after"][0] != "oldest" {
-		t.Errorf("%d events in %d requests", n, len(b.seen()))
+	if n != 1 || len(b.requests()) != 1 || b.requests()[0].query["after"][0] != "oldest" {
+		t.Errorf("%d events in %d requests", n, len(b.requests()))
 	}
 }
 
@@ -81,10 +81,10 @@ func TestEvents_endsWhenToldTo(t *testing.T) {
 // stream breaks off before its first event.
 func TestEvents_fromNowOn(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"events":[{"id":"8.0","type":"job.submitted"}],"next":"8.0"}`),
-		drop,
-		stream(event(9, "job.completed")),
-		answer(410, `{"code":"events_trimmed"}`),
+		respondWith(200, `{"events":[{"id":"8.0","type":"job.submitted"}],"next":"8.0"}`),
+		dropConnection,
+		respondWithSSE(sseEventText(9, "job.completed")),
+		respondWith(410, `{"code":"events_trimmed"}`),
 	)
 	var got []uint64
 	for e, err := range b.client.Events(t.Context(), client.EventOptions{}) {
@@ -92,7 +92,7 @@ func TestEvents_fromNowOn(t *testing.T) {
 			got = append(got, e.ID.Index)
 		}
 	}
-	calls := b.seen()
+	calls := b.requests()
 	if q := calls[0].query; q["after"][0] != "latest" || calls[0].header.Get("Accept") != "application/json" {
 		t.Errorf("the place was asked for with %v", q)
 	}
@@ -107,25 +107,25 @@ func TestEvents_fromNowOn(t *testing.T) {
 }
 
 func TestEvents_stored(t *testing.T) {
-	b := setup(t, stream(event(4, "job.submitted")), stream(event(9, "job.completed")+"event: end\ndata: {\"next\":\"9.0\"}\n\n"))
+	b := setup(t, respondWithSSE(sseEventText(4, "job.submitted")), respondWithSSE(sseEventText(9, "job.completed")+"event: end\ndata: {\"next\":\"9.0\"}\n\n"))
 	var got []uint64
-	for e, err := range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{Index: 3}, Stored: true}) {
+	for e, err := range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{Index: 3}, NoFollow: true}) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		got = append(got, e.ID.Index)
 	}
-	calls := b.seen()
+	calls := b.requests()
 	if !slices.Equal(got, []uint64{4, 9}) || len(calls) != 2 || calls[0].query["follow"][0] != "false" || calls[1].header.Get("Last-Event-Id") != "4.0" {
 		t.Errorf("events %v in %d requests", got, len(calls))
 	}
-	for range b.client.Events(t.Context(), client.EventOptions{Stored: true}) {
+	for range b.client.Events(t.Context(), client.EventOptions{NoFollow: true}) {
 		t.Error("something has happened after now")
 	}
 }
 
 func TestEvents_problemInTheStream(t *testing.T) {
-	b := setup(t, stream(event(4, "job.submitted")+"event: error\ndata: {\"status\":404,\"code\":\"events_trimmed\",\"detail\":\"gone\"}\n\n"))
+	b := setup(t, respondWithSSE(sseEventText(4, "job.submitted")+"event: error\ndata: {\"status\":404,\"code\":\"events_trimmed\",\"detail\":\"gone\"}\n\n"))
 	n, last := 0, error(nil)
 	for _, err := range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
 		n, last = n+1, err
@@ -135,7 +135,7 @@ func TestEvents_problemInTheStream(t *testing.T) {
 	}
 }
 
-func TestEvents_cannotBegin(t *testing.T) {
+func TestEventsInitialConnectionFails(t *testing.T) {
 	c, err := client.New(client.Config{Addr: closedAddr(t)})
 	if err != nil {
 		t.Fatal(err)
@@ -152,19 +152,19 @@ func TestEvents_cannotBegin(t *testing.T) {
 	}
 }
 
-func line(attempt, fence, seq int) string {
+func sseLogLine(attempt, fence, seq int) string {
 	return fmt.Sprintf(`{"attempt":%d,"fence":%d,"seq":%d,"time":"2027-01-31T08:00:00.000Z","level":"info","text":"l%d"}`, attempt, fence, seq, seq)
 }
 
-// cutBefore says in a line that n are missing before it.
-func cutBefore(line string, n int) string {
+// withDroppedLines says in a line that n are missing before it.
+func withDroppedLines(line string, n int) string {
 	return fmt.Sprintf(`%s,"cut":%d,"cut_bytes":%d}`, strings.TrimSuffix(line, "}"), n, 10*n)
 }
 
 func TestLogs_follow(t *testing.T) {
 	b := setup(t,
-		stream("event: cut\ndata: {\"lines\":3}\n\nevent: log\ndata: "+cutBefore(line(1, 10, 4), 3)+"\n\nevent: progress\ndata: {\"percent\":50}\n\n"),
-		stream("event: log\ndata: "+line(1, 10, 4)+"\n\nevent: log\ndata: "+line(2, 20, 1)+"\n\nevent: end\ndata: {}\n\n"),
+		respondWithSSE("event: cut\ndata: {\"lines\":3}\n\nevent: log\ndata: "+withDroppedLines(sseLogLine(1, 10, 4), 3)+"\n\nevent: progress\ndata: {\"percent\":50}\n\n"),
+		respondWithSSE("event: log\ndata: "+sseLogLine(1, 10, 4)+"\n\nevent: log\ndata: "+sseLogLine(2, 20, 1)+"\n\nevent: end\ndata: {}\n\n"),
 	)
 	var got []string
 	var percent float64
@@ -172,7 +172,7 @@ func TestLogs_follow(t *testing.T) {
 	opts := client.LogOptions{
 		Follow: true, Tail: 5,
 		OnProgress: func(p job.Progress) { percent = p.Percent },
-		OnCut:      func(c client.LogCut) { cut = c.Lines },
+		OnGap:      func(c client.LogCut) { cut = c.Lines },
 	}
 	for l, err := range b.client.Logs(t.Context(), 7, opts) {
 		if err != nil {
@@ -183,29 +183,29 @@ func TestLogs_follow(t *testing.T) {
 	if want := []string{"1/4 l4", "2/1 l1"}; !slices.Equal(got, want) || percent != 50 || cut != 3 {
 		t.Errorf("lines %q, progress %v, cut %d", got, percent, cut)
 	}
-	if q := b.seen()[0].query; q["follow"][0] != "true" || q["tail"][0] != "5" {
+	if q := b.requests()[0].query; q["follow"][0] != "true" || q["tail"][0] != "5" {
 		t.Errorf("query %v", q)
 	}
 }
 
 func TestLogs_read(t *testing.T) {
-	b := setup(t, answer(200, `{"lines":[`+line(2, 20, 1)+`,`+cutBefore(line(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
+	b := setup(t, respondWith(200, `{"lines":[`+sseLogLine(2, 20, 1)+`,`+withDroppedLines(sseLogLine(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
 	n, cut := 0, int64(0)
-	for l, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnCut: func(c client.LogCut) { cut = c.Lines + c.After }}) {
+	for l, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnGap: func(c client.LogCut) { cut = c.Lines + c.After }}) {
 		if err != nil || l.Attempt != 2 || l.Level != "info" {
 			t.Fatalf("line %+v, %v", l, err)
 		}
 		n++
 	}
-	if n != 2 || cut != 10 || len(b.seen()) != 1 {
-		t.Errorf("%d lines, cut %d, %d requests", n, cut, len(b.seen()))
+	if n != 2 || cut != 10 || len(b.requests()) != 1 {
+		t.Errorf("%d lines, cut %d, %d requests", n, cut, len(b.requests()))
 	}
 }
 
 func TestLogs_pages(t *testing.T) {
 	b := setup(t,
-		answer(200, `{"attempt":2,"lines":[`+line(2, 20, 5)+`],"next_after":5}`),
-		answer(200, `{"attempt":2,"lines":[`+line(2, 20, 6)+`]}`),
+		respondWith(200, `{"attempt":2,"lines":[`+sseLogLine(2, 20, 5)+`],"next_after":5}`),
+		respondWith(200, `{"attempt":2,"lines":[`+sseLogLine(2, 20, 6)+`]}`),
 	)
 	n := 0
 	for _, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Tail: 2}) {
@@ -214,16 +214,16 @@ func TestLogs_pages(t *testing.T) {
 		}
 		n++
 	}
-	first, second := b.seen()[0].query, b.seen()[1].query
+	first, second := b.requests()[0].query, b.requests()[1].query
 	if n != 2 || first.Get("tail") != "2" || second.Get("after") != "5" || second.Get("attempt") != "2" || second.Has("tail") {
 		t.Errorf("%d lines, asked with %v, then %v", n, first, second)
 	}
 }
 
 func TestLogs_streamThatCannotBeRead(t *testing.T) {
-	b := setup(t, stream("event: log\ndata: {nonsense\n\n"))
+	b := setup(t, respondWithSSE("event: log\ndata: {nonsense\n\n"))
 	for _, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Follow: true}) {
-		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodeBadAnswer {
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodeBadResponse {
 			t.Errorf("error %v", err)
 		}
 	}

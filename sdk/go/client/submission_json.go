@@ -14,7 +14,7 @@ func (s Submission) MarshalJSON() ([]byte, error) { return s.appendJSON(nil) }
 
 // appendJSON appends what the tags of Submission say. Most of its fields are empty, and finding
 // that out by reflection took longer than all else that Submit does.
-func (s *Submission) appendJSON(b []byte) (encoded, error) {
+func (s *Submission) appendJSON(b []byte) (rawBody, error) {
 	o := new(jsonobject.Open(slices.Grow(b, 256)))
 	o.String("type", s.Type)
 	o.OptionalString("queue", s.Queue)
@@ -47,11 +47,11 @@ func (s *Submission) appendJSON(b []byte) (encoded, error) {
 	jsonobject.Optional(o, "collect", s.Collect)
 	jsonobject.Optional(o, "depends_on", s.DependsOn)
 	jsonobject.Optional(o, "batch", s.Batch)
-	jsonobject.Optional(o, "delay", job.For(s.Delay))
-	jsonobject.Optional(o, "timeout", job.For(s.Timeout))
-	jsonobject.Optional(o, "expires_in", job.For(s.ExpiresIn))
-	jsonobject.Optional(o, "lease", job.For(s.Lease))
-	jsonobject.Optional(o, "retention", job.For(s.Retention))
+	jsonobject.Optional(o, "delay", job.DurationOf(s.Delay))
+	jsonobject.Optional(o, "timeout", job.DurationOf(s.Timeout))
+	jsonobject.Optional(o, "expires_in", job.DurationOf(s.ExpiresIn))
+	jsonobject.Optional(o, "lease", job.DurationOf(s.Lease))
+	jsonobject.Optional(o, "retention", job.DurationOf(s.Retention))
 	b, err := o.Close()
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
@@ -60,11 +60,11 @@ func (s *Submission) appendJSON(b []byte) (encoded, error) {
 }
 
 // encodeSubmissions returns a JSON array.
-func encodeSubmissions(jobs []Submission) (b encoded, err error) {
-	b = encoded("[")
+func encodeSubmissions(jobs []Submission) (b rawBody, err error) {
+	b = rawBody("[")
 	for i := range jobs {
 		if i == 1 { // the others are probably like the first
-			b = slices.Grow(b, min(len(b)*len(jobs), shareBytes))
+			b = slices.Grow(b, min(len(b)*len(jobs), maxBatchBytes))
 		}
 		if i > 0 {
 			b = append(b, ',')

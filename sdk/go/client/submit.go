@@ -76,12 +76,12 @@ type Submission struct {
 	Batch job.ID `json:"batch,omitempty"`
 }
 
-// longPoll is how long a node is asked to wait in one request, which stays under the
+// maxPollWait is how long a node is asked to wait in one request, which stays under the
 // idle limits of common proxies. When something on the way cuts sooner, it is halved,
-// down to shortPoll.
+// down to minPollWait.
 const (
-	longPoll  = 30 * time.Second
-	shortPoll = 500 * time.Millisecond
+	maxPollWait = 30 * time.Second
+	minPollWait = 500 * time.Millisecond
 )
 
 // Submit submits a job and returns it as recorded. When it returns without an
@@ -92,17 +92,17 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*job.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.shared.submit(ctx, body)
+	return c.batcher.submit(ctx, body)
 }
 
-// SubmitOrJoin is Submit in a request of its own, which also tells how the submission became a
+// SubmitWithOutcome is Submit in a request of its own, which also tells how the submission became a
 // part of a job that was there, by unique, debounce or collect. It is zero for a new job, and
 // for one that its idempotency key found.
-func (c *Client) SubmitOrJoin(ctx context.Context, s Submission) (*job.Job, job.Joined, error) {
+func (c *Client) SubmitWithOutcome(ctx context.Context, s Submission) (*job.Job, job.DedupOutcome, error) {
 	var heads http.Header
-	var how job.Joined
+	var how job.DedupOutcome
 	j := emptyJob()
-	err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, repeat: true, heads: &heads}, j)
+	err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeader: &heads}, j)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -113,9 +113,9 @@ func (c *Client) SubmitOrJoin(ctx context.Context, s Submission) (*job.Job, job.
 }
 
 // submitAlone submits one job in a request of its own.
-func (c *Client) submitAlone(ctx context.Context, body encoded) (*job.Job, error) {
+func (c *Client) submitAlone(ctx context.Context, body rawBody) (*job.Job, error) {
 	j := emptyJob()
-	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: body, repeat: true}, j); err != nil {
+	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: body, idempotent: true}, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -168,7 +168,7 @@ type BatchItem struct {
 	Status int `json:"status"`
 	// Joined says how the submission became a part of a job that was there; zero when it did
 	// not, or its idempotency key found the job.
-	Joined job.Joined `json:"joined,omitempty"`
+	Joined job.DedupOutcome `json:"joined,omitempty"`
 	// ID is that of the job; zero when it was refused.
 	ID job.ID `json:"id,omitempty"`
 	// Job is the job, when the node sends it along.
@@ -187,7 +187,7 @@ func (c *Client) SubmitBatch(ctx context.Context, jobs []Submission, opts BatchO
 	if err != nil {
 		return nil, err
 	}
-	r := request{method: http.MethodPost, path: "/v1/jobs/batch", body: body, repeat: true}
+	r := request{method: http.MethodPost, path: "/v1/jobs/batch", body: body, idempotent: true}
 	if opts.Atomic {
 		r.query = url.Values{"atomic": {"true"}}
 	}
@@ -202,7 +202,7 @@ func (c *Client) submitBatch(ctx context.Context, n int, r request) (*BatchResul
 	}
 	if len(res.Items) != n {
 		return nil, &Error{
-			Code:   CodeBadAnswer,
+			Code:   CodeBadResponse,
 			Detail: fmt.Sprintf("the node answered for %d jobs of a batch of %d", len(res.Items), n),
 		}
 	}

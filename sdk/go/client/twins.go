@@ -37,7 +37,7 @@ func (c *Client) Twins(ctx context.Context) ([]TwinLine, error) {
 		NextCursor string     `json:"next_cursor"`
 	}
 	var all []TwinLine
-	for t, err := range paged(0, 0, url.Values{}, func(q url.Values) ([]TwinLine, string, error) {
+	for t, err := range paginate(0, 0, url.Values{}, func(q url.Values) ([]TwinLine, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/twins", query: q}, &p)
 		return p.Twins, p.NextCursor, err
@@ -58,31 +58,31 @@ func (s *SelectedAgents) PatchDesired(ctx context.Context, patch any) (*Instruct
 // Twin returns the twin of an agent. The code of the error is twin_not_found when nothing was
 // said of it.
 func (c *Client) Twin(ctx context.Context, agent string) (*Twin, error) {
-	return c.twinOf(ctx, request{method: http.MethodGet, path: twinPath(agent)})
+	return c.requestTwin(ctx, request{method: http.MethodGet, path: twinPath(agent)})
 }
 
 // PatchDesired changes parts of what an agent should be: patch encodes as a JSON merge patch
 // (RFC 7396). The condition is about the version of the desired state.
-func (c *Client) PatchDesired(ctx context.Context, agent string, patch any, when Condition) (*Twin, error) {
-	return c.twinOf(ctx, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), repeat: true})
+func (c *Client) PatchDesired(ctx context.Context, agent string, patch any, when Precondition) (*Twin, error) {
+	return c.requestTwin(ctx, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), idempotent: true})
 }
 
 // PutDesired says anew what an agent should be: state encodes as a JSON object.
-func (c *Client) PutDesired(ctx context.Context, agent string, state any, when Condition) (*Twin, error) {
-	return c.twinOf(ctx, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), repeat: true})
+func (c *Client) PutDesired(ctx context.Context, agent string, state any, when Precondition) (*Twin, error) {
+	return c.requestTwin(ctx, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), idempotent: true})
 }
 
 // PatchReported changes parts of what is known of an agent that has no connection of its own.
-func (c *Client) PatchReported(ctx context.Context, agent string, patch any, when Condition) (*Twin, error) {
-	return c.twinOf(ctx, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), repeat: true})
+func (c *Client) PatchReported(ctx context.Context, agent string, patch any, when Precondition) (*Twin, error) {
+	return c.requestTwin(ctx, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
 }
 
 // DeleteTwin forgets what an agent should be, and what it says it is.
 func (c *Client) DeleteTwin(ctx context.Context, agent string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: twinPath(agent), repeat: true}, nil)
+	return c.call(ctx, request{method: http.MethodDelete, path: twinPath(agent), idempotent: true}, nil)
 }
 
-func (c *Client) twinOf(ctx context.Context, r request) (*Twin, error) {
+func (c *Client) requestTwin(ctx context.Context, r request) (*Twin, error) {
 	t := new(Twin)
 	if err := c.call(ctx, r, t); err != nil {
 		return nil, err

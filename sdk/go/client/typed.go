@@ -19,7 +19,7 @@ func Submit[T any](ctx context.Context, c *Client, typ string, args T, options .
 }
 
 // Wait waits for a job as Client.Wait does, and decodes its result. A job that ended
-// otherwise than completed is an *EndedError.
+// otherwise than completed is an *NoResultError.
 func Wait[R any](ctx context.Context, c *Client, id job.ID) (R, error) {
 	j, err := c.Wait(ctx, id)
 	if err != nil {
@@ -31,11 +31,11 @@ func Wait[R any](ctx context.Context, c *Client, id job.ID) (R, error) {
 
 // Result decodes the result of a job. As R, []byte takes raw bytes (or the JSON as it
 // came), job.JSON and json.RawMessage the JSON as it came. No result decodes to the zero
-// R. A job that did not complete, or has not ended, is an *EndedError.
+// R. A job that did not complete, or has not ended, is an *NoResultError.
 func Result[R any](j *job.Job) (R, error) {
 	var r R
 	if j.State != job.Completed {
-		return r, &EndedError{Job: j}
+		return r, &NoResultError{Job: j}
 	}
 	if raw, ok := any(&r).(*[]byte); ok {
 		if *raw = j.ResultBytes; *raw == nil {
@@ -55,14 +55,14 @@ func Result[R any](j *job.Job) (R, error) {
 	return r, nil
 }
 
-// EndedError says that a job has no result, because it did not complete.
-type EndedError struct {
+// NoResultError says that a job has no result, because it did not complete.
+type NoResultError struct {
 	// Job is the job as it was last seen; its State says how it ended.
 	Job *job.Job
 }
 
 // Error names the job and its state, and says why it failed.
-func (e *EndedError) Error() string {
+func (e *NoResultError) Error() string {
 	text := fmt.Sprintf("job %d is %s, so there is no result", e.Job.ID, e.Job.State)
 	if why := e.Job.Error; why != nil && why.Message != "" {
 		text += ": " + why.Message

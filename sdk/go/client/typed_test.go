@@ -57,7 +57,7 @@ func TestResult(t *testing.T) {
 		t.Errorf("got %d, %v", n, err)
 	}
 	_, err := Result[int](&job.Job{ID: 3, State: job.Failed, Error: &job.Failure{Kind: "smtp", Message: "no route"}})
-	if e, ok := errors.AsType[*EndedError](err); !ok || e.Job.ID != 3 || !strings.HasSuffix(err.Error(), "is failed, so there is no result: no route") {
+	if e, ok := errors.AsType[*NoResultError](err); !ok || e.Job.ID != 3 || !strings.HasSuffix(err.Error(), "is failed, so there is no result: no route") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -73,10 +73,10 @@ func TestErrorKind(t *testing.T) {
 		{"no leader", Error{Status: 503, Code: "no_leader"}, job.Unavailable},
 		{"overloaded", Error{Status: 429}, job.Overloaded},
 		{"nobody listens", Error{Code: CodeUnreachable}, job.Unavailable},
-		{"no answer", Error{Code: CodeNoAnswer}, job.Unknown},
+		{"no answer", Error{Code: CodeNoResponse}, job.Unknown},
 		{"leadership lost", Error{Status: 503, Code: job.ErrOutcomeUnknown.Code}, job.Unknown},
 		{"refused", Error{Status: 422, Code: "invalid"}, job.Invalid},
-		{"no node", Error{Status: 502, Code: CodeBadAnswer}, job.Internal},
+		{"no node", Error{Status: 502, Code: CodeBadResponse}, job.Internal},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 )
 
 // Who names three nodes learns that none of them is there, not only that one isn't.
-func TestUnreachable_names_all(t *testing.T) {
+func TestUnreachableErrorListsAllNodes(t *testing.T) {
 	var addrs []string
 	for range 3 {
 		srv := httptest.NewServer(nil)
@@ -32,8 +32,8 @@ func TestUnreachable_names_all(t *testing.T) {
 	}
 }
 
-func TestBackup_names_the_file_that_was_given(t *testing.T) {
-	b := setup(t, answer(200, `{}`))
+func TestBackupErrorNamesTargetFile(t *testing.T) {
+	b := setup(t, respondWith(200, `{}`))
 	path := filepath.Join(t.TempDir(), "no", "such.db")
 	_, err := b.client.Backup(t.Context(), path, nil)
 	if err == nil || !strings.Contains(err.Error(), " "+path+": ") || !errors.Is(err, fs.ErrNotExist) {
@@ -42,7 +42,7 @@ func TestBackup_names_the_file_that_was_given(t *testing.T) {
 }
 
 // What one node may have recorded is not said to have failed because the next one can't tell.
-func TestUnknown_stays(t *testing.T) {
+func TestUnknownOutcomeSurvivesRetry(t *testing.T) {
 	dies := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer dies.Close()
 	const nobody = 0

@@ -34,11 +34,11 @@ func (r Retry) IsZero() bool {
 // MarshalJSON writes what the API reads.
 func (r Retry) MarshalJSON() ([]byte, error) {
 	w := job.Retry{
-		Backoff: r.Backoff, Initial: job.For(r.Initial), Max: job.For(r.Max),
+		Backoff: r.Backoff, Initial: job.DurationOf(r.Initial), Max: job.DurationOf(r.Max),
 		Multiplier: r.Multiplier, NoJitter: r.NoJitter,
 	}
 	for _, d := range r.Delays {
-		w.Delays = append(w.Delays, job.For(d))
+		w.Delays = append(w.Delays, job.DurationOf(d))
 	}
 	return json.Marshal(w)
 }
@@ -73,7 +73,7 @@ type CatchUp struct {
 
 // MarshalJSON writes what the API reads.
 func (c CatchUp) MarshalJSON() ([]byte, error) {
-	return json.Marshal(job.CatchUp{Policy: c.Policy, Window: job.For(c.Window), Max: c.Max})
+	return json.Marshal(job.CatchUp{Policy: c.Policy, Window: job.DurationOf(c.Window), Max: c.Max})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes.
@@ -119,11 +119,11 @@ type definitionJSON struct {
 }
 
 func (d *ScheduleDefinition) json() definitionJSON {
-	return definitionJSON{plainDefinition(*d), job.For(d.Jitter)}
+	return definitionJSON{plainDefinition(*d), job.DurationOf(d.Jitter)}
 }
 
 // MarshalJSON writes the body of PUT /v1/schedules/{name}.
-func (d ScheduleDefinition) MarshalJSON() ([]byte, error) { return encode(d.json()) }
+func (d ScheduleDefinition) MarshalJSON() ([]byte, error) { return encodeJSON(d.json()) }
 
 // UnmarshalJSON reads what MarshalJSON writes.
 func (d *ScheduleDefinition) UnmarshalJSON(b []byte) error {

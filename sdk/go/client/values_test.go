@@ -14,7 +14,7 @@ func TestSubmission_asJSON(t *testing.T) {
 	s := client.Submission{
 		Type: "a", Delay: 1500 * time.Microsecond, Timeout: time.Hour + 30*time.Minute, ExpiresIn: 48 * time.Hour,
 		Lease: 20 * time.Second, Retention: time.Minute, RunAt: time.Date(2027, 1, 31, 8, 0, 0, 0, time.UTC),
-		Retry: client.Retry{Backoff: job.List, Delays: []time.Duration{time.Second, 2 * time.Minute}, NoJitter: true},
+		Retry: client.Retry{Backoff: job.BackoffList, Delays: []time.Duration{time.Second, 2 * time.Minute}, NoJitter: true},
 	}
 	const want = `{"type":"a","run_at":"2027-01-31T08:00:00Z","retry":{"backoff":"list","delays":["1s","2m"],"no_jitter":true},` +
 		`"delay":"2ms","timeout":"1h30m","expires_in":"48h","lease":"20s","retention":"1m"}`
@@ -35,7 +35,7 @@ func TestSubmission_asJSON(t *testing.T) {
 	}
 }
 
-func TestSubmission_ties(t *testing.T) {
+func TestSubmissionDedupAndDependencies(t *testing.T) {
 	for want, s := range map[string]client.Submission{
 		`{"type":"a","unique":{"on_conflict":"return"}}`: {Type: "a", Unique: &client.Unique{}},
 		`{"type":"a","unique":{"by":["/id"],"states":["scheduled","pending"],"on_conflict":"reject"}}`: {
@@ -44,7 +44,7 @@ func TestSubmission_ties(t *testing.T) {
 		`{"type":"a","unique":{"period":"1h","on_conflict":"replace"}}`:          {Type: "a", Unique: &client.Unique{Period: time.Hour, OnConflict: job.ConflictReplace}},
 		`{"type":"a","debounce":{"key":"k","wait":"10s","max_wait":"1m"}}`:       {Type: "a", Debounce: &client.Debounce{Key: "k", Wait: 10 * time.Second, MaxWait: time.Minute}},
 		`{"type":"a","collect":{"key":"k","max":7,"wait":"10s"}}`:                {Type: "a", Collect: &client.Collect{Key: "k", Max: 7, Wait: 10 * time.Second}},
-		`{"type":"a","depends_on":{"jobs":[7],"items":[1],"on_failure":"wait"}}`: {Type: "a", DependsOn: &job.DependsOn{Jobs: []job.ID{7}, Items: []int{1}, OnFailure: job.FailureWaits}},
+		`{"type":"a","depends_on":{"jobs":[7],"items":[1],"on_failure":"wait"}}`: {Type: "a", DependsOn: &job.DependsOn{Jobs: []job.ID{7}, Items: []int{1}, OnFailure: job.DependencyFailureWait}},
 	} {
 		text, err := json.Marshal(s)
 		if err != nil || string(text) != want {

@@ -37,22 +37,22 @@ type StepDefinition struct {
 	// Needs are steps of the same list; nil means the one before, and an empty list none.
 	Needs []string
 	// Job does the step, and Undo undoes it. Texts in the payload can have expressions.
-	Job, Undo *Submission
+	Job, Compensate *Submission
 	// Steps are done as a group, or for each item.
 	Steps []StepDefinition
 	// ForEach is a list, or an expression that gives one: Job or Steps are done for each of its entries, Limit at
 	// once. Zero means 100.
 	ForEach any
 	Limit   int
-	// GoOn has the run go on when the step fails.
-	GoOn bool
+	// ContinueOnError has the run go on when the step fails.
+	ContinueOnError bool
 	// Fields are all others: {"approval": …}, {"parallel": map[string][]StepDefinition{…}}.
 	Fields map[string]any
 }
 
 // Source returns the definition as JSON.
 func (d WorkflowDefinition) Source() ([]byte, error) {
-	text, err := encode(d)
+	text, err := encodeJSON(d)
 	if err != nil {
 		return nil, err
 	}
@@ -63,53 +63,53 @@ func (d WorkflowDefinition) Source() ([]byte, error) {
 
 // MarshalJSON writes the definition as the API reads it.
 func (d WorkflowDefinition) MarshalJSON() ([]byte, error) {
-	all := document{"workflow": d.Name}
-	all.put("description", d.Description, d.Description != "")
-	all.put("input", d.Input, d.Input != nil)
-	all.put("output", d.Output, d.Output != nil)
-	all.put("timeout", job.For(d.Timeout), d.Timeout > 0)
-	all.put("on_failure", d.OnFailure, d.OnFailure != "")
-	all.put("steps", d.Steps, true)
-	all.put("finally", d.Finally, d.Finally != nil)
-	return all.with(d.Fields)
+	all := definitionObject{"workflow": d.Name}
+	all.putIf("description", d.Description, d.Description != "")
+	all.putIf("input", d.Input, d.Input != nil)
+	all.putIf("output", d.Output, d.Output != nil)
+	all.putIf("timeout", job.DurationOf(d.Timeout), d.Timeout > 0)
+	all.putIf("on_failure", d.OnFailure, d.OnFailure != "")
+	all.putIf("steps", d.Steps, true)
+	all.putIf("finally", d.Finally, d.Finally != nil)
+	return all.marshalWith(d.Fields)
 }
 
 // MarshalJSON writes the step as the API reads it.
 func (s StepDefinition) MarshalJSON() ([]byte, error) {
-	all := document{}
+	all := definitionObject{}
 	if s.Job != nil {
-		if err := all.submission(s.Job); err != nil {
+		if err := all.putSubmission(s.Job); err != nil {
 			return nil, err
 		}
 	}
-	if s.Undo != nil {
-		undo := document{}
-		if err := undo.submission(s.Undo); err != nil {
+	if s.Compensate != nil {
+		undo := definitionObject{}
+		if err := undo.putSubmission(s.Compensate); err != nil {
 			return nil, err
 		}
 		all["compensate"] = undo
 	}
-	all.put("id", s.ID, s.ID != "")
-	all.put("if", s.If, s.If != "")
-	all.put("needs", s.Needs, s.Needs != nil)
-	all.put("steps", s.Steps, s.Steps != nil)
-	all.put("foreach", s.ForEach, s.ForEach != nil)
-	all.put("limit", s.Limit, s.Limit > 0)
-	all.put("on_error", "continue", s.GoOn)
-	return all.with(s.Fields)
+	all.putIf("id", s.ID, s.ID != "")
+	all.putIf("if", s.If, s.If != "")
+	all.putIf("needs", s.Needs, s.Needs != nil)
+	all.putIf("steps", s.Steps, s.Steps != nil)
+	all.putIf("foreach", s.ForEach, s.ForEach != nil)
+	all.putIf("limit", s.Limit, s.Limit > 0)
+	all.putIf("on_error", "continue", s.ContinueOnError)
+	return all.marshalWith(s.Fields)
 }
 
-// document is an object of a definition.
-type document map[string]any
+// definitionObject is an object of a definition.
+type definitionObject map[string]any
 
-func (d document) put(name string, value any, there bool) {
+func (d definitionObject) putIf(name string, value any, there bool) {
 	if there {
 		d[name] = value
 	}
 }
 
-// submission puts the fields of a job into the step that it does.
-func (d document) submission(s *Submission) error {
+// putSubmission puts the fields of a job into the step that it does.
+func (d definitionObject) putSubmission(s *Submission) error {
 	raw, err := json.Marshal(s)
 	if err != nil {
 		return err
@@ -130,13 +130,13 @@ func (d document) submission(s *Submission) error {
 	return nil
 }
 
-// with adds the fields that have no name of their own in Go.
-func (d document) with(fields map[string]any) ([]byte, error) {
+// marshalWith adds the fields that have no name of their own in Go.
+func (d definitionObject) marshalWith(fields map[string]any) ([]byte, error) {
 	for name, value := range fields {
 		if d[name] != nil {
 			return nil, fmt.Errorf("the field %q is there twice", name)
 		}
 		d[name] = value
 	}
-	return encode(map[string]any(d))
+	return encodeJSON(map[string]any(d))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-func deployment() client.WorkflowDefinition {
+func deploymentWorkflow() client.WorkflowDefinition {
 	return client.WorkflowDefinition{
 		Name:      "deploy-app",
 		Input:     map[string]any{"version": map[string]any{"type": "string"}},
@@ -22,22 +22,22 @@ func deployment() client.WorkflowDefinition {
 			{ID: "fetch", Job: &client.Submission{Type: "exec", Payload: map[string]any{"argv": []string{"fetch", "${{ input.version }}"}}, MaxAttempts: 3}},
 			{
 				ID: "install", ForEach: "${{ steps.fetch.output.files }}", Limit: 8,
-				Job:  &client.Submission{Type: "exec", Payload: "install ${{ item }}", Timeout: time.Minute},
-				Undo: &client.Submission{Type: "exec", Payload: "uninstall ${{ item }}"},
+				Job:        &client.Submission{Type: "exec", Payload: "install ${{ item }}", Timeout: time.Minute},
+				Compensate: &client.Submission{Type: "exec", Payload: "uninstall ${{ item }}"},
 			},
 			{ID: "both", Fields: map[string]any{"parallel": map[string][]client.StepDefinition{
 				"a": {{Fields: map[string]any{"log": "a < b && b > c"}}},
 				"b": {{If: "input.version != '1'", Job: &client.Submission{Type: "check"}}},
 			}}},
 		},
-		Finally: []client.StepDefinition{{GoOn: true, Job: &client.Submission{Type: "tell"}}},
+		Finally: []client.StepDefinition{{ContinueOnError: true, Job: &client.Submission{Type: "tell"}}},
 		Fields:  map[string]any{"concurrency": map[string]any{"limit": 2}},
 	}
 }
 
 // TestWorkflowDefinition has the document read and run as one that was written by hand.
 func TestWorkflowDefinition(t *testing.T) {
-	source, err := deployment().Source()
+	source, err := deploymentWorkflow().Source()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestWorkflowDefinition(t *testing.T) {
 }
 
 func TestWorkflowDefinition_fieldTwice(t *testing.T) {
-	d := deployment()
+	d := deploymentWorkflow()
 	d.Fields["steps"] = 1
 	if _, err := json.Marshal(d); err == nil || !strings.Contains(err.Error(), `"steps" is there twice`) {
 		t.Error(err)

@@ -77,26 +77,26 @@ type WorkflowProblem struct {
 
 func workflowPath(name string) string { return "/v1/workflows/" + url.PathEscape(name) }
 
-// definition sends a definition as it is.
-func definition(r request, source []byte) request {
+// withDefinitionBody sends a definition as it is.
+func withDefinitionBody(r request, source []byte) request {
 	if r.header == nil {
 		r.header = http.Header{}
 	}
 	r.header.Set("Content-Type", "application/yaml")
-	r.open, r.size, r.repeat = func() io.Reader { return bytes.NewReader(source) }, int64(len(source)), true
+	r.openBody, r.bodySize, r.idempotent = func() io.Reader { return bytes.NewReader(source) }, int64(len(source)), true
 	return r
 }
 
 // PutWorkflow sets the definition of a workflow, in YAML or JSON. It becomes the next version; the same
 // text again changes nothing. What is wrong with it is in the Fields of the *Error.
-func (c *Client) PutWorkflow(ctx context.Context, name string, source []byte, when Condition) (*Workflow, error) {
-	return c.workflow(ctx, definition(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
+func (c *Client) PutWorkflow(ctx context.Context, name string, source []byte, when Precondition) (*Workflow, error) {
+	return c.requestWorkflow(ctx, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
 }
 
 // CheckWorkflow says what is wrong with a definition, without setting it.
 func (c *Client) CheckWorkflow(ctx context.Context, source []byte) (*WorkflowCheck, error) {
 	x := new(WorkflowCheck)
-	if err := c.call(ctx, definition(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source), x); err != nil {
+	if err := c.call(ctx, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source), x); err != nil {
 		return nil, err
 	}
 	return x, nil
@@ -108,10 +108,10 @@ func (c *Client) Workflow(ctx context.Context, name string, version int) (*Workf
 	if version != 0 {
 		r.query.Set("version", strconv.Itoa(version))
 	}
-	return c.workflow(ctx, r)
+	return c.requestWorkflow(ctx, r)
 }
 
-func (c *Client) workflow(ctx context.Context, r request) (*Workflow, error) {
+func (c *Client) requestWorkflow(ctx context.Context, r request) (*Workflow, error) {
 	w := new(Workflow)
 	if err := c.call(ctx, r, w); err != nil {
 		return nil, err
@@ -129,8 +129,8 @@ func (c *Client) WorkflowVersions(ctx context.Context, name string) ([]job.Workf
 }
 
 // DeleteWorkflow removes a workflow with all versions. It must have no open runs.
-func (c *Client) DeleteWorkflow(ctx context.Context, name string, when Condition) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: workflowPath(name), header: when.header(), repeat: true}, nil)
+func (c *Client) DeleteWorkflow(ctx context.Context, name string, when Precondition) error {
+	return c.call(ctx, request{method: http.MethodDelete, path: workflowPath(name), header: when.header(), idempotent: true}, nil)
 }
 
 // Workflows yields all workflows, by name. It ends after the first error.
@@ -139,7 +139,7 @@ func (c *Client) Workflows(ctx context.Context) iter.Seq2[*Workflow, error] {
 		Workflows  []*Workflow `json:"workflows"`
 		NextCursor string      `json:"next_cursor"`
 	}
-	return paged(0, 0, url.Values{}, func(q url.Values) ([]*Workflow, string, error) {
+	return paginate(0, 0, url.Values{}, func(q url.Values) ([]*Workflow, string, error) {
 		var p page
 		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/workflows", query: q}, &p)
 		return p.Workflows, p.NextCursor, err

@@ -177,7 +177,7 @@ func (m *Machine) Tell(id job.ID, msg job.RunMessage) {
 	if r == nil {
 		return
 	}
-	if msg.Word == job.RunStepEnded && m.Twice != nil && m.Twice() {
+	if msg.Kind == job.RunStepEnded && m.Twice != nil && m.Twice() {
 		m.At(m.Now().Add(job.Second), func() { m.put(r, msg) })
 	}
 	m.put(r, msg)
@@ -214,7 +214,7 @@ func (m *Machine) Steps(most int) (n int) {
 // turn makes one turn of a run, unless there is nothing to look at.
 func (m *Machine) turn(r *run) {
 	row := r.row
-	due := row.Wake > 0 && row.Wake <= m.Now()
+	due := row.WakeAt > 0 && row.WakeAt <= m.Now()
 	if len(row.Inbox) == 0 && !due && (row.StartedAt != 0 || row.State != job.RunRunning) {
 		return
 	}
@@ -224,7 +224,7 @@ func (m *Machine) turn(r *run) {
 		m.wake(row.ID)
 		return
 	}
-	next := row.After(&t.RunTurn)
+	next := row.WithTransition(&t.RunTransition)
 	r.row = next
 	for i := range t.Items {
 		r.item(t.Items[i].Step, t.Items[i].Item, &t.Items[i])
@@ -233,8 +233,8 @@ func (m *Machine) turn(r *run) {
 		r.lists[l.Step] = l.Items
 	}
 	for _, s := range t.Steps {
-		if s.Since == 0 && s.State == job.StepWaiting {
-			next.Step(s.ID).Since = uint64(m.turns)
+		if s.WaitIndex == 0 && s.State == job.StepWaiting {
+			next.Step(s.ID).WaitIndex = uint64(m.turns)
 		}
 	}
 	r.carryOut(t)
@@ -244,7 +244,7 @@ func (m *Machine) turn(r *run) {
 	if t.Ended {
 		r.tellParent()
 	}
-	if w := r.row.Wake; w > 0 {
+	if w := r.row.WakeAt; w > 0 {
 		m.At(w, func() { m.turn(r) })
 	}
 	r.act()
@@ -263,14 +263,14 @@ func (r *run) carryOut(t *workflow.Turn) {
 	}
 	for _, o := range t.Reopen {
 		r.begin(o.Step, o.Item, 0, o.Run)
-		r.m.Tell(o.Run, job.RunMessage{Word: o.Word})
+		r.m.Tell(o.Run, job.RunMessage{Kind: o.Word})
 	}
 	for _, s := range t.Cancel {
 		r.cancel(s)
 	}
 	if t.Pass != 0 {
 		for _, id := range r.children() {
-			r.m.Tell(id, job.RunMessage{Word: t.Pass})
+			r.m.Tell(id, job.RunMessage{Kind: t.Pass})
 		}
 	}
 }
@@ -303,7 +303,7 @@ func (r *run) play(w Work, end job.RunMessage) {
 	if r.m.Play != nil {
 		o = r.m.Play(w)
 	}
-	end.Word, end.State, end.Payload = job.RunStepEnded, job.StepCompleted, o.Output
+	end.Kind, end.State, end.Payload = job.RunStepEnded, job.StepCompleted, o.Output
 	if o.Fail != "" {
 		end.State, end.Payload, end.Error = job.StepFailed, nil, &job.RunError{Kind: "stub", Message: o.Fail}
 	}
@@ -326,7 +326,7 @@ func (r *run) play(w Work, end job.RunMessage) {
 
 // child begins another run.
 func (r *run) child(c workflow.Child) {
-	d, spec := r.d.Body(c.Body), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), Body: c.Body, Input: c.Input, Depth: r.row.Depth + 1}
+	d, spec := r.d.Body(c.Body), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.Body, Input: c.Input, Depth: r.row.Depth + 1}
 	spec.Parent = &job.StepRef{Run: r.row.ID, Step: c.Step, Item: c.Item}
 	fail := ""
 	if c.Body == "" {
@@ -344,14 +344,14 @@ func (r *run) child(c workflow.Child) {
 	if fail == "" {
 		id := r.m.start(d, spec)
 		if c.Detached {
-			r.m.Tell(r.row.ID, job.RunMessage{Word: job.RunStepEnded, Step: c.Step, State: job.StepCompleted})
+			r.m.Tell(r.row.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, State: job.StepCompleted})
 		} else {
 			r.begin(c.Step, c.Item, 0, id)
 		}
 		return
 	}
 	r.begin(c.Step, c.Item, 0, 0)
-	r.m.Tell(r.row.ID, job.RunMessage{Word: job.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
+	r.m.Tell(r.row.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
 }
 
 // children are the runs under way for which this one waits.
@@ -374,7 +374,7 @@ func (r *run) children() (all []job.ID) {
 // cancel asks jobs and runs to stop. Jobs do at once.
 func (r *run) cancel(s workflow.Stop) {
 	if s.Run != 0 {
-		r.m.Tell(s.Run, job.RunMessage{Word: job.RunCancel, Text: s.Reason})
+		r.m.Tell(s.Run, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
 		return
 	}
 	var ids []job.ID
@@ -388,7 +388,7 @@ func (r *run) cancel(s workflow.Stop) {
 		of := r.hanging[id]
 		delete(r.hanging, id)
 		r.m.Tell(r.row.ID, job.RunMessage{
-			Word: job.RunStepEnded, Step: of.Step, Item: of.Item, Job: id, State: job.StepCancelled, Error: &job.RunError{Kind: "cancelled", Message: s.Reason},
+			Kind: job.RunStepEnded, Step: of.Step, Item: of.Item, Job: id, State: job.StepCancelled, Error: &job.RunError{Kind: "cancelled", Message: s.Reason},
 		})
 	}
 	if s.Job != 0 {
@@ -396,7 +396,7 @@ func (r *run) cancel(s workflow.Stop) {
 	}
 	for _, n := range r.Items(s.Step, job.StepRunning, 0, len(r.items[s.Step])) {
 		if it := r.items[s.Step][n]; it.Child != 0 {
-			r.m.Tell(it.Child, job.RunMessage{Word: job.RunCancel, Text: s.Reason})
+			r.m.Tell(it.Child, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
 		}
 	}
 }
@@ -411,7 +411,7 @@ func (r *run) tellParent() {
 		job.RunCompleted: job.StepCompleted, job.RunFailed: job.StepFailed, job.RunCancelled: job.StepCancelled, job.RunTimedOut: job.StepTimedOut,
 	}
 	r.m.Tell(p.Run, job.RunMessage{
-		Word: job.RunStepEnded, Step: p.Step, Item: p.Item, Run: r.row.ID, State: states[r.row.State], Payload: r.row.Output, Error: r.row.Error,
+		Kind: job.RunStepEnded, Step: p.Step, Item: p.Item, Run: r.row.ID, State: states[r.row.State], Payload: r.row.Output, Error: r.row.Error,
 	})
 }
 
@@ -430,7 +430,7 @@ func (r *run) act() {
 		} else {
 			w.Type, w.Payload = a.Notify.URL, a.Notify.Body
 		}
-		r.play(w, job.RunMessage{Step: a.Step, Times: a.Times})
+		r.play(w, job.RunMessage{Step: a.Step, StartCount: a.Times})
 	}
 }
 
@@ -448,7 +448,7 @@ func (m *Machine) Event(e job.JSON) {
 				continue
 			}
 			if yes, wrong := a.Event.Matches(e, nil); yes && wrong == nil {
-				m.Tell(id, job.RunMessage{Word: job.RunEvent, Step: a.Step, Payload: e})
+				m.Tell(id, job.RunMessage{Kind: job.RunEvent, Step: a.Step, Payload: e})
 			}
 		}
 	}

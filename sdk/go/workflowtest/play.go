@@ -104,17 +104,17 @@ func (p *player) tell(t *Told) {
 	m := job.RunMessage{By: t.By, Text: t.Reason, Payload: raw(t.Payload)}
 	switch {
 	case t.Signal != "":
-		m.Word, m.Name = job.RunSignal, t.Signal
+		m.Kind, m.Name = job.RunSignal, t.Signal
 	case t.Approve != "", t.Reject != "":
-		m.Word, m.Step, m.Approve = job.RunVote, t.Approve+t.Reject, t.Approve != ""
+		m.Kind, m.Step, m.Approve = job.RunVote, t.Approve+t.Reject, t.Approve != ""
 	case t.Pause:
-		m.Word = job.RunPause
+		m.Kind = job.RunPause
 	case t.Resume:
-		m.Word = job.RunResume
+		m.Kind = job.RunResume
 	case t.Cancel:
-		m.Word = job.RunCancel
+		m.Kind = job.RunCancel
 	case t.Retry:
-		m.Word = job.RunRetry
+		m.Kind = job.RunRetry
 	case t.Event != nil:
 		p.m.Event(raw(t.Event))
 		return

@@ -178,13 +178,13 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	}
 	in := fmt.Appendf(nil, `{"n":%d}`, random.IntN(10))
 	id = m.Start(d, in)
-	for _, word := range []job.RunWord{job.RunPause, job.RunResume, job.RunCancel} {
+	for _, word := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunCancel} {
 		if at := job.Duration(random.IntN(60_000)); random.IntN(5) == 0 {
-			m.At(m.Now().Add(at), func() { m.Tell(id, job.RunMessage{Word: word}) })
+			m.At(m.Now().Add(at), func() { m.Tell(id, job.RunMessage{Kind: word}) })
 		}
 	}
-	m.At(m.Now().Add(2*job.Hour), func() { m.Tell(id, job.RunMessage{Word: job.RunResume}) })
-	m.At(m.Now().Add(job.Duration(random.IntN(60_000))), func() { m.Tell(id, job.RunMessage{Word: job.RunSignal, Name: "go"}) })
+	m.At(m.Now().Add(2*job.Hour), func() { m.Tell(id, job.RunMessage{Kind: job.RunResume}) })
+	m.At(m.Now().Add(job.Duration(random.IntN(60_000))), func() { m.Tell(id, job.RunMessage{Kind: job.RunSignal, Name: "go"}) })
 	if n := m.Steps(200_000); n == 200_000 {
 		t.Fatalf("seed %d: it never ends\n%s", seed, text)
 	}
@@ -196,7 +196,7 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	state, undone := r.State, countUndone(m)
 	// What has failed goes on, and now nothing fails.
 	if failing = 0; d.Retry(r) == nil {
-		m.Tell(id, job.RunMessage{Word: job.RunRetry})
+		m.Tell(id, job.RunMessage{Kind: job.RunRetry})
 		if n := m.Steps(200_000); n == 200_000 || !m.Run(id).State.Ended() {
 			t.Fatalf("seed %d: told to go on the run is %s: %q\n%s\n%s", seed, m.Run(id).State, m.Explain(id), show(m.Run(id)), text)
 		}
@@ -211,14 +211,14 @@ var again = make(map[job.RunState]int)
 func show(r *job.Run) string {
 	var b strings.Builder
 	for _, s := range r.Steps {
-		fmt.Fprintf(&b, "  %s %s %d-%d %+v %+v stopping %d order %d\n", s.ID, s.State, s.StartedAt, s.EndedAt, s.Error, s.Loop, s.Stopping, s.Order)
+		fmt.Fprintf(&b, "  %s %s %d-%d %+v %+v stopping %d order %d\n", s.ID, s.State, s.StartedAt, s.EndedAt, s.Error, s.Loop, s.Stopping, s.EndOrder)
 	}
 	return b.String()
 }
 
 func countUndone(m *workflowtest.Machine) (n int) {
 	for _, b := range m.Begun() {
-		if strings.HasPrefix(b.Step, job.UndoPrefix) {
+		if strings.HasPrefix(b.Step, job.CompensationPrefix) {
 			n++
 		}
 	}
@@ -253,9 +253,9 @@ func checkUndone(t *testing.T, seed uint64, r *job.Run, text string) {
 	t.Helper()
 	var undid, must []string
 	steps := slices.Clone(r.Steps)
-	slices.SortFunc(steps, func(a, b job.RunStep) int { return b.Order - a.Order })
+	slices.SortFunc(steps, func(a, b job.RunStep) int { return b.EndOrder - a.EndOrder })
 	for _, s := range r.Steps {
-		if of, ok := strings.CutPrefix(s.ID, job.UndoPrefix); ok {
+		if of, ok := strings.CutPrefix(s.ID, job.CompensationPrefix); ok {
 			undid = append(undid, of)
 			if s.State != job.StepCompleted {
 				t.Errorf("seed %d: %s of run %d is %s: %+v\n%s", seed, s.ID, r.ID, s.State, s.Error, text)
@@ -264,7 +264,7 @@ func checkUndone(t *testing.T, seed uint64, r *job.Run, text string) {
 	}
 	undoing := strings.Contains(text, "on_failure: compensate") && r.State != job.RunCompleted
 	for _, s := range steps {
-		if !undoing || strings.HasPrefix(s.ID, job.UndoPrefix) {
+		if !undoing || strings.HasPrefix(s.ID, job.CompensationPrefix) {
 			continue
 		}
 		done := s.State == job.StepCompleted || s.Loop != nil && s.Loop.Completed > 0

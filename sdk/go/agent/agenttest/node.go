@@ -218,7 +218,7 @@ func (n *node) record(lines []wire.LogLine) {
 		}
 		n.seq = l.Seq
 		n.out.Logs = append(n.out.Logs, job.LogLine{
-			Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, More: l.More, Cut: l.Cut, CutBytes: l.CutBytes,
+			Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More, DroppedLines: l.Cut, DroppedBytes: l.CutBytes,
 		})
 	}
 }

@@ -79,7 +79,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 		}
 	}()
 	for _, typ := range p.types {
-		if detail := job.CheckName(typ); detail != "" {
+		if detail := job.ValidateName(typ); detail != "" {
 			w.Close()
 			return nil, fmt.Errorf("it handles the type %q, which %s", typ, detail)
 		}

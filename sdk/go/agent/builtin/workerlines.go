@@ -27,7 +27,7 @@ type workerJob struct {
 func workerLine(j *agent.RawJob) ([]byte, error) {
 	line, err := json.Marshal(map[string]workerJob{"job": {
 		ID: j.ID, Type: j.Type, Attempt: j.Attempt, Fence: j.Fence, Payload: j.Payload, Bytes: j.PayloadBytes,
-		Timeout: job.For(j.Timeout), Tags: j.Tags, Metadata: j.Metadata,
+		Timeout: job.DurationOf(j.Timeout), Tags: j.Tags, Metadata: j.Metadata,
 	}})
 	return append(line, '\n'), err
 }

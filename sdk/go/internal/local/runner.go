@@ -216,4 +216,4 @@ func (r *Runner) receive() error {
 	return nil
 }
 
-func now() job.Time { return job.At(time.Now()) }
+func now() job.Time { return job.TimeOf(time.Now()) }

@@ -15,33 +15,33 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// CallLine has agents answer over one connection, which is made with the first call, and again when it
+// CallConn has agents answer over one connection, which is made with the first call, and again when it
 // is lost. Many goroutines may share it: a call costs a node much less than a request of its own.
 // Payloads and results have at most 32 KiB.
-type CallLine struct {
+type CallConn struct {
 	c *Client
 
 	mu   sync.Mutex
-	conn *lineConn // nil when there is none
+	conn *callStream // nil when there is none
 }
 
-// CallLine returns a line for calls. The caller closes it.
-func (c *Client) CallLine() *CallLine { return &CallLine{c: c} }
+// NewCallConn returns a line for calls. The caller closes it.
+func (c *Client) NewCallConn() *CallConn { return &CallConn{c: c} }
 
-// lineConn is one connection of a CallLine.
-type lineConn struct {
+// callStream is one connection of a CallLine.
+type callStream struct {
 	cancel context.CancelCauseFunc
 	wake   chan struct{} // capacity 1; there is something to send, or the end
 
-	mu     sync.Mutex
-	newest uint64
-	open   map[uint64]chan lineReply
-	out    []byte
-	err    error // why the connection is no more
+	mu         sync.Mutex
+	lastID     uint64
+	pending    map[uint64]chan callReply
+	sendBuffer []byte
+	err        error // why the connection is no more
 }
 
-// lineReply is what comes back; an error means that whether the agent has answered nobody knows.
-type lineReply struct {
+// callReply is what comes back; an error means that whether the agent has answered nobody knows.
+type callReply struct {
 	ID uint64 `json:"id"`
 	CallAnswer
 
@@ -53,30 +53,30 @@ type lineCall struct {
 	ID           uint64       `json:"id"`
 	Agent        string       `json:"agent,omitempty"`
 	Type         string       `json:"type,omitempty"`
-	Payload      encoded      `json:"payload,omitempty"`
+	Payload      rawBody      `json:"payload,omitempty"`
 	PayloadBytes []byte       `json:"payload_bytes,omitempty"`
 	Timeout      job.Duration `json:"timeout,omitempty"`
 	Hangup       bool         `json:"hangup,omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.
-func (e encoded) MarshalJSON() ([]byte, error) { return e, nil }
+func (e rawBody) MarshalJSON() ([]byte, error) { return e, nil }
 
 // Ask has an agent answer with its handler for jobs of a type. args is as for Client.Call; a timeout of zero
 // is 30 s. An answer that is not a good one is no error: its Outcome says so.
-func (l *CallLine) Ask(ctx context.Context, agent, typ string, args any, timeout time.Duration) (*CallAnswer, error) {
-	call := lineCall{Agent: agent, Type: typ, Timeout: job.For(timeout)}
+func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout time.Duration) (*CallAnswer, error) {
+	call := lineCall{Agent: agent, Type: typ, Timeout: job.DurationOf(timeout)}
 	if raw, ok := args.([]byte); ok {
 		call.PayloadBytes = raw
 	} else if args != nil {
 		var err error
-		if call.Payload, err = encode(args); err != nil {
+		if call.Payload, err = encodeJSON(args); err != nil {
 			return nil, err
 		}
 	}
-	conn := l.connected()
-	answer := make(chan lineReply, 1)
-	if err := conn.call(&call, answer); err != nil {
+	conn := l.connection()
+	answer := make(chan callReply, 1)
+	if err := conn.startCall(&call, answer); err != nil {
 		return nil, err
 	}
 	select {
@@ -86,45 +86,45 @@ func (l *CallLine) Ask(ctx context.Context, agent, typ string, args any, timeout
 		}
 		return &r.CallAnswer, nil
 	case <-ctx.Done():
-		conn.hangUp(call.ID)
+		conn.cancelCall(call.ID)
 		return nil, context.Cause(ctx)
 	}
 }
 
 // Close ends the line, and the handlers that have not answered.
-func (l *CallLine) Close() {
+func (l *CallConn) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn != nil {
-		l.conn.end(errors.New("the line is closed"))
+		l.conn.fail(errors.New("the line is closed"))
 		l.conn = nil
 	}
 }
 
-// connected returns the connection, a new one when there is none.
-func (l *CallLine) connected() *lineConn {
+// connection returns the connection, a new one when there is none.
+func (l *CallConn) connection() *callStream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn != nil && l.conn.alive() {
 		return l.conn
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
-	conn := &lineConn{cancel: cancel, wake: make(chan struct{}, 1), open: make(map[uint64]chan lineReply)}
+	conn := &callStream{cancel: cancel, wake: make(chan struct{}, 1), pending: make(map[uint64]chan callReply)}
 	l.conn = conn
-	go func() { conn.end(conn.run(ctx, l.c)) }()
+	go func() { conn.fail(conn.run(ctx, l.c)) }()
 	return conn
 }
 
-func (x *lineConn) alive() bool {
+func (x *callStream) alive() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.err == nil
 }
 
 // run sends what is there, and passes on what comes, until the connection ends.
-func (x *lineConn) run(ctx context.Context, c *Client) error {
-	body := &lineBody{conn: x}
-	r := request{method: http.MethodPost, path: "/v1/calls", stream: true, header: http.Header{}, open: func() io.Reader { return body }, size: -1, spent: body.begun}
+func (x *callStream) run(ctx context.Context, c *Client) error {
+	body := &callStreamBody{conn: x}
+	r := request{method: http.MethodPost, path: "/v1/calls", stream: true, header: http.Header{}, openBody: func() io.Reader { return body }, bodySize: -1, bodyConsumed: body.hasStarted}
 	r.header.Set("Content-Type", "application/x-ndjson")
 	r.header.Set("Accept", "application/x-ndjson")
 	resp, err := c.do(ctx, r)
@@ -136,21 +136,21 @@ func (x *lineConn) run(ctx context.Context, c *Client) error {
 	for {
 		line, err := lines.ReadSlice('\n')
 		if err != nil {
-			return &Error{Code: CodeNoAnswer, Detail: "the connection for calls broke off", cause: err}
+			return &Error{Code: CodeNoResponse, Detail: "the connection for calls broke off", cause: err}
 		}
 		if len(line) <= 1 {
 			continue // it says that it is alive
 		}
-		var r lineReply
+		var r callReply
 		if err := json.Unmarshal(line, &r); err != nil {
-			return badStream(err)
+			return streamDecodeError(err)
 		}
 		if r.ID == 0 && r.Error != nil {
 			return &Error{Code: r.Error.Kind, Detail: r.Error.Message}
 		}
 		x.mu.Lock()
-		answer := x.open[r.ID]
-		delete(x.open, r.ID)
+		answer := x.pending[r.ID]
+		delete(x.pending, r.ID)
 		x.mu.Unlock()
 		if answer != nil {
 			answer <- r
@@ -158,45 +158,45 @@ func (x *lineConn) run(ctx context.Context, c *Client) error {
 	}
 }
 
-// call sends a call, whose number it fills in.
-func (x *lineConn) call(c *lineCall, answer chan lineReply) error {
+// startCall sends a call, whose number it fills in.
+func (x *callStream) startCall(c *lineCall, answer chan callReply) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.err != nil {
 		return x.err
 	}
-	x.newest++
-	c.ID = x.newest
+	x.lastID++
+	c.ID = x.lastID
 	if err := x.send(c); err != nil {
 		return err
 	}
-	x.open[c.ID] = answer
+	x.pending[c.ID] = answer
 	return nil
 }
 
 // send adds a line to what is sent next; x.mu is held.
-func (x *lineConn) send(c *lineCall) error {
-	line, err := encode(c)
+func (x *callStream) send(c *lineCall) error {
+	line, err := encodeJSON(c)
 	if err != nil {
 		return err
 	}
-	x.out = append(append(x.out, line...), '\n')
-	x.signal()
+	x.sendBuffer = append(append(x.sendBuffer, line...), '\n')
+	x.wakeWriter()
 	return nil
 }
 
-// hangUp says that nobody waits for a call any more.
-func (x *lineConn) hangUp(id uint64) {
+// cancelCall says that nobody waits for a call any more.
+func (x *callStream) cancelCall(id uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.open[id] != nil {
-		delete(x.open, id)
+	if x.pending[id] != nil {
+		delete(x.pending, id)
 		_ = x.send(&lineCall{ID: id, Hangup: true})
 	}
 }
 
-// end ends the connection, and all calls that have no answer.
-func (x *lineConn) end(err error) {
+// fail ends the connection, and all calls that have no answer.
+func (x *callStream) fail(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.err != nil {
@@ -204,43 +204,43 @@ func (x *lineConn) end(err error) {
 	}
 	x.err = err
 	x.cancel(err)
-	for _, answer := range x.open {
-		answer <- lineReply{err: err}
+	for _, answer := range x.pending {
+		answer <- callReply{err: err}
 	}
-	x.open = nil
-	x.signal()
+	x.pending = nil
+	x.wakeWriter()
 }
 
-func (x *lineConn) signal() {
+func (x *callStream) wakeWriter() {
 	select {
 	case x.wake <- struct{}{}:
 	default:
 	}
 }
 
-// lineBody is what a connection sends: all that is there at the moment at which it is read.
-type lineBody struct {
-	conn *lineConn
-	rest []byte
+// callStreamBody is what a connection sends: all that is there at the moment at which it is read.
+type callStreamBody struct {
+	conn   *callStream
+	unread []byte
 
-	mu   sync.Mutex
-	read bool
+	mu      sync.Mutex
+	started bool
 }
 
-func (b *lineBody) begun() bool {
+func (b *callStreamBody) hasStarted() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.read
+	return b.started
 }
 
 // Read implements io.Reader.
-func (b *lineBody) Read(p []byte) (int, error) {
-	for len(b.rest) == 0 {
+func (b *callStreamBody) Read(p []byte) (int, error) {
+	for len(b.unread) == 0 {
 		b.conn.mu.Lock()
-		b.rest, b.conn.out = b.conn.out, nil
+		b.unread, b.conn.sendBuffer = b.conn.sendBuffer, nil
 		err := b.conn.err
 		b.conn.mu.Unlock()
-		if len(b.rest) > 0 {
+		if len(b.unread) > 0 {
 			break
 		}
 		if err != nil {
@@ -250,9 +250,9 @@ func (b *lineBody) Read(p []byte) (int, error) {
 		runtime.Gosched() // calls that are about to be made go into the same write
 	}
 	b.mu.Lock()
-	b.read = true
+	b.started = true
 	b.mu.Unlock()
-	n := copy(p, b.rest)
-	b.rest = b.rest[n:]
+	n := copy(p, b.unread)
+	b.unread = b.unread[n:]
 	return n, nil
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Check returns everything that is wrong with a normalized ScheduleSpec, but for its
+// Validate returns everything that is wrong with a normalized ScheduleSpec, but for its
 // expressions, zone and exclusions, of which package cron knows.
-func (s *ScheduleSpec) Check() []FieldError {
+func (s *ScheduleSpec) Validate() []FieldError {
 	var errs []FieldError
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
@@ -19,7 +19,7 @@ func (s *ScheduleSpec) Check() []FieldError {
 		bad("/description", "is %d bytes long; the limit is %d", n, MaxDescription)
 	}
 	// It may have several lines; in YAML even one ends with a line end after "|" or ">".
-	if !printable(strings.ReplaceAll(s.Description, "\n", "")) {
+	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
 		bad("/description", "has a control character other than the line end")
 	}
 	if n := len(s.Expressions); n == 0 || n > MaxExpressions {
@@ -49,12 +49,12 @@ func (s *ScheduleSpec) Check() []FieldError {
 		bad("/catch_up/max", "is %d; it must be 1 to %d", m, MaxCatchUp)
 	}
 	if s.Agent != "" {
-		errs = append(errs, s.checkLocal()...)
+		errs = append(errs, s.validateLocal()...)
 	}
 	if s.Workflow == "" {
-		return append(errs, s.Template.check()...)
+		return append(errs, s.Template.validateForSchedule()...)
 	}
-	if detail := CheckName(s.Workflow); detail != "" {
+	if detail := ValidateName(s.Workflow); detail != "" {
 		bad("/workflow", "%s", detail)
 	}
 	if s.Template.Type != "" {
@@ -63,14 +63,14 @@ func (s *ScheduleSpec) Check() []FieldError {
 	return errs
 }
 
-// checkLocal returns what an agent can't do without the cluster.
-func (s *ScheduleSpec) checkLocal() []FieldError {
+// validateLocal returns what an agent can't do without the cluster.
+func (s *ScheduleSpec) validateLocal() []FieldError {
 	var errs []FieldError
-	if detail := CheckName(s.Agent); detail != "" {
+	if detail := ValidateName(s.Agent); detail != "" {
 		errs = append(errs, FieldError{Pointer: "/agent", Detail: detail})
 	}
 	own := *s
-	own.Template.Spec = s.Template.Filled(nil) // without what is only its type's
+	own.Template.Spec = s.Template.WithDefaults(nil) // without what is only its type's
 	if text, _ := json.Marshal(&own); len(text) > MaxLocalSize {
 		errs = append(errs, FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; with agent the limit is %d", len(text), MaxLocalSize)})
 	}
@@ -95,10 +95,10 @@ func (s *ScheduleSpec) checkLocal() []FieldError {
 	return errs
 }
 
-// check returns what is wrong with a template. What would fix a moment, or make two
+// validateForSchedule returns what is wrong with a template. What would fix a moment, or make two
 // of its jobs one, has no place in it.
-func (t *Template) check() []FieldError {
-	errs := t.Spec.Check()
+func (t *Template) validateForSchedule() []FieldError {
+	errs := t.Spec.Validate()
 	for i := range errs {
 		errs[i].Pointer = "/template" + errs[i].Pointer
 	}
@@ -128,8 +128,8 @@ func (s *ScheduleSpec) SameTimes(o *ScheduleSpec) bool {
 		s.Timezone == o.Timezone && s.Start == o.Start && s.End == o.End
 }
 
-// Same reports whether two definitions are the same.
-func (s *ScheduleSpec) Same(o *ScheduleSpec) bool {
+// Equal reports whether two definitions are the same.
+func (s *ScheduleSpec) Equal(o *ScheduleSpec) bool {
 	x, err1 := s.MarshalMsg(nil)
 	y, err2 := o.MarshalMsg(nil)
 	// Definitions are encoded without maps, so equal ones have equal encodings.

@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// TestBounds proves that no constant that bounds something is missing in the list, and that
+// TestSystemLimitsListEveryMaximum proves that no constant that bounds something is missing in the list, and that
 // names are there once.
-func TestBounds(t *testing.T) {
+func TestSystemLimitsListEveryMaximum(t *testing.T) {
 	source, err := os.ReadFile("bounds.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	constants := maxima(t)
+	constants := maxConstantNames(t)
 	if len(constants) < 20 {
 		t.Fatalf("found only %q", constants)
 	}
@@ -27,16 +27,16 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	var names []string
-	for _, b := range Bounds() {
-		if b.Value <= 0 || !strings.HasSuffix(b.Doc, ".") || slices.Contains(names, b.Name) {
+	for _, b := range SystemLimits() {
+		if b.Value <= 0 || !strings.HasSuffix(b.Description, ".") || slices.Contains(names, b.Name) {
 			t.Errorf("%+v", b)
 		}
 		names = append(names, b.Name)
 	}
 }
 
-// maxima are the exported constants of this package whose names begin with Max.
-func maxima(t *testing.T) (names []string) {
+// maxConstantNames are the exported constants of this package whose names begin with Max.
+func maxConstantNames(t *testing.T) (names []string) {
 	t.Helper()
 	files, err := os.ReadDir(".")
 	if err != nil {

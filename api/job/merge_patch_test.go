@@ -33,7 +33,7 @@ func TestMergePatch(t *testing.T) {
 		{`{}`, `{"a":1,"a":2}`, `{"a":2}`},
 		{``, `{"a":{"b":null}}`, `{"a":{}}`},
 	} {
-		if got := string(JSON(tt.target).Patch(JSON(tt.patch))); got != tt.want {
+		if got := string(JSON(tt.target).MergePatch(JSON(tt.patch))); got != tt.want {
 			t.Errorf("%s and %s are %s, want %s", tt.target, tt.patch, got, tt.want)
 		}
 	}
@@ -44,18 +44,18 @@ func FuzzMergePatch(f *testing.F) {
 	f.Add(`{"a":{"b":[1,{"c":null}]},"d":1e9}`, `{"a":{"b":null,"c":{"d":null}},"d":{"e":1}}`)
 	f.Add(`[]`, `{"":null}`)
 	f.Fuzz(func(t *testing.T, target, patch string) {
-		if !JSON(target).Valid() || !JSON(patch).Valid() || JSON(target).Depth() > mergeDepth || JSON(patch).Depth() > mergeDepth {
+		if !JSON(target).Valid() || !JSON(patch).Valid() || JSON(target).Depth() > maxMergeDepth || JSON(patch).Depth() > maxMergeDepth {
 			return
 		}
-		if twice(JSON(target)) || twice(JSON(patch)) {
+		if hasDuplicateKeys(JSON(target)) || hasDuplicateKeys(JSON(patch)) {
 			return // what a repeated name means is left to the decoder
 		}
 		var to, by, got any
 		unmarshal(t, target, &to)
 		unmarshal(t, patch, &by)
-		merged := JSON(target).Patch(JSON(patch))
+		merged := JSON(target).MergePatch(JSON(patch))
 		unmarshal(t, string(merged), &got)
-		if want := merged7396(to, by); !reflect.DeepEqual(got, want) {
+		if want := referenceMergePatch(to, by); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s and %s are %s, want %v", target, patch, merged, want)
 		}
 	})
@@ -70,13 +70,13 @@ func unmarshal(t *testing.T, text string, to *any) {
 	}
 }
 
-// twice reports whether an object somewhere has a name twice.
-func twice(j JSON) bool {
-	var duplicates func(t *tree) bool
-	duplicates = func(t *tree) bool {
-		return slices.ContainsFunc(t.children, func(f *tree) bool { return t.object && t.field(f.name) != f || duplicates(f) })
+// hasDuplicateKeys reports whether an object somewhere has a name twice.
+func hasDuplicateKeys(j JSON) bool {
+	var duplicates func(t *jsonNode) bool
+	duplicates = func(t *jsonNode) bool {
+		return slices.ContainsFunc(t.children, func(f *jsonNode) bool { return t.isObject && t.field(f.name) != f || duplicates(f) })
 	}
-	return duplicates(parseTree(j, true))
+	return duplicates(parseJSONTree(j, true))
 }
 
 // Equal values with different texts once took time exponential in their depth.
@@ -92,8 +92,8 @@ func TestDifferenceOfDeepValues(t *testing.T) {
 	}
 }
 
-// merged7396 is the algorithm as the RFC has it.
-func merged7396(target, patch any) any {
+// referenceMergePatch is the algorithm as the RFC has it.
+func referenceMergePatch(target, patch any) any {
 	by, ok := patch.(map[string]any)
 	if !ok {
 		return patch
@@ -106,7 +106,7 @@ func merged7396(target, patch any) any {
 		if value == nil {
 			delete(to, name)
 		} else {
-			to[name] = merged7396(to[name], value)
+			to[name] = referenceMergePatch(to[name], value)
 		}
 	}
 	return to
@@ -132,7 +132,7 @@ func TestDifference(t *testing.T) {
 			if string(got) != tt.difference {
 				t.Errorf("got %s, want %s", got, tt.difference)
 			}
-			if left := have.Patch(patchOf(got)).Difference(want); left != nil {
+			if left := have.MergePatch(patchOf(got)).Difference(want); left != nil {
 				t.Errorf("after the patch there is still %s", left)
 			}
 		})

@@ -7,10 +7,10 @@ import (
 	"strconv"
 )
 
-// paged yields the items of a list, page after page, up to limit of them; zero means
+// paginate yields the items of a list, page after page, up to limit of them; zero means
 // all. A page has size items, 100 when that is zero. fetch gets the query of a page
 // and returns where the next one begins.
-func paged[T any](limit, size int, q url.Values, fetch func(url.Values) ([]T, string, error)) iter.Seq2[T, error] {
+func paginate[T any](limit, size int, q url.Values, fetch func(url.Values) ([]T, string, error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		q := maps.Clone(q) // one walk through the list may change it
 		if size <= 0 {

@@ -22,8 +22,8 @@ type Foreseen struct {
 	Agent string `json:"agent,omitempty"`
 	// Job is the job that is there, zero when there is none, and Joined says how the
 	// submission would become a part of it.
-	Job    job.ID     `json:"job,omitempty"`
-	Joined job.Joined `json:"joined,omitempty"`
+	Job    job.ID           `json:"job,omitempty"`
+	Joined job.DedupOutcome `json:"joined,omitempty"`
 	// Problem is what Submit would return; nil unless it is refused.
 	Problem *Error `json:"problem,omitempty"`
 	// Submission is what would be recorded but for the payload, with what the job's type
@@ -35,7 +35,7 @@ type Foreseen struct {
 // moment. Nothing is submitted. That it would be refused is no error.
 func (c *Client) ExplainSubmission(ctx context.Context, s Submission) (*Foreseen, error) {
 	x := new(Foreseen)
-	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/explain", body: s, repeat: true}, x); err != nil {
+	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/explain", body: s, idempotent: true}, x); err != nil {
 		return nil, err
 	}
 	return x, nil

@@ -27,7 +27,7 @@ type Unique struct {
 
 // MarshalJSON writes what the API reads.
 func (u Unique) MarshalJSON() ([]byte, error) {
-	return json.Marshal(job.Unique{By: u.By, States: job.StatesOf(u.States...), Period: job.For(u.Period), OnConflict: u.OnConflict})
+	return json.Marshal(job.Unique{By: u.By, States: job.StatesOf(u.States...), Period: job.DurationOf(u.Period), OnConflict: u.OnConflict})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes.
@@ -56,7 +56,7 @@ type Debounce struct {
 
 // MarshalJSON writes what the API reads.
 func (d Debounce) MarshalJSON() ([]byte, error) {
-	return json.Marshal(job.Debounce{Key: d.Key, Wait: job.For(d.Wait), MaxWait: job.For(d.MaxWait)})
+	return json.Marshal(job.Debounce{Key: d.Key, Wait: job.DurationOf(d.Wait), MaxWait: job.DurationOf(d.MaxWait)})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes.
@@ -85,7 +85,7 @@ func (c Collect) MarshalJSON() ([]byte, error) {
 	if c.Max == 0 {
 		c.Max = job.DefaultCollect
 	}
-	return json.Marshal(job.Collect{Key: c.Key, Max: c.Max, Wait: job.For(c.Wait)})
+	return json.Marshal(job.Collect{Key: c.Key, Max: c.Max, Wait: job.DurationOf(c.Wait)})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes.

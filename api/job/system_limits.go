@@ -1,26 +1,26 @@
 package job
 
-// Bound is one of the limits that hold for everybody and that nobody can change: no request
+// SystemLimit is one of the limits that hold for everybody and that nobody can change: no request
 // makes a node, or all of them, work for long. What can be changed is a Setting.
-type Bound struct {
+type SystemLimit struct {
 	Name string `json:"name"`
 	// Value is a number of the unit: bytes, milliseconds, or what Doc says.
 	Value int64       `json:"value"`
 	Unit  SettingUnit `json:"unit"`
-	// Doc is a sentence.
-	Doc string `json:"description"`
+	// Description is a sentence.
+	Description string `json:"description"`
 }
 
-// Bounds lists those of this package. A test sees to it that every constant that bounds what
+// SystemLimits lists those of this package. A test sees to it that every constant that bounds what
 // users say has its line. Other packages have lists of their own.
-func Bounds() []Bound {
-	return []Bound{
+func SystemLimits() []SystemLimit {
+	return []SystemLimit{
 		{"payload", MaxPayload, UnitSize, "The payload of a job, and its result."},
 		{"checkpoint", MaxCheckpoint, UnitSize, "What an attempt stores for the next one."},
 		{"payload_depth", MaxDepth, UnitCount, "Levels of nesting of JSON, in payloads, results and schemas."},
 		{"name", MaxName, UnitSize, "The name of a type, a queue, a schedule or an agent."},
 		{"namespace_name", MaxNamespace, UnitSize, "The name of a namespace."},
-		{"key", MaxKey, UnitSize, "An idempotency key, and a correlation id."},
+		{"key", MaxKeyBytes, UnitSize, "An idempotency key, and a correlation id."},
 		{"tags", MaxTags, UnitCount, "Tags of a job."},
 		{"tag", MaxTag, UnitSize, "One tag."},
 		{"metadata", MaxLabels, UnitCount, "Entries of the metadata of a job, and labels of an agent."},
@@ -29,7 +29,7 @@ func Bounds() []Bound {
 		{"priority", MaxPriority, UnitCount, "The highest priority."},
 		{"max_attempts", MaxAttempts, UnitCount, "What max_attempts may be, and how many delays the retry policy \"list\" has."},
 		{"attempts_kept", MaxAttemptsKept, UnitCount, "Attempts that a job shows; older ones are dropped."},
-		{"changes_kept", MaxTrail, UnitCount, "Changes of a job whose events can be listed."},
+		{"changes_kept", MaxEventIndexes, UnitCount, "Changes of a job whose events can be listed."},
 		{"batch", MaxBatch, UnitCount, "Jobs of one request."},
 		{"duration", int64(MaxDuration), UnitDuration, "Every length of time that a user gives."},
 		{"slots", MaxSlots, UnitCount, "Jobs that an agent runs at once."},
@@ -45,12 +45,12 @@ func Bounds() []Bound {
 		{"local_schedule", MaxLocalSize, UnitSize, "The definition of one of them."},
 		{"type_schema", MaxSchema, UnitSize, "The JSON Schema of a type."},
 		{"type_errors", MaxErrorPolicies, UnitCount, "What is said of the errors of a type."},
-		{"type_error_match", MaxMatch, UnitSize, "One pattern for errors."},
-		{"limit_keys", MaxClaims, UnitCount, "Keys of limits that a job names, for concurrency and for rate each."},
+		{"type_error_match", MaxErrorMatchBytes, UnitSize, "One pattern for errors."},
+		{"limit_keys", MaxLimitKeysPerJob, UnitCount, "Keys of limits that a job names, for concurrency and for rate each."},
 		{"limit_key", MaxLimitKey, UnitSize, "The key of a limit, and a fairness key."},
 		{"limit_key_from", MaxKeyFrom, UnitSize, "An expression that a key is computed from."},
 		{"limit_units", MaxUnits, UnitCount, "Units of a limit, and what a job takes of them."},
-		{"rate", MaxPerSecond, UnitCount, "Units that may start in a second."},
+		{"rate", MaxRatePerSecond, UnitCount, "Units that may start in a second."},
 		{"weight", MaxWeight, UnitCount, "The weight of a fairness key."},
 		{"unique_by", MaxUniqueBy, UnitCount, "Parts by which jobs are the same."},
 		{"unique_pointer", MaxPointer, UnitSize, "One of them that is a JSON pointer."},
@@ -61,9 +61,9 @@ func Bounds() []Bound {
 		{"batch_definition", MaxBatchSpec, UnitSize, "A batch with its callbacks, without its jobs."},
 		{"operations", MaxOperations, UnitCount, "Running operations in all namespaces together. Deletions are counted separately."},
 		{"operation_errors", MaxOperationErrors, UnitCount, "Jobs that an operation names because they could not be changed."},
-		{"operation_step", MaxStep, UnitCount, "Jobs that one step of an operation changes."},
-		{"operation_pace", MaxPace, UnitCount, "What per_second may be."},
-		{"operation_filter", MaxFilter, UnitSize, "The filter of an operation."},
+		{"operation_step", MaxOperationStepJobs, UnitCount, "Jobs that one step of an operation changes."},
+		{"operation_pace", MaxOperationRate, UnitCount, "What per_second may be."},
+		{"operation_filter", MaxFilterBytes, UnitSize, "The filter of an operation."},
 		{"short_reason", MaxShortReason, UnitSize, "The part of the reason that a bulk or batch cancellation stores in each job."},
 		{"steps", MaxSteps, UnitCount, "Steps of a job."},
 		{"steps_size", MaxStepsSize, UnitSize, "What the steps of a job return, with the signals that wait for it."},

@@ -6,8 +6,8 @@ var (
 	runStateNames = [...]string{
 		"", "pending", "running", "paused", "stopping", "compensating", "finishing", "completed", "failed", "cancelled", "timed_out",
 	}
-	runWordNames      = [...]string{"", "step_ended", "signal", "vote", "pause", "resume", "cancel", "retry", "undo", "event", "admit"}
-	runStepStateNames = [...]string{"", "running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"}
+	runMessageKindNames = [...]string{"", "step_ended", "signal", "vote", "pause", "resume", "cancel", "retry", "undo", "event", "admit"}
+	runStepStateNames   = [...]string{"", "running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"}
 )
 
 // RunStates lists every state in order.
@@ -16,44 +16,44 @@ var RunStates = []RunState{
 }
 
 // String returns the word used in API, CLI and docs.
-func (s RunState) String() string { return nameOf(runStateNames[:], s) }
+func (s RunState) String() string { return enumName(runStateNames[:], s) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s RunState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (s *RunState) UnmarshalText(text []byte) error {
-	return parseName(runStateNames[:], "a state of a run", text, s)
+	return parseEnum(runStateNames[:], "a state of a run", text, s)
 }
 
 // String returns the word used in API, CLI and docs.
-func (s RunStepState) String() string { return nameOf(runStepStateNames[:], s) }
+func (s RunStepState) String() string { return enumName(runStepStateNames[:], s) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s RunStepState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (s *RunStepState) UnmarshalText(text []byte) error {
-	return parseName(runStepStateNames[:], "a state of a step", text, s)
+	return parseEnum(runStepStateNames[:], "a state of a step", text, s)
 }
 
 // String returns the word used in events and logs.
-func (w RunWord) String() string { return nameOf(runWordNames[:], w) }
+func (w RunMessageKind) String() string { return enumName(runMessageKindNames[:], w) }
 
-// Told reports whether the run was told something that it has not heard yet.
-func (r *Run) Told(word RunWord) bool {
-	return slices.ContainsFunc(r.Inbox, func(m RunMessage) bool { return m.Word == word })
+// HasMessage reports whether the run was told something that it has not heard yet.
+func (r *Run) HasMessage(word RunMessageKind) bool {
+	return slices.ContainsFunc(r.Inbox, func(m RunMessage) bool { return m.Kind == word })
 }
 
 // RetryCancelled reports whether a retry of the run was canceled while it waited for the run's
 // concurrency key. Such a retry is discarded.
 func (r *Run) RetryCancelled() bool {
-	if r.Key == "" || !r.State.Ended() || r.State == RunCompleted || r.Told(RunAdmit) {
+	if r.Key == "" || !r.State.Ended() || r.State == RunCompleted || r.HasMessage(RunAdmit) {
 		return false
 	}
 	retried, cancelled := false, false
 	for i := range r.Inbox {
-		switch r.Inbox[i].Word {
+		switch r.Inbox[i].Kind {
 		case RunRetry:
 			retried, cancelled = true, false
 		case RunCancel:
@@ -90,12 +90,12 @@ func (r *Run) StepFinder(n int) func(id string) *RunStep {
 	return func(id string) *RunStep { return index[id] }
 }
 
-// After returns the run as a turn leaves it.
-func (r *Run) After(t *RunTurn) *Run {
+// WithTransition returns the run as a turn leaves it.
+func (r *Run) WithTransition(t *RunTransition) *Run {
 	next := new(*r)
-	next.Turn++
-	next.RunHead = t.Head
-	next.Inbox = orNone(slices.Clone(r.Inbox[min(t.Seen, len(r.Inbox)):]))
+	next.TransitionCount++
+	next.RunStatus = t.Status
+	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.Consumed, len(r.Inbox)):]))
 	if len(t.Steps) == 0 {
 		return next
 	}
@@ -108,6 +108,6 @@ func (r *Run) After(t *RunTurn) *Run {
 			next.Steps = append(next.Steps, t.Steps[i])
 		}
 	}
-	next.Steps = orNone(slices.DeleteFunc(next.Steps, func(s RunStep) bool { return s.Forgotten() }))
+	next.Steps = nilIfEmpty(slices.DeleteFunc(next.Steps, func(s RunStep) bool { return s.Cleared() }))
 	return next
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// TestCallLine shares a connection between many callers, of which one leaves, and loses it.
-func TestCallLine(t *testing.T) {
+// TestCallConn shares a connection between many callers, of which one leaves, and loses it.
+func TestCallConn(t *testing.T) {
 	hungUp := make(chan uint64, 1)
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
@@ -52,7 +52,7 @@ func TestCallLine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	line := c.CallLine()
+	line := c.NewCallConn()
 	defer line.Close()
 	var all sync.WaitGroup
 	for i := range 50 {

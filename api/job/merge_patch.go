@@ -8,22 +8,22 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// mergeDepth bounds how deep patches go; what is nested deeper is replaced as a whole.
-const mergeDepth = 100
+// maxMergeDepth bounds how deep patches go; what is nested deeper is replaced as a whole.
+const maxMergeDepth = 100
 
-// Patch returns what becomes of j by a merge patch (RFC 7396): fields that the patch names are
+// MergePatch returns what becomes of j by a merge patch (RFC 7396): fields that the patch names are
 // changed, null takes one away, lists are replaced as a whole. Both are valid JSON; j may be
 // empty. Values that stay keep their text, and fields their place.
-func (j JSON) Patch(patch JSON) JSON {
-	return appendPatched(nil, parseTree(j, false), parseTree(patch, false))
+func (j JSON) MergePatch(patch JSON) JSON {
+	return appendPatched(nil, parseJSONTree(j, false), parseJSONTree(patch, false))
 }
 
-func appendPatched(to JSON, target, patch *tree) JSON {
-	if !patch.object {
+func appendPatched(to JSON, target, patch *jsonNode) JSON {
+	if !patch.isObject {
 		return append(to, patch.text...)
 	}
-	if target == nil || !target.object {
-		target = &tree{}
+	if target == nil || !target.isObject {
+		target = &jsonNode{}
 	}
 	used := make(map[string]bool, len(patch.children))
 	to = append(to, '{')
@@ -60,12 +60,12 @@ func appendPatched(to JSON, target, patch *tree) JSON {
 // Difference returns the merge patch that gives j what it lacks of want, or has otherwise; nil
 // when that is nothing. What only j has is no difference.
 func (j JSON) Difference(want JSON) JSON {
-	return difference(parseTree(j, true), parseTree(want, true))
+	return difference(parseJSONTree(j, true), parseJSONTree(want, true))
 }
 
-func difference(have, want *tree) JSON {
-	if !want.object || !have.object {
-		if len(want.text) == 0 || same(have, want) {
+func difference(have, want *jsonNode) JSON {
+	if !want.isObject || !have.isObject {
+		if len(want.text) == 0 || equalJSON(have, want) {
 			return nil
 		}
 		return want.text
@@ -103,7 +103,7 @@ func (j JSON) Equal(other JSON) bool {
 	if identical := bytes.Equal(j, other); identical || max(j.maxValues(), other.maxValues()) > maxValues {
 		return identical
 	}
-	return same(parseTree(j, true), parseTree(other, true))
+	return equalJSON(parseJSONTree(j, true), parseJSONTree(other, true))
 }
 
 // maxValues returns an upper bound of the number of values in j.
@@ -111,8 +111,8 @@ func (j JSON) maxValues() int {
 	return 1 + bytes.Count(j, []byte(",")) + bytes.Count(j, []byte("[")) + bytes.Count(j, []byte("{"))
 }
 
-// same reports whether two texts are the same value.
-func same(first, second *tree) bool {
+// equalJSON reports whether two texts are the same value.
+func equalJSON(first, second *jsonNode) bool {
 	a, b := first.text, second.text
 	if bytes.Equal(a, b) {
 		return true
@@ -123,16 +123,16 @@ func same(first, second *tree) bool {
 	if x, ok := a.number(); ok {
 		y, too := b.number()
 		// Whole numbers may have more digits than a float64 keeps.
-		return too && x == y && !(a.whole() && b.whole())
+		return too && x == y && !(a.isInteger() && b.isInteger())
 	}
 	if a[0] != b[0] {
 		return false
 	}
 	switch a[0] {
 	case '{':
-		return first.object && second.object && sameFields(first, second)
+		return first.isObject && second.isObject && equalObjects(first, second)
 	case '[':
-		return first.list && second.list && slices.EqualFunc(first.children, second.children, same)
+		return first.isArray && second.isArray && slices.EqualFunc(first.children, second.children, equalJSON)
 	case '"':
 		x, errA := jsontext.AppendUnquote(nil, a)
 		y, errB := jsontext.AppendUnquote(nil, b)
@@ -141,20 +141,20 @@ func same(first, second *tree) bool {
 	return false
 }
 
-// sameFields compares each value once. Comparing in both directions would double the work with
+// equalObjects compares each value once. Comparing in both directions would double the work with
 // every level of nesting.
-func sameFields(a, b *tree) bool {
+func equalObjects(a, b *jsonNode) bool {
 	for _, f := range a.children {
-		if other := b.field(f.name); other == nil || a.field(f.name) == f && !same(f, other) {
+		if other := b.field(f.name); other == nil || a.field(f.name) == f && !equalJSON(f, other) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(b.children, func(f *tree) bool { return a.field(f.name) == nil })
+	return !slices.ContainsFunc(b.children, func(f *jsonNode) bool { return a.field(f.name) == nil })
 }
 
-func (j JSON) isObject() bool { return len(j) > 0 && j[0] == '{' }
-func (j JSON) isNull() bool   { return len(j) > 0 && j[0] == 'n' }
-func (j JSON) whole() bool    { return !bytes.ContainsAny(j, ".eE") }
+func (j JSON) isObject() bool  { return len(j) > 0 && j[0] == '{' }
+func (j JSON) isNull() bool    { return len(j) > 0 && j[0] == 'n' }
+func (j JSON) isInteger() bool { return !bytes.ContainsAny(j, ".eE") }
 
 // number returns the value of a number. It returns false for other values, and for numbers with an
 // exponent of three or more digits. Those can take 70 µs to parse, so they are compared as text.
@@ -169,45 +169,45 @@ func (j JSON) number() (float64, bool) {
 	return x, err == nil
 }
 
-// tree is a JSON value that is parsed in one pass. Patches are applied and compared on serial paths,
+// jsonNode is a JSON value that is parsed in one pass. Patches are applied and compared on serial paths,
 // so the time must not grow with the depth of a value.
-type tree struct {
+type jsonNode struct {
 	text JSON
 	// name and key are the name of a field and its text, with quotes.
 	name string
 	key  JSON
-	// object or list is set if children has the value's fields or elements.
-	object, list bool
-	children     []*tree
-	byName       map[string]*tree
+	// isObject or list is set if children has the value's fields or elements.
+	isObject, isArray bool
+	children          []*jsonNode
+	byName            map[string]*jsonNode
 }
 
-// parseTree parses the objects in a value down to mergeDepth, and its arrays too if lists is set.
-func parseTree(j JSON, lists bool) *tree {
+// parseJSONTree parses the objects in a value down to maxMergeDepth, and its arrays too if lists is set.
+func parseJSONTree(j JSON, lists bool) *jsonNode {
 	d := jsontext.NewDecoder(bytes.NewBuffer(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	var err error
-	var parse func(depth int) *tree
+	var parse func(depth int) *jsonNode
 	value := func() JSON {
 		var v jsontext.Value
 		v, err = d.ReadValue()
 		end := int(d.InputOffset())
 		return j[end-len(v) : end : end]
 	}
-	parse = func(depth int) *tree {
+	parse = func(depth int) *jsonNode {
 		kind := d.PeekKind()
-		if depth > mergeDepth || kind != '{' && (kind != '[' || !lists) {
-			return &tree{text: value()}
+		if depth > maxMergeDepth || kind != '{' && (kind != '[' || !lists) {
+			return &jsonNode{text: value()}
 		}
-		t := &tree{object: kind == '{', list: kind == '['}
+		t := &jsonNode{isObject: kind == '{', isArray: kind == '['}
 		_, err = d.ReadToken()
 		start := d.InputOffset() - 1
 		for err == nil && d.PeekKind() != '}' && d.PeekKind() != ']' {
 			var key JSON
-			if t.object {
+			if t.isObject {
 				key = value()
 			}
 			child := parse(depth + 1)
-			if t.object {
+			if t.isObject {
 				name, _ := jsontext.AppendUnquote(nil, key)
 				child.name, child.key = string(name), key
 			}
@@ -222,7 +222,7 @@ func parseTree(j JSON, lists bool) *tree {
 }
 
 // field returns the last field with a name, or nil.
-func (t *tree) field(name string) *tree {
+func (t *jsonNode) field(name string) *jsonNode {
 	const small = 8
 	if len(t.children) <= small {
 		for _, f := range slices.Backward(t.children) {
@@ -233,7 +233,7 @@ func (t *tree) field(name string) *tree {
 		return nil
 	}
 	if t.byName == nil {
-		t.byName = make(map[string]*tree, len(t.children))
+		t.byName = make(map[string]*jsonNode, len(t.children))
 		for _, f := range t.children {
 			t.byName[f.name] = f
 		}

@@ -24,24 +24,24 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// authority signs certificates for a test.
-type authority struct {
+// testCA signs certificates for a test.
+type testCA struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	file string
 }
 
-func newAuthority(t *testing.T) *authority {
+func newTestCA(t *testing.T) *testCA {
 	t.Helper()
-	a := &authority{file: filepath.Join(t.TempDir(), "ca.pem")}
-	a.cert, a.key = issue(t, nil, &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, time.Hour)
+	a := &testCA{file: filepath.Join(t.TempDir(), "ca.pem")}
+	a.cert, a.key = issueCertificate(t, nil, &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, time.Hour)
 	if err := os.WriteFile(a.file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return a
 }
 
-func issue(t *testing.T, by *authority, tmpl *x509.Certificate, expires time.Duration) (*x509.Certificate, *ecdsa.PrivateKey) {
+func issueCertificate(t *testing.T, by *testCA, tmpl *x509.Certificate, expires time.Duration) (*x509.Certificate, *ecdsa.PrivateKey) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -64,10 +64,10 @@ func issue(t *testing.T, by *authority, tmpl *x509.Certificate, expires time.Dur
 	return cert, key
 }
 
-// node answers over TLS with a certificate that the authority signed.
-func (a *authority) node(t *testing.T, tmpl *x509.Certificate, expires time.Duration, withAuthority bool) (url string, cert *x509.Certificate) {
+// startServer answers over TLS with a certificate that the authority signed.
+func (a *testCA) startServer(t *testing.T, tmpl *x509.Certificate, expires time.Duration, withAuthority bool) (url string, cert *x509.Certificate) {
 	t.Helper()
-	cert, key := issue(t, a, tmpl, expires)
+	cert, key := issueCertificate(t, a, tmpl, expires)
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"queues":[]}`) }))
 	chain := tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key}
 	if withAuthority {
@@ -80,16 +80,16 @@ func (a *authority) node(t *testing.T, tmpl *x509.Certificate, expires time.Dura
 	return srv.URL, cert
 }
 
-func TestTrust(t *testing.T) {
-	ca, other := newAuthority(t), newAuthority(t)
+func TestTLSVerification(t *testing.T) {
+	ca, other := newTestCA(t), newTestCA(t)
 	here := func() *x509.Certificate {
 		return &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"}}
 	}
 	named := func(url string) string { return strings.Replace(url, "127.0.0.1", "localhost", 1) }
 	there := func() *x509.Certificate { return &x509.Certificate{DNSNames: []string{"there.example"}} }
-	good, cert := ca.node(t, here(), time.Hour, true)
-	expired, _ := ca.node(t, here(), -time.Hour, false)
-	misnamed, misnamedCert := ca.node(t, there(), time.Hour, true)
+	good, cert := ca.startServer(t, here(), time.Hour, true)
+	expired, _ := ca.startServer(t, here(), -time.Hour, false)
+	misnamed, misnamedCert := ca.startServer(t, there(), time.Hour, true)
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
 	for _, tt := range []struct {
@@ -111,9 +111,9 @@ func TestTrust(t *testing.T) {
 		{"expired", expired, client.Config{CAFile: ca.file}, []string{"expired at", "renew"}},
 		{"another name", misnamed, client.Config{CAFile: ca.file}, []string{"other names: there.example", "subjectAltName"}},
 		{"plain to TLS", "http" + strings.TrimPrefix(good, "https"), client.Config{}, []string{"speaks https", "use " + good}},
-		{"plain to TLS that answers with an alert", raw(t, "\x15\x03\x01\x00\x02\x02\x28"), client.Config{}, []string{"speaks https", "use https://"}},
+		{"plain to TLS that answers with an alert", startRawServer(t, "\x15\x03\x01\x00\x02\x02\x28"), client.Config{}, []string{"speaks https", "use https://"}},
 		{
-			"plain to what says what it is", raw(t, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\nThis is the cluster port.\nMore.\n"),
+			"plain to what says what it is", startRawServer(t, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\nThis is the cluster port.\nMore.\n"),
 			client.Config{},
 			[]string{"400 Bad Request, not as a node does: This is the cluster port. ("},
 		},
@@ -138,8 +138,8 @@ func TestTrust(t *testing.T) {
 	}
 }
 
-// raw answers every request with the same bytes.
-func raw(t *testing.T, answer string) (url string) {
+// startRawServer answers every request with the same bytes.
+func startRawServer(t *testing.T, answer string) (url string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -160,8 +160,8 @@ func raw(t *testing.T, answer string) (url string) {
 	return "http://" + l.Addr().String()
 }
 
-func TestTrust_refuses(t *testing.T) {
-	ca := newAuthority(t)
+func TestTLSVerificationFailures(t *testing.T) {
+	ca := newTestCA(t)
 	for name, cfg := range map[string]client.Config{
 		"a token for all to read": {Addr: "http://10.0.0.1:7700", Token: "secret"},
 		"no file":                 {CAFile: ca.file + "x"},

@@ -5,94 +5,94 @@ import (
 )
 
 var (
-	backoffNames = [...]string{"exponential", "linear", "fixed", "list"}
-	outcomeNames = [...]string{"", "completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed"}
-	actionWords  = [...]string{"", "retry", "fail", "snooze"}
-	unitNames    = [...]string{"duration", "size", "count"}
-	statusNames  = [...]string{"", "ready", "draining", "disconnected", "lost", "left"}
-	catchUpNames = [...]string{"last", "none", "all"}
-	overlapNames = [...]string{"allow", "skip", "queue_one", "cancel_running"}
-	tickNames    = [...]string{"", "fired", "caught_up", "missed", "skipped", "queued", "paused", "changed", "manual", "backfilled", "unknown"}
+	backoffNames     = [...]string{"exponential", "linear", "fixed", "list"}
+	outcomeNames     = [...]string{"", "completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed"}
+	errorActionNames = [...]string{"", "retry", "fail", "snooze"}
+	unitNames        = [...]string{"duration", "size", "count"}
+	agentStatusNames = [...]string{"", "ready", "draining", "disconnected", "lost", "left"}
+	catchUpNames     = [...]string{"last", "none", "all"}
+	overlapNames     = [...]string{"allow", "skip", "queue_one", "cancel_running"}
+	tickActionNames  = [...]string{"", "fired", "caught_up", "missed", "skipped", "queued", "paused", "changed", "manual", "backfilled", "unknown"}
 )
 
 // String returns the word used in API, CLI and docs.
-func (b Backoff) String() string { return nameOf(backoffNames[:], b) }
+func (b Backoff) String() string { return enumName(backoffNames[:], b) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (b Backoff) MarshalText() ([]byte, error) { return []byte(b.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (b *Backoff) UnmarshalText(text []byte) error {
-	return parseName(backoffNames[:], "a backoff", text, b)
+	return parseEnum(backoffNames[:], "a backoff", text, b)
 }
 
 // String returns the word used in API, CLI and docs.
-func (o Outcome) String() string { return nameOf(outcomeNames[:], o) }
+func (o Outcome) String() string { return enumName(outcomeNames[:], o) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (o *Outcome) UnmarshalText(text []byte) error {
-	return parseName(outcomeNames[:], "an outcome", text, o)
+	return parseEnum(outcomeNames[:], "an outcome", text, o)
 }
 
 // String returns the word used in API, CLI and docs.
-func (a ErrorAction) String() string { return nameOf(actionWords[:], a) }
+func (a ErrorAction) String() string { return enumName(errorActionNames[:], a) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (a ErrorAction) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (a *ErrorAction) UnmarshalText(text []byte) error {
-	return parseName(actionWords[:], "what can follow an error", text, a)
+	return parseEnum(errorActionNames[:], "what can follow an error", text, a)
 }
 
 // String returns the word used in API, CLI and docs.
-func (s AgentStatus) String() string { return nameOf(statusNames[:], s) }
+func (s AgentStatus) String() string { return enumName(agentStatusNames[:], s) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s AgentStatus) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (s *AgentStatus) UnmarshalText(text []byte) error {
-	return parseName(statusNames[:], "a status", text, s)
+	return parseEnum(agentStatusNames[:], "a status", text, s)
 }
 
 // String returns the word used in API, CLI and docs.
-func (p CatchUpPolicy) String() string { return nameOf(catchUpNames[:], p) }
+func (p CatchUpPolicy) String() string { return enumName(catchUpNames[:], p) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (p CatchUpPolicy) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *CatchUpPolicy) UnmarshalText(text []byte) error {
-	return parseName(catchUpNames[:], "a catch-up policy", text, p)
+	return parseEnum(catchUpNames[:], "a catch-up policy", text, p)
 }
 
 // String returns the word used in API, CLI and docs.
-func (p OverlapPolicy) String() string { return nameOf(overlapNames[:], p) }
+func (p OverlapPolicy) String() string { return enumName(overlapNames[:], p) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (p OverlapPolicy) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *OverlapPolicy) UnmarshalText(text []byte) error {
-	return parseName(overlapNames[:], "an overlap policy", text, p)
+	return parseEnum(overlapNames[:], "an overlap policy", text, p)
 }
 
 // String returns the word used in API, CLI and docs.
-func (a TickAction) String() string { return nameOf(tickNames[:], a) }
+func (a TickAction) String() string { return enumName(tickActionNames[:], a) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (a TickAction) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (a *TickAction) UnmarshalText(text []byte) error {
-	return parseName(tickNames[:], "an action of a tick", text, a)
+	return parseEnum(tickActionNames[:], "an action of a tick", text, a)
 }
 
-func nameOf[T ~uint8](names []string, v T) string {
+func enumName[T ~uint8](names []string, v T) string {
 	if int(v) < len(names) {
 		return names[v]
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// sharedNode answers submissions in this process, the first ones only when it is let.
-type sharedNode struct {
+// batchingServer answers submissions in this process, the first ones only when it is let.
+type batchingServer struct {
 	t        *testing.T
 	hold     chan struct{} // closed when it may answer
 	requests atomic.Int64
@@ -29,7 +29,7 @@ type sharedNode struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (n *sharedNode) RoundTrip(r *http.Request) (*http.Response, error) {
+func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.requests.Add(1)
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -44,7 +44,7 @@ func (n *sharedNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.Header().Set("Content-Type", "application/json")
 	switch {
 	case r.URL.Path == "/v1/jobs":
-		item := n.answer(body, false)
+		item := n.itemFor(body, false)
 		w.WriteHeader(item.Status)
 		if item.Problem != nil {
 			_ = json.NewEncoder(w).Encode(item.Problem)
@@ -60,7 +60,7 @@ func (n *sharedNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		var res client.BatchResult
 		for _, raw := range list {
-			res.Items = append(res.Items, n.answer(raw, true))
+			res.Items = append(res.Items, n.itemFor(raw, true))
 		}
 		var jobs []*job.Job
 		for _, item := range res.Items {
@@ -80,7 +80,7 @@ func (n *sharedNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func (n *sharedNode) answer(raw []byte, shared bool) client.BatchItem {
+func (n *batchingServer) itemFor(raw []byte, shared bool) client.BatchItem {
 	var s struct{ Type string }
 	if err := json.Unmarshal(raw, &s); err != nil {
 		n.t.Error(err)
@@ -95,9 +95,9 @@ func (n *sharedNode) answer(raw []byte, shared bool) client.BatchItem {
 	return client.BatchItem{Status: 201, ID: j.ID, Job: j}
 }
 
-// TestSubmit_shared lets sixty submit at once: the first goes alone, and the others share the
+// TestConcurrentSubmitsAreBatched lets sixty submit at once: the first goes alone, and the others share the
 // next request.
-func TestSubmit_shared(t *testing.T) {
+func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	const callers, shared = 60, 1
 	for _, tt := range []struct {
 		name, typ string
@@ -113,7 +113,7 @@ func TestSubmit_shared(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := &sharedNode{t: t, hold: make(chan struct{}), whole: tt.whole}
+				n := &batchingServer{t: t, hold: make(chan struct{}), whole: tt.whole}
 				c := n.client()
 				var wg sync.WaitGroup
 				for i := range callers {
@@ -137,7 +137,7 @@ func TestSubmit_shared(t *testing.T) {
 	}
 	t.Run("a slow request holds others up for a moment only, and ends when all have left", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &sharedNode{t: t, hold: make(chan struct{})}
+			n := &batchingServer{t: t, hold: make(chan struct{})}
 			c := n.client()
 			for round := range int64(3) {
 				for range 5 {
@@ -153,7 +153,7 @@ func TestSubmit_shared(t *testing.T) {
 	})
 	t.Run("who leaves does not take the others along", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &sharedNode{t: t, hold: make(chan struct{})}
+			n := &batchingServer{t: t, hold: make(chan struct{})}
 			c := n.client()
 			impatient, leave := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
@@ -177,7 +177,7 @@ func TestSubmit_shared(t *testing.T) {
 	})
 }
 
-func (n *sharedNode) client() *client.Client {
+func (n *batchingServer) client() *client.Client {
 	c, err := client.New(client.Config{HTTP: &http.Client{Transport: n}})
 	if err != nil {
 		n.t.Fatal(err)

@@ -9,13 +9,13 @@ import (
 )
 
 func TestExplainSubmission(t *testing.T) {
-	b := setup(t, answer(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
-		answer(200, `{"outcome":"refused","reasons":["no"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
+	b := setup(t, respondWith(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
+		respondWith(200, `{"outcome":"refused","reasons":["no"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
 	x, err := b.client.ExplainSubmission(t.Context(), client.Submission{Type: "a", Delay: time.Second, Unique: &client.Unique{}})
-	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.Joined != job.JoinedReturned {
+	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.Joined != job.DedupReturned {
 		t.Errorf("got %+v, %v", x, err)
 	}
-	if c := b.seen()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","unique":{"on_conflict":"return"},"delay":"1s"}` {
+	if c := b.requests()[0]; c.path != "/v1/explain" || c.body != `{"type":"a","unique":{"on_conflict":"return"},"delay":"1s"}` {
 		t.Errorf("%s %s", c.path, c.body)
 	}
 	if x, err = b.client.ExplainSubmission(t.Context(), client.Submission{}); err != nil || x.Problem.Code != "invalid_value" {
@@ -24,7 +24,7 @@ func TestExplainSubmission(t *testing.T) {
 }
 
 func TestPauseLimit(t *testing.T) {
-	b := setup(t, answer(200, `{"key":"tenant:*","paused":{"at":"2027-01-31T08:00:00.000Z","reason":"r"}}`), answer(200, `{"key":"tenant:*"}`))
+	b := setup(t, respondWith(200, `{"key":"tenant:*","paused":{"at":"2027-01-31T08:00:00.000Z","reason":"r"}}`), respondWith(200, `{"key":"tenant:*"}`))
 	l, err := b.client.PauseLimit(t.Context(), "tenant:*", "r", time.UnixMilli(1_800_000_000_000).UTC())
 	if err != nil || l.Paused.Reason != "r" {
 		t.Errorf("got %+v, %v", l, err)
@@ -32,7 +32,7 @@ func TestPauseLimit(t *testing.T) {
 	if l, err = b.client.ResumeLimit(t.Context(), "tenant:*"); err != nil || l.Paused != nil {
 		t.Errorf("got %+v, %v", l, err)
 	}
-	if c := b.seen()[0]; c.path != "/v1/limits/tenant:%2A/pause" || c.body != `{"reason":"r","until":"2027-01-15T08:00:00Z"}` {
+	if c := b.requests()[0]; c.path != "/v1/limits/tenant:%2A/pause" || c.body != `{"reason":"r","until":"2027-01-15T08:00:00Z"}` {
 		t.Errorf("%s %s", c.path, c.body)
 	}
 }

@@ -1,0 +1,239 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+const (
+	// What is submitted while a request is under way waits for it to return, and shares the next
+	// one: nobody waits for others to come. It leaves sooner when batchFlushCount wait or the first
+	// of them has waited for batchMaxDelay, as with a node that is far away. Up to
+	// maxInflightBatches are under way then.
+	batchFlushCount    = 128
+	batchMaxDelay      = 5 * time.Millisecond
+	maxInflightBatches = 4
+	// maxBatchJobs and maxBatchBytes bound what goes in one request. A submission of more than
+	// maxBatchedJobBytes goes alone.
+	maxBatchJobs       = 512
+	maxBatchBytes      = 512 << 10
+	maxBatchedJobBytes = 16 << 10
+)
+
+// submitBatcher brings submissions that are made at the same time into one request: for a node a
+// request costs several times as much as a job.
+type submitBatcher struct {
+	c *Client
+
+	mu       sync.Mutex
+	inflight int // requests under way
+	waiting  []*pendingSubmit
+	// oldestAt is when the first of them came; patience calls another batchMaxDelay later.
+	oldestAt   time.Time
+	flushTimer *time.Timer
+}
+
+// pendingSubmit is a call of Submit that shares a request with others.
+type pendingSubmit struct {
+	ctx  context.Context //nolint:containedctx // of the caller, who may leave
+	body rawBody
+	done chan struct{} // closed when there is a job or an error
+	job  *job.Job
+	err  error
+}
+
+// submit submits a job alone, or with others while other requests are under way.
+func (s *submitBatcher) submit(ctx context.Context, body rawBody) (*job.Job, error) {
+	if len(body) > maxBatchedJobBytes {
+		return s.c.submitAlone(ctx, body)
+	}
+	s.mu.Lock()
+	if s.inflight == 0 {
+		s.inflight++
+		s.mu.Unlock()
+		defer s.finishRequest()
+		return s.c.submitAlone(ctx, body)
+	}
+	x := &pendingSubmit{ctx: ctx, body: body, done: make(chan struct{})}
+	s.waiting = append(s.waiting, x)
+	n := len(s.waiting)
+	if n == 1 {
+		s.oldestAt, s.flushTimer = time.Now(), time.AfterFunc(batchMaxDelay, s.startSender)
+	}
+	s.mu.Unlock()
+	if n%batchFlushCount == 0 {
+		s.startSender()
+	}
+	select {
+	case <-x.done:
+		return x.job, x.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// startSender begins one more request for those who wait, if one more is allowed.
+func (s *submitBatcher) startSender() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.waiting) > 0 && s.inflight < maxInflightBatches {
+		s.inflight++
+		go s.sendLoop()
+	}
+}
+
+// finishRequest ends a request. Those who wait get the next one.
+func (s *submitBatcher) finishRequest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.waiting) == 0 {
+		s.inflight--
+		return
+	}
+	go s.sendLoop()
+}
+
+// sendLoop makes one request after the other, until there is no need for it.
+func (s *submitBatcher) sendLoop() {
+	for batch := s.nextBatch(); len(batch) > 0; batch = s.nextBatch() {
+		s.send(batch)
+	}
+}
+
+// yieldToSubmitters lets those callers come who can run at once: who were answered together submit again
+// together. The caller holds mu.
+func (s *submitBatcher) yieldToSubmitters() {
+	const rounds = 8
+	for range rounds {
+		before := len(s.waiting)
+		s.mu.Unlock()
+		runtime.Gosched()
+		s.mu.Lock()
+		if len(s.waiting) == before {
+			return
+		}
+	}
+}
+
+// nextBatch returns who shares the next request. With nobody, there is one request less.
+func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.yieldToSubmitters()
+	if s.inflight > 1 && len(s.waiting) < batchFlushCount && time.Since(s.oldestAt) < batchMaxDelay {
+		s.inflight-- // another request is under way, and they can wait for it
+		return nil
+	}
+	batch = make([]*pendingSubmit, 0, min(len(s.waiting), maxBatchJobs))
+	size, n := 0, 0
+	for n < len(s.waiting) && len(batch) < maxBatchJobs && size < maxBatchBytes {
+		x := s.waiting[n]
+		if n++; x.ctx.Err() == nil {
+			batch = append(batch, x)
+			size += len(x.body)
+		}
+	}
+	clear(s.waiting[:n])
+	if s.waiting = s.waiting[n:]; len(s.waiting) == 0 {
+		s.waiting = nil
+		s.flushTimer.Stop()
+	} else {
+		s.flushTimer.Reset(0) // the rest need not wait for this request
+	}
+	if len(batch) == 0 {
+		s.inflight--
+	}
+	return batch
+}
+
+// send submits a batch, and answers everybody.
+func (s *submitBatcher) send(batch []*pendingSubmit) {
+	if len(batch) == 1 {
+		s.sendAlone(batch[0], 0)
+		return
+	}
+	ctx, cancel := mergedContext(batch)
+	defer cancel()
+	res, err := s.c.submitCoalesced(ctx, batch)
+	var rest sync.WaitGroup
+	for i, x := range batch {
+		var item BatchItem
+		if err == nil {
+			item = res.Items[i]
+		}
+		switch {
+		case err != nil && !isRequestRejected(err):
+			x.err = err
+		case item.Job != nil:
+			x.job = item.Job
+		case item.Problem != nil && item.Problem.Status != http.StatusTooManyRequests:
+			x.err = item.Problem
+		default:
+			// Nothing of it was recorded, and alone it may be; or only its id came back.
+			rest.Go(func() { s.sendAlone(x, item.ID) })
+			continue
+		}
+		close(x.done)
+	}
+	rest.Wait()
+}
+
+// sendAlone answers one of a batch with a request of its own: for its job, if that has an id.
+func (s *submitBatcher) sendAlone(x *pendingSubmit, id job.ID) {
+	if id != 0 {
+		x.job, x.err = s.c.Get(x.ctx, id)
+	} else {
+		x.job, x.err = s.c.submitAlone(x.ctx, x.body)
+	}
+	close(x.done)
+}
+
+// isRequestRejected reports whether a request was refused as a whole, for what it asks: then each
+// submission gets an answer of its own.
+func isRequestRejected(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusUnauthorized && e.Status != http.StatusTooManyRequests
+}
+
+// submitCoalesced submits a batch of which each gets its own answer.
+func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*BatchResult, error) {
+	size := len("]")
+	for _, x := range batch {
+		size += len(",") + len(x.body)
+	}
+	body := append(make([]byte, 0, size), '[')
+	for _, x := range batch {
+		body = append(append(body, x.body...), ',')
+	}
+	body[len(body)-1] = ']'
+	return c.submitBatch(ctx, len(batch), request{
+		method: http.MethodPost, path: "/v1/jobs/batch", body: rawBody(body), idempotent: true,
+		header: http.Header{"Prefer": {"return=representation"}, "Accept": {job.RowsMediaType + ", application/json"}},
+	})
+}
+
+// mergedContext returns a context that ends when all callers have left. It watches one of them at a
+// time: while that one stays, the others don't matter.
+func mergedContext(batch []*pendingSubmit) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(batch[0].ctx))
+	stop := context.AfterFunc(batch[0].ctx, func() {
+		defer cancel()
+		for _, x := range batch[1:] {
+			select {
+			case <-x.ctx.Done():
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
