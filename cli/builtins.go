@@ -32,7 +32,7 @@ func (b *builtins) flags(cmd *cobra.Command) {
 	flags.StringSliceVar(&b.execConfig.Users, "exec-user", nil, "`users` that commands run as: the first unless a job names another; needs root")
 	flags.StringSliceVar(&b.execConfig.Env, "exec-env", nil, "more `variables` of the agent that commands get, as in HTTP_PROXY,JAVA_*")
 	flags.Var(pairsFlag{&b.execLimits}, "exec-limit", "what a command may use at most, as in memory=1GiB, cpus=2, processes=200, cpu_time=10m, open_files=1000 or file_size=1GiB; may be repeated")
-	flags.StringVar(&b.execConfig.Groups, "exec-cgroup", "", "`folder` of a control group (v2) for commands (default: the agent's own when systemd delegates it)")
+	flags.StringVar(&b.execConfig.Cgroup, "exec-cgroup", "", "`folder` of a control group (v2) for commands (default: the agent's own when systemd delegates it)")
 	flags.BoolVar(&b.http, "http-requests", false, "let jobs make HTTP requests to public addresses")
 	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil, "`addresses` that requests may go to although they are not public, as in 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&b.file.Dir, "file", "", "`folder` whose files jobs and \"orrery cp\" may read and write")
@@ -73,7 +73,7 @@ func (b *builtins) add(ag *agent.Agent, cfg *agent.Config) error {
 		}
 	}
 	if b.update.kept != nil {
-		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.update.key, Path: b.update.kept.Path, Restart: b.update.kept.Update, Allow: b.httpConfig.Allow, Older: older}); err != nil {
+		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.update.key, Path: b.update.kept.Path, Restart: b.update.kept.Update, Allow: b.httpConfig.Allow, CheckDowngrade: older}); err != nil {
 			return usagef("--http-allow: %s", err)
 		}
 	}

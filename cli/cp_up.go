@@ -138,7 +138,7 @@ func (c *copier) send(ctx context.Context, source, target string, old *builtin.F
 	args := map[string]any{"path": target, "size": info.Size(), "sha256": sum, "mode": strconv.FormatUint(uint64(info.Mode().Perm()), 8)}
 	buf := make([]byte, sendPart)
 	for again := false; ; {
-		r, err := ask[builtin.FilePut](ctx, c, "file.put", args, hashTime)
+		r, err := ask[builtin.FilePutResult](ctx, c, "file.put", args, hashTime)
 		if e, ok := errors.AsType[*client.CallError](err); ok && !again && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "checksum" {
 			again = true // what an interrupted copy had left was damaged
 			delete(args, "data")

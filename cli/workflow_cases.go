@@ -50,7 +50,7 @@ what can stand in them.`,
 				}
 				for i := range results {
 					total++
-					if len(results[i].Wrong) > 0 {
+					if len(results[i].Failures) > 0 {
 						failed++
 					}
 					if err := a.showCase(path, &results[i], verbose); err != nil {
@@ -93,18 +93,18 @@ func caseFiles(args []string) (files []string, err error) {
 
 func (a *app) showCase(path string, r *workflowtest.Result, verbose bool) error {
 	if a.json {
-		return a.line(workflowCase{File: path, Name: r.Name, OK: len(r.Wrong) == 0, Wrong: r.Wrong, Run: r.Run})
+		return a.line(workflowCase{File: path, Name: r.Name, OK: len(r.Failures) == 0, Wrong: r.Failures, Run: r.Run})
 	}
-	if len(r.Wrong) > 0 {
-		a.printf("%s: %s: FAILED\n  %s\n", path, r.Name, strings.Join(r.Wrong, "\n  "))
+	if len(r.Failures) > 0 {
+		a.printf("%s: %s: FAILED\n  %s\n", path, r.Name, strings.Join(r.Failures, "\n  "))
 	} else if verbose {
 		a.printf("%s: %s: ok\n", path, r.Name)
 	}
 	if verbose && r.Run != nil {
-		for _, b := range r.Begun {
-			a.printf("  %8s  %s\n", b.At.Sub(workflowtest.Begin), b)
+		for _, b := range r.Started {
+			a.printf("  %8s  %s\n", b.At.Sub(workflowtest.StartTime), b)
 		}
-		a.printf("  %8s  %s\n", r.Run.EndedAt.Sub(workflowtest.Begin), r.Run.State)
+		a.printf("  %8s  %s\n", r.Run.EndedAt.Sub(workflowtest.StartTime), r.Run.State)
 	}
 	return nil
 }

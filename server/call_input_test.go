@@ -82,7 +82,7 @@ func TestCallInput(t *testing.T) {
 		})
 		agent.Handle(a, "sum", func(_ context.Context, j *agent.Job[int]) (int, error) {
 			sum := j.Args
-			for n, err := range agent.Values[int](j.RawJob) {
+			for n, err := range agent.InputValues[int](j.RawJob) {
 				if err != nil {
 					return 0, err
 				}

@@ -26,7 +26,7 @@ func TestRelay_call(t *testing.T) {
 			id := fmt.Sprint("a", i)
 			w.agent(id, 1, []string{x.url}, func(_ context.Context, j *agent.Job[job.JSON]) error {
 				j.Logf("%s at %s", j.Args, id)
-				if !j.Called() || j.ID != 0 {
+				if !j.IsCall() || j.ID != 0 {
 					t.Errorf("it is job %d", j.ID)
 				}
 				return agent.Permanent(errors.New(id))

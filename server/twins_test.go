@@ -41,7 +41,7 @@ func TestTwin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	agent.Twin(a, func(_ context.Context, desired gear) (gear, error) { return desired, nil })
+	agent.HandleTwin(a, func(_ context.Context, desired gear) (gear, error) { return desired, nil })
 	actx, stop := context.WithCancel(ctx)
 	var running, writing sync.WaitGroup
 	running.Go(func() {

@@ -55,8 +55,8 @@ func (d device) handle(a *agent.Agent) { agent.Handle(a, "measure", d.measure) }
 
 func (d device) measure(ctx context.Context, j *agent.Job[Measure]) ([]float64, error) {
 	var samples []float64
-	if len(j.Saved) > 0 { // of a device that was switched off
-		if err := json.Unmarshal(j.Saved, &samples); err != nil {
+	if len(j.LastCheckpoint) > 0 { // of a device that was switched off
+		if err := json.Unmarshal(j.LastCheckpoint, &samples); err != nil {
 			return nil, err
 		}
 		j.Logf("going on after %d samples", len(samples))

@@ -74,10 +74,10 @@ func (c *checker) workflow(source, input string) {
 		return ""
 	})
 	c.run("transition", func() string {
-		m := &workflowtest.Machine{}
+		m := &workflowtest.Simulator{}
 		id := m.Start(d, job.JSON(input))
 		if m.Run(id).TransitionCount == 0 {
-			m.Steps(1)
+			m.RunEvents(1)
 		}
 		if err := m.Run(id).Error; err != nil {
 			return err.Message

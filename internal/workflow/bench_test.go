@@ -60,7 +60,7 @@ steps:
 		d := must(b, tt.text)
 		b.Run(tt.name, func(b *testing.B) {
 			b.ReportAllocs()
-			w := nothing{workflowtest.Begin}
+			w := nothing{workflowtest.StartTime}
 			for b.Loop() {
 				r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"name":"ann"}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
 				for turns := 0; r.State == job.RunRunning; turns++ {
@@ -101,7 +101,7 @@ func BenchmarkLoop(b *testing.B) {
 	d := must(b, "workflow: w\ninput: {all: {type: array}}\nsteps: [{id: each, foreach: \"${{ input.all }}\", job: noop, with: {of: \"${{ item }}\"}}]\n")
 	all := append(bytes.Repeat([]byte("1234567,"), 100_000-1), "1]"...)
 	r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"all":[` + string(all) + `}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
-	w := &oneItem{nothing: nothing{workflowtest.Begin}, it: &job.RunItem{State: job.StepRunning, Job: 7}}
+	w := &oneItem{nothing: nothing{workflowtest.StartTime}, it: &job.RunItem{State: job.StepRunning, Job: 7}}
 	t := workflow.Advance(d, r, w)
 	if len(t.Jobs) != 100 {
 		b.Fatalf("%d jobs", len(t.Jobs))

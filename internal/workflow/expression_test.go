@@ -17,9 +17,9 @@ func compute(t *testing.T, text, input string) string {
 	if d == nil {
 		return problems[0].Message
 	}
-	m := &workflowtest.Machine{}
+	m := &workflowtest.Simulator{}
 	id := m.Start(d, job.JSON(input))
-	m.Steps(10)
+	m.RunEvents(10)
 	if r := m.Run(id); r.Error != nil {
 		return r.Error.Message
 	}

@@ -48,11 +48,11 @@ func FuzzParse(f *testing.F) {
 		if _, wrong := d.Key(in, nil); wrong != nil && wrong.Message == "" {
 			t.Error("the key can't be computed, and nobody says why")
 		}
-		m := &workflowtest.Machine{Play: func(w workflowtest.Work) workflowtest.Outcome {
-			return workflowtest.Outcome{Output: job.JSON(`{"a":[1,"b",null]}`), Takes: job.Second}
+		m := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
+			return workflowtest.Outcome{Output: job.JSON(`{"a":[1,"b",null]}`), Duration: job.Second}
 		}}
 		id := m.Start(d, in)
-		m.Steps(2000)
+		m.RunEvents(2000)
 		r := m.Run(id)
 		if !r.State.Ended() && len(m.Explain(id)) == 0 {
 			t.Error("nothing explains why the run has not ended")
@@ -84,9 +84,9 @@ func FuzzExpression(f *testing.F) {
 		if d == nil {
 			return
 		}
-		m := &workflowtest.Machine{}
+		m := &workflowtest.Simulator{}
 		id := m.Start(d, job.JSON(input))
-		m.Steps(100)
+		m.RunEvents(100)
 		r := m.Run(id)
 		if !r.State.Ended() {
 			t.Fatalf("the run is %s", r.State)

@@ -45,9 +45,9 @@ func mustParse(t *testing.T, source string) *workflow.Definition {
 
 func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
 	d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {if: "+costly+", set: 1}\n", 12))
-	m := &workflowtest.Machine{}
+	m := &workflowtest.Simulator{}
 	id := m.Start(d, costlyInput())
-	m.Steps(100)
+	m.RunEvents(100)
 	if r := m.Run(id); r.State != job.RunCompleted || r.TransitionCount < 4 {
 		t.Errorf("the run is %s after %d transitions: %+v", r.State, r.TransitionCount, r.Error)
 	}
@@ -58,9 +58,9 @@ func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
 }
 
 func TestExpressionsOfOneValueShareABudget(t *testing.T) {
-	m := &workflowtest.Machine{}
+	m := &workflowtest.Simulator{}
 	id := m.Start(mustParse(t, "workflow: w\nsteps: [{set: ["+costly+", "+costly+"]}]"), costlyInput())
-	m.Steps(100)
+	m.RunEvents(100)
 	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "exceeds the work limit") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
 	}
@@ -96,9 +96,9 @@ func TestStepsCannotStoreUnboundedText(t *testing.T) {
 		"log":      `log: "${{ input.s }}"`,
 	} {
 		d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {"+step+", needs: [], on_error: continue}\n", steps))
-		m := &workflowtest.Machine{}
+		m := &workflowtest.Simulator{}
 		id := m.Start(d, job.JSON(`{"s":"`+strings.Repeat("a", 5000)+`"}`))
-		m.Steps(steps)
+		m.RunEvents(steps)
 		r := m.Run(id)
 		size := 0
 		for _, s := range r.Steps {
@@ -119,9 +119,9 @@ func TestOutputsCannotNestWithoutLimit(t *testing.T) {
 	for i := range 5 {
 		source += fmt.Sprintf("- {id: s%d, set: %s\"${{ steps.s%d.output }}\"%s}\n", i+1, strings.Repeat("[", 40), i, strings.Repeat("]", 40))
 	}
-	m := &workflowtest.Machine{}
+	m := &workflowtest.Simulator{}
 	id := m.Start(mustParse(t, source), nil)
-	m.Steps(10)
+	m.RunEvents(10)
 	if r := m.Run(id); r.State != job.RunFailed || r.Error.Step != "s4" || !strings.Contains(r.Error.Message, "nested 160 levels deep") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
 	}
@@ -143,9 +143,9 @@ func TestDeletionsCannotTriggerWorkflows(t *testing.T) {
 
 func TestStepErrorsDoNotGrowInJSON(t *testing.T) {
 	t.Parallel()
-	m := &workflowtest.Machine{}
+	m := &workflowtest.Simulator{}
 	id := m.Start(mustParse(t, `{workflow: w, steps: [{fail: "${{ input.s }}"}]}`), job.JSON(`{"s":"a\u0001b\nc"}`))
-	m.Steps(2)
+	m.RunEvents(2)
 	if got := m.Run(id).Steps[0].Error.Message; got != "a b\nc" {
 		t.Errorf("the message is %q", got)
 	}
@@ -158,17 +158,17 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 	for i := range steps {
 		source += fmt.Sprintf("- {id: s%d, approval: {count: 2}, needs: [], on_error: continue}\n", i)
 	}
-	d, m := mustParse(t, source), &workflowtest.Machine{}
+	d, m := mustParse(t, source), &workflowtest.Simulator{}
 	id := m.Start(d, nil)
-	m.Steps(1)
+	m.RunEvents(1)
 	rejected := 0
 	for i := range steps {
 		vote := job.RunMessage{Kind: job.RunVote, Step: fmt.Sprint("s", i), Approve: true, Payload: job.JSON(`"` + strings.Repeat("x", 64000) + `"`)}
 		if err := d.Vote(m.Run(id), &vote); err != nil && err.Kind == job.TooLarge {
 			rejected++
 		}
-		m.Tell(id, vote) // as if it had been checked before the others arrived
-		m.Steps(1)
+		m.Send(id, vote) // as if it had been checked before the others arrived
+		m.RunEvents(1)
 	}
 	if size := m.Run(id).Msgsize(); rejected == 0 || size > job.MaxRunSize+steps*1000 {
 		t.Errorf("%d answers were rejected, and the run has %d bytes", rejected, size)
@@ -177,9 +177,9 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 
 func TestInvalidComputedSelectorIsReported(t *testing.T) {
 	t.Parallel()
-	m := &workflowtest.Machine{}
+	m := &workflowtest.Simulator{}
 	id := m.Start(mustParse(t, `{workflow: w, steps: [{job: t, agents: {match: "${{ input.s }}"}}]}`), job.JSON(`{"s":"e=x &&& ("}`))
-	m.Steps(2)
+	m.RunEvents(2)
 	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "is invalid") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
 	}

@@ -73,7 +73,7 @@ type script struct {
 	t    *testing.T
 	d    *workflow.Definition
 	all  map[string]*workflow.Definition
-	m    *workflowtest.Machine
+	m    *workflowtest.Simulator
 	said strings.Builder
 	last struct {
 		run job.ID
@@ -135,7 +135,7 @@ func (s *script) command(text string) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.m.Until(s.m.Now().Add(d))
+		s.m.RunUntil(s.m.Now().Add(d))
 		return
 	case "explain":
 		for _, line := range s.m.Explain(id) {
@@ -156,7 +156,7 @@ func (s *script) command(text string) {
 	case "approve", "reject":
 		msg.Kind, msg.Step, msg.Approve = job.RunVote, words[1], words[0] == "approve"
 	case "event":
-		s.m.Event(job.JSON(strings.TrimPrefix(first, "event ")))
+		s.m.PublishEvent(job.JSON(strings.TrimPrefix(first, "event ")))
 	case "pause":
 		msg.Kind = job.RunPause
 	case "resume":
@@ -175,9 +175,9 @@ func (s *script) command(text string) {
 	}
 	if msg.Kind != 0 {
 		s.last.run, s.last.msg = id, msg
-		s.m.Tell(id, msg)
+		s.m.Send(id, msg)
 	}
-	s.m.Until(s.m.Now())
+	s.m.RunUntil(s.m.Now())
 	if s.said.Len() == 0 {
 		s.say("nothing")
 	}
@@ -207,13 +207,13 @@ func (s *script) start(input job.JSON) {
 		return
 	}
 	s.jobs = make(map[string][]job.ID)
-	s.m = &workflowtest.Machine{
-		Workflows: s.all, Turned: s.turned,
-		Play:   func(workflowtest.Work) workflowtest.Outcome { return workflowtest.Outcome{Hangs: true} },
-		Agents: func(string) []string { return []string{"a1", "a2", "a3", "a4"} },
+	s.m = &workflowtest.Simulator{
+		Workflows: s.all, OnTransition: s.turned,
+		Execute: func(workflowtest.Work) workflowtest.Outcome { return workflowtest.Outcome{Hangs: true} },
+		Agents:  func(string) []string { return []string{"a1", "a2", "a3", "a4"} },
 	}
 	s.m.Start(s.d, in)
-	s.m.Until(s.m.Now())
+	s.m.RunUntil(s.m.Now())
 }
 
 // ended makes the message of what did a step.
@@ -265,16 +265,16 @@ func (s *script) turned(_ *workflow.Definition, before, after *job.Run, t *workf
 		if j.Template.Requires != "" {
 			requires = " on " + j.Template.Requires
 		}
-		s.say("  + job %s %s%s%s", workflowtest.Begun{Step: j.Step, Item: j.Item}, j.Template.Type, requires, valueText(" with", j.Template.Payload))
+		s.say("  + job %s %s%s%s", workflowtest.StartedStep{Step: j.Step, Item: j.Item}, j.Template.Type, requires, valueText(" with", j.Template.Payload))
 	}
 	for _, c := range t.Runs {
-		s.say("  + run %s %s%s", workflowtest.Begun{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
+		s.say("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
 	}
 	for _, o := range t.Reopen {
-		s.say("  + run %d goes on for %s to %s", o.Run, workflowtest.Begun{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.Word])
+		s.say("  + run %d goes on for %s to %s", o.Run, workflowtest.StartedStep{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.Word])
 	}
 	for _, c := range t.Cancel {
-		s.say("  - stop %s: %s", workflowtest.Begun{Step: c.Step, Item: c.Item}, c.Reason)
+		s.say("  - stop %s: %s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Reason)
 	}
 	if w := after.WakeAt; w > 0 && w != before.WakeAt {
 		s.say("  wake in %s", max(0, w.Sub(s.m.Now())))

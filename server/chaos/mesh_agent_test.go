@@ -100,7 +100,7 @@ func (b *notebook) answerCalls(a *agent.Agent) {
 		return struct{}{}, nil
 	})
 	told := 0
-	agent.Twin(a, func(ctx context.Context, desired job.JSON) (job.JSON, error) {
+	agent.HandleTwin(a, func(ctx context.Context, desired job.JSON) (job.JSON, error) {
 		told++
 		if err := a.Report(ctx, map[string]int{fmt.Sprint("told-", os.Getpid()): told}); err != nil {
 			return nil, err

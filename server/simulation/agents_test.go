@@ -114,7 +114,7 @@ func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
 		agent.Handle(a, typ, handle)
 	}
 	if name == jsonAgent {
-		agent.Twin(a, func(_ context.Context, desired job.JSON) (job.JSON, error) { return desired, nil })
+		agent.HandleTwin(a, func(_ context.Context, desired job.JSON) (job.JSON, error) { return desired, nil })
 	}
 	return a
 }

@@ -104,7 +104,7 @@ func handle(a *agent.Agent) {
 		return nil, err
 	})
 	agent.Handle(a, "conformance.sum", func(_ context.Context, j *agent.Job[args]) (sum int, _ error) {
-		for n, err := range agent.Values[int](j.RawJob) {
+		for n, err := range agent.InputValues[int](j.RawJob) {
 			if err != nil {
 				return 0, err
 			}
@@ -128,10 +128,10 @@ func handle(a *agent.Agent) {
 				return nil, err
 			}
 		}
-		if j.Saved == nil {
+		if j.LastCheckpoint == nil {
 			return nil, nil
 		}
-		return string(j.Saved), nil
+		return string(j.LastCheckpoint), nil
 	})
 	agent.Handle(a, "conformance.snooze", func(_ context.Context, j *agent.Job[args]) (any, error) {
 		return nil, agent.Snooze(time.Duration(j.Args.MS) * time.Millisecond)

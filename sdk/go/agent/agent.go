@@ -19,9 +19,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/internal/local"
 )
 
-// stopGrace is how long handlers have to return after they were told to stop
+// handlerStopTimeout is how long handlers have to return after they were told to stop
 // because the agent ends.
-const stopGrace = 10 * time.Second
+const handlerStopTimeout = 10 * time.Second
 
 // goodbyeTimeout bounds how long the agent sends results and its goodbye when all handlers
 // have stopped.
@@ -30,37 +30,37 @@ const goodbyeTimeout = 2 * time.Second
 // Agent executes jobs. Make one with New, give it handlers with Handle, and call
 // Run once.
 type Agent struct {
-	cfg      Config
-	log      *slog.Logger
-	exec     *executor
-	calls    calls
-	inbox    inbox
-	twin     twin
-	nodes    *nodes
-	logQueue *logqueue.Queue
-	tokens   *tokenSource
-	// local is nil without Config.Outbox.
-	local *local.Runner
-	// claimed pins the lock file of Config.Outbox.
-	claimed atomicfs.Pins
+	cfg       Config
+	log       *slog.Logger
+	executor  *executor
+	calls     callRegistry
+	inbox     messageInbox
+	twin      twinState
+	nodeAddrs *nodeList
+	logQueue  *logqueue.Queue
+	tokens    *tokenSource
+	// localSchedules is nil without Config.Outbox.
+	localSchedules *local.Runner
+	// outboxLock pins the lock file of Config.Outbox.
+	outboxLock atomicfs.Pins
 	// dial and leaderless are replaced by tests.
-	dial       func(ctx context.Context, addr string) (conn, error)
-	leaderless func(ctx context.Context) bool
-	link       atomic.Pointer[session]
-	// saidGoodbye is set when the goodbye has been sent.
-	saidGoodbye atomic.Bool
-	// woken has room for one token; it has the next tick of runHeartbeats come at once.
-	woken chan struct{}
+	dial         func(ctx context.Context, addr string) (frameConn, error)
+	isLeaderless func(ctx context.Context) bool
+	session      atomic.Pointer[session]
+	// byeSent is set when the goodbye has been sent.
+	byeSent atomic.Bool
+	// wakeTicker has room for one token; it has the next tick of runHeartbeats come at once.
+	wakeTicker chan struct{}
 
 	// closing is closed by Close, leaving when a node wants the agent to go, and
 	// done when Run has returned.
-	closing, leaving, done chan struct{}
-	// anew is set before leaving is closed.
-	anew                 bool
-	closeOnce, leaveOnce sync.Once
+	closing, drainRequested, done chan struct{}
+	// restartRequested is set before leaving is closed.
+	restartRequested     bool
+	closeOnce, drainOnce sync.Once
 
-	setup        sync.Mutex
-	begun        bool
+	setupMu      sync.Mutex
+	started      bool
 	handlers     map[string]HandlerFunc
 	middleware   []Middleware
 	capabilities []job.Capability
@@ -75,24 +75,24 @@ func New(cfg Config) (*Agent, error) {
 	}
 	log, queue := logqueue.Wrap(cfg.Log)
 	a := &Agent{
-		cfg:      cfg,
-		log:      log.With("agent", cfg.ID),
-		logQueue: queue,
-		tokens:   newTokenSource(cfg.Token, cfg.TokenFile),
-		nodes:    newNodes(cfg.Addrs),
-		woken:    make(chan struct{}, 1),
-		closing:  make(chan struct{}),
-		leaving:  make(chan struct{}),
-		done:     make(chan struct{}),
-		handlers: make(map[string]HandlerFunc),
+		cfg:            cfg,
+		log:            log.With("agent", cfg.ID),
+		logQueue:       queue,
+		tokens:         newTokenSource(cfg.Token, cfg.TokenFile),
+		nodeAddrs:      newNodeList(cfg.Addrs),
+		wakeTicker:     make(chan struct{}, 1),
+		closing:        make(chan struct{}),
+		drainRequested: make(chan struct{}),
+		done:           make(chan struct{}),
+		handlers:       make(map[string]HandlerFunc),
 	}
-	a.dial, a.leaderless = a.dialWebSocket, a.askNodes
-	a.exec = &executor{
-		slots: cfg.Slots, out: newOutgoing(), now: newClock(suspended).now, wake: a.wake, log: a.log,
-		hooks: cfg.Hooks, held: make(map[job.ID]*attempt),
+	a.dial, a.isLeaderless = a.dialWebSocket, a.probeLeaderless
+	a.executor = &executor{
+		slots: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(suspended).now, triggerTick: a.triggerTick, log: a.log,
+		hooks: cfg.Hooks, attempts: make(map[job.ID]*attempt),
 	}
-	a.calls.exec = a.exec
-	a.twin.out, a.twin.news, a.twin.welcomed = a.exec.out, make(chan struct{}, 1), make(chan struct{}, 1)
+	a.calls.executor = a.executor
+	a.twin.sendQueue, a.twin.desiredChanged, a.twin.reconnected = a.executor.sendQueue, make(chan struct{}, 1), make(chan struct{}, 1)
 	return a, nil
 }
 
@@ -108,9 +108,9 @@ func (a *Agent) Addrs() []string { return slices.Clone(a.cfg.Addrs) }
 // Use adds middleware around every handler; the first one added is the outermost.
 // It panics after Run has begun.
 func (a *Agent) Use(mw ...Middleware) {
-	a.setup.Lock()
-	defer a.setup.Unlock()
-	if a.begun {
+	a.setupMu.Lock()
+	defer a.setupMu.Unlock()
+	if a.started {
 		panic("agent: Use after Run")
 	}
 	a.middleware = append(a.middleware, mw...)
@@ -126,16 +126,16 @@ func (a *Agent) Use(mw ...Middleware) {
 // the other. It returns a *RefusedError when a node says that trying again cannot
 // help, and another error when it is called a second time.
 func (a *Agent) Run(ctx context.Context) error {
-	if err := a.begin(); err != nil {
+	if err := a.markStarted(); err != nil {
 		return err
 	}
 	defer close(a.done)
 	defer a.logQueue.Flush()
-	if err := a.prepare(ctx); err != nil {
+	if err := a.buildHandlers(ctx); err != nil {
 		return err
 	}
 	if a.cfg.Outbox != "" {
-		claim, err := a.openFolder()
+		claim, err := a.openOutboxDir()
 		if err != nil {
 			return fmt.Errorf("agent: folder %s: %w", a.cfg.Outbox, err)
 		}
@@ -144,28 +144,28 @@ func (a *Agent) Run(ctx context.Context) error {
 	// Handlers and the connection outlive ctx by the time that draining takes.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	var running, storing sync.WaitGroup
-	defer a.finishStoring(&storing)
+	defer a.flushSpool(&storing)
 	defer running.Wait()
 	defer end()
 	running.Go(func() { a.runHeartbeats(life) })
-	if a.twin.apply != nil {
+	if a.twin.handler != nil {
 		running.Go(func() { a.runTwin(life) })
 	}
 	lost := make(chan error, 1)
-	if a.local != nil {
-		storing.Go(func() { lost <- a.watchFolder(life) })
-		storing.Go(func() { a.local.Run(life) })
-		storing.Go(func() { a.exec.runShelf(life) })
+	if a.localSchedules != nil {
+		storing.Go(func() { lost <- a.watchOutboxDir(life) })
+		storing.Go(func() { a.localSchedules.Run(life) })
+		storing.Go(func() { a.executor.runSpool(life) })
 	}
 	refused := make(chan error, 1)
-	running.Go(func() { refused <- a.stayConnected(life) })
+	running.Go(func() { refused <- a.reconnectLoop(life) })
 
 	var err, reason error // reason is returned after a successful drain
 	select {
 	case err = <-refused:
 	case <-a.closing:
-	case <-a.leaving:
-		if err = a.drain(refused); a.anew {
+	case <-a.drainRequested:
+		if err = a.drain(refused); a.restartRequested {
 			reason = ErrRestart
 		}
 	case reason = <-lost:
@@ -175,43 +175,43 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.log.Info("draining", "reason", context.Cause(ctx))
 		err = a.drain(refused)
 	}
-	a.stopAll(err == nil)
+	a.shutdown(err == nil)
 	return cmp.Or(err, reason)
 }
 
-// finishStoring waits for the goroutines that write to Config.Outbox, and then brings the stored
-// results up to date. It gives up after stopGrace.
-func (a *Agent) finishStoring(storing *sync.WaitGroup) {
-	if a.local == nil {
+// flushSpool waits for the goroutines that write to Config.Outbox, and then brings the stored
+// results up to date. It gives up after handlerStopTimeout.
+func (a *Agent) flushSpool(storing *sync.WaitGroup) {
+	if a.localSchedules == nil {
 		return
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		storing.Wait()
-		a.exec.shelve()
-		a.exec.removeObsolete()
+		a.executor.spoolResults()
+		a.executor.removeObsoleteFiles()
 	}()
 	select {
 	case <-done:
-	case <-time.After(stopGrace):
+	case <-time.After(handlerStopTimeout):
 		a.log.Warn("the outbox directory is not responding; undelivered results may be lost", "path", a.cfg.Outbox)
 	}
 }
 
-// begin ends the time in which handlers can be added.
-func (a *Agent) begin() error {
-	a.setup.Lock()
-	defer a.setup.Unlock()
-	if a.begun {
+// markStarted ends the time in which handlers can be added.
+func (a *Agent) markStarted() error {
+	a.setupMu.Lock()
+	defer a.setupMu.Unlock()
+	if a.started {
 		return errors.New("agent: Run was called a second time, or after Close")
 	}
-	a.begun = true
+	a.started = true
 	return nil
 }
 
-// prepare fixes the handlers.
-func (a *Agent) prepare(ctx context.Context) error {
+// buildHandlers fixes the handlers.
+func (a *Agent) buildHandlers(ctx context.Context) error {
 	handlers := make(map[string]HandlerFunc, len(a.handlers))
 	for typ, h := range a.handlers {
 		for _, mw := range slices.Backward(a.middleware) {
@@ -226,20 +226,20 @@ func (a *Agent) prepare(ctx context.Context) error {
 		}
 	}
 	slices.SortFunc(a.capabilities, func(x, y job.Capability) int { return strings.Compare(x.Type, y.Type) })
-	a.exec.handlers = handlers
-	a.exec.base = context.WithoutCancel(ctx)
+	a.executor.handlers = handlers
+	a.executor.baseCtx = context.WithoutCancel(ctx)
 	return nil
 }
 
 // drain waits until nothing is held any more, but not longer than it may.
 func (a *Agent) drain(refused <-chan error) error {
-	a.exec.drain("the agent is stopping")
+	a.executor.drain("the agent is stopping")
 	timeout := time.NewTimer(a.cfg.DrainTimeout) // fires at once when negative
 	defer timeout.Stop()
-	awaited := append(a.calls.returned(), a.exec.empty())
-	if a.local != nil {
-		go a.local.Drain() // it may be waiting for the disk
-		awaited = append(awaited, a.local.Idle())
+	awaited := append(a.calls.doneChannels(), a.executor.whenEmpty())
+	if a.localSchedules != nil {
+		go a.localSchedules.Drain() // it may be waiting for the disk
+		awaited = append(awaited, a.localSchedules.Idle())
 	}
 	for _, done := range awaited {
 		select {
@@ -257,29 +257,29 @@ func (a *Agent) drain(refused <-chan error) error {
 
 // stopHandlers tells all handlers to stop, and waits a little for them.
 func (a *Agent) stopHandlers() {
-	a.exec.drain("the agent is stopping")
-	a.exec.abort()
-	a.calls.abort()
-	grace := time.NewTimer(stopGrace)
+	a.executor.drain("the agent is stopping")
+	a.executor.cancelAll()
+	a.calls.cancelAll()
+	grace := time.NewTimer(handlerStopTimeout)
 	defer grace.Stop()
-	awaited := append(a.calls.returned(), a.exec.idle())
-	if a.local != nil {
-		go a.local.Abort(&stopCause{why: ErrStopped}) // it may be waiting for the disk
-		awaited = append(awaited, a.local.Idle())
+	awaited := append(a.calls.doneChannels(), a.executor.whenIdle())
+	if a.localSchedules != nil {
+		go a.localSchedules.Abort(&stopCause{err: ErrStopped}) // it may be waiting for the disk
+		awaited = append(awaited, a.localSchedules.Idle())
 	}
 	for _, idle := range awaited {
 		select {
 		case <-idle:
 		case <-grace.C:
-			runs, _ := a.exec.unfinished()
-			a.log.Warn("handlers don't return and are left behind", "count", runs+len(a.calls.returned()))
+			runs, _ := a.executor.countUnfinished()
+			a.log.Warn("handlers don't return and are left behind", "count", runs+len(a.calls.doneChannels()))
 			return
 		}
 	}
 }
 
-// stopAll stops the handlers and says goodbye.
-func (a *Agent) stopAll(polite bool) {
+// shutdown stops the handlers and says goodbye.
+func (a *Agent) shutdown(polite bool) {
 	a.stopHandlers()
 	if !polite {
 		return
@@ -289,22 +289,22 @@ func (a *Agent) stopAll(polite bool) {
 	last := time.NewTimer(goodbyeTimeout)
 	defer last.Stop()
 	select {
-	case <-a.exec.delivered():
+	case <-a.executor.whenDelivered():
 	case <-last.C:
 	}
-	s := a.link.Load()
+	s := a.session.Load()
 	if s == nil {
 		return
 	}
-	a.exec.heartbeat(nil)
-	a.exec.out.send(wire.Message{Bye: &wire.Bye{Reason: "the agent is stopping"}})
+	a.executor.sendHeartbeat(nil)
+	a.executor.sendQueue.send(wire.Message{Bye: &wire.Bye{Reason: "the agent is stopping"}})
 	select {
-	case <-a.exec.out.flushed():
-		a.saidGoodbye.Store(true)
-		s.conn.leave()
+	case <-a.executor.sendQueue.flushed():
+		a.byeSent.Store(true)
+		s.conn.closeGracefully()
 	case <-last.C:
 	}
-	if _, results := a.exec.unfinished(); results > 0 {
+	if _, results := a.executor.countUnfinished(); results > 0 {
 		a.log.Warn("results were not acknowledged", "count", results)
 	}
 }
@@ -315,10 +315,10 @@ func (a *Agent) stopAll(polite bool) {
 func (a *Agent) Close() error {
 	a.closeOnce.Do(func() {
 		close(a.closing)
-		a.setup.Lock()
-		defer a.setup.Unlock()
-		if !a.begun {
-			a.begun = true
+		a.setupMu.Lock()
+		defer a.setupMu.Unlock()
+		if !a.started {
+			a.started = true
 			close(a.done)
 		}
 	})
@@ -330,14 +330,14 @@ func (a *Agent) Close() error {
 // goodbye; the process is to end, and to be started again.
 var ErrRestart = errors.New("the agent was told to restart")
 
-// finishAndLeave is what a node asked for.
-func (a *Agent) finishAndLeave(d *wire.Drain) {
-	a.leaveOnce.Do(func() {
+// handleDrain is what a node asked for.
+func (a *Agent) handleDrain(d *wire.Drain) {
+	a.drainOnce.Do(func() {
 		a.log.Info("draining, as the node asks", "reason", d.Reason, "restart", d.Restart)
-		a.anew = d.Restart
-		close(a.leaving)
+		a.restartRequested = d.Restart
+		close(a.drainRequested)
 	})
 }
 
-// wake has the next tick of runHeartbeats come at once.
-func (a *Agent) wake() { kick(a.woken) }
+// triggerTick has the next tick of runHeartbeats come at once.
+func (a *Agent) triggerTick() { notifyNonBlocking(a.wakeTicker) }

@@ -11,83 +11,83 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// phase is where an attempt stands on this agent.
-type phase uint8
+// attemptPhase is where an attempt stands on this agent.
+type attemptPhase uint8
 
 const (
-	// waiting is in the agent's own queue.
-	waiting phase = iota
-	// running has a handler that has not returned, whatever it was told.
-	running
-	// ended has a handler that returned; the result may wait for its
+	// phaseQueued is in the agent's own queue.
+	phaseQueued attemptPhase = iota
+	// phaseRunning has a handler that has not returned, whatever it was told.
+	phaseRunning
+	// phaseFinished has a handler that returned; the result may wait for its
 	// acknowledgement.
-	ended
+	phaseFinished
 )
 
 // attempt is one attempt that this agent holds.
 type attempt struct {
-	raw RawJob
+	rawJob RawJob
 	// lease is the job's own; zero means the session's.
-	lease time.Duration
-	exec  *executor
-	out   *outgoing
-	ack   wire.Ack
+	lease     time.Duration
+	executor  *executor
+	sendQueue *sendQueue
+	ack       wire.Ack
 
 	// What follows is the executor's.
-	phase phase
-	// came is when the dispatch did, started when the handler was called.
-	came, started time.Time
-	// startBy is when it is too late for the handler to begin; zero is never.
-	startBy time.Time
+	phase attemptPhase
+	// receivedAt is when the dispatch did, started when the handler was called.
+	receivedAt, startedAt time.Time
+	// startDeadline is when it is too late for the handler to begin; zero is never.
+	startDeadline time.Time
 	// startSent is set when the cluster was told so in this session.
 	startSent bool
 	// leaseLost means that the handler was told to stop because the lease has ended.
 	leaseLost bool
 	cancel    context.CancelCauseFunc
-	// older is another attempt of the same job that is still here; successor waits
+	// previous is another attempt of the same job that is still here; successor waits
 	// for the end of this one.
-	older, successor *attempt
-	delivery
+	previous, successor *attempt
+	resultDelivery
 	// revoked means that nothing more is reported about the attempt; revokedAt is since when.
 	revoked   atomic.Bool
 	revokedAt time.Time
 
 	// ctx is that of the handler, written before it is called.
-	ctx   context.Context //nolint:containedctx // it is the attempt's own, and the log of the attempt has to end with it
-	log   lineBuffer
-	saved checkpoints
-	parts parts
-	// own is ctx as the handler gets it.
-	own   attemptContext
-	steps steps
+	ctx         context.Context //nolint:containedctx // it is the attempt's own, and the log of the attempt has to end with it
+	log         logBuffer
+	checkpoints checkpointState
+	output      outputStream
+	// handlerCtx is ctx as the handler gets it.
+	handlerCtx attemptContext
+	steps      stepState
 }
 
-// delivery is the way of an attempt's result.
-type delivery struct {
+// resultDelivery is the way of an attempt's result.
+type resultDelivery struct {
 	// result is written once, before the attempt is given to outgoing. shelved means that it is on
 	// disk, or is being written there.
 	result  *wire.Result
-	shelved bool
-	// order is the place in the outbox; sentAt is when the result was last given to a
+	spooled bool
+	// outboxSeq is the place in the outbox; sentAt is when the result was last given to a
 	// connection.
-	order  uint64
-	sentAt time.Time
+	outboxSeq uint64
+	sentAt    time.Time
 }
 
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
-	at := &attempt{exec: e, out: e.out, lease: milliseconds(d.Lease), ack: wire.Ack{Job: d.Job, Fence: d.Fence}}
+	at := &attempt{executor: e, sendQueue: e.sendQueue, lease: milliseconds(d.Lease), ack: wire.Ack{Job: d.Job, Fence: d.Fence}}
 	at.steps.dispatched = d.Steps
-	at.raw = newRawJob(d, at)
+	at.rawJob = newRawJob(d, at)
 	return at
 }
 
-func (at *attempt) id() job.ID       { return at.raw.ID }
-func (at *attempt) fence() job.Fence { return at.raw.Fence }
+func (at *attempt) id() job.ID       { return at.rawJob.ID }
+func (at *attempt) fence() job.Fence { return at.rawJob.Fence }
 
-// kept is about how many bytes an attempt in the outbox keeps: its result, and the payload
+// retainedBytes is about how many bytes an attempt in the outbox keeps: its result, and the payload
 // for the hooks. Its log has a bound of its own.
-func (at *attempt) kept() int {
-	n := 512 + len(at.raw.Payload) + len(at.raw.PayloadBytes) + len(at.result.Result) + len(at.result.ResultBytes)
+func (at *attempt) retainedBytes() int {
+	n := 512 + len(at.rawJob.Payload) + len(at.rawJob.PayloadBytes) + len(at.result.Result) + len(at.result.ResultBytes)
 	if e := at.result.Error; e != nil {
 		n += len(e.Message) + len(e.Stack)
 	}
@@ -97,8 +97,8 @@ func (at *attempt) kept() int {
 // execute calls the handler and finishes the attempt. It doesn't return
 // when the handler ends its goroutine (runtime.Goexit).
 func (at *attempt) execute(h HandlerFunc) {
-	if at.raw.Timeout > 0 {
-		ctx, stop := context.WithTimeoutCause(at.ctx, at.raw.Timeout, ErrTimeout)
+	if at.rawJob.Timeout > 0 {
+		ctx, stop := context.WithTimeoutCause(at.ctx, at.rawJob.Timeout, ErrTimeout)
 		defer stop()
 		at.ctx = ctx
 	}
@@ -110,26 +110,26 @@ func (at *attempt) execute(h HandlerFunc) {
 	)
 	defer func() {
 		if !returned {
-			err = unreturned(recover())
+			err = errorFromPanic(recover())
 		}
-		r := conclude(out, err, context.Cause(ctx))
+		r := buildResult(out, err, context.Cause(ctx))
 		if r != nil {
 			r.Job, r.Fence = at.id(), at.fence()
 		}
-		at.exec.finish(at, r)
-		at.exec.store()
+		at.executor.finish(at, r)
+		at.executor.spoolIfOffline()
 	}()
-	at.own = attemptContext{ctx, at}
-	out, err = h(&at.own, &at.raw)
-	if s := at.steps.left(); s != nil {
+	at.handlerCtx = attemptContext{ctx, at}
+	out, err = h(&at.handlerCtx, &at.rawJob)
+	if s := at.steps.pendingSuspension(); s != nil {
 		err = s // whatever the handler has made of it: the next attempt goes on behind the wait
 	}
 	returned = true
 }
 
-// conclude returns the result to report for what the handler returned, nil when there is
+// buildResult returns the result to report for what the handler returned, nil when there is
 // nothing to report.
-func conclude(out any, err, cause error) *wire.Result {
+func buildResult(out any, err, cause error) *wire.Result {
 	r := new(wire.Result)
 	if err == nil {
 		// Work that was done is reported as done, also when it was told to stop
@@ -139,10 +139,10 @@ func conclude(out any, err, cause error) *wire.Result {
 			return r
 		}
 		r.Outcome = "failed"
-		r.Error = failureOf(err)
+		r.Error = toWireFailure(err)
 		return r
 	}
-	if !stopped(r, cause, err) {
+	if !setErrorOutcome(r, cause, err) {
 		return nil
 	}
 	return r

@@ -12,46 +12,46 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// calls are those that the agent answers: with the handlers of jobs, beside them, and only as
+// callRegistry are those that the agent answers: with the handlers of jobs, beside them, and only as
 // long as the connection lasts over which they came.
-type calls struct {
-	exec *executor
+type callRegistry struct {
+	executor *executor
 
 	mu   sync.Mutex
-	open map[uint64]*call
+	byID map[uint64]*activeCall
 	// running are those whose handlers have not returned, of former connections too; each has a
 	// channel that is closed then.
-	running map[*call]chan struct{}
+	running map[*activeCall]chan struct{}
 }
 
-// call is one of them. What its handler says goes to whoever waits for the answer.
-type call struct {
-	id     uint64
-	forget bool
-	out    *outgoing
-	ctx    context.Context //nolint:containedctx // it is the handler's, and what it says has to end with it
-	cancel context.CancelCauseFunc
-	more   chan struct{} // capacity 1; there is new credit
-	input  *input        // nil when the caller sends nothing
+// activeCall is one of them. What its handler says goes to whoever waits for the answer.
+type activeCall struct {
+	id          uint64
+	noReply     bool
+	sendQueue   *sendQueue
+	ctx         context.Context //nolint:containedctx // it is the handler's, and what it says has to end with it
+	cancel      context.CancelCauseFunc
+	creditAdded chan struct{} // capacity 1; there is new credit
+	input       *callInput    // nil when the caller sends nothing
 
-	mu     sync.Mutex
-	credit int64
-	ended  bool
+	mu      sync.Mutex
+	credit  int64
+	replied bool
 }
 
-// begin has the handler of a call's type answer it.
-func (cs *calls) begin(m *wire.Call) {
-	c := &call{id: m.Call, forget: m.Forget, out: cs.exec.out, credit: m.Credit, more: make(chan struct{}, 1)}
-	h := cs.exec.handlers[m.Type]
+// start has the handler of a call's type answer it.
+func (cs *callRegistry) start(m *wire.Call) {
+	c := &activeCall{id: m.Call, noReply: m.Forget, sendQueue: cs.executor.sendQueue, credit: m.Credit, creditAdded: make(chan struct{}, 1)}
+	h := cs.executor.handlers[m.Type]
 	switch {
 	case h == nil:
-		c.refuse("no_handler", fmt.Sprintf("the agent has no handler for the type %q", m.Type))
+		c.reject("no_handler", fmt.Sprintf("the agent has no handler for the type %q", m.Type))
 		return
-	case cs.exec.isDraining():
-		c.refuse("draining", "the agent is draining")
+	case cs.executor.isDraining():
+		c.reject("draining", "the agent is draining")
 		return
 	}
-	ctx, cancel := context.WithCancelCause(cs.exec.base)
+	ctx, cancel := context.WithCancelCause(cs.executor.baseCtx)
 	c.cancel = cancel
 	stop := func() {}
 	if timeout := milliseconds(m.Timeout); timeout > 0 {
@@ -59,17 +59,17 @@ func (cs *calls) begin(m *wire.Call) {
 	}
 	c.ctx = ctx
 	if m.Input {
-		c.input = &input{call: c, wake: make(chan struct{}, 1)}
+		c.input = &callInput{call: c, chunkAdded: make(chan struct{}, 1)}
 	}
 	cs.mu.Lock()
-	if cs.open == nil {
-		cs.open, cs.running = make(map[uint64]*call), make(map[*call]chan struct{})
+	if cs.byID == nil {
+		cs.byID, cs.running = make(map[uint64]*activeCall), make(map[*activeCall]chan struct{})
 	}
-	cs.open[m.Call], cs.running[c] = c, make(chan struct{})
+	cs.byID[m.Call], cs.running[c] = c, make(chan struct{})
 	cs.mu.Unlock()
 	raw := &RawJob{
 		Type: m.Type, Attempt: 1, MaxAttempts: 1, Payload: m.Payload, PayloadBytes: m.PayloadBytes,
-		CreatedAt: time.Now(), Timeout: milliseconds(m.Timeout), Traceparent: m.Traceparent, told: c,
+		CreatedAt: time.Now(), Timeout: milliseconds(m.Timeout), Traceparent: m.Traceparent, sink: c,
 	}
 	go func() {
 		defer func() {
@@ -79,16 +79,16 @@ func (cs *calls) begin(m *wire.Call) {
 			defer cs.mu.Unlock()
 			close(cs.running[c])
 			delete(cs.running, c)
-			if cs.open[m.Call] == c {
-				delete(cs.open, m.Call)
+			if cs.byID[m.Call] == c {
+				delete(cs.byID, m.Call)
 			}
 		}()
-		c.answer(h, raw)
+		c.runHandler(h, raw)
 	}()
 }
 
-// returned returns a channel for each handler that runs, which is closed when it has returned.
-func (cs *calls) returned() (all []<-chan struct{}) {
+// doneChannels returns a channel for each handler that runs, which is closed when it has returned.
+func (cs *callRegistry) doneChannels() (all []<-chan struct{}) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, done := range cs.running {
@@ -97,17 +97,17 @@ func (cs *calls) returned() (all []<-chan struct{}) {
 	return all
 }
 
-// abort tells all handlers to stop, because the agent ends.
-func (cs *calls) abort() {
+// cancelAll tells all handlers to stop, because the agent ends.
+func (cs *callRegistry) cancelAll() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for c := range cs.running {
-		c.cancel(&stopCause{why: ErrStopped})
+		c.cancel(&stopCause{err: ErrStopped})
 	}
 }
 
-// answer calls the handler, and tells what became of it.
-func (c *call) answer(h HandlerFunc, raw *RawJob) {
+// runHandler calls the handler, and tells what became of it.
+func (c *activeCall) runHandler(h HandlerFunc, raw *RawJob) {
 	var (
 		out      any
 		err      error
@@ -115,106 +115,106 @@ func (c *call) answer(h HandlerFunc, raw *RawJob) {
 	)
 	defer func() {
 		if !returned {
-			err = unreturned(recover())
+			err = errorFromPanic(recover())
 		}
-		r := conclude(out, err, context.Cause(c.ctx))
+		r := buildResult(out, err, context.Cause(c.ctx))
 		if r == nil {
-			r = &wire.Result{Outcome: "cancelled", Error: failureOf(err)}
+			r = &wire.Result{Outcome: "cancelled", Error: toWireFailure(err)}
 		}
 		if r.Error != nil && (r.Error.Kind == "no_handler" || r.Error.Kind == "draining") {
 			// These kinds mean that no handler ran, so the node would try another agent.
 			r.Error.Kind = "handler_" + r.Error.Kind
 		}
-		c.end(&wire.Reply{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
+		c.sendReply(&wire.Reply{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
 	}()
 	out, err = h(c.ctx, raw)
 	returned = true
 }
 
-// unreturned is the error of a handler that has not returned: it has panicked with v, which is
+// errorFromPanic is the error of a handler that has not returned: it has panicked with v, which is
 // nil when it has ended its goroutine.
-func unreturned(v any) error {
+func errorFromPanic(v any) error {
 	if v == nil {
 		return &panicError{value: "the handler ended its goroutine (runtime.Goexit)"}
 	}
 	return &panicError{value: v, stack: debug.Stack()}
 }
 
-func (c *call) refuse(kind, message string) {
-	c.end(&wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: kind, Message: message}})
+func (c *activeCall) reject(kind, message string) {
+	c.sendReply(&wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: kind, Message: message}})
 }
 
-// end sends the answer; the handler can say nothing more.
-func (c *call) end(r *wire.Reply) {
+// sendReply sends the answer; the handler can say nothing more.
+func (c *activeCall) sendReply(r *wire.Reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended {
+	if c.replied {
 		return
 	}
-	c.ended = true
-	if !c.forget {
+	c.replied = true
+	if !c.noReply {
 		r.Call = c.id
-		c.out.send(wire.Message{Reply: r})
+		c.sendQueue.send(wire.Message{Reply: r})
 	}
 }
 
-// send sends a chunk as soon as there is credit for it. The error is why nobody waits for it.
-func (c *call) send(m *wire.Chunk) error {
-	if c.forget {
+// sendChunk sends a chunk as soon as there is credit for it. The error is why nobody waits for it.
+func (c *activeCall) sendChunk(m *wire.Chunk) error {
+	if c.noReply {
 		return nil
 	}
 	m.Call = c.id
 	for {
 		c.mu.Lock()
 		switch {
-		case c.ended:
+		case c.replied:
 			c.mu.Unlock()
 			return errors.New("agent: the call was answered")
 		case c.credit > 0:
 			c.credit -= m.Cost()
-			c.out.send(wire.Message{Chunk: m})
+			c.sendQueue.send(wire.Message{Chunk: m})
 			c.mu.Unlock()
 			return nil
 		}
 		c.mu.Unlock()
 		select {
-		case <-c.more:
+		case <-c.creditAdded:
 		case <-c.ctx.Done():
 			return context.Cause(c.ctx)
 		}
 	}
 }
 
-// line implements told.
-func (c *call) line(now time.Time, level, text string) {
+// logLines implements told.
+func (c *activeCall) logLines(now time.Time, level, text string) {
 	for one := range splitLines(text) {
-		c.text(now, level, one, false)
+		c.logFragment(now, level, one, false)
 	}
 }
 
-// text implements told.
-func (c *call) text(now time.Time, level, text string, more bool) {
-	for piece, rest := range pieces(text) {
-		_ = c.send(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more}})
+// logFragment implements told.
+func (c *activeCall) logFragment(now time.Time, level, text string, more bool) {
+	for piece, rest := range splitLongLine(text) {
+		_ = c.sendChunk(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more}})
 	}
 }
 
-// progress implements told. Only the newest counts, so one for which there is no credit is left
+// reportProgress implements told. Only the newest counts, so one for which there is no credit is left
 // out.
-func (c *call) progress(p wire.Progress) {
+func (c *activeCall) reportProgress(p wire.Progress) {
 	c.mu.Lock()
 	free := c.credit > 0
 	c.mu.Unlock()
 	if free {
-		p.Message = clip(p.Message, maxProgress)
-		_ = c.send(&wire.Chunk{Progress: &p})
+		p.Message = truncateText(p.Message, maxProgressBytes)
+		_ = c.sendChunk(&wire.Chunk{Progress: &p})
 	}
 }
 
-// allow gives a call new credit.
-func (cs *calls) allow(m *wire.Credit) {
+// handleCredit gives a call new credit.
+func (cs *callRegistry) handleCredit(m *wire.Credit) {
 	cs.mu.Lock()
-	c := cs.open[m.Call]
+	c := cs.byID[m.Call]
 	cs.mu.Unlock()
 	if c == nil {
 		return
@@ -223,33 +223,33 @@ func (cs *calls) allow(m *wire.Credit) {
 	c.credit += m.Bytes
 	c.mu.Unlock()
 	select {
-	case c.more <- struct{}{}:
+	case c.creditAdded <- struct{}{}:
 	default:
 	}
 }
 
-// hangUp ends a call for which nobody waits any more.
-func (cs *calls) hangUp(m *wire.Hangup) {
+// handleHangup ends a call for which nobody waits any more.
+func (cs *callRegistry) handleHangup(m *wire.Hangup) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c := cs.open[m.Call]; c != nil {
-		c.cancel(&stopCause{why: ErrCancelled, reason: m.Reason})
+	if c := cs.byID[m.Call]; c != nil {
+		c.cancel(&stopCause{err: ErrCancelled, reason: m.Reason})
 	}
 }
 
-// disconnected ends all calls but those for which nobody ever waited. Their handlers may take
+// handleDisconnect ends all calls but those for which nobody ever waited. Their handlers may take
 // longer, and say nothing more: the next connection gives their numbers to other calls.
-func (cs *calls) disconnected() {
+func (cs *callRegistry) handleDisconnect() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for id, c := range cs.open {
-		if !c.forget {
-			c.cancel(&stopCause{why: ErrCancelled, reason: "the connection to the caller is lost"})
+	for id, c := range cs.byID {
+		if !c.noReply {
+			c.cancel(&stopCause{err: ErrCancelled, reason: "the connection to the caller is lost"})
 			c.mu.Lock()
-			c.ended = true
+			c.replied = true
 			c.mu.Unlock()
 		}
-		delete(cs.open, id)
+		delete(cs.byID, id)
 	}
 }
 
@@ -259,7 +259,7 @@ func (cs *calls) disconnected() {
 // more. Of a job's output only the newest is kept for a moment, and nothing recorded: while nobody
 // follows the job, Send doesn't wait. The part belongs to the agent from then on.
 func (j *RawJob) Send(part any) error {
-	if j == nil || j.told == nil {
+	if j == nil || j.sink == nil {
 		return nil
 	}
 	var r wire.Result
@@ -269,20 +269,20 @@ func (j *RawJob) Send(part any) error {
 	if len(r.Result)+len(r.ResultBytes) == 0 {
 		return nil
 	}
-	return j.told.send(&wire.Chunk{Data: r.Result, Bytes: r.ResultBytes})
+	return j.sink.sendChunk(&wire.Chunk{Data: r.Result, Bytes: r.ResultBytes})
 }
 
-// Called reports whether the handler answers a call, which nobody records, instead of
+// IsCall reports whether the handler answers a call, which nobody records, instead of
 // executing a job. ID and Fence are zero then.
-func (j *RawJob) Called() bool {
-	_, ok := j.caller()
+func (j *RawJob) IsCall() bool {
+	_, ok := j.asCall()
 	return ok
 }
 
-func (j *RawJob) caller() (*call, bool) {
+func (j *RawJob) asCall() (*activeCall, bool) {
 	if j == nil {
 		return nil, false
 	}
-	c, ok := j.told.(*call)
+	c, ok := j.sink.(*activeCall)
 	return c, ok
 }

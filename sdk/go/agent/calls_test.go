@@ -10,12 +10,12 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestCall_afterReconnect has a handler answer after the connection was lost over which it was
+// TestCallAfterReconnect has a handler answer after the connection was lost over which it was
 // called: calls of the next one have the same numbers, and must not get its answer.
-func TestCall_afterReconnect(t *testing.T) {
+func TestCallAfterReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan string)
-		n := start(t, Config{Slots: 1}, func(a *Agent) {
+		n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
 			Handle(a, "slow", func(_ context.Context, j *Job[job.JSON]) (string, error) {
 				answer := <-free // whatever it is told
 				_ = j.Send("part of " + answer)
@@ -24,37 +24,37 @@ func TestCall_afterReconnect(t *testing.T) {
 			})
 		})
 		call := wire.Message{Call: &wire.Call{Call: 1, Type: "slow", Credit: 1 << 10}}
-		l := n.welcomed()
+		l := n.acceptAndWelcome()
 		l.send(call)
 		synctest.Wait()
-		l.cut()
-		l = n.welcomed()
+		l.closeNow()
+		l = n.acceptAndWelcome()
 		l.send(call)
 		synctest.Wait()
 		free <- "the first" // the older handler waits at the channel for longer
 		synctest.Wait()
-		expect(t, "messages of a call that nobody waits for", len(l.all()), 0)
+		expect(t, "messages of a call that nobody waits for", len(l.takeMessages()), 0)
 		free <- "the second"
-		expectAll(t, "messages of the other", l.kinds(), "chunk", "chunk", "reply")
+		expectAll(t, "messages of the other", l.messageKinds(), "chunk", "chunk", "reply")
 	})
 }
 
-func TestCall_whileDraining(t *testing.T) {
+func TestCallWhileDraining(t *testing.T) {
 	for name, finishes := range map[string]bool{"it is answered before the goodbye": true, "it is stopped when the time is over": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := newHold()
-				n := start(t, Config{Slots: 1, DrainTimeout: time.Second}, func(a *Agent) { Handle(a, "hold", h.run) })
-				l := n.welcomed()
+				h := newBlockingHandler()
+				n := startAgent(t, Config{Slots: 1, DrainTimeout: time.Second}, func(a *Agent) { Handle(a, "hold", h.run) })
+				l := n.acceptAndWelcome()
 				l.send(wire.Message{Call: &wire.Call{Call: 1, Type: "hold"}})
 				synctest.Wait()
 				n.stop()
-				expectAll(t, "messages", l.kinds(), "drain")
+				expectAll(t, "messages", l.messageKinds(), "drain")
 				if finishes {
-					h.free <- nil
+					h.release <- nil
 				}
-				expect(t, "Run", n.wait(), nil)
-				last := l.all()
+				expect(t, "Run", n.waitForRun(), nil)
+				last := l.takeMessages()
 				if len(last) != 2 || last[0].Reply == nil || (last[0].Reply.Outcome == "completed") != finishes || last[1].Bye == nil {
 					t.Errorf("last words: %+v", last)
 				}

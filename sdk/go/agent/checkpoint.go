@@ -11,17 +11,17 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// saveAgain is after how long without an answer a checkpoint is sent again: it may have been
+// saveRetryInterval is after how long without an answer a checkpoint is sent again: it may have been
 // lost with a connection or a leader.
-const saveAgain = time.Second
+const saveRetryInterval = time.Second
 
-// checkpoints are those of an attempt: one is under way at a time.
-type checkpoints struct {
-	saving sync.Mutex
+// checkpointState are those of an attempt: one is under way at a time.
+type checkpointState struct {
+	saveMu sync.Mutex
 
-	mu      sync.Mutex // guards the fields below
-	seq     int64
-	answers chan *wire.CheckpointAck
+	mu   sync.Mutex // guards the fields below
+	seq  int64
+	acks chan *wire.CheckpointAck
 }
 
 // Checkpoint stores data, at most 256 KiB, for the job's next attempt, which has it in Saved
@@ -34,26 +34,26 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	if len(data) > job.MaxCheckpoint {
 		return fmt.Errorf("agent: the checkpoint has %d bytes; the limit is %d", len(data), job.MaxCheckpoint)
 	}
-	if at := j.local(); at != nil {
+	if at := j.asLocalAttempt(); at != nil {
 		return at.Checkpoint(data)
 	}
-	if !j.executes() {
+	if !j.hasAttempt() {
 		return nil
 	}
 	at := j.attempt
-	c := &at.saved
-	c.saving.Lock()
-	defer c.saving.Unlock()
+	c := &at.checkpoints
+	c.saveMu.Lock()
+	defer c.saveMu.Unlock()
 	answers := make(chan *wire.CheckpointAck, 1)
 	c.mu.Lock()
 	c.seq++
-	c.answers = answers
+	c.acks = answers
 	m := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: c.seq, Data: data}}
 	c.mu.Unlock()
-	again := time.NewTicker(saveAgain)
+	again := time.NewTicker(saveRetryInterval)
 	defer again.Stop()
 	for {
-		at.out.send(m)
+		at.sendQueue.send(m)
 		select {
 		case ack := <-answers:
 			if ack.Reason != "" {
@@ -69,12 +69,12 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	}
 }
 
-// answered takes the answer to a checkpoint.
-func (c *checkpoints) answered(ack *wire.CheckpointAck) {
+// handleAck takes the answer to a checkpoint.
+func (c *checkpointState) handleAck(ack *wire.CheckpointAck) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.answers != nil && ack.Seq == c.seq {
-		c.answers <- ack
-		c.answers = nil
+	if c.acks != nil && ack.Seq == c.seq {
+		c.acks <- ack
+		c.acks = nil
 	}
 }

@@ -5,43 +5,43 @@ import (
 	"time"
 )
 
-// clock is the clock by which leases are measured: the monotonic one, plus the time
+// leaseClock is the clock by which leases are measured: the monotonic one, plus the time
 // during which the machine was suspended. The monotonic clock stands still then,
 // while the cluster gives the work away.
-type clock struct {
+type leaseClock struct {
 	// start has both readings, of the wall clock and of the monotonic one.
 	start time.Time
-	// suspended returns for how long the machine has been suspended in all.
-	suspended func() time.Duration
-	before    time.Duration
+	// totalSuspended returns for how long the machine has been suspended in all.
+	totalSuspended   func() time.Duration
+	suspendedAtStart time.Duration
 
 	// drift is how far the wall clock had moved against the monotonic one when slept
 	// was looked up, in nanoseconds.
-	drift, slept atomic.Int64
+	drift, suspendedSinceStart atomic.Int64
 }
 
-// newClock returns a clock that counts suspensions from now on.
-func newClock(suspended func() time.Duration) *clock {
-	return &clock{start: time.Now(), suspended: suspended, before: suspended()}
+// newLeaseClock returns a clock that counts suspensions from now on.
+func newLeaseClock(suspended func() time.Duration) *leaseClock {
+	return &leaseClock{start: time.Now(), totalSuspended: suspended, suspendedAtStart: suspended()}
 }
 
-// driftBelow is what the two clocks may move against each other before that can
+// maxClockDrift is what the two clocks may move against each other before that can
 // mean a suspension.
-const driftBelow = 100 * time.Millisecond
+const maxClockDrift = 100 * time.Millisecond
 
-func (c *clock) now() time.Time {
+func (c *leaseClock) now() time.Time {
 	t := time.Now()
-	return t.Add(c.observe(t.Round(0).Sub(c.start.Round(0)), t.Sub(c.start)))
+	return t.Add(c.suspendedTime(t.Round(0).Sub(c.start.Round(0)), t.Sub(c.start)))
 }
 
-// observe returns for how long the machine was suspended, given what has passed by
+// suspendedTime returns for how long the machine was suspended, given what has passed by
 // both clocks. It asks the system only when they have moved against each other:
 // after a suspension, and after somebody set the time.
-func (c *clock) observe(wall, monotonic time.Duration) time.Duration {
+func (c *leaseClock) suspendedTime(wall, monotonic time.Duration) time.Duration {
 	drift := wall - monotonic
-	if moved := drift - time.Duration(c.drift.Load()); moved > driftBelow || moved < -driftBelow {
-		c.slept.Store(int64(c.suspended() - c.before))
+	if moved := drift - time.Duration(c.drift.Load()); moved > maxClockDrift || moved < -maxClockDrift {
+		c.suspendedSinceStart.Store(int64(c.totalSuspended() - c.suspendedAtStart))
 		c.drift.Store(int64(drift))
 	}
-	return time.Duration(c.slept.Load())
+	return time.Duration(c.suspendedSinceStart.Load())
 }

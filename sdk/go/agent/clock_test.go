@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-func TestClock(t *testing.T) {
+func TestLeaseClock(t *testing.T) {
 	var slept time.Duration
 	asked := 0
-	c := newClock(func() time.Duration { asked++; return time.Hour + slept })
+	c := newLeaseClock(func() time.Duration { asked++; return time.Hour + slept })
 	expect(t, "asked by New", asked, 1)
 	for _, tt := range []struct {
 		name            string
@@ -28,10 +28,10 @@ func TestClock(t *testing.T) {
 	} {
 		slept = tt.slept
 		before := asked
-		expect(t, tt.name, c.observe(tt.wall, tt.monotonic), tt.want)
+		expect(t, tt.name, c.suspendedTime(tt.wall, tt.monotonic), tt.want)
 		expect(t, tt.name+": asked", asked > before, tt.asked)
 	}
-	if d := time.Until(newClock(suspended).now()); d > time.Second || d < -time.Second {
+	if d := time.Until(newLeaseClock(suspended).now()); d > time.Second || d < -time.Second {
 		t.Errorf("a new clock differs by %s", d)
 	}
 	if a, b := suspended(), suspended(); a < 0 || b < a-time.Second {

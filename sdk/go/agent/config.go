@@ -111,12 +111,12 @@ type Hooks struct {
 	Dropped func(j *RawJob)
 }
 
-const defaultDrain = 30 * time.Second
+const defaultDrainTimeout = 30 * time.Second
 
 // Bounds that a node has on what an agent says of itself.
 const (
-	maxQueues  = 100
-	maxVersion = 100 // bytes
+	maxQueues       = 100
+	maxVersionBytes = 100 // bytes
 )
 
 // withDefaults returns the configuration as it will be used, and all that is
@@ -134,7 +134,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.OutboxSize < 0 {
 		bad("OutboxSize is negative")
 	}
-	c.OutboxSize = cmp.Or(c.OutboxSize, maxOutbox)
+	c.OutboxSize = cmp.Or(c.OutboxSize, maxOutboxBytes)
 	addrs := make([]string, 0, len(c.Addrs))
 	for i, raw := range c.Addrs {
 		addr, err := normalizeAddr(raw)
@@ -176,13 +176,13 @@ func (c Config) withDefaults() (Config, error) {
 	if n := len(c.Queues); n > maxQueues {
 		bad("Queues has %d entries; the limit is %d", n, maxQueues)
 	}
-	if len(c.Version) > maxVersion || strings.ContainsFunc(c.Version, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		bad("Version must be at most %d printable bytes", maxVersion)
+	if len(c.Version) > maxVersionBytes || strings.ContainsFunc(c.Version, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		bad("Version must be at most %d printable bytes", maxVersionBytes)
 	}
 	if c.Format != wire.Msgpack && c.Format != wire.JSON {
 		bad("Format %d is unknown", c.Format)
 	}
-	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrain)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)
 	if c.Token+c.TokenFile != "" && !c.Insecure {
 		for _, addr := range c.Addrs {
 			if err := trust.CheckPlaintext(addr); err != nil {
@@ -191,7 +191,7 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	var err error
-	if c.HTTP, err = c.client(); err != nil {
+	if c.HTTP, err = c.httpClient(); err != nil {
 		bad("%w", err)
 	}
 	if c.Log == nil {
@@ -200,9 +200,9 @@ func (c Config) withDefaults() (Config, error) {
 	return c, errors.Join(errs...)
 }
 
-// client returns what connects. It follows no redirect: whoever has one must not get the
+// httpClient returns what connects. It follows no redirect: whoever has one must not get the
 // token.
-func (c *Config) client() (*http.Client, error) {
+func (c *Config) httpClient() (*http.Client, error) {
 	if c.HTTP != nil {
 		if c.CAFile != "" || len(c.Pins) > 0 {
 			return nil, errors.New("CAFile and Pins are for a nil HTTP; give its transport what they say")
@@ -222,11 +222,11 @@ func (c *Config) client() (*http.Client, error) {
 	return trust.WithoutRedirects(&http.Client{Transport: t}), nil
 }
 
-// trusts reports whether an address that a node told over a connection to another one
+// trustsAddr reports whether an address that a node told over a connection to another one
 // may be connected to. What was told over https is https, and in a cluster of which any
 // address is given as https nothing else is listened to: the scheme never falls. A token
 // goes over plain http only to this machine, or where that was allowed.
-func (c *Config) trusts(told, over string) bool {
+func (c *Config) trustsAddr(told, over string) bool {
 	isTLS := func(addr string) bool { return strings.HasPrefix(addr, "https://") }
 	if isTLS(over) || slices.ContainsFunc(c.Addrs, isTLS) {
 		return isTLS(told) && isTLS(over)
@@ -269,11 +269,11 @@ func hostname() string {
 	if err != nil || host == "" {
 		return "agent"
 	}
-	return cleanName(host)
+	return sanitizeName(host)
 }
 
-// cleanName puts a hyphen for each character that a name can't have.
-func cleanName(host string) string {
+// sanitizeName puts a hyphen for each character that a name can't have.
+func sanitizeName(host string) string {
 	host = strings.Map(func(r rune) rune {
 		if job.ValidateName("x"+string(r)) != "" {
 			return '-'

@@ -18,7 +18,7 @@ func TestNew(t *testing.T) {
 		b, _ := New(Config{Addrs: []string{"http://x"}})
 		expectAll(t, "addresses", a.cfg.Addrs, "http://localhost:7700")
 		expectAll(t, "queues", a.cfg.Queues, "default")
-		expect(t, "drain", a.cfg.DrainTimeout, defaultDrain)
+		expect(t, "drain", a.cfg.DrainTimeout, defaultDrainTimeout)
 		if a.cfg.Slots < 1 || a.ID() == b.ID() || !strings.HasPrefix(a.ID(), a.cfg.Name+"-") || job.ValidateName(a.ID()) != "" {
 			t.Errorf("slots %d, ids %s and %s", a.cfg.Slots, a.ID(), b.ID())
 		}
@@ -80,19 +80,19 @@ func TestFailures(t *testing.T) {
 	if Permanent(nil) != nil || RetryAfter(nil, 1) != nil {
 		t.Error("nil did not stay nil")
 	}
-	f := failureOf(RetryAfter(Permanent(&Error{Kind: strings.Repeat("k", 200), Message: "m\xff" + strings.Repeat("x", 10_000)}), -5))
-	if len(f.Kind) > maxKind || len(f.Message) > maxMessage || !strings.HasPrefix(f.Message, "m\uFFFDx") {
+	f := toWireFailure(RetryAfter(Permanent(&Error{Kind: strings.Repeat("k", 200), Message: "m\xff" + strings.Repeat("x", 10_000)}), -5))
+	if len(f.Kind) > maxErrorKindBytes || len(f.Message) > maxErrorMessageBytes || !strings.HasPrefix(f.Message, "m\uFFFDx") {
 		t.Errorf("kind of %d bytes, message of %d bytes: %.20q", len(f.Kind), len(f.Message), f.Message)
 	}
 	expect(t, "permanent", f.Permanent, true)
 	expect(t, "delay", f.RetryAfter, 1)
-	expect(t, "an empty error", failureOf(&Error{}).Message, "failed")
-	expect(t, "only a cause", failureOf(&Error{Err: context.Canceled}).Message, "context canceled")
+	expect(t, "an empty error", toWireFailure(&Error{}).Message, "failed")
+	expect(t, "only a cause", toWireFailure(&Error{Err: context.Canceled}).Message, "context canceled")
 }
 
-func TestCleanName(t *testing.T) {
+func TestSanitizeName(t *testing.T) {
 	for host, want := range map[string]string{"box-1.example.org": "box-1.example.org", "my box/ä": "my-box--"} {
-		if got := cleanName(host); got != want {
+		if got := sanitizeName(host); got != want {
 			t.Errorf("%q becomes %q, want %q", host, got, want)
 		}
 	}

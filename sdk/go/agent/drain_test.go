@@ -11,79 +11,79 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func TestHandBack(t *testing.T) {
+func TestQueuedAttemptsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHold()
-		n := start(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.welcomed()
-		l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"), dispatch(3, 12, "hold"))
-		expectAll(t, "messages", l.kinds(), "ack", "ack", "ack")
-		expect(t, "begun", len(h.jobs()), 2)
-		time.Sleep(handBackAfter - time.Second/2)
-		for _, m := range l.all() {
+		h := newBlockingHandler()
+		n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
+		l := n.acceptAndWelcome()
+		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
+		expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack")
+		expect(t, "begun", len(h.startedJobs()), 2)
+		time.Sleep(rejectQueuedAfter - time.Second/2)
+		for _, m := range l.takeMessages() {
 			if m.Reject != nil {
 				t.Fatalf("job %d was handed back before anything took long", m.Reject.Job)
 			}
 		}
 		time.Sleep(time.Second)
 		var back []job.ID
-		for _, m := range l.all() {
+		for _, m := range l.takeMessages() {
 			if m.Reject != nil {
 				back = append(back, m.Reject.Job)
 			}
 		}
 		expectAll(t, "handed back behind long jobs", back, 3)
-		h.free <- nil
+		h.release <- nil
 		expect(t, "outcome", l.result().Outcome, "completed")
-		expect(t, "begun after a slot came free", len(h.jobs()), 0)
-		h.free <- nil
+		expect(t, "begun after a slot came free", len(h.startedJobs()), 0)
+		h.release <- nil
 		expect(t, "outcome", l.result().Outcome, "completed")
 	})
 }
 
-// TestStartWithin plays a node that holds back a job whose starts have a rate.
-func TestStartWithin(t *testing.T) {
+// TestStartDeadline plays a node that holds back a job whose starts have a rate.
+func TestStartDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHold()
-		n := start(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.welcomed()
+		h := newBlockingHandler()
+		n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
+		l := n.acceptAndWelcome()
 		within := func(d *wire.Dispatch) { d.StartWithin = 3000 }
 		time.Sleep(time.Second) // since the first heartbeat
-		l.send(dispatch(1, 10, "hold", within))
-		expectAll(t, "begun in time", h.jobs(), 1)
+		l.send(dispatchMessage(1, 10, "hold", within))
+		expectAll(t, "begun in time", h.startedJobs(), 1)
 		time.Sleep(2100 * time.Millisecond)
-		l.send(dispatch(2, 11, "hold", within), dispatch(3, 12, "hold"))
-		expectAll(t, "begun when it is late for one of them", h.jobs(), 3)
+		l.send(dispatchMessage(2, 11, "hold", within), dispatchMessage(3, 12, "hold"))
+		expectAll(t, "begun when it is late for one of them", h.startedJobs(), 3)
 		var back []job.ID
-		for _, m := range l.all() {
+		for _, m := range l.takeMessages() {
 			if m.Reject != nil {
 				back = append(back, m.Reject.Job)
 			}
 		}
 		expectAll(t, "handed back", back, 2)
-		l.send(dispatch(2, 13, "hold"))
-		h.free <- nil
-		expectAll(t, "begun the next time", h.jobs(), 2)
-		h.free <- nil
-		h.free <- nil
+		l.send(dispatchMessage(2, 13, "hold"))
+		h.release <- nil
+		expectAll(t, "begun the next time", h.startedJobs(), 2)
+		h.release <- nil
+		h.release <- nil
 	})
 }
 
-func TestStartWithin_disconnected(t *testing.T) {
+func TestStartDeadlineWhileDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHold()
-		n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.welcomed()
-		l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold", func(d *wire.Dispatch) { d.StartWithin = 1000 }))
-		expectAll(t, "begun", h.jobs(), 1)
-		l.cut()
+		h := newBlockingHandler()
+		n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+		l := n.acceptAndWelcome()
+		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.StartWithin = 1000 }))
+		expectAll(t, "begun", h.startedJobs(), 1)
+		l.closeNow()
 		time.Sleep(2 * time.Second)
-		h.free <- nil
-		expectAll(t, "begun too late", h.jobs())
-		l = n.welcomed()
+		h.release <- nil
+		expectAll(t, "begun too late", h.startedJobs())
+		l = n.acceptAndWelcome()
 		synctest.Wait()
 		back := false
-		for _, m := range l.all() {
+		for _, m := range l.takeMessages() {
 			back = back || m.Reject != nil && m.Reject.Job == 2
 		}
 		expect(t, "handed back over the next connection", back, true)
@@ -91,36 +91,36 @@ func TestStartWithin_disconnected(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	setup := func(t *testing.T, cfg Config) (*hold, *fakeNode, *fakeLink) {
-		h := newHold()
+	setup := func(t *testing.T, cfg Config) (*blockingHandler, *fakeNode, *fakeConn) {
+		h := newBlockingHandler()
 		cfg.Slots = 1
-		n := start(t, cfg, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.welcomed()
-		l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
-		expectAll(t, "messages", l.kinds(), "ack", "ack")
-		expectAll(t, "begun", h.jobs(), 1)
+		n := startAgent(t, cfg, func(a *Agent) { Handle(a, "hold", h.run) })
+		l := n.acceptAndWelcome()
+		l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
+		expectAll(t, "messages", l.messageKinds(), "ack", "ack")
+		expectAll(t, "begun", h.startedJobs(), 1)
 		return h, n, l
 	}
 	t.Run("what waits is handed back, what runs is finished, then goodbye", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, l := setup(t, Config{})
 			n.stop()
-			msgs := l.all()
+			msgs := l.takeMessages()
 			if len(msgs) != 2 || msgs[0].Drain == nil || msgs[1].Reject == nil || msgs[1].Reject.Job != 2 {
 				t.Fatalf("got %+v", msgs)
 			}
-			l.send(dispatch(3, 12, "hold")) // crossed the drain
-			expectAll(t, "messages", l.kinds(), "reject")
-			h.free <- nil
+			l.send(dispatchMessage(3, 12, "hold")) // crossed the drain
+			expectAll(t, "messages", l.messageKinds(), "reject")
+			h.release <- nil
 			expect(t, "outcome", l.result().Outcome, "completed")
 			time.Sleep(time.Second)
-			expect(t, "left before the acknowledgement", len(n.ended), 0)
-			l.send(ack(1, 10))
-			expect(t, "Run", n.wait(), nil)
-			expectAll(t, "last words", l.kinds(), "bye")
+			expect(t, "left before the acknowledgement", len(n.runResult), 0)
+			l.send(resultAckMessage(1, 10))
+			expect(t, "Run", n.waitForRun(), nil)
+			expectAll(t, "last words", l.messageKinds(), "bye")
 			expect(t, "held at last", len(l.lastHeartbeat().Held), 0)
-			expect(t, "closed in order", l.leftInPeace, true)
-			expect(t, "connections", len(n.links), 0)
+			expect(t, "closed in order", l.closedGracefully, true)
+			expect(t, "connections", len(n.conns), 0)
 		})
 	})
 	t.Run("what takes too long is told to stop and not reported", func(t *testing.T) {
@@ -128,55 +128,55 @@ func TestDrain(t *testing.T) {
 			h, n, l := setup(t, Config{DrainTimeout: 7 * time.Second})
 			began := time.Now()
 			n.stop()
-			expect(t, "Run", n.wait(), nil)
+			expect(t, "Run", n.waitForRun(), nil)
 			expect(t, "after", time.Since(began), 7*time.Second)
 			expectCause(t, h, ErrStopped)
-			expectAll(t, "messages", l.kinds(), "drain", "reject", "start", "bye")
+			expectAll(t, "messages", l.messageKinds(), "drain", "reject", "start", "bye")
 			expect(t, "held at last", len(l.lastHeartbeat().Held), 0)
 		})
 	})
 	t.Run("a handler that doesn't listen is left behind", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, l := setup(t, Config{DrainTimeout: -1})
-			h.deaf = true
+			h.ignoreCancel = true
 			// Another one, because the first looks at its context.
-			h.free <- nil
+			h.release <- nil
 			l.result()
-			l.send(ack(1, 10))
-			expectAll(t, "begun", h.jobs(), 2)
+			l.send(resultAckMessage(1, 10))
+			expectAll(t, "begun", h.startedJobs(), 2)
 			n.stop()
-			expect(t, "Run", n.wait(), nil)
+			expect(t, "Run", n.waitForRun(), nil)
 			expect(t, "held at last", len(l.lastHeartbeat().Held), 1)
-			h.free <- nil
+			h.release <- nil
 		})
 	})
 	t.Run("draining goes on over a new connection", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, l := setup(t, Config{})
 			n.stop()
-			l.all()
-			l.cut()
-			l2, hello := n.next()
+			l.takeMessages()
+			l.closeNow()
+			l2, hello := n.nextConn()
 			expect(t, "draining", hello.Draining, true)
 			expect(t, "held", len(hello.Held), 1)
-			l2.send(wire.Message{Welcome: welcome()})
+			l2.send(wire.Message{Welcome: newWelcome()})
 			synctest.Wait()
-			h.free <- nil
+			h.release <- nil
 			l2.result()
-			l2.send(ack(1, 10))
-			expect(t, "Run", n.wait(), nil)
+			l2.send(resultAckMessage(1, 10))
+			expect(t, "Run", n.waitForRun(), nil)
 		})
 	})
 	t.Run("without a connection and without work it ends at once", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := start(t, Config{}, func(*Agent) {})
-			l := n.welcomed()
-			n.answerWith(errors.New("no route"))
-			l.cut()
+			n := startAgent(t, Config{}, func(*Agent) {})
+			l := n.acceptAndWelcome()
+			n.failDialsWith(errors.New("no route"))
+			l.closeNow()
 			synctest.Wait()
 			n.stop()
 			began := time.Now()
-			expect(t, "Run", n.wait(), nil)
+			expect(t, "Run", n.waitForRun(), nil)
 			expect(t, "after", time.Since(began), 0)
 		})
 	})
@@ -184,21 +184,21 @@ func TestDrain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, l := setup(t, Config{})
 			l.send(wire.Message{Drain: &wire.Drain{Reason: "maintenance"}})
-			expectAll(t, "messages", l.kinds(), "drain", "reject")
-			h.free <- nil
+			expectAll(t, "messages", l.messageKinds(), "drain", "reject")
+			h.release <- nil
 			l.result()
-			l.send(ack(1, 10))
-			expect(t, "Run", n.wait(), nil)
+			l.send(resultAckMessage(1, 10))
+			expect(t, "Run", n.waitForRun(), nil)
 		})
 	})
 	t.Run("a node can have it begin anew", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, l := setup(t, Config{})
 			l.send(wire.Message{Drain: &wire.Drain{Restart: true}})
-			h.free <- nil
+			h.release <- nil
 			l.result()
-			l.send(ack(1, 10))
-			expect(t, "Run", n.wait(), ErrRestart)
+			l.send(resultAckMessage(1, 10))
+			expect(t, "Run", n.waitForRun(), ErrRestart)
 		})
 	})
 	t.Run("Close doesn't wait for the work", func(t *testing.T) {
@@ -210,8 +210,8 @@ func TestDrain(t *testing.T) {
 				t.Fatal(err)
 			}
 			expectCause(t, h, ErrStopped)
-			expect(t, "Run", n.wait(), nil)
-			expectAll(t, "messages", l.kinds(), "drain", "reject", "bye")
+			expect(t, "Run", n.waitForRun(), nil)
+			expectAll(t, "messages", l.messageKinds(), "drain", "reject", "bye")
 		})
 	})
 	t.Run("Run after Close or a second time is refused", func(t *testing.T) {

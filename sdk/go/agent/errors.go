@@ -33,18 +33,18 @@ var (
 
 // stopCause is one of the errors above with what the cluster said about it.
 type stopCause struct {
-	why    error
+	err    error
 	reason string
 }
 
 func (s *stopCause) Error() string {
 	if s.reason == "" {
-		return s.why.Error()
+		return s.err.Error()
 	}
-	return s.why.Error() + ": " + s.reason
+	return s.err.Error() + ": " + s.reason
 }
 
-func (s *stopCause) Unwrap() error { return s.why }
+func (s *stopCause) Unwrap() error { return s.err }
 
 // Error is a failure with details. A handler returns it (or an error that wraps
 // it) to say more than a message.
@@ -100,9 +100,9 @@ func RetryAfter(err error, d time.Duration) error {
 }
 
 // snoozeError is a job that its handler puts off.
-type snoozeError struct{ wait time.Duration }
+type snoozeError struct{ delay time.Duration }
 
-func (s *snoozeError) Error() string { return "put off for " + s.wait.String() }
+func (s *snoozeError) Error() string { return "put off for " + s.delay.String() }
 
 // Snooze returns an error with which a handler puts its job off: there is nothing to do yet, or
 // no way to do it. The attempt ends without counting as a failure, and the next one comes after
@@ -140,21 +140,21 @@ func (e *RefusedError) Error() string {
 
 // Bounds on what a failure carries, in bytes.
 const (
-	maxKind    = 100
-	maxMessage = 8 << 10
-	maxStack   = 32 << 10
+	maxErrorKindBytes    = 100
+	maxErrorMessageBytes = 8 << 10
+	maxStackBytes        = 32 << 10
 )
 
-// failureOf tells err to the cluster.
-func failureOf(err error) *wire.Failure {
-	f := &wire.Failure{Kind: "error", Message: clip(err.Error(), maxMessage)}
+// toWireFailure tells err to the cluster.
+func toWireFailure(err error) *wire.Failure {
+	f := &wire.Failure{Kind: "error", Message: truncateText(err.Error(), maxErrorMessageBytes)}
 	if e, ok := errors.AsType[*Error](err); ok {
-		f.Kind = cmp.Or(clip(strings.TrimSpace(e.Kind), maxKind), f.Kind)
+		f.Kind = cmp.Or(truncateText(strings.TrimSpace(e.Kind), maxErrorKindBytes), f.Kind)
 		f.ExitCode = e.ExitCode
 	}
 	if p, ok := errors.AsType[*panicError](err); ok {
 		f.Kind = "panic"
-		f.Stack = clip(string(p.stack), maxStack)
+		f.Stack = truncateText(string(p.stack), maxStackBytes)
 	}
 	if _, ok := errors.AsType[*permanentError](err); ok {
 		f.Permanent = true
@@ -166,7 +166,7 @@ func failureOf(err error) *wire.Failure {
 	return f
 }
 
-// stopped fills in how an attempt ended whose handler returned err after it was
+// setErrorOutcome fills in how an attempt ended whose handler returned err after it was
 // told to stop, and reports whether there is anything to tell the cluster.
 //
 // Of an attempt that was lost, dropped, or cut short by the end of the agent
@@ -174,35 +174,35 @@ func failureOf(err error) *wire.Failure {
 // as lost, which does not use up one of the job's attempts. So it is when the handler
 // itself says that the lease was over, by a clock that goes on while this process is
 // stopped.
-func stopped(r *wire.Result, cause, err error) bool {
+func setErrorOutcome(r *wire.Result, cause, err error) bool {
 	switch {
 	case errors.Is(err, ErrLeaseLost):
 		return false
 	case errors.Is(cause, ErrTimeout):
 		r.Outcome = "timed_out"
-		r.Error = failureOf(err)
+		r.Error = toWireFailure(err)
 		r.Error.Kind = "timeout"
 		if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrTimeout) {
-			r.Error.Message = clip(ErrTimeout.Error()+": "+r.Error.Message, maxMessage)
+			r.Error.Message = truncateText(ErrTimeout.Error()+": "+r.Error.Message, maxErrorMessageBytes)
 		} else {
 			r.Error.Message = ErrTimeout.Error()
 		}
 	case errors.Is(cause, ErrCancelled):
 		r.Outcome = "cancelled"
-		r.Error = failureOf(err)
+		r.Error = toWireFailure(err)
 		r.Error.Kind = "cancelled"
-		r.Error.Message = clip(cause.Error(), maxMessage)
+		r.Error.Message = truncateText(cause.Error(), maxErrorMessageBytes)
 		r.Error.Permanent, r.Error.RetryAfter = false, 0
 	case errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrDropped), errors.Is(cause, ErrStopped):
 		return false
 	default:
 		r.Outcome = "failed"
-		r.Error = failureOf(err)
-		if s, ok := errors.AsType[*suspension](err); ok {
-			r.Outcome, r.Snooze, r.Wait, r.Error = "snoozed", int64(job.DurationOf(s.time)), &s.wait, nil
+		r.Error = toWireFailure(err)
+		if s, ok := errors.AsType[*suspendError](err); ok {
+			r.Outcome, r.Snooze, r.Wait, r.Error = "snoozed", int64(job.DurationOf(s.timeout)), &s.wait, nil
 		}
 		if s, ok := errors.AsType[*snoozeError](err); ok && !r.Error.Permanent {
-			r.Outcome, r.Snooze = "snoozed", int64(job.DurationOf(s.wait))
+			r.Outcome, r.Snooze = "snoozed", int64(job.DurationOf(s.delay))
 			if r.Error.Kind == "error" {
 				r.Error.Kind = "snoozed"
 			}
@@ -211,8 +211,8 @@ func stopped(r *wire.Result, cause, err error) bool {
 	return true
 }
 
-// clip makes s valid UTF-8 of at most n bytes, saying what was cut.
-func clip(s string, n int) string {
+// truncateText makes s valid UTF-8 of at most n bytes, saying what was cut.
+func truncateText(s string, n int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
 	if len(s) <= n {
 		return s

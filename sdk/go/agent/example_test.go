@@ -87,7 +87,7 @@ func ExampleAgent_Use() {
 		}
 	}
 	var ended expvar.Map // or a prometheus.CounterVec
-	counted := agent.Observe(func(_ context.Context, j *agent.RawJob, e agent.Ended) {
+	counted := agent.Observe(func(_ context.Context, j *agent.RawJob, e agent.HandlerOutcome) {
 		ended.Add(j.Type+" "+e.Outcome, 1)
 	})
 	a.Use(traced, counted, agent.LogTo(slog.New(slog.DiscardHandler)))

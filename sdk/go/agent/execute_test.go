@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-type greeting struct {
+type greetingPayload struct {
 	Name string `json:"name"`
 	Age  int    `json:"age"`
 }
@@ -36,17 +36,17 @@ func TestAttempt(t *testing.T) {
 		{
 			name: "a result is encoded as JSON without escaping HTML",
 			handle: func(a *Agent) {
-				Handle(a, "t", func(_ context.Context, j *Job[greeting]) (map[string]string, error) {
+				Handle(a, "t", func(_ context.Context, j *Job[greetingPayload]) (map[string]string, error) {
 					return map[string]string{"hello": "<" + j.Args.Name + ">"}, nil
 				})
 			},
-			mods:    []func(*wire.Dispatch){payload(`{"name":"Ann","age":4,"unknown":true}`)},
+			mods:    []func(*wire.Dispatch){withPayload(`{"name":"Ann","age":4,"unknown":true}`)},
 			outcome: "completed", result: `{"hello":"<Ann>"}`,
 		},
 		{
 			name: "an absent payload is the zero value",
 			handle: func(a *Agent) {
-				Handle(a, "t", func(_ context.Context, j *Job[greeting]) (int, error) { return j.Args.Age, nil })
+				Handle(a, "t", func(_ context.Context, j *Job[greetingPayload]) (int, error) { return j.Args.Age, nil })
 			},
 			outcome: "completed", result: `0`,
 		},
@@ -57,7 +57,7 @@ func TestAttempt(t *testing.T) {
 					return json.RawMessage(j.Args), nil
 				})
 			},
-			mods:    []func(*wire.Dispatch){payload(`{"b": 1,  "a":2}`)},
+			mods:    []func(*wire.Dispatch){withPayload(`{"b": 1,  "a":2}`)},
 			outcome: "completed", result: `{"b": 1,  "a":2}`,
 		},
 		{
@@ -74,19 +74,19 @@ func TestAttempt(t *testing.T) {
 		{
 			name: "a payload that doesn't fit",
 			handle: func(a *Agent) {
-				Handle(a, "t", func(_ context.Context, j *Job[greeting]) (int, error) { return 0, nil })
+				Handle(a, "t", func(_ context.Context, j *Job[greetingPayload]) (int, error) { return 0, nil })
 			},
-			mods:    []func(*wire.Dispatch){payload(`{"name":"Ann","age":"four"}`)},
+			mods:    []func(*wire.Dispatch){withPayload(`{"name":"Ann","age":"four"}`)},
 			outcome: "failed", kind: "bad_payload", message: `the payload has a string in "age" where the handler wants a fitting whole number`,
-			check: isPermanent,
+			check: assertPermanent,
 		},
 		{
 			name: "bytes where JSON is wanted",
 			handle: func(a *Agent) {
-				Handle(a, "t", func(_ context.Context, j *Job[greeting]) (int, error) { return 0, nil })
+				Handle(a, "t", func(_ context.Context, j *Job[greetingPayload]) (int, error) { return 0, nil })
 			},
 			mods:    []func(*wire.Dispatch){func(d *wire.Dispatch) { d.PayloadBytes = []byte{1} }},
-			outcome: "failed", kind: "bad_payload", message: "raw bytes", check: isPermanent,
+			outcome: "failed", kind: "bad_payload", message: "raw bytes", check: assertPermanent,
 		},
 		{
 			name: "an ordinary error",
@@ -124,7 +124,7 @@ func TestAttempt(t *testing.T) {
 			handle: func(a *Agent) {
 				Handle(a, "t", func(context.Context, *Job[job.JSON]) (int, error) { return 0, Permanent(Snooze(time.Second)) })
 			},
-			outcome: "failed", kind: "error", message: "put off for 1s", check: isPermanent,
+			outcome: "failed", kind: "error", message: "put off for 1s", check: assertPermanent,
 		},
 		{
 			name: "a panic",
@@ -150,7 +150,7 @@ func TestAttempt(t *testing.T) {
 			handle: func(a *Agent) {
 				Handle(a, "t", func(context.Context, *Job[job.JSON]) (string, error) { return huge, nil })
 			},
-			outcome: "failed", kind: "result_too_large", message: "1048578 bytes; the limit is 1048576", check: isPermanent,
+			outcome: "failed", kind: "result_too_large", message: "1048578 bytes; the limit is 1048576", check: assertPermanent,
 		},
 		{
 			name: "a result of the largest size",
@@ -164,14 +164,14 @@ func TestAttempt(t *testing.T) {
 			handle: func(a *Agent) {
 				Handle(a, "t", func(context.Context, *Job[job.JSON]) (any, error) { return make(chan int), nil })
 			},
-			outcome: "failed", kind: "bad_result", message: "cannot be encoded", check: isPermanent,
+			outcome: "failed", kind: "bad_result", message: "cannot be encoded", check: assertPermanent,
 		},
 		{
 			name: "a result that isn't JSON",
 			handle: func(a *Agent) {
 				Handle(a, "t", func(context.Context, *Job[job.JSON]) (job.JSON, error) { return job.JSON("{"), nil })
 			},
-			outcome: "failed", kind: "bad_result", message: "not valid JSON", check: isPermanent,
+			outcome: "failed", kind: "bad_result", message: "not valid JSON", check: assertPermanent,
 		},
 		{
 			name: "a result that is nested too deep",
@@ -180,12 +180,12 @@ func TestAttempt(t *testing.T) {
 					return job.JSON(strings.Repeat("[", 65) + strings.Repeat("]", 65)), nil
 				})
 			},
-			outcome: "failed", kind: "bad_result", message: "65 levels", check: isPermanent,
+			outcome: "failed", kind: "bad_result", message: "65 levels", check: assertPermanent,
 		},
 		{
 			name: "a marshaler that panics",
 			handle: func(a *Agent) {
-				Handle(a, "t", func(context.Context, *Job[job.JSON]) (rude, error) { return rude{}, nil })
+				Handle(a, "t", func(context.Context, *Job[job.JSON]) (panickingMarshaler, error) { return panickingMarshaler{}, nil })
 			},
 			outcome: "failed", kind: "panic", message: "rude",
 		},
@@ -214,11 +214,11 @@ func TestAttempt(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := start(t, Config{Slots: 1}, tt.handle)
-				l := n.welcomed()
+				n := startAgent(t, Config{Slots: 1}, tt.handle)
+				l := n.acceptAndWelcome()
 				// Twice, to see that the slot is free again.
 				for id := job.ID(1); id <= 2; id++ {
-					l.send(dispatch(id, 10, "t", tt.mods...))
+					l.send(dispatchMessage(id, 10, "t", tt.mods...))
 					time.Sleep(2500 * time.Millisecond)
 					r := l.result()
 					l.send(wire.Message{ResultAck: &wire.ResultAck{Job: id, Fence: 10, Accepted: true}})
@@ -242,54 +242,54 @@ func TestAttempt(t *testing.T) {
 	}
 }
 
-func isPermanent(t *testing.T, r *wire.Result) {
+func assertPermanent(t *testing.T, r *wire.Result) {
 	t.Helper()
 	expect(t, "permanent", r.Error.Permanent, true)
 }
 
-type rude struct{}
+type panickingMarshaler struct{}
 
-func (rude) MarshalJSON() ([]byte, error) { panic("rude") }
+func (panickingMarshaler) MarshalJSON() ([]byte, error) { panic("rude") }
 
 func TestDispatch(t *testing.T) {
 	t.Run("work beyond the slots is acknowledged and waits in order", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(5, 1, "hold"), dispatch(3, 2, "hold"), dispatch(4, 3, "hold"), dispatch(1, 4, "hold"))
-			expectAll(t, "messages", l.kinds(), "ack", "ack", "ack", "ack")
-			expect(t, "running", len(h.jobs()), 2)
-			h.free <- nil
-			expectAll(t, "next", h.jobs(), 4)
-			h.free <- nil
-			expectAll(t, "next", h.jobs(), 1)
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(5, 1, "hold"), dispatchMessage(3, 2, "hold"), dispatchMessage(4, 3, "hold"), dispatchMessage(1, 4, "hold"))
+			expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack", "ack")
+			expect(t, "running", len(h.startedJobs()), 2)
+			h.release <- nil
+			expectAll(t, "next", h.startedJobs(), 4)
+			h.release <- nil
+			expectAll(t, "next", h.startedJobs(), 1)
 		})
 	})
 	t.Run("a dispatch that comes twice runs once and is acknowledged twice", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 7, "hold"), dispatch(1, 7, "hold"))
-			expectAll(t, "messages", l.kinds(), "ack", "ack")
-			expectAll(t, "begun", h.jobs(), 1)
-			h.free <- nil
-			expectAll(t, "messages", l.kinds(), "result")
-			l.send(dispatch(1, 7, "hold"))
-			expectAll(t, "before the result is acknowledged", l.kinds(), "ack")
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 7, "hold"), dispatchMessage(1, 7, "hold"))
+			expectAll(t, "messages", l.messageKinds(), "ack", "ack")
+			expectAll(t, "begun", h.startedJobs(), 1)
+			h.release <- nil
+			expectAll(t, "messages", l.messageKinds(), "result")
+			l.send(dispatchMessage(1, 7, "hold"))
+			expectAll(t, "before the result is acknowledged", l.messageKinds(), "ack")
 			l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
-			l.send(dispatch(1, 7, "hold"))
-			expectAll(t, "after it", l.kinds(), "ack")
-			expect(t, "begun again", len(h.jobs()), 0)
+			l.send(dispatchMessage(1, 7, "hold"))
+			expectAll(t, "after it", l.messageKinds(), "ack")
+			expect(t, "begun again", len(h.startedJobs()), 0)
 		})
 	})
 	t.Run("an unknown type is handed back with the reason", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := start(t, Config{}, func(*Agent) {})
-			l := n.welcomed()
-			l.send(dispatch(1, 7, "what"))
-			msgs := l.all()
+			n := startAgent(t, Config{}, func(*Agent) {})
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 7, "what"))
+			msgs := l.takeMessages()
 			if len(msgs) != 1 || msgs[0].Reject == nil || !strings.Contains(msgs[0].Reject.Reason, `"what"`) {
 				t.Fatalf("got %+v", msgs)
 			}
@@ -297,53 +297,53 @@ func TestDispatch(t *testing.T) {
 	})
 	t.Run("a newer attempt of the same job waits for the end of the older one", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			h.deaf = true
-			n := start(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 7, "hold"))
-			expectAll(t, "begun", h.jobs(), 1)
-			l.send(dispatch(1, 8, "hold"), dispatch(1, 9, "hold"), dispatch(1, 6, "hold"))
-			expect(t, "begun beside the older one", len(h.jobs()), 0)
-			expectAll(t, "messages", l.kinds(), "ack", "ack", "ack")
-			h.free <- nil
-			expectAll(t, "begun after it", h.jobs(), 1)
-			expect(t, "messages of the older one", len(l.all()), 0)
-			h.free <- nil
+			h := newBlockingHandler()
+			h.ignoreCancel = true
+			n := startAgent(t, Config{Slots: 4}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 7, "hold"))
+			expectAll(t, "begun", h.startedJobs(), 1)
+			l.send(dispatchMessage(1, 8, "hold"), dispatchMessage(1, 9, "hold"), dispatchMessage(1, 6, "hold"))
+			expect(t, "begun beside the older one", len(h.startedJobs()), 0)
+			expectAll(t, "messages", l.messageKinds(), "ack", "ack", "ack")
+			h.release <- nil
+			expectAll(t, "begun after it", h.startedJobs(), 1)
+			expect(t, "messages of the older one", len(l.takeMessages()), 0)
+			h.release <- nil
 			expect(t, "fence", l.result().Fence, 9)
-			expect(t, "begun in the end", len(h.jobs()), 0)
+			expect(t, "begun in the end", len(h.startedJobs()), 0)
 		})
 	})
 	t.Run("a start is told after a second, and never of short work", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 7, "hold"))
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 7, "hold"))
 			time.Sleep(900 * time.Millisecond)
-			h.free <- nil
-			expectAll(t, "short work", l.kinds(), "ack", "result")
+			h.release <- nil
+			expectAll(t, "short work", l.messageKinds(), "ack", "result")
 			l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
-			l.send(dispatch(2, 8, "hold"))
+			l.send(dispatchMessage(2, 8, "hold"))
 			time.Sleep(1500 * time.Millisecond)
-			msgs := l.all()
+			msgs := l.takeMessages()
 			if len(msgs) != 2 || msgs[1].Start == nil || msgs[1].Start.Job != 2 || msgs[1].Start.Running < 1000 {
 				t.Fatalf("got %+v", msgs)
 			}
 			time.Sleep(10 * time.Second)
-			expect(t, "told again", len(l.all()), 0)
+			expect(t, "told again", len(l.takeMessages()), 0)
 		})
 	})
 }
 
 func TestCancel(t *testing.T) {
-	setup := func(t *testing.T) (*hold, *fakeLink) {
-		h := newHold()
-		n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l := n.welcomed()
-		l.send(dispatch(1, 7, "hold"), dispatch(2, 8, "hold"))
-		expectAll(t, "begun", h.jobs(), 1)
-		expectAll(t, "messages", l.kinds(), "ack", "ack")
+	setup := func(t *testing.T) (*blockingHandler, *fakeConn) {
+		h := newBlockingHandler()
+		n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+		l := n.acceptAndWelcome()
+		l.send(dispatchMessage(1, 7, "hold"), dispatchMessage(2, 8, "hold"))
+		expectAll(t, "begun", h.startedJobs(), 1)
+		expectAll(t, "messages", l.messageKinds(), "ack", "ack")
 		return h, l
 	}
 	cancel := func(id job.ID, fence job.Fence, drop bool) wire.Message {
@@ -357,7 +357,7 @@ func TestCancel(t *testing.T) {
 			r := l.result()
 			expect(t, "outcome", r.Outcome, "cancelled")
 			expect(t, "message", r.Error.Message, "the job was cancelled: not needed")
-			expectAll(t, "next", h.jobs(), 2)
+			expectAll(t, "next", h.startedJobs(), 2)
 		})
 	})
 	t.Run("waiting work is reported as cancelled and never begins", func(t *testing.T) {
@@ -365,8 +365,8 @@ func TestCancel(t *testing.T) {
 			h, l := setup(t)
 			l.send(cancel(2, 8, false))
 			expect(t, "outcome", l.result().Outcome, "cancelled")
-			h.free <- nil
-			expect(t, "begun", len(h.jobs()), 0)
+			h.release <- nil
+			expect(t, "begun", len(h.startedJobs()), 0)
 		})
 	})
 	t.Run("dropped work is stopped and nothing is reported", func(t *testing.T) {
@@ -374,8 +374,8 @@ func TestCancel(t *testing.T) {
 			h, l := setup(t)
 			l.send(cancel(2, 8, true), cancel(1, 7, true))
 			expectCause(t, h, ErrDropped)
-			expect(t, "messages", len(l.all()), 0)
-			expect(t, "begun", len(h.jobs()), 0)
+			expect(t, "messages", len(l.takeMessages()), 0)
+			expect(t, "begun", len(h.startedJobs()), 0)
 			time.Sleep(testHeartbeat)
 			expect(t, "held", len(l.lastHeartbeat().Held), 0)
 		})
@@ -384,7 +384,7 @@ func TestCancel(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			_, l := setup(t)
 			l.send(cancel(1, 6, false), cancel(99, 7, false))
-			expect(t, "messages", len(l.all()), 0)
+			expect(t, "messages", len(l.takeMessages()), 0)
 		})
 	})
 }
@@ -402,12 +402,12 @@ func TestMiddleware(t *testing.T) {
 				}
 			}
 		}
-		n := start(t, Config{}, func(a *Agent) {
+		n := startAgent(t, Config{}, func(a *Agent) {
 			a.Use(wrap("outer"), wrap("inner"))
 			Handle(a, "t", func(context.Context, *Job[job.JSON]) (int, error) { return 1, nil })
 		})
-		l := n.welcomed()
-		l.send(dispatch(1, 7, "t"))
+		l := n.acceptAndWelcome()
+		l.send(dispatchMessage(1, 7, "t"))
 		expect(t, "result", string(l.result().Result), `"outer(inner(1))"`)
 		expectAll(t, "trace", trace, "outer before t", "inner before t", "inner after", "outer after")
 	})

@@ -19,55 +19,55 @@ import (
 // There is a goroutine per running attempt; it goes on with the next one that
 // waits, so a busy agent starts none.
 type executor struct {
-	handlers map[string]HandlerFunc
-	slots    int
-	out      *outgoing
-	// base is what the contexts of handlers come from. It has no end.
-	base context.Context //nolint:containedctx // handlers outlive the calls that start them
+	handlers  map[string]HandlerFunc
+	slots     int
+	sendQueue *sendQueue
+	// baseCtx is what the contexts of handlers come from. It has no end.
+	baseCtx context.Context //nolint:containedctx // handlers outlive the calls that start them
 	// now is a monotonic clock that counts suspensions of the machine too.
 	now func() time.Time
-	// wake has the next tick come at once. It doesn't block.
-	wake func()
+	// triggerTick has the next tick come at once. It doesn't block.
+	triggerTick func()
 	// hooks are called when results are recorded or dropped.
 	hooks Hooks
 	log   *slog.Logger
 
 	mu sync.Mutex
-	// held is the newest attempt of each job, which links to the older ones.
-	held    map[job.ID]*attempt
-	queue   queue
-	running int
-	// begun is when a handler was last called.
-	begun  time.Time
-	outbox outbox
-	shelf  shelf
-	// obsolete lists stored results that runShelf has yet to delete. It is guarded by mu.
-	obsolete []string
-	recent   recent
-	lease    lease
+	// attempts is the newest attempt of each job, which links to the older ones.
+	attempts map[job.ID]*attempt
+	queue    attemptQueue
+	running  int
+	// lastStartAt is when a handler was last called.
+	lastStartAt time.Time
+	outbox      resultOutbox
+	spool       resultSpool
+	// obsoleteFiles lists stored results that runSpool has yet to delete. It is guarded by mu.
+	obsoleteFiles []string
+	recent        recentAttempts
+	lease         sessionLease
 	// leaseChange is closed when a lease may have changed; nil when nobody waits for that.
-	leaseChange chan struct{}
-	pacing      pacing
-	// seen is the greatest number that a node has sent, over all connections.
-	seen uint64
-	// linked is true between a welcome and the loss of that connection.
-	linked bool
+	leaseChange    chan struct{}
+	heartbeatState heartbeatState
+	// lastMessageNumber is the greatest number that a node has sent, over all connections.
+	lastMessageNumber uint64
+	// connected is true between a welcome and the loss of that connection.
+	connected bool
 	// draining means that no dispatch is accepted, closed that no handler begins any more.
 	draining, closed bool
-	waiters          []waiter
+	waiters          []conditionWaiter
 }
 
-// accept takes a dispatch. One that is here already is acknowledged again and
+// handleDispatch takes a dispatch. One that is here already is acknowledged again and
 // otherwise ignored.
-func (e *executor) accept(d *wire.Dispatch) {
+func (e *executor) handleDispatch(d *wire.Dispatch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.seen = max(e.seen, d.Number)
+	e.lastMessageNumber = max(e.lastMessageNumber, d.Number)
 	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
-	newest := e.held[d.Job]
+	newest := e.attempts[d.Job]
 	switch {
 	case e.find(d.Job, d.Fence) != nil, e.recent.has(d.Job, d.Fence):
-		e.out.send(ack)
+		e.sendQueue.send(ack)
 		return
 	case newest != nil && newest.fence() > d.Fence:
 		return // overtaken by a newer attempt
@@ -79,61 +79,61 @@ func (e *executor) accept(d *wire.Dispatch) {
 		return
 	}
 	at := newAttempt(d, e)
-	at.came = e.now()
+	at.receivedAt = e.now()
 	if d.StartWithin > 0 {
-		at.startBy = e.lease.base.Add(milliseconds(d.StartWithin))
+		at.startDeadline = e.lease.renewedAt.Add(milliseconds(d.StartWithin))
 	}
 	// The cluster has given up on every older attempt. One whose handler still
 	// runs has to end first: a job is never executed twice at the same time.
 	var ahead *attempt
 	for old := newest; old != nil; {
-		next := old.older
+		next := old.previous
 		switch old.phase {
-		case running:
+		case phaseRunning:
 			ahead = old
 			e.revoke(old)
-		case waiting:
+		case phaseQueued:
 			e.revoke(old)
-		case ended:
+		case phaseFinished:
 		}
 		old = next
 	}
-	at.older = e.held[d.Job]
-	e.held[d.Job] = at
-	e.out.send(wire.Message{Ack: &at.ack})
+	at.previous = e.attempts[d.Job]
+	e.attempts[d.Job] = at
+	e.sendQueue.send(wire.Message{Ack: &at.ack})
 	if ahead != nil {
 		ahead.successor = at
 		return
 	}
 	e.queue.push(at)
-	e.fill()
+	e.fillSlots()
 }
 
-// fill begins what can be begun.
-func (e *executor) fill() {
+// fillSlots begins what can be begun.
+func (e *executor) fillSlots() {
 	for e.running < e.slots {
-		at := e.begin()
+		at := e.startNext()
 		if at == nil {
 			return
 		}
-		go e.work(at)
+		go e.runWorker(at)
 	}
 }
 
-// begin takes the next attempt out of the queue and returns it, or nil when none may
+// startNext takes the next attempt out of the queue and returns it, or nil when none may
 // begin. An attempt whose lease may have ended, as after a pause of the process or a lost
 // connection, stays in the queue until the answer to a heartbeat says that it is still
 // this agent's.
-func (e *executor) begin() *attempt {
+func (e *executor) startNext() *attempt {
 	if e.closed || e.queue.empty() || e.outbox.full() {
 		return nil
 	}
 	now := e.now()
-	late := func(at *attempt) bool { return !at.startBy.IsZero() && now.After(at.startBy) }
+	late := func(at *attempt) bool { return !at.startDeadline.IsZero() && now.After(at.startDeadline) }
 	// What is late is handed back, which takes a connection.
-	at := e.queue.take(func(at *attempt) bool { return e.lease.valid(at.lease, now) && (e.linked || !late(at)) })
+	at := e.queue.takeFirst(func(at *attempt) bool { return e.lease.valid(at.lease, now) && (e.connected || !late(at)) })
 	if at == nil {
-		e.heartbeatSoon()
+		e.requestHeartbeat()
 		return nil
 	}
 	if late(at) {
@@ -141,28 +141,28 @@ func (e *executor) begin() *attempt {
 		// job since.
 		e.reject(at.id(), at.fence(), "it came too late for its rate")
 		e.revoke(at)
-		return e.begin()
+		return e.startNext()
 	}
-	at.phase, at.started = running, now
-	at.ctx, at.cancel = context.WithCancelCause(e.base)
-	e.begun = now
+	at.phase, at.startedAt = phaseRunning, now
+	at.ctx, at.cancel = context.WithCancelCause(e.baseCtx)
+	e.lastStartAt = now
 	e.running++
-	if e.pacing.asleep {
-		e.pacing.asleep = false
-		e.wake()
+	if e.heartbeatState.ticksPaused {
+		e.heartbeatState.ticksPaused = false
+		e.triggerTick()
 	}
 	return at
 }
 
-// work executes at, and then whatever waits.
-func (e *executor) work(at *attempt) {
+// runWorker executes at, and then whatever waits.
+func (e *executor) runWorker(at *attempt) {
 	next := func() *attempt {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		if e.running >= e.slots {
 			return nil
 		}
-		return e.begin()
+		return e.startNext()
 	}
 	defer func() {
 		if at == nil {
@@ -170,11 +170,11 @@ func (e *executor) work(at *attempt) {
 		}
 		// The handler ended this goroutine.
 		if at = next(); at != nil {
-			go e.work(at)
+			go e.runWorker(at)
 		}
 	}()
 	for at != nil {
-		at.execute(e.handlers[at.raw.Type])
+		at.execute(e.handlers[at.rawJob.Type])
 		at = next()
 	}
 }
@@ -182,9 +182,9 @@ func (e *executor) work(at *attempt) {
 // finish ends an attempt. A nil result means that there is nothing to report.
 func (e *executor) finish(at *attempt, result *wire.Result) {
 	at.log.close()
-	at.parts.close()
+	at.output.close()
 	if result != nil {
-		result.LogSeq, result.Sent = at.log.seq, at.parts.at
+		result.LogSeq, result.Sent = at.log.seq, at.output.offset
 	}
 	at.cancel(nil)
 	e.mu.Lock()
@@ -192,50 +192,50 @@ func (e *executor) finish(at *attempt, result *wire.Result) {
 	e.running--
 	next := at.successor
 	at.successor = nil
-	e.complete(at, result)
+	e.queueResult(at, result)
 	if next != nil {
 		e.queue.pushFront(next)
-		e.fill()
+		e.fillSlots()
 	}
 }
 
-// logged forgets lines that are recorded, and sends the missing ones again.
-func (e *executor) logged(ack *wire.LogAck) {
+// handleLogAck forgets lines that are recorded, and sends the missing ones again.
+func (e *executor) handleLogAck(ack *wire.LogAck) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	at := e.find(ack.Job, ack.Fence)
 	if at == nil {
 		return
 	}
-	at.acknowledge(ack.Seq, ack.Resend)
-	if ack.Resend && e.linked && at.phase == ended && at.result != nil {
+	at.ackLogLines(ack.Seq, ack.Resend)
+	if ack.Resend && e.connected && at.phase == phaseFinished && at.result != nil {
 		at.sentAt = e.now()
-		e.out.report(at)
+		e.sendQueue.queueResult(at)
 	}
 }
 
-// saved passes on the answer to a checkpoint.
-func (e *executor) saved(ack *wire.CheckpointAck) {
+// handleCheckpointAck passes on the answer to a checkpoint.
+func (e *executor) handleCheckpointAck(ack *wire.CheckpointAck) {
 	e.mu.Lock()
 	at := e.find(ack.Job, ack.Fence)
 	e.mu.Unlock()
 	if at != nil {
-		at.saved.answered(ack)
+		at.checkpoints.handleAck(ack)
 	}
 }
 
-// stepped passes on the answer to a step.
-func (e *executor) stepped(ack *wire.StepAck) {
+// handleStepAck passes on the answer to a step.
+func (e *executor) handleStepAck(ack *wire.StepAck) {
 	e.mu.Lock()
 	at := e.find(ack.Job, ack.Fence)
 	e.mu.Unlock()
 	if at != nil {
-		at.steps.answered(ack)
+		at.steps.handleAck(ack)
 	}
 }
 
-// stopOne carries out a cancel.
-func (e *executor) stopOne(c *wire.Cancel) {
+// handleCancel carries out a cancel.
+func (e *executor) handleCancel(c *wire.Cancel) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	at := e.find(c.Job, c.Fence)
@@ -243,26 +243,26 @@ func (e *executor) stopOne(c *wire.Cancel) {
 	case at == nil:
 	case c.Drop:
 		e.revoke(at)
-		e.changed()
-	case at.phase == running:
-		at.cancel(&stopCause{why: ErrCancelled, reason: c.Reason})
-	case at.phase == waiting:
-		e.unqueue(at)
+		e.notifyWaiters()
+	case at.phase == phaseRunning:
+		at.cancel(&stopCause{err: ErrCancelled, reason: c.Reason})
+	case at.phase == phaseQueued:
+		e.removeFromQueue(at)
 		r := &wire.Result{Job: c.Job, Fence: c.Fence}
-		cause := &stopCause{why: ErrCancelled, reason: c.Reason}
-		stopped(r, cause, cause)
-		e.complete(at, r)
+		cause := &stopCause{err: ErrCancelled, reason: c.Reason}
+		setErrorOutcome(r, cause, cause)
+		e.queueResult(at, r)
 	}
 }
 
-// drop revokes attempts that the leader has given to others.
-func (e *executor) drop(held []wire.Held) {
+// revokeAll revokes attempts that the leader has given to others.
+func (e *executor) revokeAll(held []wire.Held) {
 	for _, h := range held {
 		if at := e.find(h.Job, h.Fence); at != nil {
 			e.revoke(at)
 		}
 	}
-	e.changed()
+	e.notifyWaiters()
 }
 
 // revoke makes the agent report nothing more about an attempt. It stops the handler if it
@@ -271,56 +271,56 @@ func (e *executor) revoke(at *attempt) {
 	if !at.revoked.Swap(true) {
 		at.revokedAt = e.now()
 	}
-	e.leaseChanged()
+	e.notifyLeaseChange()
 	switch at.phase {
-	case running:
-		at.cancel(&stopCause{why: ErrDropped})
+	case phaseRunning:
+		at.cancel(&stopCause{err: ErrDropped})
 		return
-	case waiting:
-		e.unqueue(at)
-	case ended:
+	case phaseQueued:
+		e.removeFromQueue(at)
+	case phaseFinished:
 		if at.result != nil && e.hooks.Dropped != nil {
-			e.hooks.Dropped(&at.raw)
+			e.hooks.Dropped(&at.rawJob)
 		}
 	}
-	at.detach(true) // a moment after the end lines are still taken
-	e.forget(at)
+	at.detachLog(true) // a moment after the end lines are still taken
+	e.removeAttempt(at)
 }
 
-// unqueue takes a waiting attempt out of the queue, or from behind the one that
+// removeFromQueue takes a waiting attempt out of the queue, or from behind the one that
 // has to end before it.
-func (e *executor) unqueue(at *attempt) {
+func (e *executor) removeFromQueue(at *attempt) {
 	e.queue.remove(at)
-	for old := at.older; old != nil; old = old.older {
+	for old := at.previous; old != nil; old = old.previous {
 		if old.successor == at {
 			old.successor = nil
 		}
 	}
 }
 
-// forget takes an attempt out of held.
-func (e *executor) forget(at *attempt) {
+// removeAttempt takes an attempt out of held.
+func (e *executor) removeAttempt(at *attempt) {
 	if at.result != nil {
 		e.outbox.remove(at)
 	}
-	if at.shelved {
-		e.discardFile(at)
+	if at.spooled {
+		e.markFileObsolete(at)
 	}
-	at.phase = ended
-	at.detach(false)
+	at.phase = phaseFinished
+	at.detachLog(false)
 	e.recent.add(at.id(), at.fence())
-	newest := e.held[at.id()]
+	newest := e.attempts[at.id()]
 	if newest == at {
-		if at.older == nil {
-			delete(e.held, at.id())
+		if at.previous == nil {
+			delete(e.attempts, at.id())
 		} else {
-			e.held[at.id()] = at.older
+			e.attempts[at.id()] = at.previous
 		}
 		return
 	}
-	for n := newest; n != nil; n = n.older {
-		if n.older == at {
-			n.older = at.older
+	for n := newest; n != nil; n = n.previous {
+		if n.previous == at {
+			n.previous = at.previous
 			return
 		}
 	}
@@ -328,7 +328,7 @@ func (e *executor) forget(at *attempt) {
 
 // find returns the attempt, nil when it is not here.
 func (e *executor) find(id job.ID, fence job.Fence) *attempt {
-	for at := e.held[id]; at != nil; at = at.older {
+	for at := e.attempts[id]; at != nil; at = at.previous {
 		if at.fence() == fence {
 			return at
 		}
@@ -336,33 +336,33 @@ func (e *executor) find(id job.ID, fence job.Fence) *attempt {
 	return nil
 }
 
-// all calls f for every attempt.
-func (e *executor) all(f func(*attempt)) {
-	for _, newest := range e.held {
-		for at := newest; at != nil; at = at.older {
+// forEachAttempt calls f for every attempt.
+func (e *executor) forEachAttempt(f func(*attempt)) {
+	for _, newest := range e.attempts {
+		for at := newest; at != nil; at = at.previous {
 			f(at)
 		}
 	}
 }
 
-// holdings lists the attempts that the agent has: those that wait or run, and those in the
+// heldAttempts lists the attempts that the agent has: those that wait or run, and those in the
 // outbox in the order of their results. A revoked attempt is listed until its handler has
 // returned, because the cluster may give it to another agent after that; but no longer than
 // the lease's margin, or a handler that ignores its context would keep the job for ever. One
 // that has lost its lease is listed too, so that nobody else gets it before.
-func (e *executor) holdings() (held, outbox []wire.Held) {
+func (e *executor) heldAttempts() (held, outbox []wire.Held) {
 	var done []*attempt
 	now := e.now()
-	e.all(func(at *attempt) {
+	e.forEachAttempt(func(at *attempt) {
 		switch {
-		case at.revoked.Load() && (at.phase != running || now.Sub(at.revokedAt) >= e.lease.margin):
-		case at.phase == ended:
+		case at.revoked.Load() && (at.phase != phaseRunning || now.Sub(at.revokedAt) >= e.lease.margin):
+		case at.phase == phaseFinished:
 			done = append(done, at)
 		default:
-			held = append(held, wire.Held{Job: at.id(), Fence: at.fence(), Waiting: at.phase == waiting})
+			held = append(held, wire.Held{Job: at.id(), Fence: at.fence(), Waiting: at.phase == phaseQueued})
 		}
 	})
-	inOrder(done)
+	sortByOutboxSeq(done)
 	for _, at := range done {
 		outbox = append(outbox, wire.Held{Job: at.id(), Fence: at.fence()})
 	}
@@ -371,7 +371,7 @@ func (e *executor) holdings() (held, outbox []wire.Held) {
 
 // reject hands a dispatch back.
 func (e *executor) reject(id job.ID, fence job.Fence, reason string) {
-	e.out.send(wire.Message{Reject: &wire.Reject{Job: id, Fence: fence, Reason: reason}})
+	e.sendQueue.send(wire.Message{Reject: &wire.Reject{Job: id, Fence: fence, Reason: reason}})
 }
 
 func (e *executor) isDraining() bool {
@@ -380,44 +380,44 @@ func (e *executor) isDraining() bool {
 	return e.draining || e.closed
 }
 
-// idle returns a channel that is closed as soon as no handler runs.
-func (e *executor) idle() <-chan struct{} {
-	return e.when(func() bool { return e.running == 0 })
+// whenIdle returns a channel that is closed as soon as no handler runs.
+func (e *executor) whenIdle() <-chan struct{} {
+	return e.notifyWhen(func() bool { return e.running == 0 })
 }
 
-// empty returns a channel that is closed as soon as nothing is held.
-func (e *executor) empty() <-chan struct{} {
-	return e.when(func() bool { return len(e.held) == 0 })
+// whenEmpty returns a channel that is closed as soon as nothing is held.
+func (e *executor) whenEmpty() <-chan struct{} {
+	return e.notifyWhen(func() bool { return len(e.attempts) == 0 })
 }
 
-// delivered returns a channel that is closed as soon as every result has been
+// whenDelivered returns a channel that is closed as soon as every result has been
 // acknowledged, or there is no connection.
-func (e *executor) delivered() <-chan struct{} {
-	return e.when(func() bool { return e.outbox.count == 0 || !e.linked })
+func (e *executor) whenDelivered() <-chan struct{} {
+	return e.notifyWhen(func() bool { return e.outbox.count == 0 || !e.connected })
 }
 
-// waiter is somebody who waits for a condition.
-type waiter struct {
+// conditionWaiter is somebody who waits for a condition.
+type conditionWaiter struct {
 	condition func() bool
 	done      chan struct{} // closed when it holds
 }
 
-// when returns a channel that is closed as soon as the condition holds.
-func (e *executor) when(condition func() bool) <-chan struct{} {
+// notifyWhen returns a channel that is closed as soon as the condition holds.
+func (e *executor) notifyWhen(condition func() bool) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	w := waiter{condition, make(chan struct{})}
+	w := conditionWaiter{condition, make(chan struct{})}
 	e.waiters = append(e.waiters, w)
-	e.changed()
+	e.notifyWaiters()
 	return w.done
 }
 
-// changed wakes those whose condition holds now.
-func (e *executor) changed() {
+// notifyWaiters wakes those whose condition holds now.
+func (e *executor) notifyWaiters() {
 	if len(e.waiters) == 0 {
 		return
 	}
-	e.waiters = slices.DeleteFunc(e.waiters, func(w waiter) bool {
+	e.waiters = slices.DeleteFunc(e.waiters, func(w conditionWaiter) bool {
 		if !w.condition() {
 			return false
 		}

@@ -46,7 +46,7 @@ func benchmarkJobs(b *testing.B, format wire.Format, window int) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	Handle(a, "noop", func(_ context.Context, j *Job[greeting]) (greeting, error) { return j.Args, nil })
+	Handle(a, "noop", func(_ context.Context, j *Job[greetingPayload]) (greetingPayload, error) { return j.Args, nil })
 	done := make(chan error, 1)
 	ctx, cancel := context.WithCancel(b.Context())
 	go func() { done <- a.Run(ctx) }()
@@ -104,7 +104,7 @@ func serveBenchmark(b *testing.B, w http.ResponseWriter, r *http.Request, format
 	}()
 	go func() {
 		for id := range work {
-			d := dispatch(id, 1, "noop", payload(`{"name":"Ann","age":42}`))
+			d := dispatchMessage(id, 1, "noop", withPayload(`{"name":"Ann","age":42}`))
 			d.Dispatch.Tags = []string{"bench"}
 			out <- []wire.Message{d}
 		}
@@ -123,12 +123,12 @@ func serveBenchmark(b *testing.B, w http.ResponseWriter, r *http.Request, format
 		for _, m := range msgs {
 			switch {
 			case m.Hello != nil:
-				out <- []wire.Message{{Welcome: welcome()}}
+				out <- []wire.Message{{Welcome: newWelcome()}}
 				close(ready)
 			case m.Heartbeat != nil:
 				acks = append(acks, wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
 			case m.Result != nil:
-				acks = append(acks, ack(m.Result.Job, m.Result.Fence))
+				acks = append(acks, resultAckMessage(m.Result.Job, m.Result.Fence))
 				results++
 			}
 		}
@@ -147,42 +147,42 @@ func TestOutbox(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slots, given = 8, 200
 		large := job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
-		n := start(t, Config{Slots: slots}, func(a *Agent) {
+		n := startAgent(t, Config{Slots: slots}, func(a *Agent) {
 			Handle(a, "large", func(context.Context, *Job[job.JSON]) (job.JSON, error) { return large, nil })
 		})
-		l := n.welcomed()
+		l := n.acceptAndWelcome()
 		for i := range given {
-			l.send(dispatch(job.ID(i+1), 10, "large"))
+			l.send(dispatchMessage(job.ID(i+1), 10, "large"))
 		}
 		synctest.Wait()
 		done, most := map[job.ID]bool{}, 0
 		back := 0
 		for until := time.Now().Add(time.Minute); len(done)+back < given && time.Now().Before(until); time.Sleep(time.Second) {
-			b := n.agent.exec
+			b := n.agent.executor
 			b.mu.Lock()
 			most = max(most, b.outbox.bytes)
 			b.mu.Unlock()
 			var acks []wire.Message
-			for _, m := range l.all() {
+			for _, m := range l.takeMessages() {
 				switch {
 				case m.Reject != nil:
 					back++
 				case m.Result != nil && time.Until(until) < 30*time.Second: // nothing is acknowledged before
 					done[m.Result.Job] = true
-					acks = append(acks, ack(m.Result.Job, 10))
+					acks = append(acks, resultAckMessage(m.Result.Job, 10))
 				}
 			}
 			if len(acks) > 0 {
 				l.send(acks...)
 			}
 		}
-		if most > maxOutbox+slots*(job.MaxPayload+1024) || most < maxOutbox {
+		if most > maxOutboxBytes+slots*(job.MaxPayload+1024) || most < maxOutboxBytes {
 			t.Errorf("the outbox kept %d MiB", most>>20)
 		}
 		if len(done)+back != given || back == 0 {
 			t.Errorf("%d results, %d handed back of %d", len(done), back, given)
 		}
 		synctest.Wait()
-		expect(t, "outbox in the end", n.agent.exec.outbox.bytes, 0)
+		expect(t, "outbox in the end", n.agent.executor.outbox.bytes, 0)
 	})
 }

@@ -11,47 +11,47 @@ import (
 )
 
 const (
-	// startAfter is how long an attempt runs before the cluster is told.
-	startAfter = time.Second
-	// handBackAfter is how long an attempt waits for a free slot before it is handed back, and
+	// reportStartAfter is how long an attempt runs before the cluster is told.
+	reportStartAfter = time.Second
+	// rejectQueuedAfter is how long an attempt waits for a free slot before it is handed back, and
 	// all of them once no handler has begun for so long. The cluster sends more than there are
 	// slots while jobs are short; when they turn out to be long, another agent may be idle.
-	handBackAfter = 2 * time.Second
-	// tickEvery is the time between two ticks while there is work.
-	tickEvery = 100 * time.Millisecond
-	// resendAfter is the least time that sent lines wait for their acknowledgement before
+	rejectQueuedAfter = 2 * time.Second
+	// tickInterval is the time between two ticks while there is work.
+	tickInterval = 100 * time.Millisecond
+	// logResendInterval is the least time that sent lines wait for their acknowledgement before
 	// they are sent again.
-	resendAfter = 5 * time.Second
-	// idleTicks is how many ticks without work there are before the next one waits for
+	logResendInterval = 5 * time.Second
+	// idleTicksBeforeSleep is how many ticks without work there are before the next one waits for
 	// the next heartbeat.
-	idleTicks = 20
-	// soonPace is the least time between heartbeats that are sent early.
-	soonPace = 200 * time.Millisecond
-	// doubtFor is how long the agent still listens after an answer was found to be missing.
-	doubtFor = 300 * time.Millisecond
+	idleTicksBeforeSleep = 20
+	// minHeartbeatInterval is the least time between heartbeats that are sent early.
+	minHeartbeatInterval = 200 * time.Millisecond
+	// heartbeatAckGrace is how long the agent still listens after an answer was found to be missing.
+	heartbeatAckGrace = 300 * time.Millisecond
 	// maxGauges is the number of gauges that a node accepts in a heartbeat.
 	maxGauges = 64
-	// idleWait is the time to the next tick when there is nothing at all to do.
-	idleWait = time.Hour
+	// idleTickInterval is the time to the next tick when there is nothing at all to do.
+	idleTickInterval = time.Hour
 )
 
-// pacing says when the next heartbeat and the next tick come.
-type pacing struct {
-	// soon asks for a heartbeat before its time, now for one at once.
-	soon, now bool
-	// asleep means that there are no ticks between heartbeats: new work wakes them.
-	asleep bool
-	// idle counts ticks without work.
-	idle int
-	// doubt is since when an answer is missing; zero while none is.
-	doubt time.Time
+// heartbeatState says when the next heartbeat and the next tick come.
+type heartbeatState struct {
+	// sendSoon asks for a heartbeat before its time, now for one at once.
+	sendSoon, sendNow bool
+	// ticksPaused means that there are no ticks between heartbeats: new work wakes them.
+	ticksPaused bool
+	// idleTicks counts ticks without work.
+	idleTicks int
+	// ackOverdueSince is since when an answer is missing; zero while none is.
+	ackOverdueSince time.Time
 }
 
-// heartbeatSoon asks for a heartbeat before its time.
-func (e *executor) heartbeatSoon() {
-	if !e.pacing.soon {
-		e.pacing.soon = true
-		e.wake()
+// requestHeartbeat asks for a heartbeat before its time.
+func (e *executor) requestHeartbeat() {
+	if !e.heartbeatState.sendSoon {
+		e.heartbeatState.sendSoon = true
+		e.triggerTick()
 	}
 }
 
@@ -67,22 +67,22 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.woken:
+		case <-a.wakeTicker:
 		case <-timer.C:
 		}
-		s, t := a.link.Load(), a.exec.tick()
-		if t.heartbeat {
-			a.exec.heartbeat(a.gauges())
+		s, t := a.session.Load(), a.executor.tick()
+		if t.sendHeartbeat {
+			a.executor.sendHeartbeat(a.collectGauges())
 		}
-		if s != nil && !s.silent.Swap(t.silent) && t.silent {
-			givingUp.Go(func() { s.giveUp(ctx) })
+		if s != nil && !s.unresponsive.Swap(t.nodeUnresponsive) && t.nodeUnresponsive {
+			givingUp.Go(func() { s.closeIfUnresponsive(ctx) })
 		}
-		timer.Reset(t.wait)
+		timer.Reset(t.nextTickIn)
 	}
 }
 
-// gauges returns the values of Config.Gauges, plus the number of dropped log lines if there are any.
-func (a *Agent) gauges() map[string]float64 {
+// collectGauges returns the values of Config.Gauges, plus the number of dropped log lines if there are any.
+func (a *Agent) collectGauges() map[string]float64 {
 	var gauges map[string]float64
 	if a.cfg.Gauges != nil {
 		gauges = a.cfg.Gauges()
@@ -96,58 +96,58 @@ func (a *Agent) gauges() map[string]float64 {
 	return all
 }
 
-// todo is what a tick leaves to be done.
-type todo struct {
-	heartbeat bool
-	// silent means that the node seems to be gone.
-	silent bool
-	// wait is the time to the next tick.
-	wait time.Duration
+// tickResult is what a tick leaves to be done.
+type tickResult struct {
+	sendHeartbeat bool
+	// nodeUnresponsive means that the node seems to be gone.
+	nodeUnresponsive bool
+	// nextTickIn is the time to the next tick.
+	nextTickIn time.Duration
 }
 
 // tick does what is due for each attempt, and returns what else is.
-func (e *executor) tick() todo {
+func (e *executor) tick() tickResult {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.pacing.asleep = false
+	e.heartbeatState.ticksPaused = false
 	now := e.now()
-	e.all(func(at *attempt) {
+	e.forEachAttempt(func(at *attempt) {
 		switch at.phase {
-		case running:
-			e.watch(at, now)
-		case ended:
-			if !at.shelved && now.Sub(at.sentAt) >= shelveAfter {
-				kick(e.shelf.overdue)
+		case phaseRunning:
+			e.checkRunningAttempt(at, now)
+		case phaseFinished:
+			if !at.spooled && now.Sub(at.sentAt) >= spoolAfter {
+				notifyNonBlocking(e.spool.overdue)
 			}
 			// The answer may have been lost with a leader. Because of the fence a result
 			// that is sent twice counts once.
-			if e.linked && now.Sub(at.sentAt) > max(2*e.lease.heartbeat, time.Second) {
+			if e.connected && now.Sub(at.sentAt) > max(2*e.lease.heartbeatInterval, time.Second) {
 				at.sentAt = now
-				at.resendLines(0)
-				e.out.report(at)
+				at.resendLogLines(0)
+				e.sendQueue.queueResult(at)
 			}
-		case waiting:
+		case phaseQueued:
 		}
 	})
-	if e.linked && !e.queue.empty() {
-		e.fill()
-		if stuck := e.stuck(); stuck != "" && e.lease.valid(0, now) {
-			all := now.Sub(e.begun) >= handBackAfter
-			e.handBack(stuck, func(at *attempt) bool {
-				return (all || now.Sub(at.came) >= handBackAfter) && e.queue.has(at)
+	if e.connected && !e.queue.empty() {
+		e.fillSlots()
+		if stuck := e.blockedReason(); stuck != "" && e.lease.valid(0, now) {
+			all := now.Sub(e.lastStartAt) >= rejectQueuedAfter
+			e.rejectQueued(stuck, func(at *attempt) bool {
+				return (all || now.Sub(at.receivedAt) >= rejectQueuedAfter) && e.queue.has(at)
 			})
 		}
 	}
-	if len(e.held) > 0 {
-		e.pacing.idle = 0
+	if len(e.attempts) > 0 {
+		e.heartbeatState.idleTicks = 0
 	} else {
-		e.pacing.idle++
+		e.heartbeatState.idleTicks++
 	}
-	return e.plan(now)
+	return e.planNextTick(now)
 }
 
-// stuck returns why nothing can begin, "" when something can.
-func (e *executor) stuck() string {
+// blockedReason returns why nothing can begin, "" when something can.
+func (e *executor) blockedReason() string {
 	switch {
 	case e.running >= e.slots:
 		return "every slot has been taken for long"
@@ -157,153 +157,153 @@ func (e *executor) stuck() string {
 	return ""
 }
 
-// watch checks the lease of a running attempt, and reports its start, progress and logs.
-func (e *executor) watch(at *attempt, now time.Time) {
+// checkRunningAttempt checks the lease of a running attempt, and reports its start, progress and logs.
+func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 	if !at.leaseLost && !e.lease.valid(at.lease, now) {
 		at.leaseLost = true
-		e.leaseChanged()
-		at.cancel(&stopCause{why: ErrLeaseLost})
+		e.notifyLeaseChange()
+		at.cancel(&stopCause{err: ErrLeaseLost})
 		e.log.Warn("lease lost; the attempt is told to stop", "job_id", int64(at.id()), "fence", uint64(at.fence()))
 	}
-	if ran := now.Sub(at.started); e.linked && !at.startSent && ran >= startAfter && !at.revoked.Load() {
+	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= reportStartAfter && !at.revoked.Load() {
 		at.startSent = true
-		e.out.send(wire.Message{Start: &wire.Start{Job: at.id(), Fence: at.fence(), Running: ran.Milliseconds()}})
+		e.sendQueue.send(wire.Message{Start: &wire.Start{Job: at.id(), Fence: at.fence(), Running: ran.Milliseconds()}})
 	}
 	at.queueProgress()
-	if e.linked {
-		at.resendLines(max(2*e.lease.heartbeat, resendAfter))
+	if e.connected {
+		at.resendLogLines(max(2*e.lease.heartbeatInterval, logResendInterval))
 	}
 }
 
-// plan decides whether a heartbeat is due, and when the next tick comes.
-func (e *executor) plan(now time.Time) todo {
-	t := todo{wait: idleWait}
-	if e.linked {
-		pace := e.lease.heartbeat
-		t.wait = pace
-		since := now.Sub(e.lease.last)
-		t.heartbeat = since >= pace || e.pacing.soon && since >= soonPace || e.pacing.now
-		if !t.heartbeat {
-			t.wait = pace - since
+// planNextTick decides whether a heartbeat is due, and when the next tick comes.
+func (e *executor) planNextTick(now time.Time) tickResult {
+	t := tickResult{nextTickIn: idleTickInterval}
+	if e.connected {
+		pace := e.lease.heartbeatInterval
+		t.nextTickIn = pace
+		since := now.Sub(e.lease.lastSentAt)
+		t.sendHeartbeat = since >= pace || e.heartbeatState.sendSoon && since >= minHeartbeatInterval || e.heartbeatState.sendNow
+		if !t.sendHeartbeat {
+			t.nextTickIn = pace - since
 		}
-		if sent, ok := e.lease.unanswered(); ok {
-			t.silent = e.silentSince(now, now.Sub(sent) >= max(e.lease.heartbeat, time.Second))
+		if sent, ok := e.lease.oldestUnacked(); ok {
+			t.nodeUnresponsive = e.heartbeatTimedOut(now, now.Sub(sent) >= max(e.lease.heartbeatInterval, time.Second))
 		}
 	}
-	if e.pacing.idle < idleTicks || e.pacing.soon || !e.pacing.doubt.IsZero() {
-		t.wait = min(t.wait, tickEvery, max(e.lease.margin/4, 10*time.Millisecond))
+	if e.heartbeatState.idleTicks < idleTicksBeforeSleep || e.heartbeatState.sendSoon || !e.heartbeatState.ackOverdueSince.IsZero() {
+		t.nextTickIn = min(t.nextTickIn, tickInterval, max(e.lease.margin/4, 10*time.Millisecond))
 	} else {
-		e.pacing.asleep = true
+		e.heartbeatState.ticksPaused = true
 	}
 	return t
 }
 
-// silentSince reports whether an answer is missing for long enough to give the connection up.
+// heartbeatTimedOut reports whether an answer is missing for long enough to give the connection up.
 // This process may have stood still itself: then the answer is there, and about to be read.
-func (e *executor) silentSince(now time.Time, missing bool) bool {
+func (e *executor) heartbeatTimedOut(now time.Time, missing bool) bool {
 	if !missing {
-		e.pacing.doubt = time.Time{}
+		e.heartbeatState.ackOverdueSince = time.Time{}
 		return false
 	}
-	if e.pacing.doubt.IsZero() {
-		e.pacing.doubt = now
+	if e.heartbeatState.ackOverdueSince.IsZero() {
+		e.heartbeatState.ackOverdueSince = now
 	}
-	return now.Sub(e.pacing.doubt) >= doubtFor
+	return now.Sub(e.heartbeatState.ackOverdueSince) >= heartbeatAckGrace
 }
 
-// heartbeat sends one.
-func (e *executor) heartbeat(gauges map[string]float64) {
+// sendHeartbeat sends one.
+func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.linked {
+	if !e.connected {
 		return
 	}
-	e.pacing.soon, e.pacing.now = false, false
+	e.heartbeatState.sendSoon, e.heartbeatState.sendNow = false, false
 	// The time is taken before the message is sent: the lease may be longer than the agent
 	// believes, but never shorter.
-	seq := e.lease.send(e.now())
-	held, outbox := e.holdings()
-	e.out.send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Held: held, Outbox: outbox, Seen: e.seen, Gauges: gauges}})
+	seq := e.lease.recordHeartbeat(e.now())
+	held, outbox := e.heldAttempts()
+	e.sendQueue.send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Held: held, Outbox: outbox, Seen: e.lastMessageNumber, Gauges: gauges}})
 }
 
-// answer handles the leader's answer to a heartbeat.
-func (e *executor) answer(beat *wire.Beat) {
+// handleHeartbeatAck handles the leader's answer to a heartbeat.
+func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.seen = max(e.seen, beat.Number)
-	e.drop(beat.Drop) // before any of them can begin
+	e.lastMessageNumber = max(e.lastMessageNumber, beat.Number)
+	e.revokeAll(beat.Drop) // before any of them can begin
 	if now := e.now(); !e.lease.valid(0, now) {
-		e.begun = now // nothing could begin until now, however many slots were free
+		e.lastStartAt = now // nothing could begin until now, however many slots were free
 	}
-	e.lease.answered(beat.Seq)
-	e.leaseChanged()
-	e.fill()
+	e.lease.handleAck(beat.Seq)
+	e.notifyLeaseChange()
+	e.fillSlots()
 }
 
-// welcome begins a session whose hello was sent at the given time.
-func (e *executor) welcome(w *wire.Welcome, sent time.Time) {
+// handleWelcome begins a session whose hello was sent at the given time.
+func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.seen = max(e.seen, w.Number)
-	e.drop(w.Drop)
-	length, margin, heartbeat := leaseOf(w)
+	e.lastMessageNumber = max(e.lastMessageNumber, w.Number)
+	e.revokeAll(w.Drop)
+	length, margin, heartbeat := leaseFromWelcome(w)
 	e.lease.renew(length, margin, heartbeat, sent)
-	e.leaseChanged()
-	e.linked, e.pacing.soon = true, false
-	e.pacing.now = true // the leader waits for what a heartbeat over this connection lists
-	e.out.begin(e.resendAll())
+	e.notifyLeaseChange()
+	e.connected, e.heartbeatState.sendSoon = true, false
+	e.heartbeatState.sendNow = true // the leader waits for what a heartbeat over this connection lists
+	e.sendQueue.startSession(e.resendAll())
 	if e.draining {
-		e.out.send(wire.Message{Drain: &wire.Drain{}})
+		e.sendQueue.send(wire.Message{Drain: &wire.Drain{}})
 	}
-	e.fill()
-	e.wake()
+	e.fillSlots()
+	e.triggerTick()
 }
 
-// welcomeAgain handles the welcome of a new leader on the same connection. It may not know
+// handleNewLeader handles the welcome of a new leader on the same connection. It may not know
 // what the old one was told.
-func (e *executor) welcomeAgain(w *wire.Welcome) {
+func (e *executor) handleNewLeader(w *wire.Welcome) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.seen = max(e.seen, w.Number)
-	e.drop(w.Drop)
-	e.lease.again(leaseOf(w))
-	e.leaseChanged()
-	e.out.again(e.resendAll())
-	e.fill()
-	e.heartbeatSoon()
+	e.lastMessageNumber = max(e.lastMessageNumber, w.Number)
+	e.revokeAll(w.Drop)
+	e.lease.updateTerms(leaseFromWelcome(w))
+	e.notifyLeaseChange()
+	e.sendQueue.requeueResults(e.resendAll())
+	e.fillSlots()
+	e.requestHeartbeat()
 }
 
-// leaseOf returns the times of a welcome. A heartbeat interval of zero would mean heartbeats
+// leaseFromWelcome returns the times of a welcome. A heartbeat interval of zero would mean heartbeats
 // without a pause.
-func leaseOf(w *wire.Welcome) (length, margin, heartbeat time.Duration) {
+func leaseFromWelcome(w *wire.Welcome) (length, margin, heartbeat time.Duration) {
 	length, margin = milliseconds(w.Lease), milliseconds(w.Margin)
-	return length, margin, cmp.Or(milliseconds(w.Heartbeat), max(length/3, tickEvery))
+	return length, margin, cmp.Or(milliseconds(w.Heartbeat), max(length/3, tickInterval))
 }
 
 // resendAll has everything reported again that the leader may not know: it returns the
 // outbox in order, and marks lines and starts as not sent.
 func (e *executor) resendAll() (outbox []*attempt) {
 	now := e.now()
-	e.all(func(at *attempt) {
+	e.forEachAttempt(func(at *attempt) {
 		at.startSent = false
-		at.resendLines(0)
-		if at.phase == ended && !at.revoked.Load() {
+		at.resendLogLines(0)
+		if at.phase == phaseFinished && !at.revoked.Load() {
 			at.sentAt = now
 			outbox = append(outbox, at)
 		}
 	})
-	inOrder(outbox)
+	sortByOutboxSeq(outbox)
 	return outbox
 }
 
-// unlink ends the session. Handlers go on until their lease ends.
-func (e *executor) unlink() {
+// handleDisconnect ends the session. Handlers go on until their lease ends.
+func (e *executor) handleDisconnect() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.linked = false
-	e.out.end()
-	e.changed()
-	e.wake()
+	e.connected = false
+	e.sendQueue.endSession()
+	e.notifyWaiters()
+	e.triggerTick()
 }
 
 // drain accepts no more dispatches, and hands back the attempts that have not begun.
@@ -314,16 +314,16 @@ func (e *executor) drain(reason string) {
 		return
 	}
 	e.draining = true
-	e.out.send(wire.Message{Drain: &wire.Drain{Reason: reason}})
-	e.handBack("the agent is draining", func(*attempt) bool { return true })
-	e.changed()
+	e.sendQueue.send(wire.Message{Drain: &wire.Drain{Reason: reason}})
+	e.rejectQueued("the agent is draining", func(*attempt) bool { return true })
+	e.notifyWaiters()
 }
 
-// handBack rejects the chosen attempts, if they have not begun.
-func (e *executor) handBack(reason string, which func(*attempt) bool) {
+// rejectQueued rejects the chosen attempts, if they have not begun.
+func (e *executor) rejectQueued(reason string, which func(*attempt) bool) {
 	var back []*attempt
-	e.all(func(at *attempt) {
-		if at.phase == waiting && which(at) {
+	e.forEachAttempt(func(at *attempt) {
+		if at.phase == phaseQueued && which(at) {
 			back = append(back, at)
 		}
 	})
@@ -333,20 +333,20 @@ func (e *executor) handBack(reason string, which func(*attempt) bool) {
 	}
 }
 
-// abort tells every handler to stop, and begins nothing any more.
-func (e *executor) abort() {
+// cancelAll tells every handler to stop, and begins nothing any more.
+func (e *executor) cancelAll() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.closed = true
-	e.all(func(at *attempt) {
-		if at.phase == running {
-			at.cancel(&stopCause{why: ErrStopped})
+	e.forEachAttempt(func(at *attempt) {
+		if at.phase == phaseRunning {
+			at.cancel(&stopCause{err: ErrStopped})
 		}
 	})
 }
 
-// unfinished returns how many handlers run, and how many results are not acknowledged.
-func (e *executor) unfinished() (runs, results int) {
+// countUnfinished returns how many handlers run, and how many results are not acknowledged.
+func (e *executor) countUnfinished() (runs, results int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.running, e.outbox.count

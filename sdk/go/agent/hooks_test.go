@@ -16,38 +16,38 @@ func TestHooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told []string
 		say := func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) }
-		h := newHold()
-		n := start(t, Config{Slots: 2, Hooks: Hooks{
+		h := newBlockingHandler()
+		n := startAgent(t, Config{Slots: 2, Hooks: Hooks{
 			Connected:    func(string) { say("connected") },
 			Disconnected: func(_ string, why error) { say("disconnected, as expected: %v", errors.Is(why, io.EOF)) },
 			Recorded:     func(j *RawJob, accepted bool) { say("job %d with %q: %v", j.ID, j.Payload, accepted) },
 			Dropped:      func(j *RawJob) { say("job %d is dropped", j.ID) },
 		}}, func(a *Agent) { Handle(a, "hold", h.run) })
-		l, _ := n.next()
+		l, _ := n.nextConn()
 		synctest.Wait()
 		expectAll(t, "told before the welcome", told)
-		l.send(wire.Message{Welcome: welcome()})
-		l.send(dispatch(1, 10, "hold", payload(`"a"`)), dispatch(2, 11, "hold"))
+		l.send(wire.Message{Welcome: newWelcome()})
+		l.send(dispatchMessage(1, 10, "hold", withPayload(`"a"`)), dispatchMessage(2, 11, "hold"))
 		synctest.Wait()
-		h.free <- nil
-		h.free <- nil
+		h.release <- nil
+		h.release <- nil
 		synctest.Wait()
-		l.send(ack(1, 10))
-		l.send(ack(1, 10)) // once more, which changes nothing
+		l.send(resultAckMessage(1, 10))
+		l.send(resultAckMessage(1, 10)) // once more, which changes nothing
 		l.send(wire.Message{ResultAck: &wire.ResultAck{Job: 2, Fence: 11, Reason: "too late"}})
 		synctest.Wait()
 		// The third ends and is dropped; the fourth is dropped before it ends, so there
 		// is no result to speak of.
-		l.send(dispatch(3, 12, "hold"))
+		l.send(dispatchMessage(3, 12, "hold"))
 		synctest.Wait()
-		h.free <- nil
+		h.release <- nil
 		synctest.Wait()
-		l.send(dispatch(4, 13, "hold"))
+		l.send(dispatchMessage(4, 13, "hold"))
 		synctest.Wait()
-		l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.Held{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, ack(3, 12))
+		l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.Held{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, resultAckMessage(3, 12))
 		synctest.Wait()
-		l.cut()
-		n.welcomed()
+		l.closeNow()
+		n.acceptAndWelcome()
 		synctest.Wait()
 		expectAll(t, "told", told, "connected", `job 1 with "\"a\"": true`, `job 2 with "": false`,
 			"job 3 is dropped", "disconnected, as expected: true", "connected")

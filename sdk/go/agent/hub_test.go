@@ -51,7 +51,7 @@ func TestHub(t *testing.T) {
 	isUp := func(e *wire.Envelope) bool { return e.Up != nil }
 	isResult := has(func(m *wire.Message) bool { return m.Result != nil })
 
-	h := newHold()
+	h := newBlockingHandler()
 	run := runAgent(t, Config{Addrs: []string{server.URL}, ID: "a1", Slots: 2}, func(a *Agent) {
 		Handle(a, "hold", h.run)
 		t.Cleanup(func() { _ = a.Close() })
@@ -60,12 +60,12 @@ func TestHub(t *testing.T) {
 	deliver := func(msgs ...wire.Message) {
 		hub.Deliver([]wire.Envelope{{Session: up.Session, Node: up.Node, Agent: up.Agent, Messages: msgs}})
 	}
-	deliver(wire.Message{Welcome: welcome()})
-	deliver(dispatch(1, 5, "hold"), dispatch(2, 5, "hold"))
+	deliver(wire.Message{Welcome: newWelcome()})
+	deliver(dispatchMessage(1, 5, "hold"), dispatchMessage(2, 5, "hold"))
 	next("ack", has(func(m *wire.Message) bool { return m.Ack != nil && m.Ack.Job == 2 }))
-	(<-h.begun).Logf("hello")
-	<-h.begun
-	h.free <- nil
+	(<-h.started).Logf("hello")
+	<-h.started
+	h.release <- nil
 	first := next("result", isResult)
 
 	// Another leader: it learns what there is, and hears the result again.
@@ -74,11 +74,11 @@ func TestHub(t *testing.T) {
 	if len(again.Up.Held) != 1 || len(again.Up.Outbox) != 1 || again.Session != up.Session {
 		t.Errorf("the new leader hears %+v", again.Up)
 	}
-	deliver(wire.Message{Welcome: welcome()})
+	deliver(wire.Message{Welcome: newWelcome()})
 	next("result again", isResult)
 	for _, m := range first.Messages {
 		if m.Result != nil {
-			deliver(ack(m.Result.Job, m.Result.Fence))
+			deliver(resultAckMessage(m.Result.Job, m.Result.Fence))
 		}
 	}
 	next("heartbeat", has(func(m *wire.Message) bool { return m.Heartbeat != nil && len(m.Heartbeat.Held) == 1 }))
@@ -90,6 +90,6 @@ func TestHub(t *testing.T) {
 	}
 	down := next("end of the session", func(e *wire.Envelope) bool { return e.Down != nil })
 	expect(t, "ended", down.Down.Code, "shutdown")
-	expect(t, "handlers told to stop", len(h.ends), 0)
+	expect(t, "handlers told to stop", len(h.stopCauses), 0)
 	expect(t, "Run has ended", len(run), 0)
 }

@@ -38,8 +38,8 @@ type RawJob struct {
 	// it is raw bytes. Both may be empty.
 	Payload      job.JSON
 	PayloadBytes []byte
-	// Saved is what an earlier attempt has stored with Checkpoint; nil is nothing.
-	Saved []byte
+	// LastCheckpoint is what an earlier attempt has stored with Checkpoint; nil is nothing.
+	LastCheckpoint []byte
 	// CreatedAt is when the submission was recorded, by the cluster's clock.
 	CreatedAt time.Time
 	// Timeout bounds the attempt; zero means no limit. The context has the deadline.
@@ -56,46 +56,46 @@ type RawJob struct {
 	// to it, see client.AddToBatch. CallbackOf is the batch whose end has made the job.
 	Batch, CallbackOf job.ID
 
-	attempt *attempt // nil for a call, and in tests
-	told    told     // nil in tests
+	attempt *attempt    // nil for a call, and in tests
+	sink    handlerSink // nil in tests
 }
 
-// told is where what a handler says goes: to its job, or to whoever has called it.
-type told interface {
-	// line adds text as lines; text one line, which goes on with the next when more is set.
-	line(now time.Time, level, text string)
-	text(now time.Time, level, text string, more bool)
-	progress(p wire.Progress)
-	// send passes on a part of the answer or output, and waits for credit.
-	send(m *wire.Chunk) error
+// handlerSink is where what a handler says goes: to its job, or to whoever has called it.
+type handlerSink interface {
+	// logLines adds text as lines; text one line, which goes on with the next when more is set.
+	logLines(now time.Time, level, text string)
+	logFragment(now time.Time, level, text string, more bool)
+	reportProgress(p wire.Progress)
+	// sendChunk passes on a part of the answer or output, and waits for credit.
+	sendChunk(m *wire.Chunk) error
 }
 
 func newRawJob(d *wire.Dispatch, at *attempt) RawJob {
 	return RawJob{
 		ID: d.Job, Fence: d.Fence, Type: d.Type, Queue: d.Queue,
 		Attempt: d.Attempt, MaxAttempts: d.MaxAttempts, Snoozed: d.Snoozed, Priority: d.Priority,
-		Payload: d.Payload, PayloadBytes: d.PayloadBytes, Saved: d.Checkpoint,
+		Payload: d.Payload, PayloadBytes: d.PayloadBytes, LastCheckpoint: d.Checkpoint,
 		CreatedAt: job.Time(d.CreatedAt).Time(), Timeout: milliseconds(d.Timeout),
 		Metadata: d.Metadata, Tags: d.Tags, CorrelationID: d.CorrelationID, Traceparent: d.Traceparent,
 		Schedule: d.Schedule, Tick: job.Time(d.Tick).Time(), Batch: d.Batch, CallbackOf: d.CallbackOf,
-		attempt: at, told: at,
+		attempt: at, sink: at,
 	}
 }
 
-// executes reports whether there is an attempt behind j; not so in a Job that a test
+// hasAttempt reports whether there is an attempt behind j; not so in a Job that a test
 // has made, with or without a RawJob.
-func (j *RawJob) executes() bool { return j != nil && j.attempt != nil }
+func (j *RawJob) hasAttempt() bool { return j != nil && j.attempt != nil }
 
-// heard reports whether somebody is told what the handler says.
-func (j *RawJob) heard() bool { return j != nil && j.told != nil }
+// hasSink reports whether somebody is told what the handler says.
+func (j *RawJob) hasSink() bool { return j != nil && j.sink != nil }
 
 // Log returns a logger whose records become lines of the job's log: the message,
 // then the attributes as key=value.
 func (j *RawJob) Log() *slog.Logger {
-	if !j.heard() {
+	if !j.hasSink() {
 		return slog.New(slog.DiscardHandler)
 	}
-	return slog.New(&lineHandler{to: j.told})
+	return slog.New(&jobLogHandler{sink: j.sink})
 }
 
 // Logf adds a line to the job's log at level info.
@@ -108,8 +108,8 @@ func (j *RawJob) Logf(format string, args ...any) { j.Line("info", fmt.Sprintf(f
 // until the cluster has recorded them, 512 KiB that were sent and as much that was not;
 // of more those in the middle are left out, and the log says how many.
 func (j *RawJob) Line(level, text string) {
-	if j.heard() {
-		j.told.line(time.Now(), level, text)
+	if j.hasSink() {
+		j.sink.logLines(time.Now(), level, text)
 	}
 }
 
@@ -122,10 +122,10 @@ func (j *RawJob) Line(level, text string) {
 //
 // A RawJob that a test made has a lease without end.
 func (j *RawJob) Lease() (left time.Duration, changed <-chan struct{}) {
-	if !j.executes() {
+	if !j.hasAttempt() {
 		return math.MaxInt64, nil
 	}
-	return j.attempt.exec.leaseLeft(j.attempt)
+	return j.attempt.executor.leaseRemaining(j.attempt)
 }
 
 // Progress says how far the handler is, 0 to 100, and what it is doing. It may be
@@ -134,7 +134,7 @@ func (j *RawJob) Progress(percent float64, message string) {
 	if math.IsNaN(percent) {
 		percent = 0
 	}
-	j.report(wire.Progress{Percent: min(max(percent, 0), 100), Message: message})
+	j.reportProgress(wire.Progress{Percent: min(max(percent, 0), 100), Message: message})
 }
 
 // Step says that the handler is at step n of several, like Progress.
@@ -144,12 +144,12 @@ func (j *RawJob) Step(n, of int, message string) {
 	if of > 0 {
 		p.Percent = min(float64(n)/float64(of)*100, 100)
 	}
-	j.report(p)
+	j.reportProgress(p)
 }
 
-func (j *RawJob) report(p wire.Progress) {
-	if j.heard() {
-		j.told.progress(p)
+func (j *RawJob) reportProgress(p wire.Progress) {
+	if j.hasSink() {
+		j.sink.reportProgress(p)
 	}
 }
 

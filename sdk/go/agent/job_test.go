@@ -2,9 +2,9 @@ package agent
 
 import "testing"
 
-// TestJobOfATest calls a handler's methods on jobs that no agent has made: they do
+// TestJobWithoutAttempt calls a handler's methods on jobs that no agent has made: they do
 // nothing, and don't panic.
-func TestJobOfATest(t *testing.T) {
+func TestJobWithoutAttempt(t *testing.T) {
 	for name, j := range map[string]*Job[string]{"no RawJob": {}, "a RawJob": {RawJob: &RawJob{}}} {
 		t.Run(name, func(t *testing.T) {
 			j.Log().Info("hello")

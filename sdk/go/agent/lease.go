@@ -2,122 +2,124 @@ package agent
 
 import "time"
 
-// lease is how long the agent may go on without hearing from the leader. It runs
+// sessionLease is how long the agent may go on without hearing from the leader. It runs
 // from the moment at which the heartbeat was sent that was answered last, because
 // the leader can't have counted from an earlier one. All times are the agent's
 // monotonic clock.
-type lease struct {
-	// length, margin and heartbeat are what the welcome said.
-	length, margin, heartbeat time.Duration
-	// base is when the last heartbeat that was answered was sent; the zero Time
+type sessionLease struct {
+	// duration, margin and heartbeat are what the welcome said.
+	duration, margin, heartbeatInterval time.Duration
+	// renewedAt is when the last heartbeat that was answered was sent; the zero Time
 	// before the first welcome.
-	base time.Time
-	// was is what was granted before, if a shorter lease has taken its place: it holds
+	renewedAt time.Time
+	// previous is what was granted before, if a shorter lease has taken its place: it holds
 	// until it is over.
-	was grant
+	previous leaseGrant
 	// seq is that of the last heartbeat; sent are those without an answer.
-	seq  uint64
-	sent []beat
-	last time.Time
+	seq        uint64
+	unacked    []sentHeartbeat
+	lastSentAt time.Time
 }
 
-// grant is a lease that began at a moment.
-type grant struct {
-	base           time.Time
-	length, margin time.Duration
+// leaseGrant is a lease that began at a moment.
+type leaseGrant struct {
+	start            time.Time
+	duration, margin time.Duration
 }
 
-// until returns when work must have stopped whose own lease is the given one: the longer
+// expiresAt returns when work must have stopped whose own lease is the given one: the longer
 // of that and the session's counts.
-func (g *grant) until(own time.Duration) time.Time {
-	length := max(own, g.length)
-	return g.base.Add(length - min(g.margin, length/2))
+func (g *leaseGrant) expiresAt(own time.Duration) time.Time {
+	length := max(own, g.duration)
+	return g.start.Add(length - min(g.margin, length/2))
 }
 
-type beat struct {
-	seq uint64
-	at  time.Time
+type sentHeartbeat struct {
+	seq    uint64
+	sentAt time.Time
 }
 
-// maxUnanswered bounds lease.sent. An answer to one that was forgotten renews
+// maxUnackedHeartbeats bounds lease.sent. An answer to one that was forgotten renews
 // nothing.
-const maxUnanswered = 64
+const maxUnackedHeartbeats = 64
 
 // renew begins a session: the hello, sent at the given time, was answered.
-func (l *lease) renew(length, margin, heartbeat time.Duration, sent time.Time) {
-	l.length, l.margin, l.heartbeat = length, margin, heartbeat
-	l.sent = l.sent[:0]
-	l.last = sent
-	if sent.After(l.base) {
-		l.base = sent
+func (l *sessionLease) renew(length, margin, heartbeat time.Duration, sent time.Time) {
+	l.duration, l.margin, l.heartbeatInterval = length, margin, heartbeat
+	l.unacked = l.unacked[:0]
+	l.lastSentAt = sent
+	if sent.After(l.renewedAt) {
+		l.renewedAt = sent
 	}
 }
 
-// send numbers a heartbeat that is about to be sent.
-func (l *lease) send(now time.Time) uint64 {
+// recordHeartbeat numbers a heartbeat that is about to be sent.
+func (l *sessionLease) recordHeartbeat(now time.Time) uint64 {
 	l.seq++
-	if len(l.sent) == maxUnanswered {
-		l.sent = l.sent[:copy(l.sent, l.sent[1:])]
+	if len(l.unacked) == maxUnackedHeartbeats {
+		l.unacked = l.unacked[:copy(l.unacked, l.unacked[1:])]
 	}
-	l.sent = append(l.sent, beat{l.seq, now})
-	l.last = now
+	l.unacked = append(l.unacked, sentHeartbeat{l.seq, now})
+	l.lastSentAt = now
 	return l.seq
 }
 
-// answered takes the answer to heartbeat seq. One that was never sent in this
+// handleAck takes the answer to heartbeat seq. One that was never sent in this
 // session changes nothing.
-func (l *lease) answered(seq uint64) {
-	for i, b := range l.sent {
+func (l *sessionLease) handleAck(seq uint64) {
+	for i, b := range l.unacked {
 		if b.seq == seq {
-			if b.at.After(l.base) {
-				l.base = b.at
+			if b.sentAt.After(l.renewedAt) {
+				l.renewedAt = b.sentAt
 			}
-			l.sent = l.sent[:copy(l.sent, l.sent[i+1:])]
+			l.unacked = l.unacked[:copy(l.unacked, l.unacked[i+1:])]
 			return
 		}
 	}
 }
 
-// unanswered returns when the oldest heartbeat without an answer was sent.
-func (l *lease) unanswered() (time.Time, bool) {
-	if len(l.sent) == 0 {
+// oldestUnacked returns when the oldest heartbeat without an answer was sent.
+func (l *sessionLease) oldestUnacked() (time.Time, bool) {
+	if len(l.unacked) == 0 {
 		return time.Time{}, false
 	}
-	return l.sent[0].at, true
+	return l.unacked[0].sentAt, true
 }
 
-// again takes a further welcome on the same connection: the leader has changed, or the
+// updateTerms takes a further welcome on the same connection: the leader has changed, or the
 // lease. A new leader may not answer the heartbeats that went to the old one. A shorter
 // lease counts from the next heartbeat on that is answered.
-func (l *lease) again(length, margin, heartbeat time.Duration) {
-	if now := l.now(); length < l.length && now.until(0).After(l.was.until(0)) {
-		l.was = now
+func (l *sessionLease) updateTerms(length, margin, heartbeat time.Duration) {
+	if now := l.currentGrant(); length < l.duration && now.expiresAt(0).After(l.previous.expiresAt(0)) {
+		l.previous = now
 	}
-	l.length, l.margin, l.heartbeat = length, margin, heartbeat
-	l.sent = l.sent[:0]
+	l.duration, l.margin, l.heartbeatInterval = length, margin, heartbeat
+	l.unacked = l.unacked[:0]
 }
 
-// now is what was granted last.
-func (l *lease) now() grant { return grant{l.base, l.length, l.margin} }
+// currentGrant is what was granted last.
+func (l *sessionLease) currentGrant() leaseGrant {
+	return leaseGrant{l.renewedAt, l.duration, l.margin}
+}
 
-// until returns when work must have stopped whose own lease is the given one.
-func (l *lease) until(own time.Duration) time.Time {
-	now := l.now()
-	end := now.until(own)
-	if was := l.was.until(own); !l.was.base.IsZero() && was.After(end) {
+// expiresAt returns when work must have stopped whose own lease is the given one.
+func (l *sessionLease) expiresAt(own time.Duration) time.Time {
+	now := l.currentGrant()
+	end := now.expiresAt(own)
+	if was := l.previous.expiresAt(own); !l.previous.start.IsZero() && was.After(end) {
 		end = was
 	}
 	return end
 }
 
 // valid reports whether work with that lease may be begun or go on.
-func (l *lease) valid(own time.Duration, now time.Time) bool {
-	return !l.base.IsZero() && now.Before(l.until(own))
+func (l *sessionLease) valid(own time.Duration, now time.Time) bool {
+	return !l.renewedAt.IsZero() && now.Before(l.expiresAt(own))
 }
 
-// leaseLeft returns for how long the attempt may still be worked on, and a channel that
+// leaseRemaining returns for how long the attempt may still be worked on, and a channel that
 // is closed when that changes otherwise than by the time that passes.
-func (e *executor) leaseLeft(at *attempt) (time.Duration, <-chan struct{}) {
+func (e *executor) leaseRemaining(at *attempt) (time.Duration, <-chan struct{}) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.leaseChange == nil {
@@ -126,11 +128,11 @@ func (e *executor) leaseLeft(at *attempt) (time.Duration, <-chan struct{}) {
 	if at.leaseLost || at.revoked.Load() {
 		return 0, e.leaseChange
 	}
-	return max(e.lease.until(at.lease).Sub(e.now()), 0), e.leaseChange
+	return max(e.lease.expiresAt(at.lease).Sub(e.now()), 0), e.leaseChange
 }
 
-// leaseChanged tells those who wait for a change of a lease.
-func (e *executor) leaseChanged() {
+// notifyLeaseChange tells those who wait for a change of a lease.
+func (e *executor) notifyLeaseChange() {
 	if e.leaseChange != nil {
 		close(e.leaseChange)
 		e.leaseChange = nil

@@ -15,11 +15,11 @@ import (
 func TestLease(t *testing.T) {
 	t.Run("heartbeats list what is held", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 1, Gauges: func() map[string]float64 { return map[string]float64{"cpu": 0.5} }}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 1, Gauges: func() map[string]float64 { return map[string]float64{"cpu": 0.5} }}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
 			time.Sleep(testHeartbeat - time.Second)
-			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
+			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			time.Sleep(time.Second + time.Millisecond)
 			hb := l.lastHeartbeat()
 			expect(t, "held", len(hb.Held), 2)
@@ -37,9 +37,9 @@ func TestLease(t *testing.T) {
 	})
 	t.Run("a handler knows how long it lasts, and when that changes", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
+			h := newBlockingHandler()
 			var raw *RawJob
-			n := start(t, Config{Slots: 1}, func(a *Agent) {
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
 				Handle(a, "hold", h.run)
 				a.Use(func(next HandlerFunc) HandlerFunc {
 					return func(ctx context.Context, j *RawJob) (any, error) {
@@ -48,9 +48,9 @@ func TestLease(t *testing.T) {
 					}
 				})
 			})
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "hold"))
-			expectAll(t, "begun", h.jobs(), 1)
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "hold"))
+			expectAll(t, "begun", h.startedJobs(), 1)
 			for range 3 {
 				left, changed := raw.Lease()
 				if left <= 0 || left > testLease-testMargin {
@@ -58,7 +58,7 @@ func TestLease(t *testing.T) {
 				}
 				<-changed // by the answer to a heartbeat
 			}
-			l.silence(true)
+			l.setIgnoreHeartbeats(true)
 			left, _ := raw.Lease()
 			time.Sleep(left - time.Millisecond)
 			again, _ := raw.Lease()
@@ -73,7 +73,7 @@ func TestLease(t *testing.T) {
 	t.Run("it is over for what was dropped, also when it had been told to stop before", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			stopped := make(chan error)
-			n := start(t, Config{Slots: 1}, func(a *Agent) {
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
 				Handle(a, "hold", func(ctx context.Context, j *Job[any]) (any, error) {
 					<-ctx.Done() // cancelled
 					left, changed := j.Lease()
@@ -88,8 +88,8 @@ func TestLease(t *testing.T) {
 					return nil, context.Cause(ctx)
 				})
 			})
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "hold"))
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
 			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10}})
 			synctest.Wait()
@@ -99,37 +99,37 @@ func TestLease(t *testing.T) {
 	})
 	t.Run("a handler that says it was over reports nothing", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := start(t, Config{Slots: 1}, func(a *Agent) {
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
 				Handle(a, "late", func(context.Context, *Job[any]) (any, error) { return nil, fmt.Errorf("too late: %w", ErrLeaseLost) })
 			})
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "late"))
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "late"))
 			time.Sleep(testHeartbeat)
 			expect(t, "held", len(l.lastHeartbeat().Held), 0)
-			expect(t, "messages", strings.Contains(strings.Join(l.kinds(), " "), "result"), false)
+			expect(t, "messages", strings.Contains(strings.Join(l.messageKinds(), " "), "result"), false)
 		})
 	})
 	t.Run("what was dropped is listed until its handler has returned, for the margin at most", func(t *testing.T) {
 		for _, deaf := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				returns := make(chan struct{})
-				n := start(t, Config{Slots: 1}, func(a *Agent) {
+				n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
 					Handle(a, "slow", func(ctx context.Context, _ *Job[any]) (any, error) {
 						<-ctx.Done()
 						<-returns
 						return nil, nil
 					})
 				})
-				l := n.welcomed()
-				l.send(dispatch(1, 10, "slow"))
+				l := n.acceptAndWelcome()
+				l.send(dispatchMessage(1, 10, "slow"))
 				time.Sleep(testHeartbeat)
 				l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Drop: true}})
-				b := n.agent.exec
+				b := n.agent.executor
 				listed := func() int {
 					synctest.Wait()
 					b.mu.Lock()
 					defer b.mu.Unlock()
-					held, _ := b.holdings()
+					held, _ := b.heldAttempts()
 					return len(held)
 				}
 				expect(t, "held while the handler ends", listed(), 1)
@@ -141,130 +141,130 @@ func TestLease(t *testing.T) {
 				}
 				close(returns)
 				expect(t, "held after the handler's end", listed(), 0)
-				time.Sleep(soonPace + tickEvery) // the cluster hears of it before the next heartbeat is due
+				time.Sleep(minHeartbeatInterval + tickInterval) // the cluster hears of it before the next heartbeat is due
 				expect(t, "held as the cluster knows it", len(l.lastHeartbeat().Held), 0)
 			})
 		}
 	})
 	t.Run("without an answer, work is told to stop before the lease ends", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
 			welcomed := time.Now()
-			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
-			expectAll(t, "begun", h.jobs(), 1)
-			l.cut()
-			n.answerWith(errors.New("no route"))
-			cause := <-h.ends
+			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
+			expectAll(t, "begun", h.startedJobs(), 1)
+			l.closeNow()
+			n.failDialsWith(errors.New("no route"))
+			cause := <-h.stopCauses
 			if !errors.Is(cause, ErrLeaseLost) {
 				t.Fatalf("cause: %v", cause)
 			}
-			if after := time.Since(welcomed); after < testLease-testMargin || after > testLease-testMargin+tickEvery {
+			if after := time.Since(welcomed); after < testLease-testMargin || after > testLease-testMargin+tickInterval {
 				t.Errorf("told after %s", after)
 			}
-			expect(t, "what waited has begun", len(h.jobs()), 0)
-			n.answerWith(nil)
+			expect(t, "what waited has begun", len(h.startedJobs()), 0)
+			n.failDialsWith(nil)
 
 			// The one that was stopped is gone; the other is still there and begins
 			// once the node has said that it is ours.
-			l2, hello := n.next()
+			l2, hello := n.nextConn()
 			expect(t, "held", fmt.Sprint(hello.Held), "[{2 11 true}]")
-			expect(t, "begun before the welcome", len(h.jobs()), 0)
-			l2.send(wire.Message{Welcome: welcome()})
-			expectAll(t, "begun after it", h.jobs(), 2)
+			expect(t, "begun before the welcome", len(h.startedJobs()), 0)
+			l2.send(wire.Message{Welcome: newWelcome()})
+			expectAll(t, "begun after it", h.startedJobs(), 2)
 		})
 	})
 	t.Run("work that ends in spite of a lost lease is reported, for the fence to decide", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			h.deaf = true
-			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "hold"))
+			h := newBlockingHandler()
+			h.ignoreCancel = true
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
-			n.answerWith(errors.New("no route"))
-			l.cut()
+			n.failDialsWith(errors.New("no route"))
+			l.closeNow()
 			time.Sleep(2 * testLease)
-			n.answerWith(nil)
-			l2, hello := n.next()
+			n.failDialsWith(nil)
+			l2, hello := n.nextConn()
 			expect(t, "held while it runs", len(hello.Held), 1)
-			l2.send(wire.Message{Welcome: welcome()})
-			h.free <- nil
+			l2.send(wire.Message{Welcome: newWelcome()})
+			h.release <- nil
 			expect(t, "outcome", l2.result().Outcome, "completed")
 		})
 	})
 	t.Run("an answer renews from when the heartbeat was sent", func(t *testing.T) {
-		var l lease
+		var l sessionLease
 		t0 := time.Now()
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
 		expect(t, "valid before a welcome", l.valid(0, t0), false)
 		l.renew(testLease, testMargin, testHeartbeat, t0)
 		expect(t, "valid", l.valid(0, at(11)), true)
 		expect(t, "valid at the end", l.valid(0, at(12)), false)
-		first := l.send(at(5))
-		second := l.send(at(10))
-		l.answered(first)
-		expect(t, "end after the first answer", l.until(0), at(17))
-		l.answered(first - 100)
-		expect(t, "end after a wrong answer", l.until(0), at(17))
-		l.answered(second)
-		expect(t, "end after the second answer", l.until(0), at(22))
-		expect(t, "end of a longer lease", l.until(time.Minute), at(10+57))
-		expect(t, "end of a shorter lease", l.until(time.Second), at(22))
-		late := l.send(at(15))
-		l.again(testLease, testMargin, testHeartbeat)
-		l.answered(late)
-		expect(t, "end after an old leader's answer", l.until(0), at(22))
+		first := l.recordHeartbeat(at(5))
+		second := l.recordHeartbeat(at(10))
+		l.handleAck(first)
+		expect(t, "end after the first answer", l.expiresAt(0), at(17))
+		l.handleAck(first - 100)
+		expect(t, "end after a wrong answer", l.expiresAt(0), at(17))
+		l.handleAck(second)
+		expect(t, "end after the second answer", l.expiresAt(0), at(22))
+		expect(t, "end of a longer lease", l.expiresAt(time.Minute), at(10+57))
+		expect(t, "end of a shorter lease", l.expiresAt(time.Second), at(22))
+		late := l.recordHeartbeat(at(15))
+		l.updateTerms(testLease, testMargin, testHeartbeat)
+		l.handleAck(late)
+		expect(t, "end after an old leader's answer", l.expiresAt(0), at(22))
 		l.renew(testLease, testMargin, testHeartbeat, at(1))
-		expect(t, "end after an older hello", l.until(0), at(22))
+		expect(t, "end after an older hello", l.expiresAt(0), at(22))
 	})
 	t.Run("a shorter lease counts from the next answer on", func(t *testing.T) {
-		var l lease
+		var l sessionLease
 		t0 := time.Now()
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
 		l.renew(15*time.Second, 3*time.Second, 5*time.Second, t0)
-		l.again(3*time.Second, 600*time.Millisecond, time.Second)
+		l.updateTerms(3*time.Second, 600*time.Millisecond, time.Second)
 		expect(t, "valid after four seconds", l.valid(0, at(4)), true)
-		expect(t, "end as it was granted", l.until(0), at(12))
-		expect(t, "end of a longer one of a job", l.until(time.Minute), at(60).Add(-600*time.Millisecond))
-		l.answered(l.send(at(4)))
-		expect(t, "end after the answer", l.until(0), at(12))
-		l.answered(l.send(at(11)))
-		expect(t, "end by the new one", l.until(0), at(14).Add(-600*time.Millisecond))
-		l.again(15*time.Second, 3*time.Second, 5*time.Second)
-		expect(t, "end of a longer one", l.until(0), at(23))
+		expect(t, "end as it was granted", l.expiresAt(0), at(12))
+		expect(t, "end of a longer one of a job", l.expiresAt(time.Minute), at(60).Add(-600*time.Millisecond))
+		l.handleAck(l.recordHeartbeat(at(4)))
+		expect(t, "end after the answer", l.expiresAt(0), at(12))
+		l.handleAck(l.recordHeartbeat(at(11)))
+		expect(t, "end by the new one", l.expiresAt(0), at(14).Add(-600*time.Millisecond))
+		l.updateTerms(15*time.Second, 3*time.Second, 5*time.Second)
+		expect(t, "end of a longer one", l.expiresAt(0), at(23))
 	})
 	t.Run("a shorter lease in the same session ends no work", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "hold"))
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "hold"))
 			time.Sleep(testHeartbeat - time.Second)
-			shorter := welcome()
+			shorter := newWelcome()
 			shorter.Lease, shorter.Margin, shorter.Heartbeat = 3000, 600, 1000
 			l.send(wire.Message{Welcome: shorter})
 			time.Sleep(time.Minute)
-			h.free <- nil
+			h.release <- nil
 			expect(t, "outcome", l.result().Outcome, "completed")
 		})
 	})
 	t.Run("a job's longer lease is honoured", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
 			began := time.Now()
-			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold", func(d *wire.Dispatch) { d.Lease = time.Minute.Milliseconds() }))
+			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.Lease = time.Minute.Milliseconds() }))
 			synctest.Wait()
-			n.answerWith(errors.New("no route"))
-			l.cut()
-			<-h.ends
+			n.failDialsWith(errors.New("no route"))
+			l.closeNow()
+			<-h.stopCauses
 			if after := time.Since(began); after > testLease {
 				t.Errorf("the ordinary one was told after %s", after)
 			}
-			<-h.ends
+			<-h.stopCauses
 			if after := time.Since(began); after < 50*time.Second || after > time.Minute {
 				t.Errorf("the one with the longer lease was told after %s", after)
 			}
@@ -272,44 +272,44 @@ func TestLease(t *testing.T) {
 	})
 	t.Run("after a pause of the process nothing begins before the leader has answered", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"), dispatch(3, 12, "hold"))
-			expectAll(t, "begun", h.jobs(), 1)
-			l.silence(true)
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"), dispatchMessage(3, 12, "hold"))
+			expectAll(t, "begun", h.startedJobs(), 1)
+			l.setIgnoreHeartbeats(true)
 
 			// The clock jumps; then the handler, the queue and the reader are all
 			// free to go on.
-			b := n.agent.exec
+			b := n.agent.executor
 			b.mu.Lock()
 			b.now = func() time.Time { return time.Now().Add(time.Minute) }
 			b.mu.Unlock()
-			l.send(dispatch(4, 13, "hold"))
-			h.free <- nil
-			expect(t, "begun with a lease that has ended", len(h.jobs()), 0)
+			l.send(dispatchMessage(4, 13, "hold"))
+			h.release <- nil
+			expect(t, "begun with a lease that has ended", len(h.startedJobs()), 0)
 
-			time.Sleep(tickEvery)
+			time.Sleep(tickInterval)
 			hb := l.lastHeartbeat()
 			l.send(wire.Message{Beat: &wire.Beat{Seq: hb.Seq, Drop: []wire.Held{{Job: 2, Fence: 11}}}})
-			expectAll(t, "begun after the answer", h.jobs(), 3)
+			expectAll(t, "begun after the answer", h.startedJobs(), 3)
 		})
 	})
 	t.Run("after a pause of the process running work is told to stop", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "hold"))
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
-			l.silence(true)
-			b := n.agent.exec
+			l.setIgnoreHeartbeats(true)
+			b := n.agent.executor
 			b.mu.Lock()
 			b.now = func() time.Time { return time.Now().Add(time.Minute) }
 			b.mu.Unlock()
-			time.Sleep(tickEvery)
+			time.Sleep(tickInterval)
 			expectCause(t, h, ErrLeaseLost)
-			for _, m := range l.all() {
+			for _, m := range l.takeMessages() {
 				if m.Result != nil {
 					t.Errorf("it was reported: %+v", m.Result)
 				}
@@ -318,15 +318,15 @@ func TestLease(t *testing.T) {
 	})
 	t.Run("a beat drops what another agent has", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHold()
-			n := start(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
-			l := n.welcomed()
-			l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
+			h := newBlockingHandler()
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			synctest.Wait()
 			l.send(wire.Message{Beat: &wire.Beat{Drop: []wire.Held{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
 			expectCause(t, h, ErrDropped)
-			expectAll(t, "messages", l.kinds(), "ack", "ack")
-			expectAll(t, "begun", h.jobs(), 1, 2)
+			expectAll(t, "messages", l.messageKinds(), "ack", "ack")
+			expectAll(t, "begun", h.startedJobs(), 1, 2)
 		})
 	})
 }

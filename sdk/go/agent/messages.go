@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// maxInbox bounds the messages that wait for the function of OnMessage, in bytes.
-const maxInbox = 4 << 20
+// maxInboxBytes bounds the messages that wait for the function of OnMessage, in bytes.
+const maxInboxBytes = 4 << 20
 
 // ErrNotConnected means that a message was not sent, because the agent has no connection.
 var ErrNotConnected = errors.New("agent: not connected")
@@ -30,12 +30,12 @@ type Message struct {
 // is a job, and what has to be answered a call. More than 4 MiB that wait are dropped, and logged.
 // It panics after Run has begun.
 func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
-	a.setup.Lock()
-	defer a.setup.Unlock()
-	if a.begun {
+	a.setupMu.Lock()
+	defer a.setupMu.Unlock()
+	if a.started {
 		panic("agent: OnMessage after Run")
 	}
-	a.inbox.do = do
+	a.inbox.handler = do
 }
 
 // Publish sends a message to whoever listens to the agent at the moment: part is JSON or raw bytes as
@@ -49,46 +49,46 @@ func (a *Agent) Publish(topic string, part any) error {
 	if detail := job.ValidateName(topic); topic != "" && detail != "" {
 		return fmt.Errorf("agent: the topic %q %s", topic, detail)
 	}
-	if a.exec.out.offline() {
+	if a.executor.sendQueue.offline() {
 		return ErrNotConnected
 	}
-	a.exec.out.send(wire.Message{Post: &wire.Post{Topic: topic, Data: r.Result, Bytes: r.ResultBytes}})
+	a.executor.sendQueue.send(wire.Message{Post: &wire.Post{Topic: topic, Data: r.Result, Bytes: r.ResultBytes}})
 	return nil
 }
 
-// inbox has the messages that wait for the function of OnMessage. One goroutine calls it while there
+// messageInbox has the messages that wait for the function of OnMessage. One goroutine calls it while there
 // are some.
-type inbox struct {
-	do func(ctx context.Context, m Message)
+type messageInbox struct {
+	handler func(ctx context.Context, m Message)
 
-	mu      sync.Mutex
-	posts   []*wire.Post
-	size    int
-	calling bool
+	mu         sync.Mutex
+	posts      []*wire.Post
+	bytes      int
+	delivering bool
 }
 
-func (a *Agent) posted(p *wire.Post) {
+func (a *Agent) handlePost(p *wire.Post) {
 	b := &a.inbox
-	if b.do == nil {
+	if b.handler == nil {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	size := len(p.Data) + len(p.Bytes) + wire.ChunkCost
-	if b.size > 0 && b.size+size > maxInbox {
+	if b.bytes > 0 && b.bytes+size > maxInboxBytes {
 		a.log.Warn("message dropped, as too many wait", "topic", p.Topic)
 		return
 	}
-	b.posts, b.size = append(b.posts, p), b.size+size
-	if !b.calling {
-		b.calling = true
-		go a.readInbox()
+	b.posts, b.bytes = append(b.posts, p), b.bytes+size
+	if !b.delivering {
+		b.delivering = true
+		go a.deliverMessages()
 	}
 }
 
-func (a *Agent) readInbox() {
+func (a *Agent) deliverMessages() {
 	b := &a.inbox
-	ctx, cancel := context.WithCancel(a.exec.base)
+	ctx, cancel := context.WithCancel(a.executor.baseCtx)
 	defer cancel()
 	go func() {
 		select {
@@ -100,14 +100,14 @@ func (a *Agent) readInbox() {
 	for {
 		b.mu.Lock()
 		if len(b.posts) == 0 || ctx.Err() != nil {
-			b.posts, b.size, b.calling = nil, 0, false
+			b.posts, b.bytes, b.delivering = nil, 0, false
 			b.mu.Unlock()
 			return
 		}
 		p := b.posts[0]
 		b.posts = b.posts[1:]
-		b.size -= len(p.Data) + len(p.Bytes) + wire.ChunkCost
+		b.bytes -= len(p.Data) + len(p.Bytes) + wire.ChunkCost
 		b.mu.Unlock()
-		b.do(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
+		b.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
 	}
 }

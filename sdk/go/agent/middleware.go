@@ -13,32 +13,32 @@ import (
 // Agent.Use adds it.
 type Middleware func(next HandlerFunc) HandlerFunc
 
-// Ended is how a handler has ended.
-type Ended struct {
+// HandlerOutcome is how a handler has ended.
+type HandlerOutcome struct {
 	// Outcome is what is told to the cluster: "completed", "failed", "timed_out", "cancelled" or
 	// "snoozed". It is "" when nothing is, because the attempt is not this agent's any more, or the
 	// agent stops: the cluster decides then.
 	Outcome string
 	// Err is what the handler has returned, or its panic.
 	Err error
-	// Took is how long the handler was at it.
-	Took time.Duration
+	// Duration is how long the handler was at it.
+	Duration time.Duration
 }
 
 // Observe returns a middleware that calls fn when a handler has ended, for metrics and traces. What
 // fn does counts as time of the attempt. A panic of the handler is an error for it, and for the
 // middleware around it; the job's record has its stack all the same.
-func Observe(fn func(ctx context.Context, j *RawJob, e Ended)) Middleware {
+func Observe(fn func(ctx context.Context, j *RawJob, e HandlerOutcome)) Middleware {
 	return func(next HandlerFunc) HandlerFunc {
 		return func(ctx context.Context, j *RawJob) (out any, err error) {
 			began, returned := time.Now(), false
 			defer func() {
 				if !returned {
-					out, err = nil, unreturned(recover())
+					out, err = nil, errorFromPanic(recover())
 				}
-				e := Ended{Outcome: "completed", Err: err, Took: time.Since(began)}
+				e := HandlerOutcome{Outcome: "completed", Err: err, Duration: time.Since(began)}
 				if r := new(wire.Result); err != nil {
-					stopped(r, context.Cause(ctx), err)
+					setErrorOutcome(r, context.Cause(ctx), err)
 					e.Outcome = r.Outcome
 				}
 				fn(ctx, j, e)
@@ -53,10 +53,10 @@ func Observe(fn func(ctx context.Context, j *RawJob, e Ended)) Middleware {
 // LogTo returns a middleware that writes a line into the program's own log for each handler that has
 // ended: at level info, and at warn when it has failed or timed out.
 func LogTo(log *slog.Logger) Middleware {
-	return Observe(func(ctx context.Context, j *RawJob, e Ended) {
+	return Observe(func(ctx context.Context, j *RawJob, e HandlerOutcome) {
 		level := slog.LevelInfo
-		attrs := []slog.Attr{slog.String("type", j.Type), slog.String("outcome", e.Outcome), slog.Duration("took", e.Took)}
-		if !j.Called() {
+		attrs := []slog.Attr{slog.String("type", j.Type), slog.String("outcome", e.Outcome), slog.Duration("took", e.Duration)}
+		if !j.IsCall() {
 			attrs = append(attrs, slog.Int64("job_id", int64(j.ID)), slog.Int("attempt", j.Attempt))
 		}
 		if e.Err != nil {

@@ -14,7 +14,7 @@ import (
 
 func TestObserve(t *testing.T) {
 	cancelled, cancel := context.WithCancelCause(t.Context())
-	cancel(&stopCause{why: ErrCancelled})
+	cancel(&stopCause{err: ErrCancelled})
 	dropped, drop := context.WithCancelCause(t.Context())
 	drop(ErrDropped)
 	broken := errors.New("broken")
@@ -34,8 +34,8 @@ func TestObserve(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var got []Ended
-			h := Observe(func(_ context.Context, j *RawJob, e Ended) { got = append(got, e) })(tt.handler)
+			var got []HandlerOutcome
+			h := Observe(func(_ context.Context, j *RawJob, e HandlerOutcome) { got = append(got, e) })(tt.handler)
 			_, err := h(tt.ctx, &RawJob{Type: "t"})
 			if len(got) != 1 || got[0].Outcome != tt.outcome || !errors.Is(got[0].Err, err) {
 				t.Fatalf("got %+v, %v", got, err)
@@ -46,15 +46,15 @@ func TestObserve(t *testing.T) {
 		})
 	}
 	t.Run("keeps_the_stack_of_a_panic", func(t *testing.T) {
-		h := Observe(func(context.Context, *RawJob, Ended) {})(func(context.Context, *RawJob) (any, error) { panic("oh") })
+		h := Observe(func(context.Context, *RawJob, HandlerOutcome) {})(func(context.Context, *RawJob) (any, error) { panic("oh") })
 		_, err := h(t.Context(), &RawJob{})
-		if f := failureOf(err); f.Kind != "panic" || !strings.Contains(f.Stack, "middleware_test.go") {
+		if f := toWireFailure(err); f.Kind != "panic" || !strings.Contains(f.Stack, "middleware_test.go") {
 			t.Errorf("recorded is %+v", f)
 		}
 	})
 	t.Run("sees_a_goroutine_that_ends", func(t *testing.T) {
-		ended := make(chan Ended, 1)
-		h := Observe(func(_ context.Context, _ *RawJob, e Ended) { ended <- e })(func(context.Context, *RawJob) (any, error) { runtime.Goexit(); return nil, nil })
+		ended := make(chan HandlerOutcome, 1)
+		h := Observe(func(_ context.Context, _ *RawJob, e HandlerOutcome) { ended <- e })(func(context.Context, *RawJob) (any, error) { runtime.Goexit(); return nil, nil })
 		go func() { _, _ = h(t.Context(), &RawJob{}) }()
 		if e := <-ended; e.Outcome != "failed" {
 			t.Errorf("got %+v", e)

@@ -7,61 +7,61 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// maxOutbox bounds what the results in the outbox keep, in bytes, apart from those of the
+// maxOutboxBytes bounds what the results in the outbox keep, in bytes, apart from those of the
 // handlers that run: nothing begins beyond it.
-const maxOutbox = 64 << 20
+const maxOutboxBytes = 64 << 20
 
-// outbox counts the attempts that have ended and whose results are not acknowledged. They
+// resultOutbox counts the attempts that have ended and whose results are not acknowledged. They
 // stay in executor.held.
-type outbox struct {
+type resultOutbox struct {
 	count, bytes int
-	// last is the order of the newest result.
-	last uint64
+	// lastSeq is the order of the newest result.
+	lastSeq uint64
 }
 
-func (o *outbox) full() bool { return o.bytes >= maxOutbox }
+func (o *resultOutbox) full() bool { return o.bytes >= maxOutboxBytes }
 
 // add counts an attempt that has its result.
-func (o *outbox) add(at *attempt) {
-	o.last++
-	at.order = o.last
+func (o *resultOutbox) add(at *attempt) {
+	o.lastSeq++
+	at.outboxSeq = o.lastSeq
 	o.count++
-	o.bytes += at.kept()
+	o.bytes += at.retainedBytes()
 }
 
-func (o *outbox) remove(at *attempt) {
+func (o *resultOutbox) remove(at *attempt) {
 	o.count--
-	o.bytes -= at.kept()
+	o.bytes -= at.retainedBytes()
 }
 
-// inOrder sorts ended attempts as their results came.
-func inOrder(ended []*attempt) {
-	slices.SortFunc(ended, func(x, y *attempt) int { return cmp.Compare(x.order, y.order) })
+// sortByOutboxSeq sorts ended attempts as their results came.
+func sortByOutboxSeq(ended []*attempt) {
+	slices.SortFunc(ended, func(x, y *attempt) int { return cmp.Compare(x.outboxSeq, y.outboxSeq) })
 }
 
-// complete puts the result into the outbox. Without one the attempt is forgotten;
+// queueResult puts the result into the outbox. Without one the attempt is forgotten;
 // what its handler logged is still sent, unless the attempt was dropped.
-func (e *executor) complete(at *attempt, result *wire.Result) {
-	at.phase = ended
+func (e *executor) queueResult(at *attempt, result *wire.Result) {
+	at.phase = phaseFinished
 	switch {
 	case at.revoked.Load():
 		e.revoke(at)
-		e.heartbeatSoon() // the cluster may wait for its end
+		e.requestHeartbeat() // the cluster may wait for its end
 	case result == nil:
-		e.forget(at)
-		e.heartbeatSoon() // it no longer lists the attempt
+		e.removeAttempt(at)
+		e.requestHeartbeat() // it no longer lists the attempt
 	default:
 		at.result, at.sentAt = result, e.now()
 		e.outbox.add(at)
-		e.out.report(at)
+		e.sendQueue.queueResult(at)
 	}
-	e.changed()
+	e.notifyWaiters()
 }
 
-// acknowledge forgets a result that was recorded or refused.
-func (e *executor) acknowledge(ack *wire.ResultAck) {
+// handleResultAck forgets a result that was recorded or refused.
+func (e *executor) handleResultAck(ack *wire.ResultAck) {
 	if at := e.removeResult(ack); at != nil && e.hooks.Recorded != nil {
-		e.hooks.Recorded(&at.raw, ack.Accepted)
+		e.hooks.Recorded(&at.rawJob, ack.Accepted)
 	}
 }
 
@@ -70,17 +70,17 @@ func (e *executor) removeResult(ack *wire.ResultAck) *attempt {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	at := e.find(ack.Job, ack.Fence)
-	if at == nil || at.phase != ended {
+	if at == nil || at.phase != phaseFinished {
 		return nil
 	}
 	if !ack.Accepted {
 		e.log.Info("result refused", "job_id", int64(ack.Job), "fence", uint64(ack.Fence), "reason", ack.Reason)
 	}
 	full := e.outbox.full()
-	e.forget(at)
-	e.changed()
+	e.removeAttempt(at)
+	e.notifyWaiters()
 	if full && !e.outbox.full() {
-		e.fill()
+		e.fillSlots()
 	}
 	return at
 }

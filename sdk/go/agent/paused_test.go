@@ -23,7 +23,7 @@ const pausedNode = "ORRERY_TEST_NODE"
 // goes on it must tell running work to stop and begin nothing that waits.
 func TestPausedProcess(t *testing.T) {
 	if addr := os.Getenv(pausedNode); addr != "" {
-		playPaused(t, addr)
+		runPausedAgent(t, addr)
 		return
 	}
 	n := newWSNode(t, httptest.NewServer)
@@ -42,15 +42,15 @@ func TestPausedProcess(t *testing.T) {
 		}
 	})
 
-	short := welcome()
+	short := newWelcome()
 	short.Lease, short.Margin, short.Heartbeat = 1500, 300, 300
-	l := <-n.links
-	defer l.cut()
+	l := <-n.conns
+	defer l.closeNow()
 	if l.next().Hello == nil {
 		t.Fatal("the first message is no hello")
 	}
 	l.send(wire.Message{Welcome: short})
-	l.send(dispatch(1, 10, "hold"), dispatch(2, 11, "hold"))
+	l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 	for begun := false; !begun; {
 		m := l.next()
 		if m.Heartbeat != nil {
@@ -67,7 +67,7 @@ func TestPausedProcess(t *testing.T) {
 		t.Fatalf("the process is not stopped: %v, %v", status, err)
 	}
 	time.Sleep(2 * time.Duration(short.Lease) * time.Millisecond) // the lease has to pass
-	l.send(dispatch(3, 12, "hold"))
+	l.send(dispatchMessage(3, 12, "hold"))
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
@@ -93,8 +93,8 @@ func TestPausedProcess(t *testing.T) {
 	}
 }
 
-// playPaused is the agent. The test ends it.
-func playPaused(t *testing.T, addr string) {
+// runPausedAgent is the agent. The test ends it.
+func runPausedAgent(t *testing.T, addr string) {
 	a, err := New(Config{Addrs: []string{addr}, Slots: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -15,50 +15,50 @@ import (
 // without a leader can't.
 const welcomeTimeout = 10 * time.Second
 
-// sdk names this library in the hello.
-const sdk = "orrery-go"
+// sdkName names this library in the hello.
+const sdkName = "orrery-go"
 
 // session is one connection from the hello on.
 type session struct {
 	agent *Agent
-	conn  conn
+	conn  frameConn
 	addr  string
-	// silent means that the answer to a heartbeat is overdue.
-	silent atomic.Bool
+	// unresponsive means that the answer to a heartbeat is overdue.
+	unresponsive atomic.Bool
 
 	once sync.Once
 	// ended is closed when the session is; why is set before.
 	ended chan struct{}
-	why   error
+	err   error
 }
 
 // fail ends the session for the first reason given.
 func (s *session) fail(why error) {
 	s.once.Do(func() {
-		s.why = why
+		s.err = why
 		close(s.ended)
-		s.conn.cut()
+		s.conn.closeNow()
 	})
 }
 
-// serve speaks with the node until the connection is lost or ctx ends, and returns
+// runSession speaks with the node until the connection is lost or ctx ends, and returns
 // why. welcomed tells whether the node had taken the agent.
-func (a *Agent) serve(ctx context.Context, addr string, c conn) (welcomed bool, err error) {
+func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welcomed bool, err error) {
 	s := &session{agent: a, conn: c, addr: addr, ended: make(chan struct{})}
 	stop := context.AfterFunc(ctx, func() { s.fail(context.Cause(ctx)) })
 	defer stop()
 
-	sent := a.exec.now()
-	welcome, rest, err := s.greet()
+	sent := a.executor.now()
+	welcome, rest, err := s.handshake()
 	if err != nil {
 		s.fail(err)
-		return false, s.why
+		return false, s.err
 	}
-	a.learn(welcome.Nodes, addr)
-	a.link.Store(s)
-	a.exec.welcome(welcome, sent)
-	kick(a.twin.welcomed)
-	a.toLocal(&wire.Message{Welcome: welcome})
+	a.updateNodeAddrs(welcome.Nodes, addr)
+	a.session.Store(s)
+	a.executor.handleWelcome(welcome, sent)
+	notifyNonBlocking(a.twin.reconnected)
+	a.forwardToLocalSchedules(&wire.Message{Welcome: welcome})
 	a.log.Info("connected", "addr", addr, "node", welcome.Node, "session", welcome.Session)
 	if told := a.cfg.Hooks.Connected; told != nil {
 		told(addr)
@@ -68,28 +68,28 @@ func (a *Agent) serve(ctx context.Context, addr string, c conn) (welcomed bool, 
 
 	for {
 		for i := range rest {
-			s.take(&rest[i])
+			s.handleMessage(&rest[i])
 		}
-		if rest, err = s.receive(rest); err != nil {
+		if rest, err = s.readFrame(rest); err != nil {
 			break
 		}
 	}
 	s.fail(err)
 	writing.Wait()
-	a.link.Store(nil)
-	a.exec.unlink()
-	kick(a.exec.shelf.overdue) // reconnecting must not wait for the disk
-	a.calls.disconnected()
+	a.session.Store(nil)
+	a.executor.handleDisconnect()
+	notifyNonBlocking(a.executor.spool.overdue) // reconnecting must not wait for the disk
+	a.calls.handleDisconnect()
 	if told := a.cfg.Hooks.Disconnected; told != nil {
-		told(addr, s.why)
+		told(addr, s.err)
 	}
-	return true, s.why
+	return true, s.err
 }
 
-// greet sends the hello and waits for the welcome. It returns the messages that
+// handshake sends the hello and waits for the welcome. It returns the messages that
 // came after it in the same frame.
-func (s *session) greet() (*wire.Welcome, []wire.Message, error) {
-	hello := s.agent.hello()
+func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
+	hello := s.agent.buildHello()
 	frame, err := wire.AppendFrame(nil, s.conn.format(), []wire.Message{{Hello: hello}})
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the hello: %w", err)
@@ -102,7 +102,7 @@ func (s *session) greet() (*wire.Welcome, []wire.Message, error) {
 		return nil, nil, fmt.Errorf("send the hello: %w", err)
 	}
 	for {
-		msgs, err := s.receive(nil)
+		msgs, err := s.readFrame(nil)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -111,16 +111,16 @@ func (s *session) greet() (*wire.Welcome, []wire.Message, error) {
 			case m.Welcome != nil:
 				return m.Welcome, msgs[i+1:], nil
 			case m.Error != nil && m.Error.Ignored == "":
-				return nil, nil, s.refusal(m.Error)
+				return nil, nil, s.errorFromNode(m.Error)
 			case m.Bye != nil:
-				return nil, nil, errBye(m.Bye)
+				return nil, nil, byeError(m.Bye)
 			}
 		}
 	}
 }
 
-// receive reads one frame, in place of the messages of the one before.
-func (s *session) receive(before []wire.Message) ([]wire.Message, error) {
+// readFrame reads one frame, in place of the messages of the one before.
+func (s *session) readFrame(before []wire.Message) ([]wire.Message, error) {
 	clear(before) // their payloads need not wait for it
 	b, err := s.conn.read()
 	if err != nil {
@@ -129,81 +129,81 @@ func (s *session) receive(before []wire.Message) ([]wire.Message, error) {
 	return wire.DecodeFrameInto(before, s.conn.format(), b, wire.Limits{})
 }
 
-// take carries out one message.
-func (s *session) take(m *wire.Message) {
-	b := s.agent.exec
+// handleMessage carries out one message.
+func (s *session) handleMessage(m *wire.Message) {
+	b := s.agent.executor
 	switch {
 	case m.Dispatch != nil:
-		b.accept(m.Dispatch)
+		b.handleDispatch(m.Dispatch)
 	case m.ResultAck != nil:
-		b.acknowledge(m.ResultAck)
+		b.handleResultAck(m.ResultAck)
 	case m.LogAck != nil:
-		b.logged(m.LogAck)
+		b.handleLogAck(m.LogAck)
 	case m.CheckpointAck != nil:
-		b.saved(m.CheckpointAck)
+		b.handleCheckpointAck(m.CheckpointAck)
 	case m.StepAck != nil:
-		b.stepped(m.StepAck)
+		b.handleStepAck(m.StepAck)
 	case m.Twin != nil:
-		s.agent.twin.take(m.Twin)
+		s.agent.twin.handleDesired(m.Twin)
 	case m.TwinAck != nil:
-		s.agent.twin.answered(m.TwinAck)
+		s.agent.twin.handleAck(m.TwinAck)
 	case m.Call != nil:
-		s.agent.calls.begin(m.Call)
+		s.agent.calls.start(m.Call)
 	case m.Post != nil:
-		s.agent.posted(m.Post)
+		s.agent.handlePost(m.Post)
 	case m.Chunk != nil:
-		s.agent.calls.chunk(m.Chunk)
+		s.agent.calls.handleChunk(m.Chunk)
 	case m.Credit != nil && m.Credit.Job != 0:
-		b.allow(m.Credit)
+		b.handleCredit(m.Credit)
 	case m.Credit != nil:
-		s.agent.calls.allow(m.Credit)
+		s.agent.calls.handleCredit(m.Credit)
 	case m.Hangup != nil:
-		s.agent.calls.hangUp(m.Hangup)
+		s.agent.calls.handleHangup(m.Hangup)
 	case m.Beat != nil:
-		b.answer(m.Beat)
+		b.handleHeartbeatAck(m.Beat)
 	case m.Cancel != nil:
-		b.stopOne(m.Cancel)
+		b.handleCancel(m.Cancel)
 	case m.Welcome != nil: // of a new leader
-		s.agent.learn(m.Welcome.Nodes, s.addr)
-		b.welcomeAgain(m.Welcome)
-		kick(s.agent.twin.welcomed)
-		s.agent.toLocal(m)
+		s.agent.updateNodeAddrs(m.Welcome.Nodes, s.addr)
+		b.handleNewLeader(m.Welcome)
+		notifyNonBlocking(s.agent.twin.reconnected)
+		s.agent.forwardToLocalSchedules(m)
 	case m.Schedules != nil, m.TicksAck != nil:
-		s.agent.toLocal(m)
+		s.agent.forwardToLocalSchedules(m)
 	case m.Nodes != nil:
-		s.agent.learn(m.Nodes.Nodes, s.addr)
+		s.agent.updateNodeAddrs(m.Nodes.Nodes, s.addr)
 	case m.Drain != nil:
-		s.agent.finishAndLeave(m.Drain)
+		s.agent.handleDrain(m.Drain)
 	case m.Bye != nil:
-		s.conn.leave()
-		s.fail(errBye(m.Bye))
+		s.conn.closeGracefully()
+		s.fail(byeError(m.Bye))
 	case m.Error != nil && m.Error.Ignored != "":
 		s.agent.log.Warn("the node has ignored a message", "kind", m.Error.Ignored, "reason", m.Error.Message)
 	case m.Error != nil:
-		s.fail(s.refusal(m.Error))
+		s.fail(s.errorFromNode(m.Error))
 	}
 	// Anything else is of a later version, or none of an agent's business.
 }
 
-// refusal turns the node's last word into an error.
-func (s *session) refusal(e *wire.Error) error {
+// errorFromNode turns the node's last word into an error.
+func (s *session) errorFromNode(e *wire.Error) error {
 	if e.Fatal {
 		return &RefusedError{Addr: s.addr, Code: e.Code, Message: e.Message}
 	}
 	err := fmt.Errorf("the node closed the connection: %s (%s)", e.Message, e.Code)
 	if e.Code == "replaced" {
-		return duplicateID{err}
+		return duplicateIDError{err}
 	}
 	return err
 }
 
-func errBye(b *wire.Bye) error {
+func byeError(b *wire.Bye) error {
 	err := errors.New("the node said goodbye")
 	if b.Reason != "" {
 		err = fmt.Errorf("the node said goodbye: %s", b.Reason)
 	}
 	if b.Reconnect {
-		return redirected{err}
+		return tryOtherNodeError{err}
 	}
 	return err
 }
@@ -212,8 +212,8 @@ func errBye(b *wire.Bye) error {
 // never for more of it: what comes while a frame is being written goes into the
 // next.
 func (s *session) writeLoop() {
-	out := s.agent.exec.out
-	var f frame
+	out := s.agent.executor.sendQueue
+	var f frameBuilder
 	var buf []byte
 	for {
 		select {
@@ -221,12 +221,12 @@ func (s *session) writeLoop() {
 			return
 		case <-out.wake:
 		}
-		for out.next(&f) {
+		for out.nextFrame(&f) {
 			if cap(buf) > 4*wire.SoftFrame {
 				buf = nil
 			}
 			var err error
-			if buf, err = s.encode(buf[:0], f.msgs); err == nil {
+			if buf, err = s.encodeFrame(buf[:0], f.msgs); err == nil {
 				err = s.conn.write(buf)
 			}
 			if err != nil {
@@ -237,9 +237,9 @@ func (s *session) writeLoop() {
 	}
 }
 
-// encode writes a frame. A message that cannot be encoded is left out, so that it
+// encodeFrame writes a frame. A message that cannot be encoded is left out, so that it
 // is not tried for ever; that would be a fault of this package.
-func (s *session) encode(b []byte, msgs []wire.Message) ([]byte, error) {
+func (s *session) encodeFrame(b []byte, msgs []wire.Message) ([]byte, error) {
 	format := s.conn.format()
 	b, err := wire.AppendFrame(b, format, msgs)
 	if err == nil {
@@ -255,16 +255,16 @@ func (s *session) encode(b []byte, msgs []wire.Message) ([]byte, error) {
 	return wire.AppendFrame(b, format, good)
 }
 
-// hello introduces the agent with what it has at the moment.
-func (a *Agent) hello() *wire.Hello {
+// buildHello introduces the agent with what it has at the moment.
+func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
 		Protocol: wire.Protocol, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
-		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, Version: a.cfg.Version, SDK: sdk, Posts: a.inbox.do != nil,
-		Twin: a.twin.seen(),
+		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, Version: a.cfg.Version, SDK: sdkName, Posts: a.inbox.handler != nil,
+		Twin: a.twin.seenVersion(),
 	}
-	a.exec.mu.Lock()
-	defer a.exec.mu.Unlock()
-	h.Held, h.Outbox = a.exec.holdings()
-	h.Draining, h.Seen = a.exec.draining, a.exec.seen
+	a.executor.mu.Lock()
+	defer a.executor.mu.Unlock()
+	h.Held, h.Outbox = a.executor.heldAttempts()
+	h.Draining, h.Seen = a.executor.draining, a.executor.lastMessageNumber
 	return h
 }

@@ -15,60 +15,60 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// ErrNoSignal means that none came in the time that WaitUpTo has given, or that somebody has run
+// ErrNoSignal means that none came in the time that WaitForTimeout has given, or that somebody has run
 // the job without waiting for it any longer.
 var ErrNoSignal = errors.New("the signal did not come")
 
-// shortSleep is the longest that Sleep keeps the slot for.
-const shortSleep = time.Second
+// maxInProcessSleep is the longest that Sleep keeps the slot for.
+const maxInProcessSleep = time.Second
 
-// steps are those of an attempt. The zero value has none.
-type steps struct {
+// stepState are those of an attempt. The zero value has none.
+type stepState struct {
 	dispatched []wire.DoneStep // what came with the dispatch
 
-	mu   sync.Mutex // guards the fields below
-	done map[string]job.JSON
-	// answers are awaited by those who have a step recorded.
-	answers map[string]chan *wire.StepAck
-	// last is the step that was called last, and counts how often each other kind of wait was.
-	last   string
-	counts map[string]int
+	mu        sync.Mutex // guards the fields below
+	completed map[string]job.JSON
+	// acks are awaited by those who have a step recorded.
+	acks map[string]chan *wire.StepAck
+	// lastStep is the step that was called last, and counts how often each other kind of wait was.
+	lastStep   string
+	waitCounts map[string]int
 	// suspended is set when the handler is to return: the job waits.
-	suspended *suspension
+	suspended *suspendError
 }
 
-// suspension is the error with which a handler returns whose job waits.
-type suspension struct {
-	wait wire.Wait
-	time time.Duration // zero is without an end
+// suspendError is the error with which a handler returns whose job waits.
+type suspendError struct {
+	wait    wire.Wait
+	timeout time.Duration // zero is without an end
 }
 
-func (s *suspension) Error() string {
+func (s *suspendError) Error() string {
 	if s.wait.Signal != "" {
 		return "the job waits for the signal " + s.wait.Signal
 	}
-	return "the job sleeps for " + s.time.String()
+	return "the job sleeps for " + s.timeout.String()
 }
 
 // attemptContext is the context of a handler, by which Step finds its attempt.
 type attemptContext struct {
 	context.Context //nolint:containedctx // it is one
-	at              *attempt
+	attempt         *attempt
 }
 
-type attemptKeyOfContext struct{}
+type attemptContextKey struct{}
 
 // Value implements context.Context.
 func (c *attemptContext) Value(key any) any {
-	if key == (attemptKeyOfContext{}) {
-		return c.at
+	if key == (attemptContextKey{}) {
+		return c.attempt
 	}
 	return c.Context.Value(key)
 }
 
-// attemptOf is the one that a handler's context belongs to, nil in a test or a call.
-func attemptOf(ctx context.Context) *attempt {
-	at, _ := ctx.Value(attemptKeyOfContext{}).(*attempt)
+// attemptFromContext is the one that a handler's context belongs to, nil in a test or a call.
+func attemptFromContext(ctx context.Context) *attempt {
+	at, _ := ctx.Value(attemptContextKey{}).(*attempt)
 	return at
 }
 
@@ -86,9 +86,9 @@ func attemptOf(ctx context.Context) *attempt {
 // ctx must come from the handler's. Steps may be done by several goroutines.
 func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error)) (T, error) {
 	var out T
-	at := attemptOf(ctx)
+	at := attemptFromContext(ctx)
 	if at == nil {
-		if ctx.Value(localKey{}) != nil {
+		if ctx.Value(localAttemptKey{}) != nil {
 			return out, Permanent(errors.New("agent: the job of a local schedule has no steps; use Checkpoint"))
 		}
 		return fn(ctx)
@@ -96,7 +96,7 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	if wrong := job.ValidateStepName(name); wrong != "" {
 		return out, Permanent(errors.New("agent: the name of a step " + wrong))
 	}
-	result, done, err := at.steps.begin(name)
+	result, done, err := at.steps.lookup(name)
 	if err != nil {
 		return out, err
 	}
@@ -132,8 +132,8 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 //
 // A sleep is known by the step before it, and by its number behind that.
 func Sleep(ctx context.Context, d time.Duration) error {
-	at := attemptOf(ctx)
-	if at == nil || d <= shortSleep {
+	at := attemptFromContext(ctx)
+	if at == nil || d <= maxInProcessSleep {
 		select {
 		case <-time.After(d):
 			return nil
@@ -149,12 +149,12 @@ func Sleep(ctx context.Context, d time.Duration) error {
 // it (POST /v1/jobs/{id}/signals/{name}). One that came before is taken at once. Each signal is
 // returned once, to the first that waits for its name. Errors are as with Sleep.
 func WaitFor(ctx context.Context, signal string) (job.JSON, error) {
-	return WaitUpTo(ctx, signal, 0)
+	return WaitForTimeout(ctx, signal, 0)
 }
 
-// WaitUpTo is WaitFor that returns ErrNoSignal when none has come after d. Zero waits for ever.
-func WaitUpTo(ctx context.Context, signal string, d time.Duration) (job.JSON, error) {
-	at := attemptOf(ctx)
+// WaitForTimeout is WaitFor that returns ErrNoSignal when none has come after d. Zero waits for ever.
+func WaitForTimeout(ctx context.Context, signal string, d time.Duration) (job.JSON, error) {
+	at := attemptFromContext(ctx)
 	if at == nil {
 		return nil, errors.New("agent: only the handler of a job can wait for a signal")
 	}
@@ -169,53 +169,53 @@ func WaitUpTo(ctx context.Context, signal string, d time.Duration) (job.JSON, er
 }
 
 // load takes what earlier attempts have done; s.mu is held.
-func (s *steps) load() {
-	if s.done != nil {
+func (s *stepState) load() {
+	if s.completed != nil {
 		return
 	}
-	s.done, s.counts = make(map[string]job.JSON, len(s.dispatched)), make(map[string]int)
+	s.completed, s.waitCounts = make(map[string]job.JSON, len(s.dispatched)), make(map[string]int)
 	for _, d := range s.dispatched {
-		s.done[d.Name] = d.Result
+		s.completed[d.Name] = d.Result
 	}
 }
 
-// begin returns the result of a step that is done. The error is that of a handler that should have
+// lookup returns the result of a step that is done. The error is that of a handler that should have
 // returned.
-func (s *steps) begin(name string) (result job.JSON, ended bool, err error) {
+func (s *stepState) lookup(name string) (result job.JSON, ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.load()
 	if s.suspended != nil {
 		return nil, false, s.suspended
 	}
-	s.last = name
-	result, ended = s.done[name]
+	s.lastStep = name
+	result, ended = s.completed[name]
 	return result, ended, nil
 }
 
 // wait returns what a wait has given that is over, and else the error that ends the attempt.
-func (s *steps) wait(what, signal string, d time.Duration) (job.JSON, error) {
+func (s *stepState) wait(what, signal string, d time.Duration) (job.JSON, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.load()
 	if s.suspended != nil {
 		return nil, s.suspended
 	}
-	if signal == "" && s.last != "" {
-		what += " after " + s.last
+	if signal == "" && s.lastStep != "" {
+		what += " after " + s.lastStep
 	}
-	s.counts[what]++
-	name := waitName(what, s.counts[what])
-	if result, ended := s.done[name]; ended {
+	s.waitCounts[what]++
+	name := waitStepName(what, s.waitCounts[what])
+	if result, ended := s.completed[name]; ended {
 		return result, nil
 	}
-	s.suspended = &suspension{wait: wire.Wait{Step: name, Signal: signal}, time: d}
+	s.suspended = &suspendError{wait: wire.Wait{Step: name, Signal: signal}, timeout: d}
 	return nil, s.suspended
 }
 
-// waitName is the name of the step in which a job waits. One that is too long ends with a digest:
+// waitStepName is the name of the step in which a job waits. One that is too long ends with a digest:
 // another wait must never have the same.
-func waitName(what string, n int) string {
+func waitStepName(what string, n int) string {
 	name := fmt.Sprintf("%s %d", what, n)
 	if len(name) <= job.MaxName {
 		return name
@@ -229,23 +229,23 @@ func waitName(what string, n int) string {
 func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) error {
 	s := &at.steps
 	answers := make(chan *wire.StepAck, 1)
-	again := time.NewTicker(saveAgain)
+	again := time.NewTicker(saveRetryInterval)
 	defer again.Stop()
 	for {
 		s.mu.Lock()
-		if s.answers == nil {
-			s.answers = make(map[string]chan *wire.StepAck)
+		if s.acks == nil {
+			s.acks = make(map[string]chan *wire.StepAck)
 		}
-		s.answers[name] = answers // also after a step of the same name has taken its place
+		s.acks[name] = answers // also after a step of the same name has taken its place
 		s.mu.Unlock()
-		at.out.send(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
+		at.sendQueue.send(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {
 		case ack := <-answers:
 			if ack.Reason != "" {
 				return Permanent(fmt.Errorf("agent: step %s was not recorded: %s", name, ack.Reason))
 			}
 			s.mu.Lock()
-			s.done[name] = result
+			s.completed[name] = result
 			s.mu.Unlock()
 			return nil
 		case <-ctx.Done():
@@ -257,21 +257,21 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 	}
 }
 
-// answered takes the answer to a step.
-func (s *steps) answered(ack *wire.StepAck) {
+// handleAck takes the answer to a step.
+func (s *stepState) handleAck(ack *wire.StepAck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if answers := s.answers[ack.Name]; answers != nil {
+	if answers := s.acks[ack.Name]; answers != nil {
 		select {
 		case answers <- ack:
 		default: // it has one
 		}
-		delete(s.answers, ack.Name)
+		delete(s.acks, ack.Name)
 	}
 }
 
-// left is why the handler had to return, nil when it had not.
-func (s *steps) left() *suspension {
+// pendingSuspension is why the handler had to return, nil when it had not.
+func (s *stepState) pendingSuspension() *suspendError {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.suspended

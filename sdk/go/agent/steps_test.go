@@ -10,14 +10,14 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestWaits_have_names_of_their_own, however long the name of the step before them is: a job would
+// TestWaitStepNamesAreUnique, however long the name of the step before them is: a job would
 // not wait for a second one that has the name of the first.
-func TestWaits_have_names_of_their_own(t *testing.T) {
+func TestWaitStepNamesAreUnique(t *testing.T) {
 	for _, before := range []string{"charge", strings.Repeat("é", job.MaxName/2)} {
 		var done []wire.DoneStep
 		for n := range 3 {
-			s := &steps{dispatched: done}
-			if _, _, err := s.begin(before); err != nil {
+			s := &stepState{dispatched: done}
+			if _, _, err := s.lookup(before); err != nil {
 				t.Fatal(err)
 			}
 			for range n {
@@ -28,7 +28,7 @@ func TestWaits_have_names_of_their_own(t *testing.T) {
 			if _, err := s.wait("sleep", "", time.Hour); err == nil {
 				t.Fatalf("wait %d after %.20s does not begin", n+1, before)
 			}
-			name := s.left().wait.Step
+			name := s.pendingSuspension().wait.Step
 			if wrong := job.ValidateStepName(name); wrong != "" {
 				t.Errorf("%q %s", name, wrong)
 			}
@@ -42,7 +42,7 @@ func TestWaits_have_names_of_their_own(t *testing.T) {
 func TestStepReplaysNullResult(t *testing.T) {
 	at := new(attempt)
 	at.steps.dispatched = []wire.DoneStep{{Name: "send"}}
-	ctx := context.WithValue(t.Context(), attemptKeyOfContext{}, at)
+	ctx := context.WithValue(t.Context(), attemptContextKey{}, at)
 	out, err := Step(ctx, "send", func(context.Context) (*int, error) { return new(1), nil })
 	if out != nil || err != nil {
 		t.Errorf("got %v, %v; want the recorded null", out, err)
@@ -55,7 +55,7 @@ func TestStepRejectsResultThatNodeWouldReject(t *testing.T) {
 		"levels deep":  strings.Repeat("[", job.MaxDepth+1) + strings.Repeat("]", job.MaxDepth+1),
 		"UTF-8":        "\"\xff\"",
 	} {
-		ctx := context.WithValue(t.Context(), attemptKeyOfContext{}, new(attempt))
+		ctx := context.WithValue(t.Context(), attemptContextKey{}, new(attempt))
 		_, err := Step(ctx, "fetch", func(context.Context) (job.JSON, error) { return job.JSON(result), nil })
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestLearn_scheme: what a node tells never makes a token less safe.
-func TestLearn_scheme(t *testing.T) {
+// TestDiscoveredAddrsKeepHTTPS: what a node tells never makes a token less safe.
+func TestDiscoveredAddrsKeepHTTPS(t *testing.T) {
 	const secure, plain, near = "https://b:7700", "http://b:7700", "http://127.0.0.2:7700"
 	for _, tt := range []struct {
 		name        string
@@ -34,8 +34,8 @@ func TestLearn_scheme(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a.learn([]string{secure, plain, near, "ftp://x"}, tt.over)
-			got := slices.DeleteFunc(slices.Clone(a.nodes.all), func(s string) bool { return slices.Contains(tt.given, s) })
+			a.updateNodeAddrs([]string{secure, plain, near, "ftp://x"}, tt.over)
+			got := slices.DeleteFunc(slices.Clone(a.nodeAddrs.addrs), func(s string) bool { return slices.Contains(tt.given, s) })
 			slices.Sort(got)
 			slices.Sort(tt.want)
 			if !slices.Equal(got, tt.want) {
@@ -45,8 +45,8 @@ func TestLearn_scheme(t *testing.T) {
 	}
 }
 
-// TestDial_explains: whoever has named what is no node is told what it is, once.
-func TestDial_explains(t *testing.T) {
+// TestDialErrorMessages: whoever has named what is no node is told what it is, once.
+func TestDialErrorMessages(t *testing.T) {
 	quiet := func(s *httptest.Server) *httptest.Server {
 		s.Config.ErrorLog = log.New(io.Discard, "", 0)
 		t.Cleanup(s.Close)
@@ -104,7 +104,7 @@ func TestRedirect(t *testing.T) {
 	}
 }
 
-func TestPlainToken(t *testing.T) {
+func TestTokenOverPlainHTTP(t *testing.T) {
 	if _, err := New(Config{Addrs: []string{"http://10.0.0.1:7700"}, Token: "secret"}); err == nil || !strings.Contains(err.Error(), "https://10.0.0.1:7700") {
 		t.Errorf("error %v", err)
 	}

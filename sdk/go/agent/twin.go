@@ -15,29 +15,29 @@ import (
 
 // Pauses before a desired state is tried again that the agent could not take on.
 const (
-	minTwinPause = time.Second
-	maxTwinPause = time.Minute
+	minTwinBackoff = time.Second
+	maxTwinBackoff = time.Minute
 )
 
-// twin is what the agent should be, and the way of what it says that it is.
-type twin struct {
-	out *outgoing
-	// apply is the agent's handler, nil for none. It is fixed before Run.
-	apply func(ctx context.Context, desired job.JSON) (any, error)
-	// news has room for one token: there is another desired state. So has welcomed: what was
+// twinState is what the agent should be, and the way of what it says that it is.
+type twinState struct {
+	sendQueue *sendQueue
+	// handler is the agent's handler, nil for none. It is fixed before Run.
+	handler func(ctx context.Context, desired job.JSON) (any, error)
+	// desiredChanged has room for one token: there is another desired state. So has welcomed: what was
 	// sent before may have been lost.
-	news, welcomed chan struct{}
+	desiredChanged, reconnected chan struct{}
 
-	reporting sync.Mutex // one report is under way at a time
+	reportMu sync.Mutex // one report is under way at a time
 
 	mu      sync.Mutex // guards the fields below
 	version uint64
 	desired job.JSON
 	seq     uint64
-	answers chan *wire.TwinAck
+	acks    chan *wire.TwinAck
 }
 
-// Twin registers what makes the agent as it should be. fn gets all of the desired state, by
+// HandleTwin registers what makes the agent as it should be. fn gets all of the desired state, by
 // encoding/json: after each change, also one that was made while the agent was away, and once
 // when this process has connected for the first time. What it returns is reported as a merge
 // patch: fields that it leaves out stay as they were reported before. An error is reported, too,
@@ -47,21 +47,21 @@ type twin struct {
 // and ctx ends with the agent.
 //
 // Like Handle it panics when there is such a function already, and after Run has begun.
-func Twin[Desired, Reported any](a *Agent, fn func(ctx context.Context, desired Desired) (Reported, error)) {
-	a.setup.Lock()
-	defer a.setup.Unlock()
+func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, desired Desired) (Reported, error)) {
+	a.setupMu.Lock()
+	defer a.setupMu.Unlock()
 	switch {
 	case fn == nil:
 		panic("agent: Twin without a function")
-	case a.begun:
+	case a.started:
 		panic("agent: Twin after Run")
-	case a.twin.apply != nil:
+	case a.twin.handler != nil:
 		panic("agent: two functions for the twin")
 	}
-	a.twin.apply = func(ctx context.Context, state job.JSON) (any, error) {
+	a.twin.handler = func(ctx context.Context, state job.JSON) (any, error) {
 		var desired Desired
 		if err := json.Unmarshal(state, &desired); err != nil {
-			return nil, fmt.Errorf("the desired state %w", explainJSON(err))
+			return nil, fmt.Errorf("the desired state %w", describeJSONError(err))
 		}
 		return fn(ctx, desired)
 	}
@@ -94,18 +94,18 @@ func encodeTwin(fields any) (job.JSON, error) {
 }
 
 // report sends a report until it is answered for.
-func (t *twin) report(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
-	t.reporting.Lock()
-	defer t.reporting.Unlock()
+func (t *twinState) report(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
+	t.reportMu.Lock()
+	defer t.reportMu.Unlock()
 	answers := make(chan *wire.TwinAck, 1)
 	t.mu.Lock()
 	t.seq++
-	t.answers, m.Seq = answers, t.seq
+	t.acks, m.Seq = answers, t.seq
 	t.mu.Unlock()
-	again := time.NewTicker(saveAgain)
+	again := time.NewTicker(saveRetryInterval)
 	defer again.Stop()
 	for {
-		t.out.send(wire.Message{Twin: &m})
+		t.sendQueue.send(wire.Message{Twin: &m})
 		select {
 		case ack := <-answers:
 			if ack.Reason != "" {
@@ -117,44 +117,44 @@ func (t *twin) report(ctx context.Context, done <-chan struct{}, m wire.Twin) er
 		case <-done:
 			return ErrStopped
 		case <-again.C:
-		case <-t.welcomed:
+		case <-t.reconnected:
 		}
 	}
 }
 
-// answered takes the answer to a report.
-func (t *twin) answered(ack *wire.TwinAck) {
+// handleAck takes the answer to a report.
+func (t *twinState) handleAck(ack *wire.TwinAck) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.answers != nil && ack.Seq == t.seq {
-		t.answers <- ack
-		t.answers = nil
+	if t.acks != nil && ack.Seq == t.seq {
+		t.acks <- ack
+		t.acks = nil
 	}
 }
 
-// take keeps a desired state, and tells the node so.
-func (t *twin) take(m *wire.Twin) {
-	if t.apply == nil {
+// handleDesired keeps a desired state, and tells the node so.
+func (t *twinState) handleDesired(m *wire.Twin) {
+	if t.handler == nil {
 		return
 	}
 	t.mu.Lock()
 	t.version, t.desired = m.Version, m.Desired
 	t.mu.Unlock()
-	t.out.send(wire.Message{TwinAck: &wire.TwinAck{Version: m.Version}})
-	kick(t.news)
+	t.sendQueue.send(wire.Message{TwinAck: &wire.TwinAck{Version: m.Version}})
+	notifyNonBlocking(t.desiredChanged)
 }
 
-// kick puts a token into a channel that has room for one.
-func kick(c chan struct{}) {
+// notifyNonBlocking puts a token into a channel that has room for one.
+func notifyNonBlocking(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// seen is what the hello says; nil for an agent that does not care.
-func (t *twin) seen() *wire.TwinSeen {
-	if t.apply == nil {
+// seenVersion is what the hello says; nil for an agent that does not care.
+func (t *twinState) seenVersion() *wire.TwinSeen {
+	if t.handler == nil {
 		return nil
 	}
 	t.mu.Lock()
@@ -165,13 +165,13 @@ func (t *twin) seen() *wire.TwinSeen {
 // runTwin has the agent become what it should be, until ctx ends.
 func (a *Agent) runTwin(ctx context.Context) {
 	t := &a.twin
-	pause, retry := minTwinPause, (<-chan time.Time)(nil)
+	pause, retry := minTwinBackoff, (<-chan time.Time)(nil)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.news:
-			pause = minTwinPause
+		case <-t.desiredChanged:
+			pause = minTwinBackoff
 		case <-retry:
 		}
 		retry = nil
@@ -182,7 +182,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 			continue // nothing is desired any more, so the agent stays as it is
 		}
 		m := wire.Twin{Version: version}
-		fields, err := t.become(ctx, desired)
+		fields, err := t.callHandler(ctx, desired)
 		if err == nil {
 			m.Reported, err = encodeTwin(fields)
 		}
@@ -191,9 +191,9 @@ func (a *Agent) runTwin(ctx context.Context) {
 		}
 		if err != nil {
 			a.log.Warn("the agent could not become as desired", "version", version, "error", err, "next_try", pause)
-			m.Error = clip(err.Error(), job.MaxTwinError/2)
+			m.Error = truncateText(err.Error(), job.MaxTwinError/2)
 			retry = time.After(pause)
-			pause = min(2*pause, maxTwinPause)
+			pause = min(2*pause, maxTwinBackoff)
 		}
 		if err := t.report(ctx, nil, m); err != nil && ctx.Err() == nil {
 			a.log.Error("report of the twin not recorded", "version", version, "error", err)
@@ -201,12 +201,12 @@ func (a *Agent) runTwin(ctx context.Context) {
 	}
 }
 
-// become calls the handler; a panic is an error.
-func (t *twin) become(ctx context.Context, desired job.JSON) (fields any, err error) {
+// callHandler calls the handler; a panic is an error.
+func (t *twinState) callHandler(ctx context.Context, desired job.JSON) (fields any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = &panicError{value: p, stack: debug.Stack()}
 		}
 	}()
-	return t.apply(ctx, desired)
+	return t.handler(ctx, desired)
 }

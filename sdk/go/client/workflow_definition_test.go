@@ -51,9 +51,9 @@ func TestWorkflowDefinition(t *testing.T) {
 	c := workflowtest.Case{
 		Input: map[string]any{"version": "2"},
 		Stubs: map[string]workflowtest.Stubs{"fetch": {{Output: map[string]any{"files": []string{"x", "y"}}}}, "check": {{Fail: "broken"}}},
-		Want:  workflowtest.Want{State: "failed", Error: "broken", Order: []string{"fetch", "install[1]", "install[2]", "job_both_b_1", "~install[2]", "~install[1]", "job_finally_1"}},
+		Want:  workflowtest.Expectation{State: "failed", Error: "broken", Order: []string{"fetch", "install[1]", "install[2]", "job_both_b_1", "~install[2]", "~install[1]", "job_finally_1"}},
 	}
-	for _, w := range c.Run(d, nil).Wrong {
+	for _, w := range c.Run(d, nil).Failures {
 		t.Error(w)
 	}
 	if d.Timeout != job.Hour || d.Concurrency.Limit != 2 {

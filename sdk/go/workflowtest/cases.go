@@ -15,14 +15,14 @@ import (
 	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
-// File is a file of cases.
-type File struct {
+// CaseFile is a file of cases.
+type CaseFile struct {
 	// Workflow is the file with the definition, from where this one is. Without it, it is that of the same name:
 	// deploy.yaml for deploy.test.yaml.
 	Workflow string `yaml:"workflow"`
-	// Others are files with workflows that steps begin.
-	Others []string `yaml:"others"`
-	Cases  []Case   `yaml:"cases"`
+	// ChildWorkflows are files with workflows that steps begin.
+	ChildWorkflows []string `yaml:"others"`
+	Cases          []Case   `yaml:"cases"`
 }
 
 // Case is one run, and what is wanted of it.
@@ -34,9 +34,9 @@ type Case struct {
 	// Stubs play jobs, calls and requests. They are found by the id of the step, with the number of the item as in
 	// install[2] or without, and by the type of the job. What has none completes without an output.
 	Stubs map[string]Stubs `yaml:"stubs"`
-	// Tell is what the run is told.
-	Tell []Told `yaml:"tell"`
-	Want Want   `yaml:"want"`
+	// Commands is what the run is told.
+	Commands []Command   `yaml:"tell"`
+	Want     Expectation `yaml:"want"`
 }
 
 // Stubs play the same thing one after another; the last one goes on.
@@ -49,9 +49,9 @@ type Stub struct {
 	Echo bool `yaml:"echo"`
 	// Fail is why it fails, for good: a job has made its attempts.
 	Fail string `yaml:"fail"`
-	// Takes is how long it takes; 1s by default. Hangs means until it is cancelled.
-	Takes job.Duration `yaml:"takes"`
-	Hangs bool         `yaml:"hangs"`
+	// Duration is how long it takes; 1s by default. Hangs means until it is cancelled.
+	Duration job.Duration `yaml:"takes"`
+	Hangs    bool         `yaml:"hangs"`
 }
 
 // UnmarshalYAML reads one stub or a list.
@@ -65,8 +65,8 @@ func (s *Stubs) UnmarshalYAML(n *yaml.Node) error {
 	return err
 }
 
-// Told is something that the run is told: one of the first fields.
-type Told struct {
+// Command is something that the run is told: one of the first fields.
+type Command struct {
 	Signal  string `yaml:"signal"`
 	Approve string `yaml:"approve"` // the step
 	Reject  string `yaml:"reject"`
@@ -87,8 +87,8 @@ type Told struct {
 	Reason  string `yaml:"reason"`
 }
 
-// Want is what has to become of the run. What is not said may be anything.
-type Want struct {
+// Expectation is what has to become of the run. What is not said may be anything.
+type Expectation struct {
 	State  string `yaml:"state"`
 	Output any    `yaml:"output"`
 	// Error is a part of the message.
@@ -97,8 +97,8 @@ type Want struct {
 	Steps map[string]string `yaml:"steps"`
 	// Order is what was begun of jobs, runs, calls and requests, in this order and nothing else.
 	Order []string `yaml:"order"`
-	// Takes is how long the run takes.
-	Takes job.Duration `yaml:"takes"`
+	// Duration is how long the run takes.
+	Duration job.Duration `yaml:"takes"`
 	// Explain is a part of what is said of a run that is still open.
 	Explain string `yaml:"explain"`
 }
@@ -106,11 +106,11 @@ type Want struct {
 // Result is what became of a case.
 type Result struct {
 	Name string
-	// Wrong are sentences; none is that all is as wanted.
-	Wrong []string
+	// Failures are sentences; none is that all is as wanted.
+	Failures []string
 	// Run is the run at its end, and Begun what it did.
-	Run   *job.Run
-	Begun []Begun
+	Run     *job.Run
+	Started []StartedStep
 }
 
 // Options are what running a file takes.
@@ -120,12 +120,12 @@ type Options struct {
 }
 
 // Load reads a file of cases, and the definitions it names. The error lists what is wrong with these.
-func Load(path string, o Options) (f *File, d *workflow.Definition, others map[string]*workflow.Definition, err error) {
+func Load(path string, o Options) (f *CaseFile, d *workflow.Definition, others map[string]*workflow.Definition, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	f = new(File)
+	f = new(CaseFile)
 	if err := yamldoc.Unmarshal(text, f); err != nil {
 		return nil, nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -149,7 +149,7 @@ func Load(path string, o Options) (f *File, d *workflow.Definition, others map[s
 		return nil, nil, nil, err
 	}
 	others = map[string]*workflow.Definition{d.Name: d}
-	for _, name := range f.Others {
+	for _, name := range f.ChildWorkflows {
 		other, err := read(name)
 		if err != nil {
 			return nil, nil, nil, err
@@ -187,14 +187,14 @@ func Test(t T, path string) {
 		t.Fatalf("%v", err)
 	}
 	for _, r := range results {
-		for _, w := range r.Wrong {
+		for _, w := range r.Failures {
 			t.Errorf("%s: %s", r.Name, w)
 		}
 	}
 }
 
-// raw makes JSON of what YAML has read.
-func raw(v any) job.JSON {
+// toJSON makes JSON of what YAML has read.
+func toJSON(v any) job.JSON {
 	if v == nil {
 		return nil
 	}

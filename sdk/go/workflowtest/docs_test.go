@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// block matches a definition in the docs, with the case behind it that no reader sees.
-var block = regexp.MustCompile("(?s)```yaml\n(workflow: .*?)```\n(?:<!-- (.*?) -->)?")
+// docsWorkflowPattern matches a definition in the docs, with the case behind it that no reader sees.
+var docsWorkflowPattern = regexp.MustCompile("(?s)```yaml\n(workflow: .*?)```\n(?:<!-- (.*?) -->)?")
 
 // TestDocs runs every definition of docs/workflows.md.
 func TestDocs(t *testing.T) {
@@ -27,7 +27,7 @@ func TestDocs(t *testing.T) {
 		others[small] = d
 	}
 	shown := make(map[string]bool)
-	for _, m := range block.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range docsWorkflowPattern.FindAllStringSubmatch(string(text), -1) {
 		name, _, _ := strings.Cut(m[1], "\n")
 		t.Run(strings.TrimPrefix(name, "workflow: "), func(t *testing.T) {
 			d, problems := workflow.Parse([]byte(m[1]), workflow.Options{})
@@ -41,7 +41,7 @@ func TestDocs(t *testing.T) {
 			if err := yaml.Unmarshal([]byte(m[2]), &c); err != nil || c.Want.State == "" {
 				t.Fatalf("no case behind it says what becomes of it: %v", err)
 			}
-			for _, w := range c.Run(d, others).Wrong {
+			for _, w := range c.Run(d, others).Failures {
 				t.Error(w)
 			}
 		})

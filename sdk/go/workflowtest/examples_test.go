@@ -36,7 +36,7 @@ func TestExamples(t *testing.T) {
 				t.Error("the example has no cases")
 			}
 			for _, r := range results {
-				for _, w := range r.Wrong {
+				for _, w := range r.Failures {
 					t.Errorf("%s: %s", r.Name, w)
 				}
 			}

@@ -14,21 +14,21 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// writer makes random definitions.
-type writer struct {
+// workflowGenerator makes random definitions.
+type workflowGenerator struct {
 	*rand.Rand
 	b strings.Builder
 	n int
 }
 
-func (w *writer) chance(percent int) bool { return w.IntN(100) < percent }
+func (w *workflowGenerator) chance(percent int) bool { return w.IntN(100) < percent }
 
-func (w *writer) line(indent int, format string, args ...any) {
+func (w *workflowGenerator) line(indent int, format string, args ...any) {
 	fmt.Fprintf(&w.b, strings.Repeat(" ", indent)+format+"\n", args...)
 }
 
 // steps writes a list of steps. loops says whether they are done for items.
-func (w *writer) steps(indent, depth int, loops bool) {
+func (w *workflowGenerator) steps(indent, depth int, loops bool) {
 	var before []string
 	for range 1 + w.IntN(4) {
 		w.n++
@@ -49,7 +49,7 @@ func (w *writer) steps(indent, depth int, loops bool) {
 	}
 }
 
-func (w *writer) step(in, depth int, loops bool) {
+func (w *workflowGenerator) step(in, depth int, loops bool) {
 	kind := w.IntN(12)
 	if depth > 2 && kind > 7 {
 		kind = 0
@@ -101,7 +101,7 @@ func (w *writer) step(in, depth int, loops bool) {
 	}
 }
 
-func (w *writer) definition() string {
+func (w *workflowGenerator) definition() string {
 	w.line(0, "workflow: random")
 	w.line(0, "input: {n: {type: integer}}")
 	w.line(0, "on_failure: %s", []string{"stop", "continue", "compensate", "compensate"}[w.IntN(4)])
@@ -129,7 +129,7 @@ func TestRandomRuns(t *testing.T) {
 			return
 		}
 	}
-	t.Logf("%v, %d steps undone; after another try %v", states, undone, again)
+	t.Logf("%v, %d steps undone; after another try %v", states, undone, retriedRunStates)
 	for _, s := range []job.RunState{job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut} {
 		if states[s] == 0 {
 			t.Errorf("no run has ended as %s", s)
@@ -140,7 +140,7 @@ func TestRandomRuns(t *testing.T) {
 func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(seed, 1))
-	w := &writer{Rand: random}
+	w := &workflowGenerator{Rand: random}
 	text := w.definition()
 	d, problems := workflow.Parse([]byte(text), workflow.Options{})
 	if d == nil {
@@ -148,19 +148,19 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	}
 	failing := random.IntN(15)
 	done := make(map[job.StepRef]bool)
-	m := &workflowtest.Machine{Twice: func() bool { return random.IntN(4) == 0 }, Lost: func() bool { return random.IntN(4) == 0 }}
-	m.Play = func(x workflowtest.Work) workflowtest.Outcome {
+	m := &workflowtest.Simulator{DuplicateMessage: func() bool { return random.IntN(4) == 0 }, LoseTransition: func() bool { return random.IntN(4) == 0 }}
+	m.Execute = func(x workflowtest.Work) workflowtest.Outcome {
 		if done[job.StepRef{Run: x.Run, Step: x.Step, Item: x.Item}] {
 			t.Errorf("seed %d: %s[%d] of run %d had completed, and is done again\n%s", seed, x.Step, x.Item, x.Run, text)
 		}
-		o := workflowtest.Outcome{Takes: job.Duration(random.IntN(10_000)), Output: job.JSON("1")}
+		o := workflowtest.Outcome{Duration: job.Duration(random.IntN(10_000)), Output: job.JSON("1")}
 		if random.IntN(100) < failing && x.Type == "work" && x.Step != "last" {
 			o.Fail = "random"
 		}
 		return o
 	}
 	var id job.ID
-	m.Turned = func(_ *workflow.Definition, before, after *job.Run, turn *workflow.Turn) {
+	m.OnTransition = func(_ *workflow.Definition, before, after *job.Run, turn *workflow.Turn) {
 		if !after.State.Ended() && len(m.Explain(after.ID)) == 0 {
 			t.Errorf("seed %d: nothing explains why run %d has not ended", seed, after.ID)
 		}
@@ -180,35 +180,35 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	id = m.Start(d, in)
 	for _, word := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunCancel} {
 		if at := job.Duration(random.IntN(60_000)); random.IntN(5) == 0 {
-			m.At(m.Now().Add(at), func() { m.Tell(id, job.RunMessage{Kind: word}) })
+			m.ScheduleAt(m.Now().Add(at), func() { m.Send(id, job.RunMessage{Kind: word}) })
 		}
 	}
-	m.At(m.Now().Add(2*job.Hour), func() { m.Tell(id, job.RunMessage{Kind: job.RunResume}) })
-	m.At(m.Now().Add(job.Duration(random.IntN(60_000))), func() { m.Tell(id, job.RunMessage{Kind: job.RunSignal, Name: "go"}) })
-	if n := m.Steps(200_000); n == 200_000 {
+	m.ScheduleAt(m.Now().Add(2*job.Hour), func() { m.Send(id, job.RunMessage{Kind: job.RunResume}) })
+	m.ScheduleAt(m.Now().Add(job.Duration(random.IntN(60_000))), func() { m.Send(id, job.RunMessage{Kind: job.RunSignal, Name: "go"}) })
+	if n := m.RunEvents(200_000); n == 200_000 {
 		t.Fatalf("seed %d: it never ends\n%s", seed, text)
 	}
 	r := m.Run(id)
 	if !r.State.Ended() {
-		t.Fatalf("seed %d: the run is %s: %q\n%s\n%s", seed, r.State, m.Explain(id), show(r), text)
+		t.Fatalf("seed %d: the run is %s: %q\n%s\n%s", seed, r.State, m.Explain(id), formatRun(r), text)
 	}
 	checkEffects(t, seed, m, text)
-	state, undone := r.State, countUndone(m)
+	state, undone := r.State, countCompensated(m)
 	// What has failed goes on, and now nothing fails.
 	if failing = 0; d.Retry(r) == nil {
-		m.Tell(id, job.RunMessage{Kind: job.RunRetry})
-		if n := m.Steps(200_000); n == 200_000 || !m.Run(id).State.Ended() {
-			t.Fatalf("seed %d: told to go on the run is %s: %q\n%s\n%s", seed, m.Run(id).State, m.Explain(id), show(m.Run(id)), text)
+		m.Send(id, job.RunMessage{Kind: job.RunRetry})
+		if n := m.RunEvents(200_000); n == 200_000 || !m.Run(id).State.Ended() {
+			t.Fatalf("seed %d: told to go on the run is %s: %q\n%s\n%s", seed, m.Run(id).State, m.Explain(id), formatRun(m.Run(id)), text)
 		}
-		again[m.Run(id).State]++
+		retriedRunStates[m.Run(id).State]++
 	}
 	return state, undone
 }
 
-// again counts how runs have ended that went on where they had failed.
-var again = make(map[job.RunState]int)
+// retriedRunStates counts how runs have ended that went on where they had failed.
+var retriedRunStates = make(map[job.RunState]int)
 
-func show(r *job.Run) string {
+func formatRun(r *job.Run) string {
 	var b strings.Builder
 	for _, s := range r.Steps {
 		fmt.Fprintf(&b, "  %s %s %d-%d %+v %+v stopping %d order %d\n", s.ID, s.State, s.StartedAt, s.EndedAt, s.Error, s.Loop, s.Stopping, s.EndOrder)
@@ -216,8 +216,8 @@ func show(r *job.Run) string {
 	return b.String()
 }
 
-func countUndone(m *workflowtest.Machine) (n int) {
-	for _, b := range m.Begun() {
+func countCompensated(m *workflowtest.Simulator) (n int) {
+	for _, b := range m.Started() {
 		if strings.HasPrefix(b.Step, job.CompensationPrefix) {
 			n++
 		}
@@ -226,17 +226,17 @@ func countUndone(m *workflowtest.Machine) (n int) {
 }
 
 // checkEffects looks at what all runs have begun.
-func checkEffects(t *testing.T, seed uint64, m *workflowtest.Machine, text string) {
+func checkEffects(t *testing.T, seed uint64, m *workflowtest.Simulator, text string) {
 	t.Helper()
 	seen := make(map[string]bool)
-	for _, b := range m.Begun() {
+	for _, b := range m.Started() {
 		key := fmt.Sprint(b.Run, b)
 		if seen[key] {
 			t.Errorf("seed %d: %s of run %d was done twice\n%s", seed, b, b.Run, text)
 		}
 		seen[key] = true
 	}
-	for id := job.ID(1); id < job.ID(len(m.Begun())*2+2); id++ {
+	for id := job.ID(1); id < job.ID(len(m.Started())*2+2); id++ {
 		r := m.Run(id)
 		if r == nil {
 			continue
@@ -244,12 +244,12 @@ func checkEffects(t *testing.T, seed uint64, m *workflowtest.Machine, text strin
 		if !r.State.Ended() {
 			t.Errorf("seed %d: run %d is %s though the first has ended", seed, id, r.State)
 		}
-		checkUndone(t, seed, r, text)
+		checkCompensated(t, seed, r, text)
 	}
 }
 
-// checkUndone compares what a run had to undo with what it did.
-func checkUndone(t *testing.T, seed uint64, r *job.Run, text string) {
+// checkCompensated compares what a run had to undo with what it did.
+func checkCompensated(t *testing.T, seed uint64, r *job.Run, text string) {
 	t.Helper()
 	var undid, must []string
 	steps := slices.Clone(r.Steps)
@@ -273,7 +273,7 @@ func checkUndone(t *testing.T, seed uint64, r *job.Run, text string) {
 		}
 	}
 	if !slices.Equal(undid, must) {
-		t.Errorf("seed %d: run %d (%s) undid %q, and had to undo %q\n%s\n%s", seed, r.ID, r.State, undid, must, show(r), text)
+		t.Errorf("seed %d: run %d (%s) undid %q, and had to undo %q\n%s\n%s", seed, r.ID, r.State, undid, must, formatRun(r), text)
 	}
 }
 

@@ -32,8 +32,8 @@ type Job struct {
 	// it is. PayloadBytes are raw bytes. At most one is set.
 	Payload      any
 	PayloadBytes []byte
-	// Saved is the checkpoint of an earlier attempt.
-	Saved []byte
+	// LastCheckpoint is the checkpoint of an earlier attempt.
+	LastCheckpoint []byte
 	// Attempt zero means 1, MaxAttempts zero means 5.
 	Attempt, MaxAttempts int
 	// Snoozed is how many attempts before this one were put off.
@@ -52,10 +52,10 @@ type Job struct {
 	Tick     time.Time
 	// Batch is that of the job, CallbackOf the one whose end has made it.
 	Batch, CallbackOf job.ID
-	// Called has the handler answer a call instead of executing a job: nothing of it is
+	// IsCall has the handler answer a call instead of executing a job: nothing of it is
 	// recorded, and what it sends is in Outcome.Parts. Of the fields above only Type, the
 	// payload, Timeout and Traceparent count then.
-	Called bool
+	IsCall bool
 }
 
 // Outcome is what a cluster would record of the attempt.
@@ -146,13 +146,13 @@ func Run[In, Out any](t testing.TB, fn func(context.Context, *agent.Job[In]) (Ou
 type Attempt struct {
 	t     testing.TB
 	agent *agent.Agent
-	node  *node
-	// begun is closed when the handler is called, returned when it has returned.
-	begun, returned     chan struct{}
-	onceBegun, onceDone sync.Once
+	node  *fakeNode
+	// started is closed when the handler is called, returned when it has returned.
+	started, returned         chan struct{}
+	startedOnce, returnedOnce sync.Once
 	// drain ends the agent's Run, which closes ended.
-	drain context.CancelFunc
-	ended chan struct{}
+	drain     context.CancelFunc
+	agentDone chan struct{}
 }
 
 // Start gives the job to fn and returns. The attempt has ended when the test has, at the
@@ -168,13 +168,13 @@ func Start[In, Out any](t testing.TB, fn func(context.Context, *agent.Job[In]) (
 // a Log that is nil discards.
 func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j Job) *Attempt {
 	t.Helper()
-	d, err := j.dispatch()
+	d, err := j.toDispatch()
 	if err != nil {
 		t.Fatalf("agenttest: encode the payload: %v", err)
 	}
 	at := &Attempt{
-		t: t, node: newNode(d, j.Called, cmp.Or(j.Lease, 15*time.Second)),
-		begun: make(chan struct{}), returned: make(chan struct{}), ended: make(chan struct{}),
+		t: t, node: newFakeNode(d, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
+		started: make(chan struct{}), returned: make(chan struct{}), agentDone: make(chan struct{}),
 	}
 	cfg.Addrs = []string{"http://agenttest"}
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
@@ -190,7 +190,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	ctx, cancel := context.WithCancel(t.Context())
 	at.drain = cancel
 	go func() {
-		defer close(at.ended)
+		defer close(at.agentDone)
 		if err := at.agent.Run(ctx); err != nil && ctx.Err() == nil {
 			t.Errorf("agenttest: %v", err)
 		}
@@ -198,7 +198,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	t.Cleanup(func() {
 		cancel()
 		_ = at.agent.Close()
-		<-at.ended
+		<-at.agentDone
 		at.node.close()
 	})
 	return at
@@ -207,50 +207,50 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 // observe is the outermost middleware.
 func (at *Attempt) observe(next agent.HandlerFunc) agent.HandlerFunc {
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {
-		at.onceBegun.Do(func() { close(at.begun) })
-		defer at.onceDone.Do(func() { close(at.returned) })
+		at.startedOnce.Do(func() { close(at.started) })
+		defer at.returnedOnce.Do(func() { close(at.returned) })
 		return next(ctx, j)
 	}
 }
 
-// Begun is closed when the handler has been called.
-func (at *Attempt) Begun() <-chan struct{} { return at.begun }
+// Started is closed when the handler has been called.
+func (at *Attempt) Started() <-chan struct{} { return at.started }
 
 // Cancel asks for the job to be cancelled, or hangs up on a call: the handler's context ends
 // with agent.ErrCancelled. The reason may be empty. Like Drop, LoseLease and Stop it waits until
 // the handler has been called.
 func (at *Attempt) Cancel(reason string) {
-	at.await()
-	at.node.cancel(reason, false)
+	at.waitForStart()
+	at.node.sendCancel(reason, false)
 }
 
-// await waits until the handler has been called, or will never be.
-func (at *Attempt) await() {
+// waitForStart waits until the handler has been called, or will never be.
+func (at *Attempt) waitForStart() {
 	select {
-	case <-at.begun:
-	case <-at.node.refused:
-	case <-at.ended:
+	case <-at.started:
+	case <-at.node.rejected:
+	case <-at.agentDone:
 	}
 }
 
 // Drop tells the agent that the job belongs to it no longer: the context ends with
 // agent.ErrDropped.
 func (at *Attempt) Drop() {
-	at.await()
-	at.node.cancel("", true)
+	at.waitForStart()
+	at.node.sendCancel("", true)
 }
 
 // LoseLease cuts the agent off from the cluster. Four fifths of Job.Lease later, without
 // Wait being called, the context ends with agent.ErrLeaseLost.
 func (at *Attempt) LoseLease() {
-	at.await()
-	at.node.cutOff()
+	at.waitForStart()
+	at.node.partition()
 }
 
 // Stop ends the agent as a second Ctrl-C would: the context ends with agent.ErrStopped,
 // and the handler has 10 s to return.
 func (at *Attempt) Stop() {
-	at.await()
+	at.waitForStart()
 	_ = at.agent.Close()
 }
 
@@ -261,32 +261,32 @@ func (at *Attempt) Wait() Outcome {
 	at.t.Helper()
 	select {
 	case <-at.returned:
-	case <-at.node.refused:
-		at.t.Fatalf("agenttest: the agent refuses the job: %s", at.node.refusal())
-	case <-at.ended:
+	case <-at.node.rejected:
+		at.t.Fatalf("agenttest: the agent refuses the job: %s", at.node.rejection())
+	case <-at.agentDone:
 	}
-	if at.node.called {
+	if at.node.isCall {
 		select {
-		case <-at.node.answered: // or the agent would leave before it has sent the answer
-		case <-at.ended:
+		case <-at.node.resultReady: // or the agent would leave before it has sent the answer
+		case <-at.agentDone:
 		}
 	}
 	select {
 	case <-at.node.reconnect():
 		at.drain()
-	case <-at.ended:
+	case <-at.agentDone:
 	}
-	<-at.ended
+	<-at.agentDone
 	at.node.close()
 	return at.node.outcome()
 }
 
-// dispatch is the job as a node gives it to an agent.
-func (j *Job) dispatch() (*wire.Dispatch, error) {
+// toDispatch is the job as a node gives it to an agent.
+func (j *Job) toDispatch() (*wire.Dispatch, error) {
 	d := &wire.Dispatch{
 		Job: cmp.Or(j.ID, 1), Fence: cmp.Or(j.Fence, 1), Type: cmp.Or(j.Type, "test"),
 		Queue: cmp.Or(j.Queue, job.DefaultQueue), Attempt: cmp.Or(j.Attempt, 1), MaxAttempts: cmp.Or(j.MaxAttempts, 5),
-		Snoozed: j.Snoozed, Checkpoint: j.Saved, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedAt: int64(job.TimeOf(time.Now())),
+		Snoozed: j.Snoozed, Checkpoint: j.LastCheckpoint, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedAt: int64(job.TimeOf(time.Now())),
 		Timeout: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags,
 		CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOf: j.CallbackOf,
 	}

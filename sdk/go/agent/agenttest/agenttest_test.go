@@ -17,7 +17,7 @@ import (
 
 type email struct{ To string }
 
-func send(_ context.Context, j *agent.Job[email]) (string, error) {
+func sendEmail(_ context.Context, j *agent.Job[email]) (string, error) {
 	j.Logf("to %s, attempt %d", j.Args.To, j.Attempt)
 	switch j.Args.To {
 	case "":
@@ -51,7 +51,7 @@ func TestRun(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := agenttest.Run(t, send, agenttest.Job{Payload: tt.payload, Attempt: 2})
+			got := agenttest.Run(t, sendEmail, agenttest.Job{Payload: tt.payload, Attempt: 2})
 			var f agenttest.Failure
 			if got.Failure != nil {
 				f = *got.Failure
@@ -76,9 +76,9 @@ func TestRun(t *testing.T) {
 	}
 }
 
-func TestRun_checkpoint(t *testing.T) {
+func TestRunWithCheckpoint(t *testing.T) {
 	count := func(ctx context.Context, j *agent.Job[struct{}]) (int, error) {
-		for n := len(j.Saved) + 1; n <= 3; n++ {
+		for n := len(j.LastCheckpoint) + 1; n <= 3; n++ {
 			if err := j.Checkpoint(ctx, bytes.Repeat([]byte{'x'}, n)); err != nil {
 				return 0, err
 			}
@@ -86,20 +86,20 @@ func TestRun_checkpoint(t *testing.T) {
 				return 0, errors.New("broken off")
 			}
 		}
-		return len(j.Saved), j.Checkpoint(ctx, make([]byte, job.MaxCheckpoint+1))
+		return len(j.LastCheckpoint), j.Checkpoint(ctx, make([]byte, job.MaxCheckpoint+1))
 	}
 	first := agenttest.Run(t, count, agenttest.Job{})
 	if first.State != "failed" || string(first.Checkpoint) != "xx" {
 		t.Fatalf("%+v", first)
 	}
-	second := agenttest.Run(t, count, agenttest.Job{Attempt: 2, Saved: first.Checkpoint})
+	second := agenttest.Run(t, count, agenttest.Job{Attempt: 2, LastCheckpoint: first.Checkpoint})
 	if string(second.Checkpoint) != "xxx" || second.Failure == nil || !strings.Contains(second.Failure.Message, "the limit is 262144") {
 		t.Errorf("%+v, %+v", second, second.Failure)
 	}
 }
 
-// TestEnds tells a handler to stop in every way there is.
-func TestEnds(t *testing.T) {
+// TestAttemptInterruptions tells a handler to stop in every way there is.
+func TestAttemptInterruptions(t *testing.T) {
 	tests := []struct {
 		name  string
 		job   agenttest.Job
@@ -113,7 +113,7 @@ func TestEnds(t *testing.T) {
 		{"drop", agenttest.Job{}, (*agenttest.Attempt).Drop, agent.ErrDropped, "", 0},
 		{"stop", agenttest.Job{}, (*agenttest.Attempt).Stop, agent.ErrStopped, "", 0},
 		{"lease", agenttest.Job{Lease: time.Minute}, func(at *agenttest.Attempt) {
-			<-at.Begun()
+			<-at.Started()
 			synctest.Wait() // what it logged is on its way
 			at.LoseLease()
 			time.Sleep(50 * time.Second) // a bubble's; Wait would connect again
@@ -147,8 +147,8 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-// TestCalled has handlers answer calls: what they send comes in order, and hanging up ends them.
-func TestCalled(t *testing.T) {
+// TestRunAsCall has handlers answer calls: what they send comes in order, and hanging up ends them.
+func TestRunAsCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		count := func(ctx context.Context, j *agent.Job[int]) (string, error) {
 			j.Logf("counting")
@@ -165,7 +165,7 @@ func TestCalled(t *testing.T) {
 			return "done", j.Send([]byte{1, 2})
 		}
 		const many = 10_000 // more than there is credit at first
-		got := agenttest.Run(t, count, agenttest.Job{Called: true, Payload: many})
+		got := agenttest.Run(t, count, agenttest.Job{IsCall: true, Payload: many})
 		if r, err := agenttest.Result[string](got); r != "done" || err != nil {
 			t.Errorf("got %q, %v", r, err)
 		}
@@ -175,17 +175,17 @@ func TestCalled(t *testing.T) {
 		if len(got.Logs) != 1 || len(got.Progress) != 1 {
 			t.Errorf("%d lines, %d reports", len(got.Logs), len(got.Progress))
 		}
-		at := agenttest.Start(t, count, agenttest.Job{Called: true, Payload: 0})
+		at := agenttest.Start(t, count, agenttest.Job{IsCall: true, Payload: 0})
 		at.Cancel("the caller has gone")
 		if got := at.Wait(); got.State != "cancelled" {
 			t.Errorf("got %+v", got)
 		}
-		if got := agenttest.Run(t, count, agenttest.Job{Called: true, Payload: 0, Timeout: time.Hour}); got.State != "timed_out" {
+		if got := agenttest.Run(t, count, agenttest.Job{IsCall: true, Payload: 0, Timeout: time.Hour}); got.State != "timed_out" {
 			t.Errorf("got %+v", got)
 		}
 		// An agent that stops tells the caller; one that is cut off can't.
 		for want, end := range map[string]func(*agenttest.Attempt){"cancelled": (*agenttest.Attempt).Stop, "": (*agenttest.Attempt).LoseLease} {
-			at = agenttest.Start(t, count, agenttest.Job{Called: true, Payload: 0})
+			at = agenttest.Start(t, count, agenttest.Job{IsCall: true, Payload: 0})
 			end(at)
 			if got := at.Wait(); got.State != want {
 				t.Errorf("got %+v", got)
@@ -204,7 +204,7 @@ func TestStartAgent(t *testing.T) {
 					return fmt.Sprint(out, "!"), err
 				}
 			})
-			agent.Handle(a, "mail", send)
+			agent.Handle(a, "mail", sendEmail)
 		}
 		got := agenttest.StartAgent(t, agent.Config{}, begin, agenttest.Job{Type: "mail", Payload: email{"ada"}}).Wait()
 		if r, err := agenttest.Result[string](got); r != "sent!" || err != nil {
@@ -218,7 +218,7 @@ func TestStartAgent(t *testing.T) {
 }
 
 // []byte takes raw bytes, or the JSON as it came, as client.Result does.
-func TestResult_bytes(t *testing.T) {
+func TestResultBytes(t *testing.T) {
 	for _, o := range []agenttest.Outcome{
 		{State: "completed", Result: job.JSON(`{"a":1}`)},
 		{State: "completed", ResultBytes: []byte(`{"a":1}`)},

@@ -9,7 +9,7 @@ func BenchmarkExec(b *testing.B) {
 		n.submit("exec", `{"argv":["true"]}`)
 	}
 	done := func() {
-		for m := range n.said {
+		for m := range n.received {
 			if m.Result != nil {
 				if m.Result.Error != nil {
 					b.Fatal(m.Result.Error)

@@ -7,13 +7,13 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func attempt(n int) func(*wire.Dispatch) { return func(d *wire.Dispatch) { d.Attempt = n } }
+func withAttempt(n int) func(*wire.Dispatch) { return func(d *wire.Dispatch) { d.Attempt = n } }
 
-func scheduled(name string, tick int64) func(*wire.Dispatch) {
+func withSchedule(name string, tick int64) func(*wire.Dispatch) {
 	return func(d *wire.Dispatch) { d.Schedule, d.Tick = name, tick }
 }
 
-func rawBytes(b string) func(*wire.Dispatch) {
+func withRawPayload(b string) func(*wire.Dispatch) {
 	return func(d *wire.Dispatch) { d.Payload, d.PayloadBytes = nil, []byte(b) }
 }
 
@@ -28,7 +28,7 @@ func TestHandlers(t *testing.T) {
 		permanent          bool
 	}{
 		{name: "echo returns JSON as it came", typ: "echo", payload: `{"a": [1,  2]}`, result: `{"a": [1,  2]}`},
-		{name: "echo returns bytes as they came", typ: "echo", mod: rawBytes("\x00x"), bytes: "\x00x"},
+		{name: "echo returns bytes as they came", typ: "echo", mod: withRawPayload("\x00x"), bytes: "\x00x"},
 		{name: "echo of nothing", typ: "echo"},
 		{name: "sleep", typ: "sleep", payload: `{"for":"1ms"}`, result: `{"slept":"1ms"}`},
 		{name: "sleep for nothing", typ: "sleep", payload: `{}`, kind: "bad_payload", message: `must say for how long, as in {"for":"2s"}`, permanent: true},
@@ -37,11 +37,11 @@ func TestHandlers(t *testing.T) {
 		{name: "an unknown field", typ: "sleep", payload: `{"four":"2s"}`, kind: "bad_payload", message: `unknown field "four" (did you mean "for"?); the fields are for`, permanent: true},
 		{name: "more than one value", typ: "sleep", payload: `{"for":"1ms"}`, mod: func(d *wire.Dispatch) { d.Payload = []byte(`{"for":"1ms"} {}`) }, kind: "bad_payload", message: "more follows", permanent: true},
 		{name: "an array", typ: "sleep", payload: `[]`, kind: "bad_payload", message: "is a array; it must be an object", permanent: true},
-		{name: "bytes", typ: "sleep", mod: rawBytes("x"), kind: "bad_payload", message: "raw bytes", permanent: true},
-		{name: "fail always", typ: "fail", mod: attempt(99), kind: "error", message: "failed as the payload asks"},
+		{name: "bytes", typ: "sleep", mod: withRawPayload("x"), kind: "bad_payload", message: "raw bytes", permanent: true},
+		{name: "fail always", typ: "fail", mod: withAttempt(99), kind: "error", message: "failed as the payload asks"},
 		{name: "fail in its own words", typ: "fail", payload: `{"message":"no disk","kind":"disk","permanent":true}`, kind: "disk", message: "no disk", permanent: true},
-		{name: "fail the second time", typ: "fail", payload: `{"times":2}`, mod: attempt(2), kind: "error"},
-		{name: "not the third time", typ: "fail", payload: `{"times":2}`, mod: attempt(3), result: `{"attempt":3}`},
+		{name: "fail the second time", typ: "fail", payload: `{"times":2}`, mod: withAttempt(2), kind: "error"},
+		{name: "not the third time", typ: "fail", payload: `{"times":2}`, mod: withAttempt(3), result: `{"attempt":3}`},
 		{name: "fail a negative number of times", typ: "fail", payload: `{"times":-1}`, kind: "bad_payload", message: "-1", permanent: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -70,13 +70,13 @@ func TestHandlers(t *testing.T) {
 	}
 }
 
-func TestSleepTellsItsProgressAndStops(t *testing.T) {
+func TestSleepReportsProgressAndStops(t *testing.T) {
 	t.Parallel()
 	n := setup(t)
 	id := n.submit("sleep", `{"for":"1h"}`)
 	asked := false
 	// An hour's progress comes every 36 s; the start is told after one second.
-	o := n.wait(func(m wire.Message) {
+	o := n.waitForOutcome(func(m wire.Message) {
 		if m.Ack != nil && !asked {
 			asked = true
 			n.cancel(id)

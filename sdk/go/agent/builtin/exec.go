@@ -37,9 +37,9 @@ type ExecConfig struct {
 	Env []string
 	// Limits are what no program may exceed, and what it has unless its job asks for less.
 	Limits Limits
-	// Groups is the control group (version 2) below which each program gets one. "" means that
+	// Cgroup is the control group (version 2) below which each program gets one. "" means that
 	// of the agent, if systemd has delegated it.
-	Groups string
+	Cgroup string
 	// Log is told of programs that could not be ended. Nil means slog.Default().
 	Log *slog.Logger
 }
@@ -49,9 +49,9 @@ type ExecConfig struct {
 // that, and exits.
 func Main() { supervise.Main() }
 
-// formerWithin bounds how long an agent waits for the programs of the one before it: that is
+// previousAgentTimeout bounds how long an agent waits for the programs of the one before it: that is
 // the lease that clusters give unless told otherwise, so they have ended by then.
-const formerWithin = 15 * time.Second
+const previousAgentTimeout = 15 * time.Second
 
 // RegisterExec gives a the handler exec, which lets anybody who may submit jobs run
 // any program as the agent's user. It panics when main has not called Main. When an
@@ -93,47 +93,47 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 		panic("builtin: RegisterExec without a call of builtin.Main at the beginning of main")
 	}
 	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, 256<<10), cmp.Or(cfg.Log, slog.Default())
-	cfg.Env = append(slices.Clone(cfg.Env), plainEnv...)
-	r := &runner{cfg: cfg, where: whereabouts(a)}
-	if r.groups, r.noGroups = supervise.OpenCgroups(cfg.Groups); r.noGroups != nil && cfg.Groups != "" {
-		cfg.Log.Warn("programs of jobs get no control groups", "error", r.noGroups)
+	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
+	r := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a)}
+	if r.cgroups, r.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); r.cgroupsErr != nil && cfg.Cgroup != "" {
+		cfg.Log.Warn("programs of jobs get no control groups", "error", r.cgroupsErr)
 	}
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
 		r.cfg.Log.Warn("programs of jobs can look into the agent's process", "error", err)
 	}
-	claim(a, &r.pool, cfg.Log)
+	waitForPreviousAgent(a, &r.pool, cfg.Log)
 	agent.Handle(a, "exec", r.run)
 }
 
-// claim waits until the programs of an agent before this one have ended.
-func claim(a *agent.Agent, pool *supervise.Pool, log *slog.Logger) {
+// waitForPreviousAgent waits until the programs of an agent before this one have ended.
+func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger) {
 	// As soon as an agent with this id says that it has no jobs, they go to others.
-	if !pool.Claim(strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " "), formerWithin) {
+	if !pool.Claim(strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " "), previousAgentTimeout) {
 		log.Warn("another agent with this id runs on this machine, or its programs still do; give each agent an id of its own", "agent", a.ID())
 	}
 }
 
-// output is the result of exec.
-type output struct {
+// execResult is the result of exec.
+type execResult struct {
 	ExitCode int    `json:"exit_code"`
 	Stdout   string `json:"stdout"`
 	Stderr   string `json:"stderr"`
 	// Files are what the payload's outputs have named.
-	Files map[string]content `json:"files,omitempty"`
+	Files map[string]fileContent `json:"files,omitempty"`
 }
 
-// runner runs programs for exec.
-type runner struct {
-	cfg   ExecConfig
-	pool  supervise.Pool
-	where []string // variables for every program
-	// groups is nil when there are none; noGroups says why.
-	groups   *supervise.Cgroups
-	noGroups error
+// execHandler runs programs for exec.
+type execHandler struct {
+	cfg        ExecConfig
+	pool       supervise.Pool
+	clusterEnv []string // variables for every program
+	// cgroups is nil when there are none; cgroupsErr says why.
+	cgroups    *supervise.Cgroups
+	cgroupsErr error
 }
 
-// whereabouts are the variables by which a program finds the cluster with `orrery`.
-func whereabouts(a *agent.Agent) []string {
+// clusterEnv are the variables by which a program finds the cluster with `orrery`.
+func clusterEnv(a *agent.Agent) []string {
 	list := []string{"ORRERY_ADDR=" + strings.Join(a.Addrs(), ",")}
 	if a.Namespace() != "" {
 		list = append(list, "ORRERY_NAMESPACE="+a.Namespace())
@@ -141,23 +141,23 @@ func whereabouts(a *agent.Agent) []string {
 	return list
 }
 
-var errOwnTimeout = errors.New("the program took longer than the payload's timeout")
+var errPayloadTimeout = errors.New("the program took longer than the payload's timeout")
 
-func (r *runner) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
-	var c command
-	if err := object(j, &c, `{"argv":["ls","-l"]}`); err != nil {
+func (r *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
+	var c execPayload
+	if err := decodePayload(j, &c, `{"argv":["ls","-l"]}`); err != nil {
 		return nil, err
 	}
-	if err := c.check(); err != nil {
+	if err := c.validate(); err != nil {
 		return nil, err
 	}
 	if c.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, c.Timeout.Duration(), errOwnTimeout)
+		ctx, cancel = context.WithTimeoutCause(ctx, c.Timeout.Duration(), errPayloadTimeout)
 		defer cancel()
 	}
-	p := program{job: j, stdout: newStream(r.cfg.MaxOutput, j.Output("stdout")), stderr: newStream(r.cfg.MaxOutput, j.Output("stderr"))}
-	defer p.close()
+	p := execProcess{job: j, stdout: newOutputCapture(r.cfg.MaxOutput, j.Output("stdout")), stderr: newOutputCapture(r.cfg.MaxOutput, j.Output("stderr"))}
+	defer p.cleanup()
 	if err := r.prepare(&c, &p); err != nil {
 		return nil, err
 	}
@@ -166,63 +166,63 @@ func (r *runner) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, err
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
-		return nil, &agent.Error{Kind: "not_started", Message: explainStart(&c, err), Err: err}
+		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(&c, err), Err: err}
 	}
-	return r.conclude(ctx, &c, &p)
+	return r.buildResult(ctx, &c, &p)
 }
 
-// program is one that was started.
-type program struct {
+// execProcess is one that was started.
+type execProcess struct {
 	job            *agent.Job[job.JSON]
-	who            *identity // nil is the agent's user
-	folder         *workdir  // nil for none of its own
-	group          string    // its control group, "" for none
-	stdout, stderr *stream
+	user           *processUser // nil is the agent's user
+	workdir        *workdir     // nil for none of its own
+	cgroup         string       // its control group, "" for none
+	stdout, stderr *outputCapture
 	exit           supervise.Exit
 }
 
-// close removes what was made for the program.
-func (p *program) close() {
-	supervise.RemoveCgroup(p.group)
-	if p.folder != nil {
-		p.folder.remove()
+// cleanup removes what was made for the program.
+func (p *execProcess) cleanup() {
+	supervise.RemoveCgroup(p.cgroup)
+	if p.workdir != nil {
+		p.workdir.remove()
 	}
 }
 
 // prepare finds out whom the program runs as, and makes its folder.
-func (r *runner) prepare(c *command, p *program) (err error) {
-	if c.Limits, err = c.Limits.within(r.cfg.Limits); err != nil {
+func (r *execHandler) prepare(c *execPayload, p *execProcess) (err error) {
+	if c.Limits, err = c.Limits.boundedBy(r.cfg.Limits); err != nil {
 		return err
 	}
-	if p.who, err = identify(c.User, c.Group, r.cfg.Users); err != nil || !c.ownFolder() {
+	if p.user, err = resolveUser(c.User, c.Group, r.cfg.Users); err != nil || !c.needsWorkdir() {
 		return err
 	}
-	if p.folder, err = newWorkdir(c.Files, p.who); err != nil {
-		return failure("not_started", "the program's folder cannot be made: %s", err)
+	if p.workdir, err = newWorkdir(c.Files, p.user); err != nil {
+		return jobError("not_started", "the program's folder cannot be made: %s", err)
 	}
 	return nil
 }
 
 // supervise runs the program and waits until nothing of it is left. The error says why
 // it was not started.
-func (r *runner) supervise(ctx context.Context, c *command, p *program) error {
-	cmd, err := r.resolve(c, p)
+func (r *execHandler) supervise(ctx context.Context, c *execPayload, p *execProcess) error {
+	cmd, err := r.buildCommand(c, p)
 	if err != nil {
 		return err
 	}
-	if err := c.Limits.apply(cmd, r.groups, r.noGroups); err != nil {
+	if err := c.Limits.apply(cmd, r.cgroups, r.cgroupsErr); err != nil {
 		return err
 	}
-	p.group = cmd.Cgroup
+	p.cgroup = cmd.Cgroup
 	var stdin io.Reader
-	if c.Stdin != "" || p.job.Called() {
+	if c.Stdin != "" || p.job.IsCall() {
 		stdin = io.MultiReader(strings.NewReader(c.Stdin), p.job.Input())
 	}
 	stdout := io.Writer(p.stdout)
 	if c.Raw {
-		stdout = sender{p.job.RawJob}
+		stdout = rawOutputWriter{p.job.RawJob}
 	}
-	pipes, err := connect(cmd, stdin, stdout, p.stderr)
+	pipes, err := connectStdio(cmd, stdin, stdout, p.stderr)
 	if err != nil {
 		return err
 	}
@@ -233,8 +233,8 @@ func (r *runner) supervise(ctx context.Context, c *command, p *program) error {
 			return now.Add(left), changed
 		},
 		Stop:    ctx.Done(),
-		Grace:   func() time.Duration { return graceAfter(context.Cause(ctx), r.cfg.Grace) },
-		Started: pipes.handedOver,
+		Grace:   func() time.Duration { return gracePeriodFor(context.Cause(ctx), r.cfg.Grace) },
+		Started: pipes.closeChildEnds,
 		Drained: pipes.drained,
 		Linger:  r.cfg.Grace + time.Second,
 	})
@@ -244,17 +244,17 @@ func (r *runner) supervise(ctx context.Context, c *command, p *program) error {
 	return err
 }
 
-// graceAfter is how long the program has to end: none, when another attempt of the job
+// gracePeriodFor is how long the program has to end: none, when another attempt of the job
 // may run.
-func graceAfter(cause error, grace time.Duration) time.Duration {
+func gracePeriodFor(cause error, grace time.Duration) time.Duration {
 	if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {
 		return 0
 	}
 	return grace
 }
 
-// conclude makes the result or the failure.
-func (r *runner) conclude(ctx context.Context, c *command, p *program) (job.JSON, error) {
+// buildResult makes the result or the failure.
+func (r *execHandler) buildResult(ctx context.Context, c *execPayload, p *execProcess) (job.JSON, error) {
 	if alive := p.exit.Survivors; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.Line("error", "processes that the program started cannot be killed and live on: "+names)
@@ -271,30 +271,30 @@ func (r *runner) conclude(ctx context.Context, c *command, p *program) (job.JSON
 			text += "the agent has killed the program and all that it had started"
 		}
 		r.cfg.Log.Error("the supervisor of a program has been killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
-		return nil, &agent.Error{Kind: "unsupervised", Message: p.failure(text)}
+		return nil, &agent.Error{Kind: "unsupervised", Message: p.failureMessage(text)}
 	}
 	// A caller that is too slow for its timeout has not got all the output.
-	if cause := context.Cause(ctx); p.exit.Stopped || cause != nil && p.job.Called() {
+	if cause := context.Cause(ctx); p.exit.Stopped || cause != nil && p.job.IsCall() {
 		switch {
-		case errors.Is(cause, errOwnTimeout):
-			return nil, &agent.Error{Kind: "timeout", Message: p.failure(errOwnTimeout.Error())}
-		case errors.Is(cause, agent.ErrTimeout) && p.stderr.last() != "":
-			return nil, &agent.Error{Message: p.stderr.last()}
+		case errors.Is(cause, errPayloadTimeout):
+			return nil, &agent.Error{Kind: "timeout", Message: p.failureMessage(errPayloadTimeout.Error())}
+		case errors.Is(cause, agent.ErrTimeout) && p.stderr.lastLines() != "":
+			return nil, &agent.Error{Message: p.stderr.lastLines()}
 		}
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
 	if p.exit.LeftChildren {
 		p.job.Line("warn", "the program has ended, but left others behind; they were killed")
 	}
-	if p.exit.Code != 0 && supervise.OutOfMemory(p.group) {
-		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failure("it was killed because it needs more memory than its limit of " + c.Limits.Memory.String()), ExitCode: &p.exit.Code}
+	if p.exit.Code != 0 && supervise.OutOfMemory(p.cgroup) {
+		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("it was killed because it needs more memory than its limit of " + c.Limits.Memory.String()), ExitCode: &p.exit.Code}
 	}
 	if p.exit.Code != 0 {
-		return nil, &agent.Error{Kind: "exit", Message: p.failure(ending(p.exit)), ExitCode: &p.exit.Code}
+		return nil, &agent.Error{Kind: "exit", Message: p.failureMessage(describeExit(p.exit)), ExitCode: &p.exit.Code}
 	}
-	out := output{}
+	out := execResult{}
 	if len(c.Outputs) > 0 {
-		files, err := p.folder.take(c.Outputs)
+		files, err := p.workdir.collectOutputs(c.Outputs)
 		if err != nil {
 			return nil, err
 		}
@@ -303,9 +303,9 @@ func (r *runner) conclude(ctx context.Context, c *command, p *program) (job.JSON
 	return out.encode(r.cfg.MaxOutput, p.stdout, p.stderr)
 }
 
-// failure is the message of one: the last words of the program, then how it ended.
-func (p *program) failure(how string) string {
-	if last := p.stderr.last(); last != "" {
+// failureMessage is the message of one: the last words of the program, then how it ended.
+func (p *execProcess) failureMessage(how string) string {
+	if last := p.stderr.lastLines(); last != "" {
 		return last + "\n" + how
 	}
 	return how
@@ -313,7 +313,7 @@ func (p *program) failure(how string) string {
 
 // encode makes the result, with less output when it would become too large by the
 // escapes of JSON, or by the files.
-func (o output) encode(most int, stdout, stderr *stream) (job.JSON, error) {
+func (o execResult) encode(most int, stdout, stderr *outputCapture) (job.JSON, error) {
 	for {
 		var b bytes.Buffer
 		enc := json.NewEncoder(&b)
@@ -324,7 +324,7 @@ func (o output) encode(most int, stdout, stderr *stream) (job.JSON, error) {
 			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 		}
 		if most < 1<<10 {
-			return nil, failure("too_large", "the outputs have more than the %s that a result may have", Size(job.MaxPayload))
+			return nil, jobError("too_large", "the outputs have more than the %s that a result may have", Size(job.MaxPayload))
 		}
 		most /= 2
 	}

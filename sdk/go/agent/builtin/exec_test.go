@@ -27,18 +27,18 @@ import (
 func TestMain(m *testing.M) {
 	Main()
 	if len(os.Args) > 2 && os.Args[1] == "play" {
-		play(os.Args[2], os.Args[3:])
+		runHelperProcess(os.Args[2], os.Args[3:])
 		os.Exit(0)
 	}
 	os.Exit(testenv.RunParallel(m, 6))
 }
 
-func play(part string, args []string) {
+func runHelperProcess(part string, args []string) {
 	switch part {
 	case "agent":
-		playAgent(args[0])
+		runHelperAgent(args[0])
 	case "worker":
-		playWorker()
+		runHelperWorker()
 	case "args":
 		_ = json.NewEncoder(os.Stdout).Encode(args)
 	case "env":
@@ -73,8 +73,8 @@ func play(part string, args []string) {
 	}
 }
 
-// playAgent is the process of an agent whose programs have a minute to end.
-func playAgent(url string) {
+// runHelperAgent is the process of an agent whose programs have a minute to end.
+func runHelperAgent(url string) {
 	a, err := agent.New(agent.Config{Addrs: []string{url}, ID: "a", Slots: 4, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		panic(err)
@@ -93,15 +93,15 @@ func playAgent(url string) {
 	}
 }
 
-// exe makes the payload that plays a part.
-func exe(part string, args ...string) string {
+// helperPayload makes the payload that plays a part.
+func helperPayload(part string, args ...string) string {
 	b, _ := json.Marshal(map[string]any{"argv": append([]string{os.Args[0], "play", part}, args...)})
 	return string(b)
 }
 
-func resultOf(t *testing.T, o outcome) output {
+func execResultOf(t *testing.T, o jobOutcome) execResult {
 	t.Helper()
-	return decoded[output](t, o)
+	return decodeResult[execResult](t, o)
 }
 
 func TestExec(t *testing.T) {
@@ -109,7 +109,7 @@ func TestExec(t *testing.T) {
 	t.Run("output comes as result and as lines", func(t *testing.T) {
 		n.t = t
 		o := n.run("exec", `{"argv":["/bin/sh","-c","echo out; echo err >&2; cat; exit 0"],"stdin":"in\nput"}`)
-		out := resultOf(t, o)
+		out := execResultOf(t, o)
 		if out.ExitCode != 0 || out.Stdout != "out\nin\nput" || out.Stderr != "err\n" {
 			t.Errorf("got %+v", out)
 		}
@@ -125,7 +125,7 @@ func TestExec(t *testing.T) {
 	})
 	t.Run("arguments are given to no shell", func(t *testing.T) {
 		n.t = t
-		out := resultOf(t, n.run("exec", exe("args", "$HOME; `id` *", "", `"'`)))
+		out := execResultOf(t, n.run("exec", helperPayload("args", "$HOME; `id` *", "", `"'`)))
 		if out.Stdout != `["$HOME; `+"`id`"+` *","","\"'"]`+"\n" {
 			t.Errorf("got %s", out.Stdout)
 		}
@@ -136,9 +136,9 @@ func TestExec(t *testing.T) {
 		t.Setenv("LC_TIME", "de_DE")
 		t.Setenv("PASSED_ON", "yes")
 		n.t = t
-		payload := strings.Replace(exe("env"), "{", `{"env":{"ADDED":"a=b","HOME":"/nowhere"},`, 1)
-		out := resultOf(t, n.run("exec", payload, attempt(2)))
-		for _, want := range []string{"LC_TIME=de_DE\n", "PASSED_ON=yes\n", "ADDED=a=b\n", "HOME=/nowhere\n", "ORRERY_ATTEMPT=2\n", "ORRERY_FENCE=5\n", fmt.Sprintf("ORRERY_JOB_ID=%d\n", n.next)} {
+		payload := strings.Replace(helperPayload("env"), "{", `{"env":{"ADDED":"a=b","HOME":"/nowhere"},`, 1)
+		out := execResultOf(t, n.run("exec", payload, withAttempt(2)))
+		for _, want := range []string{"LC_TIME=de_DE\n", "PASSED_ON=yes\n", "ADDED=a=b\n", "HOME=/nowhere\n", "ORRERY_ATTEMPT=2\n", "ORRERY_FENCE=5\n", fmt.Sprintf("ORRERY_JOB_ID=%d\n", n.lastJobID)} {
 			if !strings.Contains("\n"+out.Stdout, "\n"+want) {
 				t.Errorf("%q is missing in %q", want, out.Stdout)
 			}
@@ -146,11 +146,11 @@ func TestExec(t *testing.T) {
 		if strings.Contains(out.Stdout, "secret") || strings.Contains(out.Stdout, "ORRERY_SCHEDULE") || strings.Contains(out.Stdout, "ORRERY_TICK") {
 			t.Errorf("the agent's token was passed on, or a schedule that there is not: %s", out.Stdout)
 		}
-		out = resultOf(t, n.run("exec", payload, scheduled("nightly", 1798761600000)))
+		out = execResultOf(t, n.run("exec", payload, withSchedule("nightly", 1798761600000)))
 		if !strings.Contains(out.Stdout, "\nORRERY_SCHEDULE=nightly\nORRERY_TICK=2027-01-01T00:00:00Z\n") {
 			t.Errorf("the schedule is missing in %s", out.Stdout)
 		}
-		out = resultOf(t, n.run("exec", payload, scheduled("nightly", 0)))
+		out = execResultOf(t, n.run("exec", payload, withSchedule("nightly", 0)))
 		if !strings.Contains(out.Stdout, "\nORRERY_SCHEDULE=nightly\n") || strings.Contains(out.Stdout, "ORRERY_TICK") {
 			t.Errorf("a job made by hand has %s", out.Stdout)
 		}
@@ -161,7 +161,7 @@ func TestExec(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := resultOf(t, n.run("exec", fmt.Sprintf(`{"argv":["pwd"],"dir":%q}`, dir)))
+		out := execResultOf(t, n.run("exec", fmt.Sprintf(`{"argv":["pwd"],"dir":%q}`, dir)))
 		if out.Stdout != dir+"\n" {
 			t.Errorf("got %s", out.Stdout)
 		}
@@ -172,12 +172,12 @@ func TestExec(t *testing.T) {
 			t.Fatal(err)
 		}
 		for payload, want := range map[string]string{
-			exe("env"): wd,
-			strings.Replace(exe("env"), "{", fmt.Sprintf(`{"dir":%q,`, dir), 1):                                      dir,
-			strings.Replace(exe("env"), "{", `{"dir":"..",`, 1):                                                      filepath.Dir(wd),
-			strings.Replace(exe("env"), "{", fmt.Sprintf(`{"dir":%q,"env":{"PWD":"/as/the/payload/says"},`, dir), 1): "/as/the/payload/says",
+			helperPayload("env"): wd,
+			strings.Replace(helperPayload("env"), "{", fmt.Sprintf(`{"dir":%q,`, dir), 1):                                      dir,
+			strings.Replace(helperPayload("env"), "{", `{"dir":"..",`, 1):                                                      filepath.Dir(wd),
+			strings.Replace(helperPayload("env"), "{", fmt.Sprintf(`{"dir":%q,"env":{"PWD":"/as/the/payload/says"},`, dir), 1): "/as/the/payload/says",
 		} {
-			out := resultOf(t, n.run("exec", payload))
+			out := execResultOf(t, n.run("exec", payload))
 			if !strings.Contains("\n"+out.Stdout, "\nPWD="+want+"\n") || strings.Count("\n"+out.Stdout, "\nPWD=") != 1 || strings.Contains(out.Stdout, "OLDPWD") {
 				t.Errorf("want PWD=%s in\n%s", want, out.Stdout)
 			}
@@ -194,7 +194,7 @@ func TestExec(t *testing.T) {
 		n.t = t
 		o := n.run("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 900 ]; do printf äöü; i=$((i+1)); done >&2; exit 3"]}`)
 		last, how, _ := strings.Cut(o.Error.Message, "\n")
-		if how != "exit status 3" || len(last) > lastBytes || len(last) < lastBytes-4 || strings.Trim(last, "äöü") != "" {
+		if how != "exit status 3" || len(last) > stderrTailBytes || len(last) < stderrTailBytes-4 || strings.Trim(last, "äöü") != "" {
 			t.Errorf("got %d bytes, %q", len(last), o.Error.Message)
 		}
 	})
@@ -219,7 +219,7 @@ func TestExec(t *testing.T) {
 	t.Run("large output is cut in the result and whole in the log", func(t *testing.T) {
 		n.t = t
 		o := n.run("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 10000 ]; do echo line $i of a rather long output that goes on; i=$((i+1)); done"]}`)
-		out := resultOf(t, o)
+		out := execResultOf(t, o)
 		if len(o.lines) != 10_000 || len(out.Stdout) > 257<<10 || !strings.Contains(out.Stdout, "bytes left out") {
 			t.Errorf("%d lines, %d bytes", len(o.lines), len(out.Stdout))
 		}
@@ -231,7 +231,7 @@ func TestExec(t *testing.T) {
 	})
 	t.Run("numbers are texts as they are written", func(t *testing.T) {
 		n.t = t
-		out := resultOf(t, n.run("exec", `{"argv":["sh","-c","echo $N $1 $2 $3","sh",5,-1.50,1e3],"env":{"N":12345678901234567890}}`))
+		out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","echo $N $1 $2 $3","sh",5,-1.50,1e3],"env":{"N":12345678901234567890}}`))
 		if want := "12345678901234567890 5 -1.50 1e3\n"; out.Stdout != want {
 			t.Errorf("got %q, want %q", out.Stdout, want)
 		}
@@ -261,9 +261,9 @@ func TestExec(t *testing.T) {
 	}
 }
 
-// pids collects the process ids that the players tell, and calls then when there
+// collectPIDs collects the process ids that the players tell, and calls then when there
 // are so many.
-func pids(count int, then func()) (*[]int, func(wire.Message)) {
+func collectPIDs(count int, then func()) (*[]int, func(wire.Message)) {
 	var ids []int
 	return &ids, func(m wire.Message) {
 		if m.Log == nil {
@@ -286,7 +286,7 @@ func expectDead(t *testing.T, ids []int) {
 	t.Helper()
 	for _, id := range ids {
 		for try := 0; ; try++ {
-			if !alive(id) {
+			if !processAlive(id) {
 				break
 			}
 			if try == 1000 {
@@ -299,9 +299,9 @@ func expectDead(t *testing.T, ids []int) {
 	}
 }
 
-// alive reports whether a process runs; one that has ended and was not collected
+// processAlive reports whether a process runs; one that has ended and was not collected
 // does not.
-func alive(id int) bool {
+func processAlive(id int) bool {
 	if syscall.Kill(id, 0) != nil {
 		return false
 	}
@@ -313,13 +313,13 @@ func alive(id int) bool {
 	return !strings.HasPrefix(rest, "Z")
 }
 
-func TestExecEndsTheWholeGroup(t *testing.T) {
+func TestExecKillsProcessGroup(t *testing.T) {
 	t.Parallel()
 	t.Run("on cancel, with children that ignore SIGTERM", func(t *testing.T) {
 		n := setup(t)
-		id := n.submit("exec", exe("parent", "2"))
-		ids, seen := pids(3, func() { n.cancel(id) })
-		o := n.wait(seen)
+		id := n.submit("exec", helperPayload("parent", "2"))
+		ids, seen := collectPIDs(3, func() { n.cancel(id) })
+		o := n.waitForOutcome(seen)
 		if o.Outcome != "cancelled" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
@@ -327,9 +327,9 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 	})
 	t.Run("on the payload's timeout", func(t *testing.T) {
 		n := setup(t)
-		n.submit("exec", strings.Replace(exe("parent", "1"), "{", `{"timeout":"500ms",`, 1))
-		ids, seen := pids(2, func() {})
-		o := n.wait(seen)
+		n.submit("exec", strings.Replace(helperPayload("parent", "1"), "{", `{"timeout":"500ms",`, 1))
+		ids, seen := collectPIDs(2, func() {})
+		o := n.waitForOutcome(seen)
 		if o.Outcome != "failed" || o.Error.Kind != "timeout" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
@@ -337,9 +337,9 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 	})
 	t.Run("on the job's timeout", func(t *testing.T) {
 		n := setup(t)
-		n.submit("exec", exe("parent", "1"), func(d *wire.Dispatch) { d.Timeout = 500 })
-		ids, seen := pids(2, func() {})
-		o := n.wait(seen)
+		n.submit("exec", helperPayload("parent", "1"), func(d *wire.Dispatch) { d.Timeout = 500 })
+		ids, seen := collectPIDs(2, func() {})
+		o := n.waitForOutcome(seen)
 		if o.Outcome != "timed_out" || o.Error.Kind != "timeout" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
@@ -347,10 +347,10 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 	})
 	t.Run("after its own good end, when it leaves a child that holds the output", func(t *testing.T) {
 		n := setup(t)
-		n.submit("exec", exe("leave"))
-		ids, seen := pids(1, func() {})
-		o := n.wait(seen)
-		if out := resultOf(t, o); !strings.Contains(out.Stdout, "done\n") {
+		n.submit("exec", helperPayload("leave"))
+		ids, seen := collectPIDs(1, func() {})
+		o := n.waitForOutcome(seen)
+		if out := execResultOf(t, o); !strings.Contains(out.Stdout, "done\n") {
 			t.Errorf("got %+v", out)
 		}
 		if last := o.lines[len(o.lines)-1]; last.Level != "warn" || !strings.Contains(last.Text, "left others behind") {
@@ -360,9 +360,9 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 	})
 	t.Run("a program that obeys SIGTERM may finish", func(t *testing.T) {
 		n := setup(t)
-		id := n.submit("exec", exe("polite"))
-		ids, seen := pids(1, func() { n.cancel(id) })
-		o := n.wait(seen)
+		id := n.submit("exec", helperPayload("polite"))
+		ids, seen := collectPIDs(1, func() { n.cancel(id) })
+		o := n.waitForOutcome(seen)
 		if o.Outcome != "cancelled" || o.lines[len(o.lines)-1].Text != "bye" {
 			t.Errorf("got %s, %+v", o.Outcome, o.lines)
 		}
@@ -370,12 +370,12 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 	})
 }
 
-func TestExecNamesWhatCannotBeKilled(t *testing.T) {
+func TestExecReportsUnkillableProcesses(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	r := &runner{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
-	p := &program{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newStream(100, new(written)), stderr: newStream(100, new(written)), exit: supervise.Exit{Survivors: []string{"12 (su)", "15 (sleep)"}}}
-	if _, err := r.conclude(t.Context(), &command{}, p); err != nil || !strings.Contains(log.String(), "live on") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
+	r := &execHandler{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
+	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder)), exit: supervise.Exit{Survivors: []string{"12 (su)", "15 (sleep)"}}}
+	if _, err := r.buildResult(t.Context(), &execPayload{}, p); err != nil || !strings.Contains(log.String(), "live on") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
 		t.Errorf("%v, the log is %s", err, &log)
 	}
 }

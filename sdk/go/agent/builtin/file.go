@@ -25,12 +25,12 @@ type FileConfig struct {
 	ReadOnly bool
 }
 
-// jail is a folder that nothing leads out of.
-type jail struct {
+// fileHandler is a folder that nothing leads out of.
+type fileHandler struct {
 	root    *os.Root
 	syncDir func(root *os.Root, name string) // replaced in tests
-	// putting is held while something is added to a file that is being put.
-	putting sync.Mutex
+	// putMu is held while something is added to a file that is being put.
+	putMu sync.Mutex
 }
 
 // RegisterFile gives a the handlers file.info, file.list, file.get, file.put and file.delete, which work
@@ -40,7 +40,7 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 	if err != nil {
 		return err
 	}
-	f := &jail{root: root, syncDir: syncDir}
+	f := &fileHandler{root: root, syncDir: syncDir}
 	agent.Handle(a, "file.info", f.info)
 	agent.Handle(a, "file.list", f.list)
 	agent.Handle(a, "file.get", f.get)
@@ -66,35 +66,35 @@ type FileInfo struct {
 	Target string `json:"target,omitempty"`
 }
 
-// checkPath cleans a path of a payload. "" and "." are the folder itself.
-func checkPath(name string) (string, error) {
+// cleanPath cleans a path of a payload. "" and "." are the folder itself.
+func cleanPath(name string) (string, error) {
 	if name = path.Clean(name); name == "." {
 		return name, nil
 	}
-	if outside(name) {
-		return "", badPayload("has the path %q, which is not below the agent's folder; paths are as in \"logs/today.txt\"", name)
+	if escapesDir(name) {
+		return "", badPayloadError("has the path %q, which is not below the agent's folder; paths are as in \"logs/today.txt\"", name)
 	}
 	return name, nil
 }
 
-// fileFault is the failure for an error of the file system. What is not there, or not allowed, will not
+// fileError is the failure for an error of the file system. What is not there, or not allowed, will not
 // be another time.
-func fileFault(name string, err error) error {
+func fileError(name string, err error) error {
 	if _, ok := errors.AsType[*agent.Error](err); ok {
 		return err
 	}
-	f := failure("file", "%s: %s", name, plain(err))
+	f := jobError("file", "%s: %s", name, unwrapPathError(err))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return agent.Permanent(failure("not_found", "there is no file %s in the agent's folder", name))
+		return agent.Permanent(jobError("not_found", "there is no file %s in the agent's folder", name))
 	case errors.Is(err, fs.ErrPermission):
 		return agent.Permanent(f)
 	}
 	return f
 }
 
-// describe makes the answer for one file.
-func (f *jail) describe(ctx context.Context, name string, sum bool) (*FileInfo, error) {
+// stat makes the answer for one file.
+func (f *fileHandler) stat(ctx context.Context, name string, sum bool) (*FileInfo, error) {
 	info, err := f.root.Lstat(name)
 	if err != nil {
 		return nil, err
@@ -109,28 +109,28 @@ func (f *jail) describe(ctx context.Context, name string, sum bool) (*FileInfo, 
 	case info.Mode().IsRegular():
 		i.Type, i.Size = "file", info.Size()
 		if sum {
-			i.SHA256, err = f.sum(ctx, name)
+			i.SHA256, err = f.fileChecksum(ctx, name)
 		}
 	}
 	return i, err
 }
 
-// open opens a regular file; a pipe has nobody at its other end.
-func (f *jail) open(name string) (*os.File, error) {
+// openRegular opens a regular file; a pipe has nobody at its other end.
+func (f *fileHandler) openRegular(name string) (*os.File, error) {
 	file, err := f.root.OpenFile(name, os.O_RDONLY|nonblock, 0)
 	if err != nil {
 		return nil, err
 	}
 	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
 		_ = file.Close()
-		return nil, errors.Join(err, agent.Permanent(failure("not_a_file", "%s is not a regular file", name)))
+		return nil, errors.Join(err, agent.Permanent(jobError("not_a_file", "%s is not a regular file", name)))
 	}
 	return file, nil
 }
 
-// sum is the checksum of a file.
-func (f *jail) sum(ctx context.Context, name string) (string, error) {
-	file, err := f.open(name)
+// fileChecksum is the checksum of a file.
+func (f *fileHandler) fileChecksum(ctx context.Context, name string) (string, error) {
+	file, err := f.openRegular(name)
 	if err != nil {
 		return "", err
 	}
@@ -152,21 +152,21 @@ func checksum(ctx context.Context, r io.Reader) (string, error) {
 	}
 }
 
-func (f *jail) info(ctx context.Context, j *agent.Job[job.JSON]) (*FileInfo, error) {
+func (f *fileHandler) info(ctx context.Context, j *agent.Job[job.JSON]) (*FileInfo, error) {
 	var p struct {
 		Path string `json:"path"`
 		Sum  bool   `json:"sum"`
 	}
-	if err := object(j, &p, `{"path":"logs/today.txt"}`); err != nil {
+	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := checkPath(p.Path)
+	name, err := cleanPath(p.Path)
 	if err != nil {
 		return nil, err
 	}
-	i, err := f.describe(ctx, name, p.Sum)
+	i, err := f.stat(ctx, name, p.Sum)
 	if err != nil {
-		return nil, fileFault(name, err)
+		return nil, fileError(name, err)
 	}
 	return i, nil
 }
@@ -179,23 +179,23 @@ type FileList struct {
 }
 
 const (
-	// maxListed bounds one list. A name and a link have up to 4 KiB each, but a megabyte of
+	// maxListEntries bounds one list. A name and a link have up to 4 KiB each, but a megabyte of
 	// results is the bound that counts.
-	maxListed      = 1000
-	maxListedBytes = job.MaxPayload / 4
+	maxListEntries = 1000
+	maxListBytes   = job.MaxPayload / 4
 )
 
-func (f *jail) list(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, error) {
+func (f *fileHandler) list(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, error) {
 	var p struct {
 		Path      string `json:"path"`
 		Recursive bool   `json:"recursive"`
 		Sum       bool   `json:"sum"`
 		After     string `json:"after"`
 	}
-	if err := object(j, &p, `{"path":"logs"}`); err != nil {
+	if err := decodePayload(j, &p, `{"path":"logs"}`); err != nil {
 		return nil, err
 	}
-	top, err := checkPath(p.Path)
+	top, err := cleanPath(p.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +204,7 @@ func (f *jail) list(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, err
 		switch {
 		case err != nil && name == top:
 			return err
-		case name == top && d.IsDir(), isPart(path.Base(name)):
+		case name == top && d.IsDir(), isPartFile(path.Base(name)):
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -213,17 +213,17 @@ func (f *jail) list(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, err
 		if d.IsDir() && (!p.Recursive || err != nil) {
 			skip = fs.SkipDir
 		}
-		if !later(name, p.After) {
-			if d.IsDir() && name != p.After && !within(p.After, name) {
+		if !sortsAfter(name, p.After) {
+			if d.IsDir() && name != p.After && !isInsideDir(p.After, name) {
 				return fs.SkipDir
 			}
 			return skip
 		}
-		if len(l.Files) == maxListed || bytes > maxListedBytes {
+		if len(l.Files) == maxListEntries || bytes > maxListBytes {
 			l.Next = l.Files[len(l.Files)-1].Path
 			return fs.SkipAll
 		}
-		i, err := f.describe(ctx, name, p.Sum)
+		i, err := f.stat(ctx, name, p.Sum)
 		if err != nil {
 			return skip // it has just gone, or nobody may read it
 		}
@@ -232,65 +232,65 @@ func (f *jail) list(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, err
 		return skip
 	})
 	if err != nil {
-		return nil, fileFault(top, err)
+		return nil, fileError(top, err)
 	}
 	return l, nil
 }
 
-// later reports whether a path comes after another in the order of a walk, folder by folder.
-func later(name, after string) bool {
-	return after == "" || slices.Compare(parts(name), parts(after)) > 0
+// sortsAfter reports whether a path comes after another in the order of a walk, folder by folder.
+func sortsAfter(name, after string) bool {
+	return after == "" || slices.Compare(splitPath(name), splitPath(after)) > 0
 }
 
-// within reports whether a path is in a folder.
-func within(name, folder string) bool {
-	a, b := parts(name), parts(folder)
+// isInsideDir reports whether a path is in a folder.
+func isInsideDir(name, folder string) bool {
+	a, b := splitPath(name), splitPath(folder)
 	return len(a) > len(b) && slices.Equal(a[:len(b)], b)
 }
 
-// getPart is how much of a file goes in one part of an answer.
-const getPart = 256 << 10
+// downloadChunkSize is how much of a file goes in one part of an answer.
+const downloadChunkSize = 256 << 10
 
 // get returns a file from a place on: to a caller in parts, as long as it is.
-func (f *jail) get(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, error) {
+func (f *fileHandler) get(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, error) {
 	var p struct {
 		Path   string `json:"path"`
 		Offset int64  `json:"offset"`
 		Size   Size   `json:"size"`
 	}
-	if err := object(j, &p, `{"path":"logs/today.txt"}`); err != nil {
+	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := checkPath(p.Path)
+	name, err := cleanPath(p.Path)
 	if err != nil {
 		return nil, err
 	}
 	if p.Offset < 0 {
-		return nil, badPayload("has a negative offset")
+		return nil, badPayloadError("has a negative offset")
 	}
-	file, err := f.open(name)
+	file, err := f.openRegular(name)
 	if err != nil {
-		return nil, fileFault(name, err)
+		return nil, fileError(name, err)
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, fileFault(name, err)
+		return nil, fileError(name, err)
 	}
 	left := max(info.Size()-p.Offset, 0)
 	if p.Size > 0 {
 		left = min(left, int64(p.Size))
 	}
-	if !j.Called() && left > job.MaxPayload {
-		return nil, agent.Permanent(failure("too_large", "%s has %s, and the result of a job has room for %s: ask for a part with offset and size, or make a call",
+	if !j.IsCall() && left > job.MaxPayload {
+		return nil, agent.Permanent(jobError("too_large", "%s has %s, and the result of a job has room for %s: ask for a part with offset and size, or make a call",
 			name, Size(left), Size(job.MaxPayload)))
 	}
 	from := io.NewSectionReader(file, p.Offset, left)
-	if !j.Called() {
+	if !j.IsCall() {
 		data, err := io.ReadAll(from)
 		return data, err
 	}
-	for buf := make([]byte, getPart); ; {
+	for buf := make([]byte, downloadChunkSize); ; {
 		n, err := io.ReadFull(from, buf)
 		if n > 0 {
 			if err := j.Send(slices.Clone(buf[:n])); err != nil {
@@ -301,27 +301,27 @@ func (f *jail) get(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, error) 
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return nil, nil
 		case err != nil:
-			return nil, fileFault(name, err)
+			return nil, fileError(name, err)
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-func (f *jail) remove(_ context.Context, j *agent.Job[job.JSON]) (any, error) {
+func (f *fileHandler) remove(_ context.Context, j *agent.Job[job.JSON]) (any, error) {
 	var p struct {
 		Path      string `json:"path"`
 		Recursive bool   `json:"recursive"`
 	}
-	if err := object(j, &p, `{"path":"logs/today.txt"}`); err != nil {
+	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := checkPath(p.Path)
+	name, err := cleanPath(p.Path)
 	if err != nil {
 		return nil, err
 	}
 	if name == "." {
-		return nil, badPayload("must name a file in \"path\"")
+		return nil, badPayloadError("must name a file in \"path\"")
 	}
 	if p.Recursive {
 		err = f.root.RemoveAll(name)
@@ -329,7 +329,7 @@ func (f *jail) remove(_ context.Context, j *agent.Job[job.JSON]) (any, error) {
 		err = nil // an attempt before this one may have done it
 	}
 	if err != nil {
-		return nil, fileFault(name, err)
+		return nil, fileError(name, err)
 	}
 	return map[string]string{"deleted": name}, nil
 }

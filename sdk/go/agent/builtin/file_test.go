@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// files runs an agent with a folder in which links lead outside, and returns what is beside it.
-func files(t *testing.T) (n *node, jail, outside string) {
+// setupFileHandlers runs an agent with a folder in which links lead outside, and returns what is beside it.
+func setupFileHandlers(t *testing.T) (n *fakeNode, jail, outside string) {
 	t.Helper()
 	top := t.TempDir()
 	jail, outside = filepath.Join(top, "jail"), filepath.Join(top, "outside")
@@ -40,9 +40,9 @@ func files(t *testing.T) (n *node, jail, outside string) {
 	return n, jail, outside
 }
 
-func TestNothingLeadsOutOfTheFolder(t *testing.T) {
+func TestFilePathsCannotEscapeRoot(t *testing.T) {
 	t.Parallel()
-	n, jail, outside := files(t)
+	n, jail, outside := setupFileHandlers(t)
 	for _, name := range []string{"../outside/secret", "/etc/passwd", "abs/secret", "up/outside/secret", "file", "a/../../outside/secret", "..", "a\x00b", `..\outside`} {
 		for _, typ := range []string{"file.get", "file.put", "file.list", "file.delete", "file.info"} {
 			o := n.run(typ, fmt.Sprintf(`{"path":%q%s}`, strings.ReplaceAll(name, "\x00", "\\u0000"), map[bool]string{true: `,"data":"x"`}[typ == "file.put"]))
@@ -63,9 +63,9 @@ func TestNothingLeadsOutOfTheFolder(t *testing.T) {
 	}
 }
 
-func TestFileInParts(t *testing.T) {
+func TestFileChunkedTransfer(t *testing.T) {
 	t.Parallel()
-	n, jail, _ := files(t)
+	n, jail, _ := setupFileHandlers(t)
 	data := strings.Repeat("0123456789", 10)
 	sum := sha256.Sum256([]byte(data))
 	part := func(offset int, text string) string {
@@ -90,19 +90,19 @@ func TestFileInParts(t *testing.T) {
 	if err != nil || info.Size() != 100 || info.Mode().Perm() != 0o750 {
 		t.Errorf("got %+v, %v", info, err)
 	}
-	refused(t, n.run("file.put", strings.Replace(part(0, strings.Repeat("x", 100)), "a/b", "a/c", 1)), "checksum", "has to be sent again")
+	assertFailure(t, n.run("file.put", strings.Replace(part(0, strings.Repeat("x", 100)), "a/b", "a/c", 1)), "checksum", "has to be sent again")
 	if all, _ := os.ReadDir(filepath.Join(jail, "a")); len(all) != 1 {
 		t.Errorf("something is left: %v", all)
 	}
-	refused(t, n.run("file.put", part(90, data)), "bad_payload", "outside of the file's size")
-	refused(t, n.run("file.put", `{"path":"x","offset":5,"data":"y"}`), "bad_payload", "must be those of the whole")
-	refused(t, n.run("file.put", `{"path":"x","data":"y","data_sha256":"00"}`), "checksum", "data_sha256")
-	refused(t, n.run("file.put", `{"path":"x","data":"y","mode":"u+s"}`), "bad_payload", "644")
+	assertFailure(t, n.run("file.put", part(90, data)), "bad_payload", "outside of the file's size")
+	assertFailure(t, n.run("file.put", `{"path":"x","offset":5,"data":"y"}`), "bad_payload", "must be those of the whole")
+	assertFailure(t, n.run("file.put", `{"path":"x","data":"y","data_sha256":"00"}`), "checksum", "data_sha256")
+	assertFailure(t, n.run("file.put", `{"path":"x","data":"y","mode":"u+s"}`), "bad_payload", "644")
 }
 
-func TestFileListGoesOn(t *testing.T) {
+func TestFileListPagination(t *testing.T) {
 	t.Parallel()
-	n, jail, _ := files(t)
+	n, jail, _ := setupFileHandlers(t)
 	want := 0
 	for _, dir := range []string{"a", "a-b", "a/c"} {
 		if err := os.Mkdir(filepath.Join(jail, dir), 0o755); err != nil {
@@ -122,7 +122,7 @@ func TestFileListGoesOn(t *testing.T) {
 		if o.Error != nil {
 			t.Fatal(o.Error)
 		}
-		l := decoded[FileList](t, o)
+		l := decodeResult[FileList](t, o)
 		for _, f := range l.Files {
 			if seen[f.Path] {
 				t.Errorf("%s comes twice", f.Path)
@@ -145,19 +145,19 @@ func TestFilePutSyncsNewDirectories(t *testing.T) {
 	}
 	defer root.Close()
 	var synced []string
-	f := &jail{root: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
+	f := &fileHandler{root: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
 	for _, tt := range []struct {
-		put  put
+		put  putPayload
 		want string
 	}{
-		{put{Path: "a/b/file"}, "[. a a/b]"},
-		{put{Path: "a/b/other"}, "[a/b]"},
-		{put{Path: "a/c/d", Folder: true}, "[a a/c]"},
+		{putPayload{Path: "a/b/file"}, "[. a a/b]"},
+		{putPayload{Path: "a/b/other"}, "[a/b]"},
+		{putPayload{Path: "a/c/d", Folder: true}, "[a a/c]"},
 	} {
 		synced = nil
-		mode, err := tt.put.check()
+		mode, err := tt.put.validate()
 		if err == nil {
-			_, err = f.add(t.Context(), &tt.put, mode)
+			_, err = f.writePart(t.Context(), &tt.put, mode)
 		}
 		if slices.Sort(synced); err != nil || fmt.Sprint(synced) != tt.want {
 			t.Errorf("%s: synced %v, want %s; error %v", tt.put.Path, synced, tt.want, err)

@@ -32,16 +32,16 @@ const (
 	requestTimeout = time.Minute
 	// maxRedirects is how many redirects are followed unless the payload says otherwise.
 	maxRedirects = 10
-	// maxHeaders bounds the headers of an answer, in bytes.
-	maxHeaders = 64 << 10
-	// maxAnswer bounds its body in a result, which has to leave room for the rest.
-	maxAnswer = job.MaxPayload / 2
-	// All requests together read no more than largeAnswers bodies beyond smallAnswer bytes at once:
+	// maxHeaderBytes bounds the headers of an answer, in bytes.
+	maxHeaderBytes = 64 << 10
+	// maxResponseBytes bounds its body in a result, which has to leave room for the rest.
+	maxResponseBytes = job.MaxPayload / 2
+	// All requests together read no more than maxConcurrentLargeResponses bodies beyond smallResponseBytes bytes at once:
 	// 32 MiB. The others wait, and their servers with them.
-	smallAnswer  = 16 << 10
-	largeAnswers = 64
-	// maxWait bounds what Retry-After may ask for.
-	maxWait = 24 * time.Hour
+	smallResponseBytes          = 16 << 10
+	maxConcurrentLargeResponses = 64
+	// maxRetryAfter bounds what Retry-After may ask for.
+	maxRetryAfter = 24 * time.Hour
 )
 
 // RegisterHTTP gives a the handler http, which makes requests. Only public addresses are asked, and
@@ -52,9 +52,9 @@ func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
 	if err != nil {
 		return err
 	}
-	r := &requester{large: make(chan struct{}, largeAnswers), transport: &http.Transport{
+	r := &httpHandler{largeBodySem: make(chan struct{}, maxConcurrentLargeResponses), transport: &http.Transport{
 		// No proxy: it would look up names itself, and reach what may not be reached.
-		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxHeaders,
+		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxHeaderBytes,
 		TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second, MaxIdleConns: 100,
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}, // instead of 4 MiB for each that waits
 	}}
@@ -62,96 +62,96 @@ func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
 	return nil
 }
 
-type requester struct {
+type httpHandler struct {
 	transport *http.Transport
-	// large has a token for each large body that is being read.
-	large chan struct{}
+	// largeBodySem has a token for each large body that is being read.
+	largeBodySem chan struct{}
 }
 
-// request is the payload of http.
-type request struct {
-	URL     string          `json:"url"`
-	Method  string          `json:"method"`
-	Headers map[string]word `json:"headers"`
+// httpPayload is the payload of http.
+type httpPayload struct {
+	URL     string                    `json:"url"`
+	Method  string                    `json:"method"`
+	Headers map[string]stringOrNumber `json:"headers"`
 	// JSON and Body are what is sent; at most one of them.
 	JSON json.RawMessage `json:"json"`
-	Body content         `json:"body"`
+	Body fileContent     `json:"body"`
 	// Expect are the statuses that are a success; 200-299 when empty.
-	Expect    []word       `json:"expect"`
-	Redirects *int         `json:"redirects"`
-	MaxBody   Size         `json:"max_body"`
-	Timeout   job.Duration `json:"timeout"`
+	Expect    []stringOrNumber `json:"expect"`
+	Redirects *int             `json:"redirects"`
+	MaxBody   Size             `json:"max_body"`
+	Timeout   job.Duration     `json:"timeout"`
 }
 
-// response is the result of http.
-type response struct {
+// httpResult is the result of http.
+type httpResult struct {
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"`
 	JSON    json.RawMessage   `json:"json,omitempty"`
-	Body    *content          `json:"body,omitempty"`
+	Body    *fileContent      `json:"body,omitempty"`
 }
 
-func (r *requester) run(ctx context.Context, j *agent.Job[job.JSON]) (*response, error) {
-	var p request
-	if err := object(j, &p, `{"url":"https://example.org/"}`); err != nil {
+func (r *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpResult, error) {
+	var p httpPayload
+	if err := decodePayload(j, &p, `{"url":"https://example.org/"}`); err != nil {
 		return nil, err
 	}
-	expected, err := statuses(p.Expect)
+	expected, err := parseExpectedStatuses(p.Expect)
 	if err != nil {
 		return nil, err
 	}
-	if p.MaxBody < 0 || p.MaxBody > maxAnswer {
-		return nil, badPayload("has %s as max_body; a result has room for %s", p.MaxBody, Size(maxAnswer))
+	if p.MaxBody < 0 || p.MaxBody > maxResponseBytes {
+		return nil, badPayloadError("has %s as max_body; a result has room for %s", p.MaxBody, Size(maxResponseBytes))
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), requestTimeout), errSlowAnswer)
+	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), requestTimeout), errRequestTimeout)
 	defer cancel()
-	req, err := p.build(ctx, j)
+	req, err := p.buildRequest(ctx, j)
 	if err != nil {
 		return nil, err
 	}
-	client := &http.Client{Transport: r.transport, CheckRedirect: p.redirect}
+	client := &http.Client{Transport: r.transport, CheckRedirect: p.checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, unreachable(ctx, req, err)
+		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
-	most := cmp.Or(p.MaxBody, maxAnswer)
-	body, err := r.read(ctx, io.LimitReader(resp.Body, int64(most)+1))
+	most := cmp.Or(p.MaxBody, maxResponseBytes)
+	body, err := r.readBody(ctx, io.LimitReader(resp.Body, int64(most)+1))
 	if err != nil {
-		return nil, unreachable(ctx, req, err)
+		return nil, transportError(ctx, req, err)
 	}
 	if !expected(resp.StatusCode) {
-		return nil, refusal(resp, body)
+		return nil, statusError(resp, body)
 	}
 	if Size(len(body)) > most {
-		return nil, agent.Permanent(failure("too_large", "%s answers with more than %s", place(resp.Request.URL), most))
+		return nil, agent.Permanent(jobError("too_large", "%s answers with more than %s", redactURL(resp.Request.URL), most))
 	}
-	return answer(resp, body), nil
+	return newHTTPResult(resp, body), nil
 }
 
-// read returns a body. A large one waits for its turn.
-func (r *requester) read(ctx context.Context, body io.Reader) ([]byte, error) {
-	head, err := io.ReadAll(io.LimitReader(body, smallAnswer))
-	if err != nil || len(head) < smallAnswer {
+// readBody returns a body. A large one waits for its turn.
+func (r *httpHandler) readBody(ctx context.Context, body io.Reader) ([]byte, error) {
+	head, err := io.ReadAll(io.LimitReader(body, smallResponseBytes))
+	if err != nil || len(head) < smallResponseBytes {
 		return head, err
 	}
 	select {
-	case r.large <- struct{}{}:
-		defer func() { <-r.large }()
+	case r.largeBodySem <- struct{}{}:
+		defer func() { <-r.largeBodySem }()
 		return io.ReadAll(io.MultiReader(bytes.NewReader(head), body))
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 }
 
-// build makes the request.
-func (p *request) build(ctx context.Context, j *agent.Job[job.JSON]) (*http.Request, error) {
+// buildRequest makes the request.
+func (p *httpPayload) buildRequest(ctx context.Context, j *agent.Job[job.JSON]) (*http.Request, error) {
 	u, err := url.Parse(p.URL)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, badPayload("must have an address such as https://example.org/ as \"url\"")
+		return nil, badPayloadError("must have an address such as https://example.org/ as \"url\"")
 	}
 	if p.JSON != nil && p.Body != nil {
-		return nil, badPayload("has both json and body")
+		return nil, badPayloadError("has both json and body")
 	}
 	body, method := []byte(p.Body), http.MethodGet
 	if p.JSON != nil {
@@ -162,7 +162,7 @@ func (p *request) build(ctx context.Context, j *agent.Job[job.JSON]) (*http.Requ
 	}
 	req, err := http.NewRequestWithContext(ctx, cmp.Or(p.Method, method), p.URL, bytes.NewReader(body))
 	if err != nil {
-		return nil, badPayload("has %q as method", p.Method)
+		return nil, badPayloadError("has %q as method", p.Method)
 	}
 	req.Header.Set("User-Agent", "orrery")
 	if p.JSON != nil {
@@ -171,17 +171,17 @@ func (p *request) build(ctx context.Context, j *agent.Job[job.JSON]) (*http.Requ
 	if j.Traceparent != "" {
 		req.Header.Set("Traceparent", j.Traceparent)
 	}
-	if !j.Called() && req.Method != http.MethodGet && req.Method != http.MethodHead {
+	if !j.IsCall() && req.Method != http.MethodGet && req.Method != http.MethodHead {
 		// Another attempt may do it again; who knows this header does it once.
 		name := j.ID.String()
-		if j.Local() {
+		if j.IsLocal() {
 			name = j.Schedule
 		}
 		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), name))
 	}
 	for name, value := range p.Headers {
 		if !validHeader(name, string(value)) {
-			return nil, badPayload("has the header %q, which is not valid", name)
+			return nil, badPayloadError("has the header %q, which is not valid", name)
 		}
 		req.Header.Set(name, string(value))
 		if strings.EqualFold(name, "Host") {
@@ -197,9 +197,9 @@ func validHeader(name, value string) bool {
 	}) && !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f })
 }
 
-// redirect decides about following one. Another host gets nothing that was meant for the first, which
+// checkRedirect decides about following one. Another host gets nothing that was meant for the first, which
 // may be a key.
-func (p *request) redirect(next *http.Request, before []*http.Request) error {
+func (p *httpPayload) checkRedirect(next *http.Request, before []*http.Request) error {
 	most := maxRedirects
 	if p.Redirects != nil {
 		most = *p.Redirects
@@ -208,7 +208,7 @@ func (p *request) redirect(next *http.Request, before []*http.Request) error {
 		if p.Redirects != nil {
 			return http.ErrUseLastResponse
 		}
-		return failure("redirects", "more than %d redirects", most)
+		return jobError("redirects", "more than %d redirects", most)
 	}
 	if first := before[0].URL; next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https" {
 		for name := range p.Headers {
@@ -220,10 +220,10 @@ func (p *request) redirect(next *http.Request, before []*http.Request) error {
 	return nil
 }
 
-// statuses reads what is expected, such as 200 or "200-299".
-func statuses(expect []word) (func(int) bool, error) {
+// parseExpectedStatuses reads what is expected, such as 200 or "200-299".
+func parseExpectedStatuses(expect []stringOrNumber) (func(int) bool, error) {
 	if len(expect) == 0 {
-		expect = []word{"200-299"}
+		expect = []stringOrNumber{"200-299"}
 	}
 	type span struct{ from, to int }
 	var spans []span
@@ -235,7 +235,7 @@ func statuses(expect []word) (func(int) bool, error) {
 		a, err1 := strconv.Atoi(from)
 		b, err2 := strconv.Atoi(to)
 		if errors.Join(err1, err2) != nil || a < 100 || b > 599 || a > b {
-			return nil, badPayload("has %q in expect, which is neither a status nor a range such as \"200-299\"", w)
+			return nil, badPayloadError("has %q in expect, which is neither a status nor a range such as \"200-299\"", w)
 		}
 		spans = append(spans, span{a, b})
 	}
@@ -244,33 +244,33 @@ func statuses(expect []word) (func(int) bool, error) {
 	}, nil
 }
 
-var errSlowAnswer = errors.New("the answer took longer than the payload's timeout")
+var errRequestTimeout = errors.New("the answer took longer than the payload's timeout")
 
-// unreachable is the failure of a request without a whole answer.
-func unreachable(ctx context.Context, req *http.Request, err error) error {
+// transportError is the failure of a request without a whole answer.
+func transportError(ctx context.Context, req *http.Request, err error) error {
 	if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
 		return agent.Permanent(e)
 	}
 	if cause := context.Cause(ctx); cause != nil {
-		if errors.Is(cause, errSlowAnswer) {
-			return failure("timeout", "%s: %s", place(req.URL), cause)
+		if errors.Is(cause, errRequestTimeout) {
+			return jobError("timeout", "%s: %s", redactURL(req.URL), cause)
 		}
 		return cause
 	}
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err // without the address, which may have a key in it
 	}
-	return failure("unreachable", "%s: %s", place(req.URL), err)
+	return jobError("unreachable", "%s: %s", redactURL(req.URL), err)
 }
 
-// place is an address without what may be secret in it.
-func place(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }
+// redactURL is an address without what may be secret in it.
+func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }
 
-// refusal is the failure by a status that was not expected. What may be different the next time is tried
+// statusError is the failure by a status that was not expected. What may be different the next time is tried
 // again, when the server says so.
-func refusal(resp *http.Response, body []byte) error {
-	text := strings.TrimSpace(valid(string(body[:min(len(body), 1<<10)])))
-	message := fmt.Sprintf("%s answers %s", place(resp.Request.URL), resp.Status)
+func statusError(resp *http.Response, body []byte) error {
+	text := strings.TrimSpace(toValidUTF8(string(body[:min(len(body), 1<<10)])))
+	message := fmt.Sprintf("%s answers %s", redactURL(resp.Request.URL), resp.Status)
 	if text != "" {
 		message += ": " + text
 	}
@@ -279,14 +279,14 @@ func refusal(resp *http.Response, body []byte) error {
 	if code < 500 && code != http.StatusRequestTimeout && code != http.StatusTooEarly && code != http.StatusTooManyRequests || code == http.StatusNotImplemented {
 		return agent.Permanent(err)
 	}
-	if wait, ok := retryAfter(resp.Header.Get("Retry-After")); ok {
-		return agent.RetryAfter(err, min(wait, maxWait))
+	if wait, ok := parseRetryAfter(resp.Header.Get("Retry-After")); ok {
+		return agent.RetryAfter(err, min(wait, maxRetryAfter))
 	}
 	return err
 }
 
-// retryAfter reads the header: seconds, or a time.
-func retryAfter(text string) (time.Duration, bool) {
+// parseRetryAfter reads the header: seconds, or a time.
+func parseRetryAfter(text string) (time.Duration, bool) {
 	if seconds, err := strconv.ParseUint(text, 10, 31); err == nil {
 		return time.Duration(seconds) * time.Second, true
 	}
@@ -294,11 +294,11 @@ func retryAfter(text string) (time.Duration, bool) {
 	return time.Until(at), err == nil
 }
 
-// answer makes the result. JSON is JSON in it.
-func answer(resp *http.Response, body []byte) *response {
-	r := &response{Status: resp.StatusCode, Headers: make(map[string]string, len(resp.Header))}
+// newHTTPResult makes the result. JSON is JSON in it.
+func newHTTPResult(resp *http.Response, body []byte) *httpResult {
+	r := &httpResult{Status: resp.StatusCode, Headers: make(map[string]string, len(resp.Header))}
 	for name, values := range resp.Header {
-		r.Headers[strings.ToLower(name)] = valid(strings.Join(values, ", "))
+		r.Headers[strings.ToLower(name)] = toValidUTF8(strings.Join(values, ", "))
 	}
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	switch {
@@ -306,7 +306,7 @@ func answer(resp *http.Response, body []byte) *response {
 	case (kind == "application/json" || strings.HasSuffix(kind, "+json")) && json.Valid(body):
 		r.JSON = body
 	default:
-		r.Body = (*content)(&body)
+		r.Body = (*fileContent)(&body)
 	}
 	return r
 }

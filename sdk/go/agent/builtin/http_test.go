@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-func TestPublic(t *testing.T) {
+func TestIsPublicAddr(t *testing.T) {
 	t.Parallel()
 	for addr, want := range map[string]bool{
 		"1.1.1.1": true, "172.15.0.1": true, "172.32.0.1": true, "2606:4700::1111": true, "64:ff9b::101:101": true, "2002:101:101::1": true,
@@ -23,13 +23,13 @@ func TestPublic(t *testing.T) {
 		"fe80::1": false, "fc00::1": false, "fd00:ec2::254": false, "fec0::1": false, "ff02::1": false, "2001::1": false, "2001:db8::1": false,
 		"64:ff9b::7f00:1": false, "64:ff9b::a9fe:a9fe": false, "64:ff9b:1::1": false, "2002:7f00:1::1": false, "2002:a00:1::1": false,
 	} {
-		if got := public(netip.MustParseAddr(addr)); got != want {
+		if got := isPublicAddr(netip.MustParseAddr(addr)); got != want {
 			t.Errorf("%s: got %t", addr, got)
 		}
 	}
 }
 
-func TestGuard(t *testing.T) {
+func TestAddressFilter(t *testing.T) {
 	t.Parallel()
 	d, err := PublicDialer([]string{"10.1.0.0/16", "127.0.0.1:9000", "fd00::1"})
 	if err != nil {
@@ -48,8 +48,8 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-// httpWorld is a server that may be asked, one that may not, and an agent that asks.
-func httpWorld(t *testing.T, h http.HandlerFunc) (n *node, allowed, forbidden string) {
+// setupHTTPServers is a server that may be asked, one that may not, and an agent that asks.
+func setupHTTPServers(t *testing.T, h http.HandlerFunc) (n *fakeNode, allowed, forbidden string) {
 	t.Helper()
 	server, other := httptest.NewServer(h), httptest.NewServer(h)
 	t.Cleanup(server.Close)
@@ -65,7 +65,7 @@ func httpWorld(t *testing.T, h http.HandlerFunc) (n *node, allowed, forbidden st
 func TestHTTP(t *testing.T) {
 	t.Parallel()
 	var forbidden string
-	n, base, forbidden := httpWorld(t, func(w http.ResponseWriter, r *http.Request) {
+	n, base, forbidden := setupHTTPServers(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/echo":
 			body, _ := io.ReadAll(r.Body)
@@ -136,9 +136,9 @@ func TestHTTP(t *testing.T) {
 	}
 }
 
-func TestHTTPKeepsKeysFromOtherHosts(t *testing.T) {
+func TestHTTPRedirectDropsCredentials(t *testing.T) {
 	t.Parallel()
-	p := request{Headers: map[string]word{"X-Api-Key": "secret", "Accept": "text/plain"}}
+	p := httpPayload{Headers: map[string]stringOrNumber{"X-Api-Key": "secret", "Accept": "text/plain"}}
 	ask := func(u string) *http.Request {
 		r := httptest.NewRequest(http.MethodGet, u, nil)
 		for name, value := range p.Headers {
@@ -148,7 +148,7 @@ func TestHTTPKeepsKeysFromOtherHosts(t *testing.T) {
 	}
 	for next, want := range map[string]string{"https://a.example/2": "secret", "https://b.example/": "", "http://a.example/": ""} {
 		r := ask(next)
-		if err := p.redirect(r, []*http.Request{ask("https://a.example/1")}); err != nil {
+		if err := p.checkRedirect(r, []*http.Request{ask("https://a.example/1")}); err != nil {
 			t.Fatal(err)
 		}
 		if got := r.Header.Get("X-Api-Key"); got != want || r.Header.Get("Accept") == "" {
@@ -157,14 +157,14 @@ func TestHTTPKeepsKeysFromOtherHosts(t *testing.T) {
 	}
 }
 
-func TestLargeAnswersTakeTurns(t *testing.T) {
+func TestLargeResponsesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &requester{large: make(chan struct{}, 1)}
-		r.large <- struct{}{}
+		r := &httpHandler{largeBodySem: make(chan struct{}, 1)}
+		r.largeBodySem <- struct{}{}
 		read := make(chan int, 2)
-		for _, size := range []int{maxAnswer, 10} {
+		for _, size := range []int{maxResponseBytes, 10} {
 			go func() {
-				body, _ := r.read(t.Context(), strings.NewReader(strings.Repeat("x", size)))
+				body, _ := r.readBody(t.Context(), strings.NewReader(strings.Repeat("x", size)))
 				read <- len(body)
 			}()
 		}
@@ -172,9 +172,9 @@ func TestLargeAnswersTakeTurns(t *testing.T) {
 		if len(read) != 1 || <-read != 10 {
 			t.Fatal("not the small one alone was read")
 		}
-		<-r.large
-		if n := <-read; n != maxAnswer || len(r.large) != 0 {
-			t.Errorf("%d bytes were read, and %d turns are taken", n, len(r.large))
+		<-r.largeBodySem
+		if n := <-read; n != maxResponseBytes || len(r.largeBodySem) != 0 {
+			t.Errorf("%d bytes were read, and %d turns are taken", n, len(r.largeBodySem))
 		}
 	})
 }

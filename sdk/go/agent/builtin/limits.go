@@ -27,7 +27,7 @@ type Limits struct {
 // UnmarshalJSON is as strict as the payload around it.
 func (l *Limits) UnmarshalJSON(b []byte) error {
 	type plain Limits
-	return decode(b, (*plain)(l))
+	return decodeStrict(b, (*plain)(l))
 }
 
 // ParseLimits reads limits as they are written on a command line: the values by the names that
@@ -45,36 +45,36 @@ func ParseLimits(values map[string]string) (Limits, error) {
 	if err != nil {
 		return l, errors.New("a limit that should be a number is none")
 	}
-	if err := decode(b, &l); err != nil {
+	if err := decodeStrict(b, &l); err != nil {
 		return l, err
 	}
-	return l, l.check()
+	return l, l.validate()
 }
 
-func (l *Limits) check() error {
+func (l *Limits) validate() error {
 	if l.CPUs < 0 || l.Processes < 0 || l.CPUTime < 0 || l.OpenFiles < 0 {
-		return badPayload("has a negative limit")
+		return badPayloadError("has a negative limit")
 	}
 	return nil
 }
 
-// within returns the limits with those of most where there are none. It refuses what lies above
+// boundedBy returns the limits with those of most where there are none. It refuses what lies above
 // these.
-func (l Limits) within(most Limits) (Limits, error) {
+func (l Limits) boundedBy(most Limits) (Limits, error) {
 	var err error
 	refuse := func(name string, asked, allowed any) {
-		err = notAllowed("limits.%s is %v, and this agent allows %v at most", name, asked, allowed)
+		err = notAllowedError("limits.%s is %v, and this agent allows %v at most", name, asked, allowed)
 	}
-	lower(&l.Memory, most.Memory, "memory", refuse)
-	lower(&l.CPUs, most.CPUs, "cpus", refuse)
-	lower(&l.Processes, most.Processes, "processes", refuse)
-	lower(&l.CPUTime, most.CPUTime, "cpu_time", refuse)
-	lower(&l.OpenFiles, most.OpenFiles, "open_files", refuse)
-	lower(&l.FileSize, most.FileSize, "file_size", refuse)
+	applyCeiling(&l.Memory, most.Memory, "memory", refuse)
+	applyCeiling(&l.CPUs, most.CPUs, "cpus", refuse)
+	applyCeiling(&l.Processes, most.Processes, "processes", refuse)
+	applyCeiling(&l.CPUTime, most.CPUTime, "cpu_time", refuse)
+	applyCeiling(&l.OpenFiles, most.OpenFiles, "open_files", refuse)
+	applyCeiling(&l.FileSize, most.FileSize, "file_size", refuse)
 	return l, err
 }
 
-func lower[T Size | float64 | int64 | job.Duration](asked *T, most T, name string, refuse func(name string, asked, allowed any)) {
+func applyCeiling[T Size | float64 | int64 | job.Duration](asked *T, most T, name string, refuse func(name string, asked, allowed any)) {
 	switch {
 	case most == 0:
 	case *asked == 0:

@@ -9,9 +9,9 @@ import (
 
 func TestDecodeRejectsAmbiguousKeys(t *testing.T) {
 	var v struct {
-		Argv   []string           `json:"argv"`
-		Limits *Limits            `json:"limits"`
-		Files  map[string]content `json:"files"`
+		Argv   []string               `json:"argv"`
+		Limits *Limits                `json:"limits"`
+		Files  map[string]fileContent `json:"files"`
 	}
 	for payload, want := range map[string]string{
 		`{"argv":["false"],"ARGV":["echo"]}`: "only in case",
@@ -19,7 +19,7 @@ func TestDecodeRejectsAmbiguousKeys(t *testing.T) {
 		`{"limits":{"MEMORY":"1GiB"}}`:       "only in case",
 		`{"files":{"a":{"BASE64":"AA=="}}}`:  "base64",
 	} {
-		if err := decode(job.JSON(payload), &v); err == nil || !strings.Contains(err.Error(), want) {
+		if err := decodeStrict(job.JSON(payload), &v); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", payload, err)
 		}
 	}

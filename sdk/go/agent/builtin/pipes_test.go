@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestOutputInThePipeOutlastsItsDeadline(t *testing.T) {
+func TestBufferedOutputIsReadAfterDeadline(t *testing.T) {
 	t.Parallel()
 	r, w, err := os.Pipe()
 	if err != nil {

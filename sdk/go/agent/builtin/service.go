@@ -22,11 +22,11 @@ type ServiceConfig struct {
 	Units []string
 }
 
-// unitKinds are the endings of the names of units.
-var unitKinds = []string{".service", ".socket", ".timer", ".target", ".path", ".mount", ".automount", ".slice", ".scope", ".swap", ".device"}
+// unitSuffixes are the endings of the names of units.
+var unitSuffixes = []string{".service", ".socket", ".timer", ".target", ".path", ".mount", ".automount", ".slice", ".scope", ".swap", ".device"}
 
-// services are the units of systemd that jobs may start and stop.
-type services struct{ allowed []string }
+// serviceHandler are the units of systemd that jobs may start and stop.
+type serviceHandler struct{ allowedUnits []string }
 
 // serviceActions are what can be done to a unit.
 var serviceActions = map[string]func(c *dbus.Conn, ctx context.Context, unit, mode string, done chan<- string) (int, error){
@@ -39,12 +39,12 @@ var serviceActions = map[string]func(c *dbus.Conn, ctx context.Context, unit, mo
 // RegisterService gives a the handlers service.status, service.start, service.stop, service.restart and
 // service.reload, for units of systemd that fit the configuration. The payload is {"unit":"nginx"}.
 func RegisterService(a *agent.Agent, cfg ServiceConfig) error {
-	s := &services{}
+	s := &serviceHandler{}
 	for _, pattern := range cfg.Units {
 		if _, err := path.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "/") {
 			return fmt.Errorf("%q is no pattern such as nginx or app-*.timer", pattern)
 		}
-		s.allowed = append(s.allowed, unitName(pattern))
+		s.allowedUnits = append(s.allowedUnits, unitName(pattern))
 	}
 	agent.Handle(a, "service.status", func(ctx context.Context, j *agent.Job[job.JSON]) (*ServiceStatus, error) {
 		return s.run(ctx, j, "")
@@ -59,7 +59,7 @@ func RegisterService(a *agent.Agent, cfg ServiceConfig) error {
 
 // unitName completes a name as systemctl does.
 func unitName(name string) string {
-	if slices.Contains(unitKinds, path.Ext(name)) {
+	if slices.Contains(unitSuffixes, path.Ext(name)) {
 		return name
 	}
 	return name + ".service"
@@ -82,46 +82,46 @@ type ServiceStatus struct {
 }
 
 // run does something to a unit, nothing for "", and returns how it is then.
-func (s *services) run(ctx context.Context, j *agent.Job[job.JSON], action string) (*ServiceStatus, error) {
+func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action string) (*ServiceStatus, error) {
 	var p struct {
 		Unit string `json:"unit"`
 	}
-	if err := object(j, &p, `{"unit":"nginx"}`); err != nil {
+	if err := decodePayload(j, &p, `{"unit":"nginx"}`); err != nil {
 		return nil, err
 	}
 	if p.Unit == "" || strings.ContainsAny(p.Unit, "/*?[] \x00") {
-		return nil, badPayload("must name a unit, as in {\"unit\":\"nginx\"}")
+		return nil, badPayloadError("must name a unit, as in {\"unit\":\"nginx\"}")
 	}
 	unit := unitName(p.Unit)
-	if !slices.ContainsFunc(s.allowed, func(pattern string) bool { ok, _ := path.Match(pattern, unit); return ok }) {
-		return nil, notAllowed("this agent works with the units %s, not with %s", strings.Join(s.allowed, ", "), unit)
+	if !slices.ContainsFunc(s.allowedUnits, func(pattern string) bool { ok, _ := path.Match(pattern, unit); return ok }) {
+		return nil, notAllowedError("this agent works with the units %s, not with %s", strings.Join(s.allowedUnits, ", "), unit)
 	}
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
-		return nil, agent.Permanent(failure("no_systemd", "this machine has no systemd that the agent can reach (%s); service.… works only with it", err))
+		return nil, agent.Permanent(jobError("no_systemd", "this machine has no systemd that the agent can reach (%s); service.… works only with it", err))
 	}
 	defer conn.Close()
 	result := ""
 	if action != "" {
-		if result, err = act(ctx, conn, unit, action); err != nil {
+		if result, err = runUnitAction(ctx, conn, unit, action); err != nil {
 			return nil, err
 		}
 	}
-	st, err := status(ctx, conn, unit)
+	st, err := unitStatus(ctx, conn, unit)
 	if err != nil {
-		return nil, serviceFault(unit, err)
+		return nil, systemdError(unit, err)
 	}
 	if result != "" && result != "done" {
-		return nil, failure("service", "%s of %s has ended as %q; the unit is %s (%s): `journalctl -u %s` on the machine says more", action, unit, result, st.Active, st.Result, unit)
+		return nil, jobError("service", "%s of %s has ended as %q; the unit is %s (%s): `journalctl -u %s` on the machine says more", action, unit, result, st.Active, st.Result, unit)
 	}
 	return st, nil
 }
 
-// act starts a job of systemd, and waits for its end.
-func act(ctx context.Context, conn *dbus.Conn, unit, action string) (string, error) {
+// runUnitAction starts a job of systemd, and waits for its end.
+func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (string, error) {
 	done := make(chan string, 1)
 	if _, err := serviceActions[action](conn, ctx, unit, "replace", done); err != nil {
-		return "", serviceFault(unit, err)
+		return "", systemdError(unit, err)
 	}
 	select {
 	case result := <-done:
@@ -131,26 +131,26 @@ func act(ctx context.Context, conn *dbus.Conn, unit, action string) (string, err
 	}
 }
 
-// serviceFault is the failure for an answer of systemd.
-func serviceFault(unit string, err error) error {
+// systemdError is the failure for an answer of systemd.
+func systemdError(unit string, err error) error {
 	e, ok := errors.AsType[godbus.Error](err)
 	if !ok {
-		return failure("service", "%s: %s", unit, err)
+		return jobError("service", "%s: %s", unit, err)
 	}
 	switch e.Name {
 	case "org.freedesktop.systemd1.NoSuchUnit":
-		return agent.Permanent(failure("not_found", "there is no unit %s", unit))
+		return agent.Permanent(jobError("not_found", "there is no unit %s", unit))
 	case "org.freedesktop.DBus.Error.AccessDenied", "org.freedesktop.DBus.Error.InteractiveAuthorizationRequired":
 		who := "the agent's user"
 		if u, err := user.Current(); err == nil {
 			who = u.Username
 		}
-		return notAllowed("systemd doesn't let %s do this: run the agent as root, or allow it org.freedesktop.systemd1.manage-units in polkit", who)
+		return notAllowedError("systemd doesn't let %s do this: run the agent as root, or allow it org.freedesktop.systemd1.manage-units in polkit", who)
 	}
-	return failure("service", "%s: %s", unit, e.Error())
+	return jobError("service", "%s: %s", unit, e.Error())
 }
 
-func status(ctx context.Context, conn *dbus.Conn, unit string) (*ServiceStatus, error) {
+func unitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*ServiceStatus, error) {
 	p, err := conn.GetUnitPropertiesContext(ctx, unit)
 	if err != nil {
 		return nil, err

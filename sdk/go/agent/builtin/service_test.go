@@ -15,17 +15,17 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// systemd plays the bus and systemd on it, for the library that speaks with the real ones.
-type systemd struct {
+// fakeSystemd plays the bus and systemd on it, for the library that speaks with the real ones.
+type fakeSystemd struct {
 	mu    sync.Mutex
 	conns []*dbus.Conn
 	state map[string]string // of units
 }
 
-// newSystemd listens where the library looks for the system's bus.
-func newSystemd(t *testing.T) *systemd {
+// newFakeSystemd listens where the library looks for the system's bus.
+func newFakeSystemd(t *testing.T) *fakeSystemd {
 	t.Helper()
-	s := &systemd{state: map[string]string{"nginx.service": "inactive", "broken.service": "inactive", "ssh.service": "active"}}
+	s := &fakeSystemd{state: map[string]string{"nginx.service": "inactive", "broken.service": "inactive", "ssh.service": "active"}}
 	path := filepath.Join(t.TempDir(), "bus")
 	l, err := net.Listen("unix", path)
 	if err != nil {
@@ -47,7 +47,7 @@ func newSystemd(t *testing.T) *systemd {
 
 // serve connects the library with objects that answer it. Both ends log in as clients do, so
 // what is between them plays the other part for each.
-func (s *systemd) serve(t *testing.T, c net.Conn) {
+func (s *fakeSystemd) serve(t *testing.T, c net.Conn) {
 	ours, theirs := net.Pipe()
 	conn, err := dbus.NewConn(ours)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *systemd) serve(t *testing.T, c net.Conn) {
 		return
 	}
 	go func() {
-		a, b := admit(c), admit(theirs)
+		a, b := authenticateDBus(c), authenticateDBus(theirs)
 		go func() {
 			_, _ = io.Copy(c, b)
 			_ = c.Close()
@@ -81,8 +81,8 @@ func (s *systemd) serve(t *testing.T, c net.Conn) {
 	}
 }
 
-// admit lets a client in (the authentication protocol of D-Bus), and returns what it says then.
-func admit(c net.Conn) io.Reader {
+// authenticateDBus lets a client in (the authentication protocol of D-Bus), and returns what it says then.
+func authenticateDBus(c net.Conn) io.Reader {
 	in := bufio.NewReader(c)
 	_, _ = in.ReadByte()
 	for {
@@ -106,27 +106,27 @@ func admit(c net.Conn) io.Reader {
 }
 
 // Hello is the first call of a client.
-func (s *systemd) Hello() (string, *dbus.Error) { return ":1.1", nil }
+func (s *fakeSystemd) Hello() (string, *dbus.Error) { return ":1.1", nil }
 
 // AddMatch asks for signals; it gets all.
-func (s *systemd) AddMatch(string) *dbus.Error { return nil }
+func (s *fakeSystemd) AddMatch(string) *dbus.Error { return nil }
 
 // StartUnit begins a job, and ends it at once.
-func (s *systemd) StartUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
+func (s *fakeSystemd) StartUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
 	return s.job(unit, "active")
 }
 
 // StopUnit does so.
-func (s *systemd) StopUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
+func (s *fakeSystemd) StopUnit(unit, _ string) (dbus.ObjectPath, *dbus.Error) {
 	return s.job(unit, "inactive")
 }
 
 // ReloadUnit is what this user may not do.
-func (s *systemd) ReloadUnit(string, string) (dbus.ObjectPath, *dbus.Error) {
+func (s *fakeSystemd) ReloadUnit(string, string) (dbus.ObjectPath, *dbus.Error) {
 	return "", dbus.NewError("org.freedesktop.DBus.Error.InteractiveAuthorizationRequired", nil)
 }
 
-func (s *systemd) job(unit, state string) (dbus.ObjectPath, *dbus.Error) {
+func (s *fakeSystemd) job(unit, state string) (dbus.ObjectPath, *dbus.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state[unit] == "" {
@@ -145,7 +145,7 @@ func (s *systemd) job(unit, state string) (dbus.ObjectPath, *dbus.Error) {
 }
 
 // GetAll returns the properties of a unit.
-func (s *systemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Variant, *dbus.Error) {
+func (s *fakeSystemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Variant, *dbus.Error) {
 	path, _ := m.Headers[dbus.FieldPath].Value().(dbus.ObjectPath)
 	unit := strings.NewReplacer("_2e", ".", "_2d", "-").Replace(filepath.Base(string(path)))
 	s.mu.Lock()
@@ -162,14 +162,14 @@ func (s *systemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Variant, 
 }
 
 func TestService(t *testing.T) {
-	newSystemd(t)
+	newFakeSystemd(t)
 	n := setupWith(t, func(a *agent.Agent) {
 		if err := RegisterService(a, ServiceConfig{Units: []string{"nginx", "b*", "app-*.timer"}}); err != nil {
 			t.Fatal(err)
 		}
 	})
 	for _, step := range []struct{ typ, state string }{{"status", "inactive"}, {"start", "active"}, {"status", "active"}, {"stop", "inactive"}} {
-		if s := decoded[ServiceStatus](t, n.run("service."+step.typ, `{"unit":"nginx"}`)); s.Active != step.state || s.Unit != "nginx.service" || s.PID != 42 || s.Since.Year() != 2001 {
+		if s := decodeResult[ServiceStatus](t, n.run("service."+step.typ, `{"unit":"nginx"}`)); s.Active != step.state || s.Unit != "nginx.service" || s.PID != 42 || s.Since.Year() != 2001 {
 			t.Errorf("%s: got %+v", step.typ, s)
 		}
 	}
@@ -185,7 +185,7 @@ func TestService(t *testing.T) {
 	} {
 		t.Run(tt.typ+" "+tt.unit, func(t *testing.T) {
 			n.t = t
-			refused(t, n.run("service."+tt.typ, `{"unit":"`+tt.unit+`"}`), tt.kind, tt.words)
+			assertFailure(t, n.run("service."+tt.typ, `{"unit":"`+tt.unit+`"}`), tt.kind, tt.words)
 		})
 	}
 }

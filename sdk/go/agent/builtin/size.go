@@ -11,14 +11,14 @@ import (
 // and G; a number alone are bytes.
 type Size int64
 
-var units = []struct {
+var sizeUnits = []struct {
 	name string
 	size Size
 }{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"G", 1 << 30}, {"M", 1 << 20}, {"K", 1 << 10}, {"B", 1}}
 
 // String writes it with the greatest unit that leaves no rest, or about so much.
 func (s Size) String() string {
-	for _, u := range units[:3] {
+	for _, u := range sizeUnits[:3] {
 		if s >= u.size {
 			if s%u.size == 0 {
 				return strconv.FormatInt(int64(s/u.size), 10) + u.name
@@ -32,7 +32,7 @@ func (s Size) String() string {
 // ParseSize reads a size.
 func ParseSize(text string) (Size, error) {
 	number, unit := text, Size(1)
-	for _, u := range units {
+	for _, u := range sizeUnits {
 		if n, ok := strings.CutSuffix(text, u.name); ok {
 			number, unit = n, u.size
 			break
@@ -47,7 +47,7 @@ func ParseSize(text string) (Size, error) {
 
 // UnmarshalJSON takes a text or a number.
 func (s *Size) UnmarshalJSON(b []byte) (err error) {
-	var w word
+	var w stringOrNumber
 	if err := w.UnmarshalJSON(b); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ import (
 func RegisterSystem(a *agent.Agent) {
 	agent.Handle(a, "system.info", systemInfo)
 	agent.Handle(a, "system.metrics", systemMetrics)
-	agent.Handle(a, "system.ping", ping)
+	agent.Handle(a, "system.ping", handlePing)
 }
 
 // SystemInfo is what a machine is. What the system doesn't tell is absent.
@@ -55,13 +55,13 @@ type Disk struct {
 	Free   uint64 `json:"free"`
 }
 
-func noPayload(j *agent.Job[job.JSON]) error { return object(j, new(struct{}), "{}") }
+func requireEmptyPayload(j *agent.Job[job.JSON]) error { return decodePayload(j, new(struct{}), "{}") }
 
 func systemInfo(ctx context.Context, j *agent.Job[job.JSON]) (*SystemInfo, error) {
-	if err := noPayload(j); err != nil {
+	if err := requireEmptyPayload(j); err != nil {
 		return nil, err
 	}
-	i := &SystemInfo{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Addresses: addresses()}
+	i := &SystemInfo{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Addresses: interfaceAddresses()}
 	i.Hostname, _ = os.Hostname()
 	if h, err := host.InfoWithContext(ctx); err == nil {
 		i.Platform, i.Kernel, i.Booted = strings.TrimSpace(h.Platform+" "+h.PlatformVersion), h.KernelVersion, time.Unix(int64(h.BootTime), 0).UTC()
@@ -75,12 +75,12 @@ func systemInfo(ctx context.Context, j *agent.Job[job.JSON]) (*SystemInfo, error
 	if m, err := mem.SwapMemoryWithContext(ctx); err == nil {
 		i.Swap = m.Total
 	}
-	i.Disks = disks(ctx)
+	i.Disks = listDisks(ctx)
 	return i, ctx.Err()
 }
 
-// disks are the file systems on devices, each once.
-func disks(ctx context.Context) []Disk {
+// listDisks are the file systems on devices, each once.
+func listDisks(ctx context.Context) []Disk {
 	all := []Disk{}
 	parts, err := disk.PartitionsWithContext(ctx, false)
 	if err != nil {
@@ -97,8 +97,8 @@ func disks(ctx context.Context) []Disk {
 	return all
 }
 
-// addresses are those by which others may reach this machine, by interface.
-func addresses() map[string][]string {
+// interfaceAddresses are those by which others may reach this machine, by interface.
+func interfaceAddresses() map[string][]string {
 	all := make(map[string][]string)
 	interfaces, err := net.Interfaces()
 	if err != nil {
@@ -131,21 +131,21 @@ type SystemMetrics struct {
 	UptimeSeconds   uint64    `json:"uptime_seconds"`
 }
 
-// sampleTime is how long the processors are looked at for system.metrics.
-const sampleTime = 250 * time.Millisecond
+// cpuSampleDuration is how long the processors are looked at for system.metrics.
+const cpuSampleDuration = 250 * time.Millisecond
 
 func systemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMetrics, error) {
-	if err := noPayload(j); err != nil {
+	if err := requireEmptyPayload(j); err != nil {
 		return nil, err
 	}
-	var busy busyness
-	busy.since()
+	var busy cpuSampler
+	busy.sample()
 	select {
-	case <-time.After(sampleTime):
+	case <-time.After(cpuSampleDuration):
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	m := &SystemMetrics{CPU: busy.since(), Disks: disks(ctx)}
+	m := &SystemMetrics{CPU: busy.sample(), Disks: listDisks(ctx)}
 	if l, err := load.AvgWithContext(ctx); err == nil {
 		m.Load = []float64{l.Load1, l.Load5, l.Load15}
 	}
@@ -159,22 +159,22 @@ func systemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMetrics,
 	return m, ctx.Err()
 }
 
-// pong is the result of system.ping.
-type pong struct {
+// pingResult is the result of system.ping.
+type pingResult struct {
 	Hostname string    `json:"hostname"`
 	Time     time.Time `json:"time"`
 }
 
-func ping(_ context.Context, j *agent.Job[job.JSON]) (pong, error) {
+func handlePing(_ context.Context, j *agent.Job[job.JSON]) (pingResult, error) {
 	name, _ := os.Hostname()
-	return pong{name, time.Now().UTC()}, noPayload(j)
+	return pingResult{name, time.Now().UTC()}, requireEmptyPayload(j)
 }
 
-// busyness measures how busy the processors are between two looks.
-type busyness struct{ total, idle float64 }
+// cpuSampler measures how busy the processors are between two looks.
+type cpuSampler struct{ total, idle float64 }
 
-// since returns the part of the time since the last call in which they were busy, 0 to 1.
-func (b *busyness) since() float64 {
+// sample returns the part of the time since the last call in which they were busy, 0 to 1.
+func (b *cpuSampler) sample() float64 {
 	times, err := cpu.Times(false)
 	if err != nil || len(times) == 0 {
 		return 0
@@ -187,23 +187,23 @@ func (b *busyness) since() float64 {
 	if spent <= 0 {
 		return 0
 	}
-	return hundredths(min(max(1-rested/spent, 0), 1))
+	return roundToHundredths(min(max(1-rested/spent, 0), 1))
 }
 
-func hundredths(f float64) float64 { return math.Round(f*100) / 100 }
+func roundToHundredths(f float64) float64 { return math.Round(f*100) / 100 }
 
 // Gauges returns a function for agent.Config.Gauges that reports how busy the machine is: "cpu" and
 // "memory" as the part that is in use, 0 to 1, and "load", the load average of a minute.
 func Gauges() func() map[string]float64 {
 	var mu sync.Mutex
-	var busy busyness
-	busy.since()
+	var busy cpuSampler
+	busy.sample()
 	return func() map[string]float64 {
 		mu.Lock()
 		defer mu.Unlock()
-		g := map[string]float64{"cpu": busy.since()}
+		g := map[string]float64{"cpu": busy.sample()}
 		if m, err := mem.VirtualMemory(); err == nil && m.Total > 0 {
-			g["memory"] = hundredths(float64(m.Total-m.Available) / float64(m.Total))
+			g["memory"] = roundToHundredths(float64(m.Total-m.Available) / float64(m.Total))
 		}
 		if l, err := load.Avg(); err == nil {
 			g["load"] = l.Load1

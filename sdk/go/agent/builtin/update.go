@@ -34,14 +34,14 @@ type UpdateConfig struct {
 	// Allow are addresses that new versions may come from although they are not public, as in
 	// HTTPConfig.
 	Allow []string
-	// Older says that a program, which has a good signature, is older than the one that runs; nil
+	// CheckDowngrade says that a program, which has a good signature, is older than the one that runs; nil
 	// takes any.
-	Older func(ctx context.Context, path string) error
+	CheckDowngrade func(ctx context.Context, path string) error
 }
 
 const (
-	// maxProgram bounds a new version, in bytes. It is in memory while its signature is checked.
-	maxProgram = 256 << 20
+	// maxBinaryBytes bounds a new version, in bytes. It is in memory while its signature is checked.
+	maxBinaryBytes = 256 << 20
 	// restartWait is when a job looks again whether the new version runs.
 	restartWait = 10 * time.Second
 )
@@ -63,8 +63,8 @@ func ParseUpdateKey(text []byte) (ed25519.PublicKey, error) {
 	return k, nil
 }
 
-// selfUpdate replaces the program of the agent.
-type selfUpdate struct {
+// updateHandler replaces the program of the agent.
+type updateHandler struct {
 	cfg    UpdateConfig
 	client *http.Client
 	mu     sync.Mutex
@@ -77,96 +77,96 @@ func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
 	if err != nil {
 		return err
 	}
-	u := &selfUpdate{cfg: cfg, client: &http.Client{Transport: &http.Transport{DialContext: dial.DialContext, ForceAttemptHTTP2: true}}}
+	u := &updateHandler{cfg: cfg, client: &http.Client{Transport: &http.Transport{DialContext: dial.DialContext, ForceAttemptHTTP2: true}}}
 	agent.Handle(a, "agent.update", u.run)
 	return nil
 }
 
-// updated is the result of agent.update.
-type updated struct {
+// updateResult is the result of agent.update.
+type updateResult struct {
 	SHA256 string `json:"sha256"`
 	// Running means that this version runs; otherwise the agent restarts with it.
 	Running bool `json:"running"`
 }
 
-func (u *selfUpdate) run(ctx context.Context, j *agent.Job[job.JSON]) (*updated, error) {
+func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updateResult, error) {
 	var p struct {
 		URL       string `json:"url"`
 		Signature []byte `json:"signature"`
 		Older     bool   `json:"older"`
 	}
-	if err := object(j, &p, `{"url":"https://example.org/orrery"}`); err != nil {
+	if err := decodePayload(j, &p, `{"url":"https://example.org/orrery"}`); err != nil {
 		return nil, err
 	}
 	if p.URL == "" {
-		return nil, badPayload("must say where the new version is, as in {\"url\":\"https://example.org/orrery\"}")
+		return nil, badPayloadError("must say where the new version is, as in {\"url\":\"https://example.org/orrery\"}")
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	program, err := u.fetch(ctx, p.URL, maxProgram)
+	program, err := u.download(ctx, p.URL, maxBinaryBytes)
 	if err != nil {
 		return nil, err
 	}
 	if p.Signature == nil {
-		if p.Signature, err = u.fetch(ctx, p.URL+".sig", 1<<10); err != nil {
+		if p.Signature, err = u.download(ctx, p.URL+".sig", 1<<10); err != nil {
 			return nil, err
 		}
 	}
 	if !ed25519.Verify(u.cfg.Key, program, p.Signature) {
-		return nil, agent.Permanent(failure("signature", "the signature of %s is not by the key that this agent trusts", p.URL))
+		return nil, agent.Permanent(jobError("signature", "the signature of %s is not by the key that this agent trusts", p.URL))
 	}
 	sum := sha256.Sum256(program)
-	r := &updated{SHA256: hex.EncodeToString(sum[:])}
+	r := &updateResult{SHA256: hex.EncodeToString(sum[:])}
 	path := u.cfg.Path
-	if same(path, program) {
+	if fileHasContent(path, program) {
 		r.Running = true
 		return r, nil
 	}
-	if same(updater.RejectedPath(path), program) {
-		return nil, agent.Permanent(failure("rolled_back", "this version was tried on this agent and did not connect in time; the one before runs again, and %s has the other", updater.RejectedPath(path)))
+	if fileHasContent(updater.RejectedPath(path), program) {
+		return nil, agent.Permanent(jobError("rolled_back", "this version was tried on this agent and did not connect in time; the one before runs again, and %s has the other", updater.RejectedPath(path)))
 	}
-	if err := install(updater.NextPath(path), program); err != nil {
-		return nil, failure("update", "the new version cannot be written: %s; the agent's user needs a program in a folder that it may write", err)
+	if err := writeExecutable(updater.NextPath(path), program); err != nil {
+		return nil, jobError("update", "the new version cannot be written: %s; the agent's user needs a program in a folder that it may write", err)
 	}
-	if u.cfg.Older != nil && !p.Older {
-		if err := u.cfg.Older(ctx, updater.NextPath(path)); err != nil {
-			return nil, errors.Join(agent.Permanent(failure("older", "%s; \"older\":true in the payload installs it all the same", err)), os.Remove(updater.NextPath(path)))
+	if u.cfg.CheckDowngrade != nil && !p.Older {
+		if err := u.cfg.CheckDowngrade(ctx, updater.NextPath(path)); err != nil {
+			return nil, errors.Join(agent.Permanent(jobError("older", "%s; \"older\":true in the payload installs it all the same", err)), os.Remove(updater.NextPath(path)))
 		}
 	}
 	if err := u.cfg.Restart(); err != nil {
-		return nil, failure("update", "%s", err)
+		return nil, jobError("update", "%s", err)
 	}
-	if j.Called() {
+	if j.IsCall() {
 		return r, nil
 	}
 	return nil, fmt.Errorf("the agent restarts with the new version: %w", agent.Snooze(restartWait))
 }
 
-// fetch reads what is at an address.
-func (u *selfUpdate) fetch(ctx context.Context, url string, most int64) ([]byte, error) {
+// download reads what is at an address.
+func (u *updateHandler) download(ctx context.Context, url string, most int64) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return nil, badPayload("has no address as \"url\"")
+		return nil, badPayloadError("has no address as \"url\"")
 	}
 	resp, err := u.client.Do(req)
 	if err != nil {
-		return nil, unreachable(ctx, req, err)
+		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(resp.Body, most+1))
 	switch {
 	case err != nil:
-		return nil, unreachable(ctx, req, err)
+		return nil, transportError(ctx, req, err)
 	case resp.StatusCode != http.StatusOK:
-		return nil, refusal(resp, data)
+		return nil, statusError(resp, data)
 	case int64(len(data)) > most:
-		return nil, agent.Permanent(failure("too_large", "%s has more than %s", req.URL.Redacted(), Size(most)))
+		return nil, agent.Permanent(jobError("too_large", "%s has more than %s", req.URL.Redacted(), Size(most)))
 	}
 	return data, nil
 }
 
-// same reports whether a file has this in it.
-func same(path string, data []byte) bool {
+// fileHasContent reports whether a file has this in it.
+func fileHasContent(path string, data []byte) bool {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() != int64(len(data)) {
 		return false
@@ -175,8 +175,8 @@ func same(path string, data []byte) bool {
 	return err == nil && bytes.Equal(have, data)
 }
 
-// install writes a program to disk, anew: what was there may be open, or a link.
-func install(path string, program []byte) error {
+// writeExecutable writes a program to disk, anew: what was there may be open, or a link.
+func writeExecutable(path string, program []byte) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -47,7 +47,7 @@ func TestUpdate(t *testing.T) {
 		if err := RegisterUpdate(a, UpdateConfig{
 			Key: public, Path: path, Restart: func() error { restarts++; return nil },
 			Allow: []string{strings.TrimPrefix(server.URL, "http://")},
-			Older: func(_ context.Context, path string) error {
+			CheckDowngrade: func(_ context.Context, path string) error {
 				if b, err := os.ReadFile(path); err != nil || string(b) != "v0.5" {
 					return err
 				}
@@ -57,19 +57,19 @@ func TestUpdate(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	update := func(name string) outcome { return n.run("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
-	refused(t, update("forged"), "signature", "not by the key")
-	refused(t, update("unsigned"), "status", "404")
-	refused(t, update("v0"), "rolled_back", "did not connect in time")
-	refused(t, n.run("agent.update", `{}`), "bad_payload", "where the new version is")
-	refused(t, n.run("agent.update", `{"url":"http://127.0.0.1:1/x"}`), "not_allowed", "public")
-	if !decoded[updated](t, update("v1")).Running {
+	update := func(name string) jobOutcome { return n.run("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
+	assertFailure(t, update("forged"), "signature", "not by the key")
+	assertFailure(t, update("unsigned"), "status", "404")
+	assertFailure(t, update("v0"), "rolled_back", "did not connect in time")
+	assertFailure(t, n.run("agent.update", `{}`), "bad_payload", "where the new version is")
+	assertFailure(t, n.run("agent.update", `{"url":"http://127.0.0.1:1/x"}`), "not_allowed", "public")
+	if !decodeResult[updateResult](t, update("v1")).Running {
 		t.Error("what runs is not known")
 	}
 	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
 		t.Errorf("something was installed; %d restarts", restarts)
 	}
-	refused(t, update("v0.5"), "older", "is older than 1")
+	assertFailure(t, update("v0.5"), "older", "is older than 1")
 	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
 		t.Errorf("an older version was installed; %d restarts", restarts)
 	}

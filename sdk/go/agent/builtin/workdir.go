@@ -15,11 +15,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// content is that of a file or a body: a text, or {"base64":"…"} when it is none.
-type content []byte
+// fileContent is that of a file or a body: a text, or {"base64":"…"} when it is none.
+type fileContent []byte
 
 // MarshalJSON implements json.Marshaler.
-func (c content) MarshalJSON() ([]byte, error) {
+func (c fileContent) MarshalJSON() ([]byte, error) {
 	if utf8.Valid(c) {
 		return json.Marshal(string(c))
 	}
@@ -27,14 +27,14 @@ func (c content) MarshalJSON() ([]byte, error) {
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (c *content) UnmarshalJSON(b []byte) error {
+func (c *fileContent) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
 		return json.Unmarshal(b, (*textBytes)(c))
 	}
 	var raw struct {
 		Base64 *[]byte `json:"base64"`
 	}
-	if err := decode(b, &raw); err != nil || raw.Base64 == nil {
+	if err := decodeStrict(b, &raw); err != nil || raw.Base64 == nil {
 		return errors.New(`what a file has in it is a text or {"base64":"…"}`)
 	}
 	*c = *raw.Base64
@@ -54,18 +54,18 @@ func (t *textBytes) UnmarshalJSON(b []byte) error {
 
 // workdir is a folder for one program, which is removed after it.
 type workdir struct {
-	path string
-	root *os.Root
-	who  *identity // nil is the agent's user
+	path  string
+	root  *os.Root
+	owner *processUser // nil is the agent's user
 }
 
 // newWorkdir makes one with these files. They belong to who the program runs as.
-func newWorkdir(files map[string]content, who *identity) (w *workdir, err error) {
+func newWorkdir(files map[string]fileContent, who *processUser) (w *workdir, err error) {
 	dir, err := os.MkdirTemp("", "orrery-exec-")
 	if err != nil {
 		return nil, err
 	}
-	w = &workdir{path: dir, who: who}
+	w = &workdir{path: dir, owner: who}
 	defer func() {
 		if err != nil {
 			w.remove()
@@ -74,27 +74,27 @@ func newWorkdir(files map[string]content, who *identity) (w *workdir, err error)
 	if w.root, err = os.OpenRoot(dir); err != nil {
 		return w, err
 	}
-	if err := w.give("."); err != nil {
+	if err := w.chown("."); err != nil {
 		return w, err
 	}
 	for name, data := range files {
-		if err := w.put(name, data); err != nil {
+		if err := w.writeFile(name, data); err != nil {
 			return w, err
 		}
 	}
 	return w, nil
 }
 
-// give makes a file that of the program's user.
-func (w *workdir) give(name string) error {
-	if w.who == nil {
+// chown makes a file that of the program's user.
+func (w *workdir) chown(name string) error {
+	if w.owner == nil {
 		return nil
 	}
-	return w.root.Lchown(name, int(w.who.UID), int(w.who.GID))
+	return w.root.Lchown(name, int(w.owner.UID), int(w.owner.GID))
 }
 
-// put writes a file, and makes the folders that it is in. It can be executed, as a script may be.
-func (w *workdir) put(name string, data []byte) error {
+// writeFile writes a file, and makes the folders that it is in. It can be executed, as a script may be.
+func (w *workdir) writeFile(name string, data []byte) error {
 	name = path.Clean(name)
 	for i, c := range name {
 		if c != '/' {
@@ -103,36 +103,36 @@ func (w *workdir) put(name string, data []byte) error {
 		if err := w.root.Mkdir(name[:i], 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
-		if err := w.give(name[:i]); err != nil {
+		if err := w.chown(name[:i]); err != nil {
 			return err
 		}
 	}
 	if err := w.root.WriteFile(name, data, 0o700); err != nil {
 		return err
 	}
-	return w.give(name)
+	return w.chown(name)
 }
 
-// outside reports whether a name leads out of a folder, or to the folder itself.
-func outside(name string) bool {
+// escapesDir reports whether a name leads out of a folder, or to the folder itself.
+func escapesDir(name string) bool {
 	return !filepath.IsLocal(name) || path.Clean(name) == "." || strings.Contains(name, "\\") || strings.ContainsRune(name, 0)
 }
 
-// take reads the files that fit the patterns. What the program has made is not trusted: no link
+// collectOutputs reads the files that fit the patterns. What the program has made is not trusted: no link
 // leads out of the folder, and only what belongs to its user is read.
-func (w *workdir) take(patterns []string) (map[string]content, error) {
-	files := make(map[string]content)
+func (w *workdir) collectOutputs(patterns []string) (map[string]fileContent, error) {
+	files := make(map[string]fileContent)
 	left := int64(job.MaxPayload)
 	for _, pattern := range patterns {
 		names, err := fs.Glob(w.root.FS(), pattern)
 		if err != nil {
-			return nil, badPayload("has the pattern %q in outputs, which cannot be read", pattern)
+			return nil, badPayloadError("has the pattern %q in outputs, which cannot be read", pattern)
 		}
 		if len(names) == 0 && !strings.ContainsAny(pattern, `*?[`) {
-			return nil, failure("no_output", "the program has not made the file %s", pattern)
+			return nil, jobError("no_output", "the program has not made the file %s", pattern)
 		}
 		for _, name := range names {
-			data, err := w.read(name, left)
+			data, err := w.readFile(name, left)
 			if err != nil {
 				return nil, err
 			}
@@ -145,27 +145,27 @@ func (w *workdir) take(patterns []string) (map[string]content, error) {
 	return files, nil
 }
 
-// read returns what is in a file, nil when it is none.
-func (w *workdir) read(name string, most int64) ([]byte, error) {
+// readFile returns what is in a file, nil when it is none.
+func (w *workdir) readFile(name string, most int64) ([]byte, error) {
 	// A pipe has nobody at its other end.
 	f, err := w.root.OpenFile(name, os.O_RDONLY|nonblock, 0)
 	if err != nil {
-		return nil, failure("no_output", "the file %s cannot be read: %s", name, plain(err))
+		return nil, jobError("no_output", "the file %s cannot be read: %s", name, unwrapPathError(err))
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return nil, err
 	}
-	if w.who != nil && !belongs(info, w.who.UID) {
-		return nil, failure("no_output", "the file %s doesn't belong to %s", name, w.who.name)
+	if w.owner != nil && !belongs(info, w.owner.UID) {
+		return nil, jobError("no_output", "the file %s doesn't belong to %s", name, w.owner.name)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, most+1))
 	if err != nil {
 		return nil, err
 	}
 	if int64(len(data)) > most {
-		return nil, failure("too_large", "the outputs have more than the %s that a result may have; %s is one of %s",
+		return nil, jobError("too_large", "the outputs have more than the %s that a result may have; %s is one of %s",
 			Size(job.MaxPayload), name, Size(info.Size()))
 	}
 	if data == nil {
@@ -181,8 +181,8 @@ func (w *workdir) remove() {
 	_ = os.RemoveAll(w.path)
 }
 
-// plain is an error of the system without the path, which may be that of a folder in between.
-func plain(err error) error {
+// unwrapPathError is an error of the system without the path, which may be that of a folder in between.
+func unwrapPathError(err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Err
 	}

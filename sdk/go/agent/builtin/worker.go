@@ -30,11 +30,11 @@ type WorkerConfig struct {
 	Log *slog.Logger
 }
 
-// helloWithin bounds how long a worker may take to say what it handles.
-const helloWithin = 30 * time.Second
+// workerHelloTimeout bounds how long a worker may take to say what it handles.
+const workerHelloTimeout = 30 * time.Second
 
-// shortLife is that of a process that ends because something is wrong with it.
-const shortLife = 10 * time.Second
+// crashLoopThreshold is that of a process that ends because something is wrong with it.
+const crashLoopThreshold = 10 * time.Second
 
 // Worker is a program in any language that handles jobs: it reads them from its standard input and
 // writes what becomes of them to its standard output, one line of JSON each. docs/workers.md
@@ -63,15 +63,15 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 	}
 	cfg.Processes, cfg.Grace = cmp.Or(cfg.Processes, runtime.NumCPU()), cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
-	w = &Worker{cfg: cfg, env: whereabouts(a), slots: make(chan struct{}, cfg.Processes)}
-	claim(a, &w.pool, cfg.Log)
-	ctx, cancel := context.WithTimeoutCause(context.Background(), helloWithin, errNoHello)
+	w = &Worker{cfg: cfg, env: clusterEnv(a), slots: make(chan struct{}, cfg.Processes)}
+	waitForPreviousAgent(a, &w.pool, cfg.Log)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), workerHelloTimeout, errNoHello)
 	defer cancel()
-	p, err := w.start(ctx)
+	p, err := w.startProcess(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w.put(p)
+	w.release(p)
 	defer func() {
 		if v := recover(); v != nil { // a type that another handler has
 			w.Close()
@@ -94,7 +94,7 @@ func (w *Worker) Close() {
 	defer w.mu.Unlock()
 	w.closed = true
 	for _, p := range w.idle {
-		p.end()
+		p.terminate()
 	}
 	w.idle = nil
 }
@@ -107,16 +107,16 @@ func (w *Worker) run(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
 		return nil, context.Cause(ctx)
 	}
 	defer func() { <-w.slots }()
-	p, err := w.take(ctx)
+	p, err := w.acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer w.put(p)
-	return p.do(ctx, j.RawJob)
+	defer w.release(p)
+	return p.runJob(ctx, j.RawJob)
 }
 
-// take returns a process without a job.
-func (w *Worker) take(ctx context.Context) (*workerProcess, error) {
+// acquire returns a process without a job.
+func (w *Worker) acquire(ctx context.Context) (*workerProcess, error) {
 	w.mu.Lock()
 	for n := len(w.idle); n > 0; n = len(w.idle) {
 		p := w.idle[n-1]
@@ -135,33 +135,35 @@ func (w *Worker) take(ctx context.Context) (*workerProcess, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, helloWithin, errNoHello)
+	ctx, cancel := context.WithTimeoutCause(ctx, workerHelloTimeout, errNoHello)
 	defer cancel()
-	p, err := w.start(ctx)
+	p, err := w.startProcess(ctx)
 	if err != nil {
-		w.crashed(true)
-		return nil, failure("worker", "%s", err)
+		w.recordCrash(true)
+		return nil, jobError("worker", "%s", err)
 	}
 	return p, nil
 }
 
-// put takes a process back. For one that has ended another is started.
-func (w *Worker) put(p *workerProcess) {
+// release takes a process back. For one that has ended another is started.
+func (w *Worker) release(p *workerProcess) {
 	w.mu.Lock()
 	switch {
 	case w.closed:
-		p.end()
+		p.terminate()
 	case p.alive():
 		w.crashes = 0
 		w.idle = append(w.idle, p)
 	default:
-		defer func() { time.AfterFunc(w.crashed(time.Since(p.began) < shortLife), w.warm) }()
+		defer func() {
+			time.AfterFunc(w.recordCrash(time.Since(p.startedAt) < crashLoopThreshold), w.ensureIdleProcess)
+		}()
 	}
 	w.mu.Unlock()
 }
 
-// lost forgets a process that has ended while it had no job, and starts another when it was the last.
-func (w *Worker) lost(p *workerProcess) {
+// handleIdleExit forgets a process that has ended while it had no job, and starts another when it was the last.
+func (w *Worker) handleIdleExit(p *workerProcess) {
 	w.mu.Lock()
 	last := false
 	for i, x := range w.idle {
@@ -176,13 +178,13 @@ func (w *Worker) lost(p *workerProcess) {
 	if closed || !last {
 		return
 	}
-	wait := w.crashed(time.Since(p.began) < shortLife)
-	w.cfg.Log.Warn("the worker has ended and is started again", "exit", ending(p.exit), "wait", wait, "stderr", p.stderr.last())
-	time.AfterFunc(wait, w.warm)
+	wait := w.recordCrash(time.Since(p.startedAt) < crashLoopThreshold)
+	w.cfg.Log.Warn("the worker has ended and is started again", "exit", describeExit(p.exit), "wait", wait, "stderr", p.stderr.lastLines())
+	time.AfterFunc(wait, w.ensureIdleProcess)
 }
 
-// warm starts a process when there is none.
-func (w *Worker) warm() {
+// ensureIdleProcess starts a process when there is none.
+func (w *Worker) ensureIdleProcess() {
 	select {
 	case w.slots <- struct{}{}:
 	default:
@@ -195,20 +197,20 @@ func (w *Worker) warm() {
 	if enough {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), helloWithin, errNoHello)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), workerHelloTimeout, errNoHello)
 	defer cancel()
-	p, err := w.start(ctx)
+	p, err := w.startProcess(ctx)
 	if err != nil {
-		wait := w.crashed(true)
+		wait := w.recordCrash(true)
 		w.cfg.Log.Error("the worker cannot be started", "error", err, "wait", wait)
-		time.AfterFunc(wait, w.warm)
+		time.AfterFunc(wait, w.ensureIdleProcess)
 		return
 	}
-	w.put(p)
+	w.release(p)
 }
 
-// crashed returns how long the next start has to wait: up to half a minute when processes end at once.
-func (w *Worker) crashed(atOnce bool) time.Duration {
+// recordCrash returns how long the next start has to wait: up to half a minute when processes end at once.
+func (w *Worker) recordCrash(atOnce bool) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !atOnce {

@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// playWorker does what its payload says.
-func playWorker() {
+// runHelperWorker does what its payload says.
+func runHelperWorker() {
 	fmt.Println(`{"types":["play"]}`)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var in struct {
@@ -45,8 +45,8 @@ func playWorker() {
 	}
 }
 
-// worker runs an agent with a worker.
-func worker(t *testing.T, argv ...string) *node {
+// setupWorker runs an agent with a worker.
+func setupWorker(t *testing.T, argv ...string) *fakeNode {
 	t.Helper()
 	return setupWith(t, func(a *agent.Agent) {
 		w, err := RegisterWorker(a, WorkerConfig{Argv: argv, Processes: 1, Grace: 300 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
@@ -57,47 +57,47 @@ func worker(t *testing.T, argv ...string) *node {
 	})
 }
 
-func says(lines ...string) string {
+func workerOutputPayload(lines ...string) string {
 	b, _ := json.Marshal(lines)
 	return string(b)
 }
 
 func TestWorker(t *testing.T) {
 	t.Parallel()
-	n := worker(t, os.Args[0], "play", "worker")
-	pid := decoded[int](t, n.run("play", says("pid")))
+	n := setupWorker(t, os.Args[0], "play", "worker")
+	pid := decodeResult[int](t, n.run("play", workerOutputPayload("pid")))
 	t.Run("says what it does, and the result", func(t *testing.T) {
 		n.t = t
-		o := n.run("play", says(`{"log":"careful","level":"warn"}`, "printed for people", `{"progress":50,"message":"half"}`, `{"result":{"a":[1]}}`))
+		o := n.run("play", workerOutputPayload(`{"log":"careful","level":"warn"}`, "printed for people", `{"progress":50,"message":"half"}`, `{"result":{"a":[1]}}`))
 		if o.Error != nil || string(o.Result.Result) != `{"a":[1]}` || len(o.lines) != 2 || o.lines[0].Level != "warn" || o.lines[1].Text != "printed for people" || o.lines[1].Level != "stdout" {
 			t.Errorf("got %s %+v, lines %+v", o.Result.Result, o.Error, o.lines)
 		}
 	})
 	t.Run("fails", func(t *testing.T) {
 		n.t = t
-		o := n.run("play", says(`{"error":"no disk","kind":"disk","permanent":true}`))
-		refused(t, o, "disk", "no disk")
+		o := n.run("play", workerOutputPayload(`{"error":"no disk","kind":"disk","permanent":true}`))
+		assertFailure(t, o, "disk", "no disk")
 		if !o.Error.Permanent {
 			t.Error("it is tried again")
 		}
-		if o := n.run("play", says(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfter != 7000 {
+		if o := n.run("play", workerOutputPayload(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfter != 7000 {
 			t.Errorf("got %+v", o.Error)
 		}
 	})
-	if again := decoded[int](t, n.run("play", says("pid"))); again != pid {
+	if again := decodeResult[int](t, n.run("play", workerOutputPayload("pid"))); again != pid {
 		t.Errorf("process %d has become %d", pid, again)
 	}
 	t.Run("crashes, and is started again", func(t *testing.T) {
 		n.t = t
-		refused(t, n.run("play", says("exit")), "worker", "out of luck\nthe worker has ended: exit status 3")
-		if again := decoded[int](t, n.run("play", says("pid"))); again == pid {
+		assertFailure(t, n.run("play", workerOutputPayload("exit")), "worker", "out of luck\nthe worker has ended: exit status 3")
+		if again := decodeResult[int](t, n.run("play", workerOutputPayload("pid"))); again == pid {
 			t.Errorf("it is still process %d", pid)
 		}
 	})
 	t.Run("is killed when it doesn't stop", func(t *testing.T) {
 		n.t = t
-		id := n.submit("play", says(`{"log":"begun"}`))
-		o := n.wait(func(m wire.Message) {
+		id := n.submit("play", workerOutputPayload(`{"log":"begun"}`))
+		o := n.waitForOutcome(func(m wire.Message) {
 			if m.Log != nil {
 				n.cancel(id)
 			}
@@ -105,20 +105,20 @@ func TestWorker(t *testing.T) {
 		if o.Outcome != "cancelled" {
 			t.Errorf("got %s %+v", o.Outcome, o.Error)
 		}
-		decoded[int](t, n.run("play", says("pid")))
+		decodeResult[int](t, n.run("play", workerOutputPayload("pid")))
 	})
 	t.Run("two answers don't count for two jobs", func(t *testing.T) {
 		n.t = t
-		if o := n.run("play", says(`{"result":"mine"}`, `{"result":"too much","fence":999999}`)); string(o.Result.Result) != `"mine"` {
+		if o := n.run("play", workerOutputPayload(`{"result":"mine"}`, `{"result":"too much","fence":999999}`)); string(o.Result.Result) != `"mine"` {
 			t.Errorf("got %s", o.Result.Result)
 		}
-		if o := n.run("play", says(`{"result":"next"}`)); o.Error == nil && string(o.Result.Result) != `"next"` {
+		if o := n.run("play", workerOutputPayload(`{"result":"next"}`)); o.Error == nil && string(o.Result.Result) != `"next"` {
 			t.Errorf("got %s", o.Result.Result)
 		}
 	})
 }
 
-func TestWorkerThatIsNone(t *testing.T) {
+func TestInvalidWorkerProgram(t *testing.T) {
 	t.Parallel()
 	a, err := agent.New(agent.Config{Addrs: []string{"http://127.0.0.1:1"}, ID: "none", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -145,7 +145,7 @@ func TestExampleWorkers(t *testing.T) {
 			if _, err := exec.LookPath(tt.program); err != nil {
 				t.Skip(err)
 			}
-			n := worker(t, tt.program, filepath.Join("..", "..", "examples", "workers", tt.file))
+			n := setupWorker(t, tt.program, filepath.Join("..", "..", "examples", "workers", tt.file))
 			if o := n.run(tt.typ, tt.payload); o.Error != nil || strings.ReplaceAll(string(o.Result.Result), " ", "") != tt.want {
 				t.Errorf("got %s %+v", o.Result.Result, o.Error)
 			}

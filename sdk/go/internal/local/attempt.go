@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// maxEarlierError is how many bytes are kept of the error of an attempt that is not the last.
-const maxEarlierError = 1 << 10
+// maxEarlierErrorBytes is how many bytes are kept of the error of an attempt that is not the last.
+const maxEarlierErrorBytes = 1 << 10
 
 // Attempt is one execution of a tick's job.
 type Attempt struct {
@@ -21,62 +21,62 @@ type Attempt struct {
 	Spec     *job.Spec
 	// Number counts from 1; Snoozed is how many attempts before it were put off.
 	Number, Snoozed int
-	// Saved is the checkpoint of an earlier attempt.
-	Saved []byte
+	// LastCheckpoint is the checkpoint of an earlier attempt.
+	LastCheckpoint []byte
 
-	runner *Runner
-	entry  *entry
-	over   bool // Run's goroutine owns it
+	runner   *Runner
+	entry    *tickEntry
+	finished bool // Run's goroutine owns it
 }
 
 // Checkpoint writes data to disk for the job's next attempt.
 func (a *Attempt) Checkpoint(data []byte) error {
 	err := errors.New("the attempt has ended")
-	a.runner.do(func() {
-		if !a.over {
+	a.runner.runOnLoop(func() {
+		if !a.finished {
 			a.entry.Checkpoint = slices.Clone(data)
-			err = a.runner.save(a.entry)
+			err = a.runner.saveTick(a.entry)
 		}
 	})
 	return err
 }
 
-// End ends the attempt. A nil result means that it was stopped before it had one.
-func (a *Attempt) End(result *wire.Result, lines []wire.LogLine) {
+// Finish ends the attempt. A nil result means that it was stopped before it had one.
+func (a *Attempt) Finish(result *wire.Result, lines []wire.LogLine) {
 	r, e := a.runner, a.entry
-	r.do(func() {
-		a.over = true
+	r.runOnLoop(func() {
+		a.finished = true
 		r.running[e](nil)
 		delete(r.running, e)
 		e.Tick.Job.Lines = lines
-		r.finish(e, result)
+		r.finishAttempt(e, result)
 	})
 }
 
-// fill begins attempts while there are slots, that of the oldest tick first.
-func (r *Runner) fill(ctx context.Context) error {
+// fillSlots begins attempts while there are slots, that of the oldest tick first.
+func (r *Runner) fillSlots(ctx context.Context) error {
 	for len(r.running) < r.cfg.Slots {
-		var oldest *entry
+		var oldest *tickEntry
 		for _, s := range r.schedules {
-			if e := r.ready(s, now()); e != nil && (oldest == nil || e.planned < oldest.planned) {
+			if e := r.nextRunnable(s, now()); e != nil && (oldest == nil || e.planned < oldest.planned) {
 				oldest = e
 			}
 		}
 		if oldest == nil {
 			return nil
 		}
-		if err := r.begin(ctx, oldest); err != nil {
+		if err := r.startAttempt(ctx, oldest); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ready returns the first tick of a schedule whose job may begin, nil for none. In a full folder
+// nextRunnable returns the first tick of a schedule whose job may begin, nil for none. In a full folder
 // that is only the head of the queue, because nothing can be reported before it.
-func (r *Runner) ready(s *schedule, now job.Time) *entry {
-	for _, e := range s.open {
-		if r.running[e] == nil && e.NotBefore <= now && (!r.full() || e == s.queue[0]) {
+func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
+	for _, e := range s.unfinished {
+		if r.running[e] == nil && e.NotBefore <= now && (!r.diskFull() || e == s.queue[0]) {
 			return e
 		}
 		if s.Row.Overlap != job.OverlapAllow {
@@ -86,52 +86,52 @@ func (r *Runner) ready(s *schedule, now job.Time) *entry {
 	return nil
 }
 
-// begin has an attempt executed, once the disk says that it may have been.
-func (r *Runner) begin(ctx context.Context, e *entry) error {
+// startAttempt has an attempt executed, once the disk says that it may have been.
+func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 	j := e.Tick.Job
 	before, number := *j, 1
 	j.Attempts, j.Lines = slices.Clone(j.Attempts[max(0, len(j.Attempts)+1-wire.MaxTickAttempts):]), nil
-	if last := e.last(); last != nil {
+	if last := e.lastAttempt(); last != nil {
 		number = last.Number + 1
 		if f := last.Error; f != nil {
-			text := strings.ToValidUTF8(f.Message[:min(len(f.Message), maxEarlierError)], "")
+			text := strings.ToValidUTF8(f.Message[:min(len(f.Message), maxEarlierErrorBytes)], "")
 			last.Error = &wire.Failure{Kind: f.Kind, Message: text, ExitCode: f.ExitCode}
 		}
 	}
 	j.Attempts = append(j.Attempts, wire.TickAttempt{Number: number, Started: int64(max(now(), 0))})
-	if err := r.save(e); err != nil {
+	if err := r.saveTick(e); err != nil {
 		*j = before
 		return err
 	}
 	ctx, r.running[e] = context.WithCancelCause(ctx)
 	go r.cfg.Execute(ctx, &Attempt{
-		Schedule: e.schedule.Row.Name, Planned: e.planned, Spec: e.Spec, Number: number, Snoozed: e.Snoozed, Saved: e.Checkpoint,
+		Schedule: e.schedule.Row.Name, Planned: e.planned, Spec: e.Spec, Number: number, Snoozed: e.Snoozed, LastCheckpoint: e.Checkpoint,
 		runner: r, entry: e,
 	})
 	return nil
 }
 
-// finish ends the last attempt of a job, and the job unless there is to be another one.
-func (r *Runner) finish(e *entry, result *wire.Result) {
+// finishAttempt ends the last attempt of a job, and the job unless there is to be another one.
+func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 	if result == nil {
 		result = &wire.Result{Outcome: job.OutcomeLost.String(), Error: &wire.Failure{
 			Kind: "lost", Message: "the agent ended while the attempt ran; how far it had come is unknown",
 		}}
 	}
-	last := e.last()
+	last := e.lastAttempt()
 	last.Finished, last.Outcome, last.Error = max(last.Started, int64(now())), result.Outcome, result.Error
 	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
-	if delay, again := e.retry(result); again && !e.superseded {
+	if delay, again := e.nextRetry(result); again && !e.superseded {
 		e.NotBefore = now().Add(delay)
 	} else {
-		e.end()
+		e.markFinished()
 	}
-	r.saveOrKeep(e)
+	r.saveTickOrWarn(e)
 }
 
-// retry counts an outcome, and returns whether there is another attempt, and after how long. Lost
+// nextRetry counts an outcome, and returns whether there is another attempt, and after how long. Lost
 // and snoozed attempts are bounded as in a cluster with the default settings.
-func (e *entry) retry(result *wire.Result) (job.Duration, bool) {
+func (e *tickEntry) nextRetry(result *wire.Result) (job.Duration, bool) {
 	bounds := (*job.SettingsRow)(nil).Settings()
 	switch outcome := result.Outcome; {
 	case outcome == job.OutcomeCompleted.String():
@@ -157,20 +157,20 @@ func (e *entry) retry(result *wire.Result) (job.Duration, bool) {
 }
 
 // supersede has a job make way for a newer tick: it is stopped, and gets no further attempt.
-func (r *Runner) supersede(e *entry) {
+func (r *Runner) supersede(e *tickEntry) {
 	if cancel := r.running[e]; cancel != nil {
 		e.superseded = true
-		cancel(r.cfg.Superseded)
+		cancel(r.cfg.SupersededCause)
 		return
 	}
-	r.giveUp(e, job.TickSkipped, "a newer tick took its place while it waited")
+	r.abandon(e, job.TickSkipped, "a newer tick took its place while it waited")
 }
 
-// giveUp ends a job that does not run. The tick of one that never began gets the action instead.
-func (r *Runner) giveUp(e *entry, action job.TickAction, reason string) {
-	if e.last() == nil {
+// abandon ends a job that does not run. The tick of one that never began gets the action instead.
+func (r *Runner) abandon(e *tickEntry, action job.TickAction, reason string) {
+	if e.lastAttempt() == nil {
 		e.Tick.Job, e.Tick.Action, e.Tick.Reason = nil, action.String(), reason
 	}
-	e.end()
-	r.saveOrKeep(e)
+	e.markFinished()
+	r.saveTickOrWarn(e)
 }

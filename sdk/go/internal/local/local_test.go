@@ -18,62 +18,62 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// bundle is an agent with one schedule, which fires every minute of a bubble's clock. Ticks are
+// runnerFixture is an agent with one schedule, which fires every minute of a bubble's clock. Ticks are
 // named by their minute.
-type bundle struct {
-	t     *testing.T
-	cfg   Config
-	row   job.Schedule
-	began job.Time
-	r     *Runner
-	kill  func()
+type runnerFixture struct {
+	t         *testing.T
+	cfg       Config
+	row       job.Schedule
+	startedAt job.Time
+	runner    *Runner
+	kill      func()
 	// An attempt takes so long, and the first ones of each job fail.
-	takes time.Duration
-	fails int
+	jobDuration time.Duration
+	fails       int
 
 	mu       sync.Mutex
 	executed []string
 	sent     *wire.Ticks
 }
 
-func (b *bundle) must(err error) {
+func (b *runnerFixture) must(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b *bundle) minute(ms int64) int64 { return (ms - int64(b.began)) / 60_000 }
+func (b *runnerFixture) minute(ms int64) int64 { return (ms - int64(b.startedAt)) / 60_000 }
 
 // start runs a process. Nothing that it does after kill reaches the disk.
-func (b *bundle) start() {
+func (b *runnerFixture) start() {
 	r, err := Open(b.cfg)
 	b.must(err)
 	ctx, cancel := context.WithCancel(b.t.Context())
-	b.r, b.kill = r, func() { cancel(); synctest.Wait() }
+	b.runner, b.kill = r, func() { cancel(); synctest.Wait() }
 	go r.Run(ctx)
 }
 
-func (b *bundle) execute(ctx context.Context, a *Attempt) {
+func (b *runnerFixture) execute(ctx context.Context, a *Attempt) {
 	b.mu.Lock()
-	b.executed = append(b.executed, fmt.Sprint(b.minute(int64(a.Planned)))+string(a.Saved))
+	b.executed = append(b.executed, fmt.Sprint(b.minute(int64(a.Planned)))+string(a.LastCheckpoint))
 	b.mu.Unlock()
 	_ = a.Checkpoint([]byte("+"))
 	select {
 	case <-ctx.Done():
 		if !errors.Is(context.Cause(ctx), context.Canceled) {
-			a.End(&wire.Result{Outcome: "cancelled"}, nil)
+			a.Finish(&wire.Result{Outcome: "cancelled"}, nil)
 		}
-	case <-time.After(b.takes):
+	case <-time.After(b.jobDuration):
 		outcome := "completed"
 		if a.Number <= b.fails {
 			outcome = "failed"
 		}
-		a.End(&wire.Result{Outcome: outcome}, nil)
+		a.Finish(&wire.Result{Outcome: outcome}, nil)
 	}
 }
 
-func (b *bundle) send(msgs ...wire.Message) {
+func (b *runnerFixture) send(msgs ...wire.Message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if m := msgs[0].Ticks; m != nil {
@@ -81,27 +81,27 @@ func (b *bundle) send(msgs ...wire.Message) {
 	}
 }
 
-func (b *bundle) receive(m wire.Message) {
-	b.r.Receive(&m)
+func (b *runnerFixture) receive(m wire.Message) {
+	b.runner.Receive(&m)
 	synctest.Wait()
 }
 
-// tell sends the schedule as a leader that has recorded nothing of it.
-func (b *bundle) tell() {
+// sendSchedules sends the schedule as a leader that has recorded nothing of it.
+func (b *runnerFixture) sendSchedules() {
 	b.row.Rev++
 	text, err := json.Marshal(&b.row)
 	b.must(err)
-	b.receive(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(b.began)}}}})
+	b.receive(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(b.startedAt)}}}})
 }
 
-// until moves the bubble's clock to half past a minute.
-func (b *bundle) until(minute time.Duration) {
-	<-time.After(time.Until(b.began.Time().Add(minute*time.Minute + 30*time.Second)))
+// advanceTo moves the bubble's clock to half past a minute.
+func (b *runnerFixture) advanceTo(minute time.Duration) {
+	<-time.After(time.Until(b.startedAt.Time().Add(minute*time.Minute + 30*time.Second)))
 	synctest.Wait()
 }
 
-// reports connects, acknowledges all there is, and compares it.
-func (b *bundle) reports(want string) {
+// expectReports connects, acknowledges all there is, and compares it.
+func (b *runnerFixture) expectReports(want string) {
 	b.t.Helper()
 	var got []string
 	b.receive(wire.Message{Welcome: new(wire.Welcome)})
@@ -133,47 +133,55 @@ func (b *bundle) reports(want string) {
 	}
 }
 
-func (b *bundle) files(suffix string) []string {
+func (b *runnerFixture) files(suffix string) []string {
 	names, err := filepath.Glob(filepath.Join(b.cfg.Dir, "*"+suffix))
 	b.must(err)
 	return names
 }
 
 func TestRunner(t *testing.T) {
-	killedInTheFirst := func(b *bundle) { b.until(1); b.kill(); b.start(); b.until(2) }
-	overlap := func(p job.OverlapPolicy) func(*bundle) {
-		return func(b *bundle) { b.row.Overlap, b.row.End, b.takes = p, b.began.Add(4*job.Minute), 130*time.Second }
+	killedInTheFirst := func(b *runnerFixture) { b.advanceTo(1); b.kill(); b.start(); b.advanceTo(2) }
+	overlap := func(p job.OverlapPolicy) func(*runnerFixture) {
+		return func(b *runnerFixture) {
+			b.row.Overlap, b.row.End, b.jobDuration = p, b.startedAt.Add(4*job.Minute), 130*time.Second
+		}
 	}
-	wait := func(b *bundle) { b.until(6) }
+	wait := func(b *runnerFixture) { b.advanceTo(6) }
 	for _, tt := range []struct {
 		name        string
-		setup, play func(*bundle)
+		setup, play func(*runnerFixture)
 		// An execution with a + came with a checkpoint.
 		executed, reported string
 	}{
 		{
 			name:     "a process goes on without a connection, and catches up",
-			play:     func(b *bundle) { b.until(1); b.kill(); b.until(4); b.start(); b.until(5) },
+			play:     func(b *runnerFixture) { b.advanceTo(1); b.kill(); b.advanceTo(4); b.start(); b.advanceTo(5) },
 			executed: "1 4 5", reported: "1 completed, 2-3 missed, 4 completed, 5 completed",
 		},
 		{
-			name:     "what was acknowledged does not fire again",
-			play:     func(b *bundle) { b.until(1); b.reports("1 completed"); b.kill(); b.start(); b.until(2) },
+			name: "what was acknowledged does not fire again",
+			play: func(b *runnerFixture) {
+				b.advanceTo(1)
+				b.expectReports("1 completed")
+				b.kill()
+				b.start()
+				b.advanceTo(2)
+			},
 			executed: "1 2", reported: "2 completed",
 		},
 		{
 			name:  "a killed attempt is made again",
-			setup: func(b *bundle) { b.takes = 40 * time.Second }, play: killedInTheFirst,
+			setup: func(b *runnerFixture) { b.jobDuration = 40 * time.Second }, play: killedInTheFirst,
 			executed: "1 1+ 2", reported: "1 lost completed",
 		},
 		{
 			name:  "but not when there may be only one",
-			setup: func(b *bundle) { b.takes, b.row.Template.MaxAttempts = 40*time.Second, 1 }, play: killedInTheFirst,
+			setup: func(b *runnerFixture) { b.jobDuration, b.row.Template.MaxAttempts = 40*time.Second, 1 }, play: killedInTheFirst,
 			executed: "1 2", reported: "1 lost",
 		},
 		{
 			name:  "failures are tried again up to max_attempts",
-			setup: func(b *bundle) { b.fails, b.row.Template.MaxAttempts = 9, 2 }, play: func(b *bundle) { b.until(1) },
+			setup: func(b *runnerFixture) { b.fails, b.row.Template.MaxAttempts = 9, 2 }, play: func(b *runnerFixture) { b.advanceTo(1) },
 			executed: "1 1+", reported: "1 failed failed",
 		},
 		{name: "overlap allow", setup: overlap(job.OverlapAllow), play: wait, executed: "1 2 3", reported: "1 completed, 2 completed, 3 completed"},
@@ -182,85 +190,90 @@ func TestRunner(t *testing.T) {
 		{name: "overlap cancel_running", setup: overlap(job.OverlapCancelRunning), play: wait, executed: "1 2 3", reported: "1 cancelled, 2 cancelled, 3 completed"},
 		{
 			name:     "nothing fires while the folder is full",
-			setup:    func(b *bundle) { b.cfg.Size = block },
+			setup:    func(b *runnerFixture) { b.cfg.MaxBytes = diskBlockSize },
 			play:     wait,
 			executed: "1 6", reported: "1 completed, 2-5 missed, 6 completed",
 		},
 		{
 			name: "nor while it can't be written",
-			play: func(b *bundle) {
+			play: func(b *runnerFixture) {
 				b.must(os.Rename(b.cfg.Dir, b.cfg.Dir+"-away"))
-				b.until(3)
+				b.advanceTo(3)
 				b.must(os.Rename(b.cfg.Dir+"-away", b.cfg.Dir))
-				b.until(4)
+				b.advanceTo(4)
 			},
 			executed: "3 4", reported: "1-2 missed, 3 completed, 4 completed",
 		},
 		{
 			name: "a new folder executes nothing that the lost one may have",
-			play: func(b *bundle) {
-				b.until(2)
+			play: func(b *runnerFixture) {
+				b.advanceTo(2)
 				b.kill()
 				b.cfg.Dir = b.t.TempDir()
 				b.start()
-				b.tell()
-				b.until(3)
+				b.sendSchedules()
+				b.advanceTo(3)
 			},
 			executed: "1 2 3", reported: "1-2 unknown, 3 completed",
 		},
 		{
 			name: "damaged files cost only what was in them",
-			play: func(b *bundle) {
-				b.until(2)
+			play: func(b *runnerFixture) {
+				b.advanceTo(2)
 				b.kill()
 				b.must(errors.Join(os.Truncate(b.files(tickSuffix)[1], 30), os.Truncate(b.files(scheduleSuffix)[0], 0)))
 				b.start()
-				b.tell()
+				b.sendSchedules()
 			},
 			executed: "1 2", reported: "1 completed, 2 unknown",
 		},
 		{
 			name: "a pause counts from when the agent hears of it, and ends by itself",
-			play: func(b *bundle) {
-				b.until(1)
+			play: func(b *runnerFixture) {
+				b.advanceTo(1)
 				b.row.Paused, b.row.PausedUntil = true, now().Add(2*job.Minute)
-				b.tell()
-				b.until(4)
+				b.sendSchedules()
+				b.advanceTo(4)
 			},
 			executed: "1 4", reported: "1 completed, 2-3 paused, 4 completed",
 		},
 		{
 			name:     "a pause gives up the tick that waits for another one",
 			setup:    overlap(job.OverlapQueueOne),
-			play:     func(b *bundle) { b.until(2); b.row.Paused = true; b.tell(); b.until(6) },
+			play:     func(b *runnerFixture) { b.advanceTo(2); b.row.Paused = true; b.sendSchedules(); b.advanceTo(6) },
 			executed: "1", reported: "1 completed, 2 paused",
 		},
 		{
 			name: "a process hears what has changed before it catches up",
-			play: func(b *bundle) {
-				b.until(1)
+			play: func(b *runnerFixture) {
+				b.advanceTo(1)
 				b.kill()
-				b.until(4)
+				b.advanceTo(4)
 				b.start()
 				synctest.Wait()
 				b.row.Paused = true
-				b.tell()
-				b.until(5)
+				b.sendSchedules()
+				b.advanceTo(5)
 			},
 			executed: "1", reported: "1 completed",
 		},
 		{
-			name:     "new times plan nothing in the past",
-			setup:    func(b *bundle) { b.row.Expressions = []string{"@daily"} },
-			play:     func(b *bundle) { b.until(3); b.row.Expressions = []string{"* * * * *"}; b.tell(); b.until(4) },
+			name:  "new times plan nothing in the past",
+			setup: func(b *runnerFixture) { b.row.Expressions = []string{"@daily"} },
+			play: func(b *runnerFixture) {
+				b.advanceTo(3)
+				b.row.Expressions = []string{"* * * * *"}
+				b.sendSchedules()
+				b.advanceTo(4)
+			},
 			executed: "4", reported: "4 completed",
 		},
 		{
 			name: "a removed schedule leaves nothing",
-			play: func(b *bundle) {
-				b.until(1)
+			play: func(b *runnerFixture) {
+				b.advanceTo(1)
 				b.receive(wire.Message{Schedules: new(wire.Schedules)})
-				b.until(3)
+				b.advanceTo(3)
 				if left := b.files(""); len(left) > 0 {
 					b.t.Errorf("left: %v", left)
 				}
@@ -270,20 +283,20 @@ func TestRunner(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := &bundle{t: t, began: now(), row: job.Schedule{ID: 7, Name: "s"}}
+				b := &runnerFixture{t: t, startedAt: now(), row: job.Schedule{ID: 7, Name: "s"}}
 				b.row.Expressions, b.row.Template.Type = []string{"* * * * *"}, "t"
 				b.row.Normalize()
 				b.cfg = Config{
-					Dir: t.TempDir(), Size: 1 << 20, Slots: 4, Execute: b.execute, Send: b.send,
-					Superseded: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
+					Dir: t.TempDir(), MaxBytes: 1 << 20, Slots: 4, Execute: b.execute, Send: b.send,
+					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
 				}
 				if tt.setup != nil {
 					tt.setup(b)
 				}
 				b.start()
-				b.tell()
+				b.sendSchedules()
 				tt.play(b)
-				b.reports(tt.reported)
+				b.expectReports(tt.reported)
 				b.kill()
 				if got := strings.Join(b.executed, " "); got != tt.executed {
 					t.Errorf("executed %q, want %q", got, tt.executed)

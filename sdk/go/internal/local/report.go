@@ -8,38 +8,38 @@ import (
 )
 
 const (
-	// reportBytes bounds a report of more than one tick.
-	reportBytes = 128 << 10
+	// maxReportBytes bounds a report of more than one tick.
+	maxReportBytes = 128 << 10
 	// A report without an answer is sent again after a time that doubles between these.
-	minPatience, maxPatience = 2 * time.Second, 30 * time.Second
+	minReportBackoff, maxReportBackoff = 2 * time.Second, 30 * time.Second
 )
 
-// report is the one that is under way, or was last.
-type report struct {
+// tickReport is the one that is under way, or was last.
+type tickReport struct {
 	seq uint64
 	// message is nil when it was answered.
 	message  *wire.Ticks
 	schedule *schedule
-	sent     time.Time
-	patience time.Duration
-	// turn is the place of the schedule that reported last.
-	turn int
+	sentAt   time.Time
+	backoff  time.Duration
+	// scheduleIndex is the place of the schedule that reported last.
+	scheduleIndex int
 }
 
-// send asks for the schedules and reports ticks, when it is time to.
-func (r *Runner) send() {
-	if time.Since(r.asked) >= askEvery {
-		r.asked = time.Now()
-		r.cfg.Send(wire.Message{Schedules: &wire.Schedules{Version: r.version}})
+// sendPending asks for the schedules and reports ticks, when it is time to.
+func (r *Runner) sendPending() {
+	if time.Since(r.listRequestedAt) >= scheduleRefreshInterval {
+		r.listRequestedAt = time.Now()
+		r.cfg.Send(wire.Message{Schedules: &wire.Schedules{Version: r.listVersion}})
 	}
 	p := &r.report
 	for i := 0; i < len(r.schedules) && p.message == nil; i++ {
-		p.turn = (p.turn + 1) % len(r.schedules)
-		p.schedule, p.patience = r.schedules[p.turn], 0
+		p.scheduleIndex = (p.scheduleIndex + 1) % len(r.schedules)
+		p.schedule, p.backoff = r.schedules[p.scheduleIndex], 0
 		p.message = r.nextReport(p.schedule)
 	}
-	if p.message != nil && time.Since(p.sent) >= p.patience {
-		p.sent, p.patience = time.Now(), min(max(2*p.patience, minPatience), maxPatience)
+	if p.message != nil && time.Since(p.sentAt) >= p.backoff {
+		p.sentAt, p.backoff = time.Now(), min(max(2*p.backoff, minReportBackoff), maxReportBackoff)
 		r.cfg.Send(wire.Message{Ticks: p.message})
 	}
 }
@@ -50,36 +50,36 @@ func (r *Runner) nextReport(s *schedule) *wire.Ticks {
 	m := &wire.Ticks{Schedule: s.Row.Name, ID: s.Row.ID, Revision: s.Row.Rev}
 	size := 0
 	for _, e := range s.queue {
-		if !e.ended() || len(m.Ticks) == wire.MaxTicks {
+		if !e.finished() || len(m.Ticks) == wire.MaxTicks {
 			break
 		}
-		rec := e.record
+		rec := e.storedTick
 		if rec == nil {
 			var err error
 			if rec, _, err = r.readTick(e); err != nil {
 				break
 			}
 		}
-		if size += rec.Tick.Msgsize(); size > reportBytes && len(m.Ticks) > 0 {
+		if size += rec.Tick.Msgsize(); size > maxReportBytes && len(m.Ticks) > 0 {
 			break
 		}
 		m.Ticks = append(m.Ticks, rec.Tick)
 	}
 	switch n := len(m.Ticks); {
-	case n == 0 && s.announced == s.Row.Rev:
+	case n == 0 && s.ackedRevision == s.Row.Rev:
 		return nil
 	case n < len(s.queue):
 		m.Next = int64(s.queue[n].planned)
 	default:
-		m.Next = int64(due.Next(s.rule, s.from()))
+		m.Next = int64(due.Next(s.rule, s.decidedThrough()))
 	}
 	r.report.seq++
 	m.Seq = r.report.seq
 	return m
 }
 
-// acknowledged forgets the ticks of a report.
-func (r *Runner) acknowledged(ack *wire.TicksAck) {
+// handleAck forgets the ticks of a report.
+func (r *Runner) handleAck(ack *wire.TicksAck) {
 	m, s := r.report.message, r.report.schedule
 	if m == nil || m.Seq != ack.Seq {
 		return
@@ -89,7 +89,7 @@ func (r *Runner) acknowledged(ack *wire.TicksAck) {
 		r.cfg.Log.Warn("ticks refused", "schedule", m.Schedule, "count", len(m.Ticks), "reason", ack.Reason)
 	}
 	if !s.removed {
-		s.announced = m.Revision
-		r.forget(s, len(m.Ticks))
+		s.ackedRevision = m.Revision
+		r.removeTicks(s, len(m.Ticks))
 	}
 }

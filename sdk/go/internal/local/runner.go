@@ -14,26 +14,26 @@ import (
 const (
 	// maxSleep bounds how long Run waits while there are schedules: the clock may be set.
 	maxSleep = time.Second
-	// askEvery is how often the agent asks whether its schedules have changed. The leader says so
+	// scheduleRefreshInterval is how often the agent asks whether its schedules have changed. The leader says so
 	// by itself, but that may be lost.
-	askEvery = 30 * time.Second
-	// firstWait is how long a new process waits for its schedules before it goes by those on its
+	scheduleRefreshInterval = 30 * time.Second
+	// startupWait is how long a new process waits for its schedules before it goes by those on its
 	// disk: they may have been paused or changed while it did not run.
-	firstWait = time.Second
+	startupWait = time.Second
 )
 
 // Config is what a Runner is made of. Everything must be set.
 type Config struct {
 	// Dir is a folder that this process has claimed. Size is how many bytes of ticks it takes.
-	Dir  string
-	Size int64
+	Dir      string
+	MaxBytes int64
 	// Slots is how many attempts run at once.
 	Slots int
 	// Execute runs an attempt in the caller's goroutine, and calls its End.
 	Execute func(context.Context, *Attempt)
-	// Superseded is the cause with which the context of an attempt ends when the next tick
+	// SupersededCause is the cause with which the context of an attempt ends when the next tick
 	// cancels it.
-	Superseded error
+	SupersededCause error
 	// Send gives a message to the connection, if there is one. It doesn't block.
 	Send func(...wire.Message)
 	Log  *slog.Logger
@@ -47,31 +47,31 @@ type Runner struct {
 	done  chan struct{}
 	// The connection leaves the newest of each kind here, and a token in wake, which has room for
 	// one: it never waits for the disk.
-	list     atomic.Pointer[wire.Schedules]
-	ack      atomic.Pointer[wire.TicksAck]
-	welcomed atomic.Bool
-	wake     chan struct{}
+	pendingList atomic.Pointer[wire.Schedules]
+	pendingAck  atomic.Pointer[wire.TicksAck]
+	welcomed    atomic.Bool
+	wake        chan struct{}
 
 	schedules []*schedule
-	// version is that of the list that they are from; "" before this process has got one.
-	version string
-	asked   time.Time
-	opened  time.Time
-	used    int64 // bytes of ticks on disk
-	running map[*entry]context.CancelCauseFunc
+	// listVersion is that of the list that they are from; "" before this process has got one.
+	listVersion     string
+	listRequestedAt time.Time
+	openedAt        time.Time
+	usedBytes       int64 // bytes of ticks on disk
+	running         map[*tickEntry]context.CancelCauseFunc
 	// draining means that nothing is decided or begun. idle is closed once nothing runs then.
 	draining bool
 	idle     chan struct{}
-	report   report
-	// failing means that the log has said why ticks wait.
-	failing bool
+	report   tickReport
+	// errorLogged means that the log has said why ticks wait.
+	errorLogged bool
 }
 
 // Open reads what an earlier process has left in the folder. It starts nothing.
 func Open(cfg Config) (*Runner, error) {
 	r := &Runner{
 		cfg: cfg, calls: make(chan func()), done: make(chan struct{}), wake: make(chan struct{}, 1),
-		running: make(map[*entry]context.CancelCauseFunc), idle: make(chan struct{}), opened: time.Now(),
+		running: make(map[*tickEntry]context.CancelCauseFunc), idle: make(chan struct{}), openedAt: time.Now(),
 	}
 	if err := r.load(); err != nil {
 		return nil, err
@@ -94,53 +94,53 @@ func (r *Runner) Run(ctx context.Context) {
 		case <-r.wake:
 		case <-timer.C:
 		}
-		r.logTrouble(errors.Join(r.receive(), r.advance(ctx)))
-		r.send()
+		r.logErrorOnce(errors.Join(r.processReceived(), r.advance(ctx)))
+		r.sendPending()
 		if r.draining && len(r.running) == 0 && idle != nil {
 			close(idle)
 			idle = nil
 		}
-		timer.Reset(r.sleep())
+		timer.Reset(r.nextWakeIn())
 	}
 }
 
 // advance decides the ticks that are due, and begins the attempts that may.
 func (r *Runner) advance(ctx context.Context) error {
-	if r.draining || r.starting() > 0 {
+	if r.draining || r.startupWaitLeft() > 0 {
 		return nil
 	}
 	var errs []error
 	for _, s := range r.schedules {
-		errs = append(errs, r.decide(s, now()))
+		errs = append(errs, r.enqueueDueTicks(s, now()))
 	}
-	return errors.Join(append(errs, r.fill(ctx))...)
+	return errors.Join(append(errs, r.fillSlots(ctx))...)
 }
 
-// starting returns how much longer this process waits for its schedules.
-func (r *Runner) starting() time.Duration {
-	if r.version != "" {
+// startupWaitLeft returns how much longer this process waits for its schedules.
+func (r *Runner) startupWaitLeft() time.Duration {
+	if r.listVersion != "" {
 		return 0
 	}
-	return firstWait - time.Since(r.opened)
+	return startupWait - time.Since(r.openedAt)
 }
 
-// sleep returns how long there is nothing to do.
-func (r *Runner) sleep() time.Duration {
+// nextWakeIn returns how long there is nothing to do.
+func (r *Runner) nextWakeIn() time.Duration {
 	if len(r.schedules) == 0 {
-		return askEvery
+		return scheduleRefreshInterval
 	}
-	if left := r.starting(); left > 0 {
+	if left := r.startupWaitLeft(); left > 0 {
 		return left
 	}
 	wait, from := maxSleep, now()
-	if r.draining || r.failing {
+	if r.draining || r.errorLogged {
 		return wait
 	}
 	for _, s := range r.schedules {
-		if at := s.fireAt(); at != 0 {
+		if at := s.nextFireTime(); at != 0 {
 			wait = min(wait, min(max(at.Sub(from), 0), job.Minute).Duration())
 		}
-		for _, e := range s.open {
+		for _, e := range s.unfinished {
 			if e.NotBefore > from {
 				wait = min(wait, min(e.NotBefore.Sub(from), job.Minute).Duration())
 			}
@@ -149,15 +149,15 @@ func (r *Runner) sleep() time.Duration {
 	return wait
 }
 
-func (r *Runner) logTrouble(err error) {
-	if err != nil && !r.failing {
+func (r *Runner) logErrorOnce(err error) {
+	if err != nil && !r.errorLogged {
 		r.cfg.Log.Error("local schedules wait", "error", err)
 	}
-	r.failing = err != nil
+	r.errorLogged = err != nil
 }
 
-// do runs f in Run's goroutine, unless that has ended.
-func (r *Runner) do(f func()) {
+// runOnLoop runs f in Run's goroutine, unless that has ended.
+func (r *Runner) runOnLoop(f func()) {
 	ran := make(chan struct{})
 	select {
 	case r.calls <- func() { f(); close(ran) }:
@@ -168,7 +168,7 @@ func (r *Runner) do(f func()) {
 
 // Drain has nothing begin any more, and returns a channel that is closed when nothing runs.
 func (r *Runner) Drain() <-chan struct{} {
-	r.do(func() { r.draining = true })
+	r.runOnLoop(func() { r.draining = true })
 	return r.idle
 }
 
@@ -177,7 +177,7 @@ func (r *Runner) Idle() <-chan struct{} { return r.idle }
 
 // Abort is Drain that also ends the contexts of the attempts.
 func (r *Runner) Abort(cause error) <-chan struct{} {
-	r.do(func() {
+	r.runOnLoop(func() {
 		r.draining = true
 		for _, cancel := range r.running {
 			cancel(cause)
@@ -192,9 +192,9 @@ func (r *Runner) Receive(m *wire.Message) {
 	case m.Welcome != nil:
 		r.welcomed.Store(true)
 	case m.Schedules != nil:
-		r.list.Store(m.Schedules)
+		r.pendingList.Store(m.Schedules)
 	case m.TicksAck != nil:
-		r.ack.Store(m.TicksAck)
+		r.pendingAck.Store(m.TicksAck)
 	}
 	select {
 	case r.wake <- struct{}{}:
@@ -202,16 +202,16 @@ func (r *Runner) Receive(m *wire.Message) {
 	}
 }
 
-// receive handles what Receive has left.
-func (r *Runner) receive() error {
+// processReceived handles what Receive has left.
+func (r *Runner) processReceived() error {
 	if r.welcomed.Swap(false) {
-		r.asked, r.report.patience = time.Time{}, 0
+		r.listRequestedAt, r.report.backoff = time.Time{}, 0
 	}
-	if ack := r.ack.Swap(nil); ack != nil {
-		r.acknowledged(ack)
+	if ack := r.pendingAck.Swap(nil); ack != nil {
+		r.handleAck(ack)
 	}
-	if list := r.list.Swap(nil); list != nil {
-		return r.replace(list)
+	if list := r.pendingList.Swap(nil); list != nil {
+		return r.replaceSchedules(list)
 	}
 	return nil
 }

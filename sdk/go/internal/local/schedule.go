@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// definition is the file of a schedule.
-type definition struct {
+// storedSchedule is the file of a schedule.
+type storedSchedule struct {
 	Row job.Schedule `json:"schedule"`
 	// Cursor is the last planned time that was decided.
 	Cursor job.Time `json:"cursor,omitzero"`
@@ -27,35 +27,35 @@ type definition struct {
 
 // schedule is a local schedule with its queue.
 type schedule struct {
-	definition
+	storedSchedule
 	rule *cron.Rule
 	// queue has the ticks that are not acknowledged, open those of them whose jobs have not
 	// ended; the oldest first.
-	queue, open []*entry
-	// announced is the revision that the cluster knows to be here.
-	announced uint64
-	removed   bool
+	queue, unfinished []*tickEntry
+	// ackedRevision is the revision that the cluster knows to be here.
+	ackedRevision uint64
+	removed       bool
 }
 
-// from returns the moment after which ticks are still to be decided.
-func (s *schedule) from() job.Time { return max(s.Cursor, s.Changed) }
+// decidedThrough returns the moment after which ticks are still to be decided.
+func (s *schedule) decidedThrough() job.Time { return max(s.Cursor, s.Changed) }
 
-// fireAt returns when there is something to decide, zero for never.
-func (s *schedule) fireAt() job.Time {
+// nextFireTime returns when there is something to decide, zero for never.
+func (s *schedule) nextFireTime() job.Time {
 	if s.Row.Paused {
 		return s.Row.PausedUntil
 	}
-	next := due.Next(s.rule, s.from())
+	next := due.Next(s.rule, s.decidedThrough())
 	if next == 0 {
 		return 0
 	}
 	return due.FireAt(&s.Row, next)
 }
 
-// due returns the ticks that can be decided now.
-func (s *schedule) due(now job.Time) []job.Tick {
+// dueTicks returns the ticks that can be decided now.
+func (s *schedule) dueTicks(now job.Time) []job.Tick {
 	const reason = "it was planned before the agent had the schedule in its present folder"
-	if before := due.SkippedRange(s.rule, s.from(), s.Adopted, job.TickUnknown, reason); before != nil {
+	if before := due.SkippedRange(s.rule, s.decidedThrough(), s.Adopted, job.TickUnknown, reason); before != nil {
 		return before
 	}
 	if until := s.Row.PausedUntil; s.Row.Paused && until != 0 && until <= now {
@@ -65,18 +65,18 @@ func (s *schedule) due(now job.Time) []job.Tick {
 		return nil
 	}
 	row := s.Row
-	row.Cursor, row.PausedThrough = s.from(), s.Resumed
+	row.Cursor, row.PausedThrough = s.decidedThrough(), s.Resumed
 	return due.Ticks(&row, s.rule, now)
 }
 
-// decide puts the ticks that are due into the queue.
-func (r *Runner) decide(s *schedule, now job.Time) error {
-	for _, t := range s.due(now) {
-		if r.full() {
-			return fmt.Errorf("ticks that are not reported take the %d bytes that the folder has for them", r.cfg.Size)
+// enqueueDueTicks puts the ticks that are due into the queue.
+func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
+	for _, t := range s.dueTicks(now) {
+		if r.diskFull() {
+			return fmt.Errorf("ticks that are not reported take the %d bytes that the folder has for them", r.cfg.MaxBytes)
 		}
-		if t.Action.Fires() && len(s.open) > 0 {
-			r.overlap(s, &t)
+		if t.Action.Fires() && len(s.unfinished) > 0 {
+			r.applyOverlapPolicy(s, &t)
 		}
 		if err := r.enqueue(s, t); err != nil {
 			return err
@@ -85,19 +85,19 @@ func (r *Runner) decide(s *schedule, now job.Time) error {
 	return nil
 }
 
-// overlap applies the policy to a tick that would fire while jobs have not ended.
-func (r *Runner) overlap(s *schedule, t *job.Tick) {
-	newest := s.open[len(s.open)-1].planned.String()
+// applyOverlapPolicy applies the policy to a tick that would fire while jobs have not ended.
+func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
+	newest := s.unfinished[len(s.unfinished)-1].planned.String()
 	switch s.Row.Overlap {
 	case job.OverlapAllow:
 	case job.OverlapSkip:
 		t.Action, t.Reason = job.TickSkipped, "the job of "+newest+" has not ended"
 	case job.OverlapQueueOne:
-		if len(s.open) > 1 {
+		if len(s.unfinished) > 1 {
 			t.Action, t.Reason = job.TickSkipped, "the tick of "+newest+" waits already"
 		}
 	case job.OverlapCancelRunning:
-		for _, e := range slices.Clone(s.open) {
+		for _, e := range slices.Clone(s.unfinished) {
 			r.supersede(e)
 		}
 	}
@@ -105,7 +105,7 @@ func (r *Runner) overlap(s *schedule, t *job.Tick) {
 
 // enqueue writes a tick to disk, which decides it.
 func (r *Runner) enqueue(s *schedule, t job.Tick) error {
-	e := &entry{schedule: s, planned: t.Planned, record: &record{Tick: wire.Tick{
+	e := &tickEntry{schedule: s, planned: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
 		After: int64(s.Cursor), Planned: int64(t.Planned), Through: int64(t.Through), Count: t.Count, AtLeast: t.AtLeast,
 		Action: t.Action.String(), Reason: t.Reason,
 	}}}
@@ -114,25 +114,25 @@ func (r *Runner) enqueue(s *schedule, t job.Tick) error {
 		e.Spec = &spec
 		e.Tick.Job = &wire.TickJob{Type: spec.Type, Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, MaxAttempts: spec.MaxAttempts}
 	}
-	if err := r.save(e); err != nil {
+	if err := r.saveTick(e); err != nil {
 		return err
 	}
-	s.add(e, max(t.Planned, t.Through))
+	s.appendTick(e, max(t.Planned, t.Through))
 	return nil
 }
 
-// add appends a tick that is on disk, and moves the cursor to its last planned time.
-func (s *schedule) add(e *entry, through job.Time) {
+// appendTick appends a tick that is on disk, and moves the cursor to its last planned time.
+func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 	s.Cursor = max(s.Cursor, through)
 	s.queue = append(s.queue, e)
-	if !e.ended() {
-		s.open = append(s.open, e)
+	if !e.finished() {
+		s.unfinished = append(s.unfinished, e)
 	}
 }
 
-// replace makes the schedules those of a list. After an error the list is asked for again.
-func (r *Runner) replace(m *wire.Schedules) error {
-	r.version = ""
+// replaceSchedules makes the schedules those of a list. After an error the list is asked for again.
+func (r *Runner) replaceSchedules(m *wire.Schedules) error {
+	r.listVersion = ""
 	rows := make([]job.Schedule, len(m.List))
 	for i, x := range m.List {
 		if err := json.Unmarshal(x.Schedule, &rows[i]); err != nil {
@@ -143,32 +143,32 @@ func (r *Runner) replace(m *wire.Schedules) error {
 	r.schedules = slices.DeleteFunc(r.schedules, func(s *schedule) bool {
 		// After a restore the cluster may give an id a second time.
 		if !slices.ContainsFunc(rows, func(x job.Schedule) bool { return x.ID == s.Row.ID && x.CreatedAt == s.Row.CreatedAt }) {
-			r.remove(s)
+			r.removeSchedule(s)
 		}
 		return s.removed
 	})
 	var err error
 	for i := range rows {
-		if wrong := r.set(&rows[i], job.Time(m.Now)); wrong != nil {
+		if wrong := r.upsertSchedule(&rows[i], job.Time(m.Now)); wrong != nil {
 			err = errors.Join(err, fmt.Errorf("schedule %s: %w", rows[i].Name, wrong))
 		}
 	}
 	if err == nil {
-		r.version = m.Version
+		r.listVersion = m.Version
 	}
 	return err
 }
 
-// set adds a schedule, or gives it the definition that the leader has sent at a moment.
-func (r *Runner) set(row *job.Schedule, sent job.Time) error {
+// upsertSchedule adds a schedule, or gives it the definition that the leader has sent at a moment.
+func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 	rule, err := due.CompileRule(row)
 	if err != nil {
 		return err
 	}
-	s := r.find(row.ID)
+	s := r.findSchedule(row.ID)
 	if s == nil {
-		s = &schedule{definition: definition{Row: *row, Cursor: row.Cursor, Adopted: sent}, rule: rule}
-		if err := r.saveDefinition(&s.definition); err != nil {
+		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.Cursor, Adopted: sent}, rule: rule}
+		if err := r.saveDefinition(&s.storedSchedule); err != nil {
 			return err
 		}
 		if err := r.loadQueue(s); err != nil { // it has one when its own file was damaged
@@ -181,13 +181,13 @@ func (r *Runner) set(row *job.Schedule, sent job.Time) error {
 	s.Cursor = max(s.Cursor, row.Cursor) // the folder may be an old copy
 	changed := !s.Row.SameTimes(&row.ScheduleSpec)
 	if changed {
-		for _, t := range due.SkippedRange(s.rule, s.from(), sent, job.TickChanged, "the schedule got other times before it fired") {
+		for _, t := range due.SkippedRange(s.rule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
 			if err := r.enqueue(s, t); err != nil {
 				return err
 			}
 		}
 	}
-	next := s.definition
+	next := s.storedSchedule
 	next.Row = *row
 	if changed {
 		next.Changed = sent
@@ -198,14 +198,14 @@ func (r *Runner) set(row *job.Schedule, sent job.Time) error {
 	if err := r.saveDefinition(&next); err != nil {
 		return err
 	}
-	s.definition, s.rule, s.announced = next, rule, 0
-	if n := len(s.open); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.open[n-1].last() == nil {
-		r.giveUp(s.open[n-1], job.TickPaused, "the schedule was paused while it waited")
+	s.storedSchedule, s.rule, s.ackedRevision = next, rule, 0
+	if n := len(s.unfinished); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinished[n-1].lastAttempt() == nil {
+		r.abandon(s.unfinished[n-1], job.TickPaused, "the schedule was paused while it waited")
 	}
 	return nil
 }
 
-func (r *Runner) find(id job.ID) *schedule {
+func (r *Runner) findSchedule(id job.ID) *schedule {
 	if i := slices.IndexFunc(r.schedules, func(s *schedule) bool { return s.Row.ID == id }); i >= 0 {
 		return r.schedules[i]
 	}

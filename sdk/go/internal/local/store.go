@@ -20,12 +20,12 @@ import (
 
 const (
 	scheduleSuffix, tickSuffix = ".schedule", ".tick"
-	// block is the unit in which files take room on a disk, in bytes.
-	block = 4 << 10
+	// diskBlockSize is the unit in which files take room on a disk, in bytes.
+	diskBlockSize = 4 << 10
 )
 
-// record is the file of a tick.
-type record struct {
+// storedTick is the file of a tick.
+type storedTick struct {
 	Tick wire.Tick `json:"tick"`
 	// Spec is the job that is to be executed; nil when it has ended, or the tick has none.
 	Spec       *job.Spec `json:"spec,omitempty"`
@@ -36,95 +36,95 @@ type record struct {
 	Checkpoint []byte    `json:"checkpoint,omitempty"`
 }
 
-// entry is a tick in the queue of its schedule.
-type entry struct {
+// tickEntry is a tick in the queue of its schedule.
+type tickEntry struct {
 	// record is nil once the tick has ended and is on disk: results don't wait in memory.
-	*record
+	*storedTick
 	schedule   *schedule
 	planned    job.Time
 	size       int64 // bytes on disk
 	superseded bool
 }
 
-func (e *entry) ended() bool { return e.record == nil || e.Spec == nil }
+func (e *tickEntry) finished() bool { return e.storedTick == nil || e.Spec == nil }
 
-func (e *entry) end() {
+func (e *tickEntry) markFinished() {
 	e.Spec, e.Checkpoint = nil, nil
-	e.schedule.open = slices.DeleteFunc(e.schedule.open, func(x *entry) bool { return x == e })
+	e.schedule.unfinished = slices.DeleteFunc(e.schedule.unfinished, func(x *tickEntry) bool { return x == e })
 }
 
-// last returns the newest attempt of the tick's job, nil before the first.
-func (e *entry) last() *wire.TickAttempt {
+// lastAttempt returns the newest attempt of the tick's job, nil before the first.
+func (e *tickEntry) lastAttempt() *wire.TickAttempt {
 	if all := e.Tick.Job.Attempts; len(all) > 0 {
 		return &all[len(all)-1]
 	}
 	return nil
 }
 
-func (r *Runner) full() bool { return r.used >= r.cfg.Size }
+func (r *Runner) diskFull() bool { return r.usedBytes >= r.cfg.MaxBytes }
 
 func (r *Runner) scheduleFile(id job.ID) string {
 	return filepath.Join(r.cfg.Dir, id.String()+scheduleSuffix)
 }
 
 // tickFile returns a name that sorts by the planned time.
-func (r *Runner) tickFile(e *entry) string {
+func (r *Runner) tickFile(e *tickEntry) string {
 	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%d-%015d%s", e.schedule.Row.ID, int64(e.planned), tickSuffix))
 }
 
-func (r *Runner) saveDefinition(d *definition) error {
-	_, err := write(r.scheduleFile(d.Row.ID), d)
+func (r *Runner) saveDefinition(d *storedSchedule) error {
+	_, err := writeChecksummed(r.scheduleFile(d.Row.ID), d)
 	return err
 }
 
-func (r *Runner) save(e *entry) error {
+func (r *Runner) saveTick(e *tickEntry) error {
 	if e.schedule.removed {
 		return nil
 	}
-	size, err := write(r.tickFile(e), e.record)
+	size, err := writeChecksummed(r.tickFile(e), e.storedTick)
 	if err == nil {
-		r.stored(e, size)
+		r.accountTickFile(e, size)
 	}
 	return err
 }
 
-// saveOrKeep saves what has happened already. When that fails it is reported from memory.
-func (r *Runner) saveOrKeep(e *entry) {
-	if err := r.save(e); err != nil {
+// saveTickOrWarn saves what has happened already. When that fails it is reported from memory.
+func (r *Runner) saveTickOrWarn(e *tickEntry) {
+	if err := r.saveTick(e); err != nil {
 		r.cfg.Log.Warn("the end of an attempt was not written to disk, and is lost if the agent ends before it is reported",
 			"schedule", e.schedule.Row.Name, "error", err)
 	}
 }
 
-// stored counts the file of a tick.
-func (r *Runner) stored(e *entry, size int) {
-	r.used -= e.size
-	e.size = int64(size+block-1) / block * block
-	r.used += e.size
-	if e.ended() {
-		e.record = nil
+// accountTickFile counts the file of a tick.
+func (r *Runner) accountTickFile(e *tickEntry, size int) {
+	r.usedBytes -= e.size
+	e.size = int64(size+diskBlockSize-1) / diskBlockSize * diskBlockSize
+	r.usedBytes += e.size
+	if e.finished() {
+		e.storedTick = nil
 	}
 }
 
-// forget removes the first n ticks of a queue. A file that stays is reported once more by the next
+// removeTicks removes the first n ticks of a queue. A file that stays is reported once more by the next
 // process, which does no harm.
-func (r *Runner) forget(s *schedule, n int) {
+func (r *Runner) removeTicks(s *schedule, n int) {
 	for i, e := range s.queue[:n] {
-		r.used -= e.size
-		if s.removed || i < len(s.queue)-1 || r.saveDefinition(&s.definition) == nil {
+		r.usedBytes -= e.size
+		if s.removed || i < len(s.queue)-1 || r.saveDefinition(&s.storedSchedule) == nil {
 			_ = os.Remove(r.tickFile(e))
 		}
 	}
 	s.queue = slices.Delete(s.queue, 0, n)
 }
 
-// remove forgets a schedule that the cluster no longer has. Attempts that run go on.
-func (r *Runner) remove(s *schedule) {
+// removeSchedule forgets a schedule that the cluster no longer has. Attempts that run go on.
+func (r *Runner) removeSchedule(s *schedule) {
 	r.cfg.Log.Warn("local schedule removed", "schedule", s.Row.Name, "unreported_ticks", len(s.queue))
 	s.removed = true
 	// Without its ticks the schedule would fire them again, so they stay if it does.
 	if err := os.Remove(r.scheduleFile(s.Row.ID)); err == nil || errors.Is(err, os.ErrNotExist) {
-		r.forget(s, len(s.queue))
+		r.removeTicks(s, len(s.queue))
 	}
 }
 
@@ -136,7 +136,7 @@ func (r *Runner) load() error {
 	}
 	for _, name := range names {
 		s := new(schedule)
-		if _, err = read(name, &s.definition); err == nil {
+		if _, err = readChecksummed(name, &s.storedSchedule); err == nil {
 			s.rule, err = due.CompileRule(&s.Row)
 		}
 		if err != nil {
@@ -162,16 +162,16 @@ func (r *Runner) loadQueue(s *schedule) error {
 		if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d", &id, &planned); err != nil || job.ID(id) != s.Row.ID {
 			continue
 		}
-		e := &entry{schedule: s, planned: job.Time(planned)}
+		e := &tickEntry{schedule: s, planned: job.Time(planned)}
 		rec, size, err := r.readTick(e)
 		if err != nil {
 			return err
 		}
-		e.record = rec
-		s.add(e, job.Time(max(planned, rec.Tick.Through)))
-		r.stored(e, size)
-		if !e.ended() && e.last() != nil && e.last().Outcome == "" {
-			r.finish(e, nil)
+		e.storedTick = rec
+		s.appendTick(e, job.Time(max(planned, rec.Tick.Through)))
+		r.accountTickFile(e, size)
+		if !e.finished() && e.lastAttempt() != nil && e.lastAttempt().Outcome == "" {
+			r.finishAttempt(e, nil)
 		}
 	}
 	return nil
@@ -179,21 +179,21 @@ func (r *Runner) loadQueue(s *schedule) error {
 
 // readTick returns the record of a tick and the size of its file. Of one that is damaged only the
 // planned time is known, from its name. An error is one that passes.
-func (r *Runner) readTick(e *entry) (*record, int, error) {
-	rec := new(record)
-	size, err := read(r.tickFile(e), rec)
+func (r *Runner) readTick(e *tickEntry) (*storedTick, int, error) {
+	rec := new(storedTick)
+	size, err := readChecksummed(r.tickFile(e), rec)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, os.ErrPermission) {
 		return nil, 0, err
 	}
 	if err != nil {
 		r.cfg.Log.Error("a tick can't be read, and is reported as unknown", "file", r.tickFile(e), "error", err)
-		rec = &record{Tick: wire.Tick{Planned: int64(e.planned), Action: job.TickUnknown.String(), Reason: "its file on the agent can't be read"}}
+		rec = &storedTick{Tick: wire.Tick{Planned: int64(e.planned), Action: job.TickUnknown.String(), Reason: "its file on the agent can't be read"}}
 	}
 	return rec, size, nil
 }
 
-// write stores v as a line of JSON followed by its checksum, and returns the size of the file.
-func write(name string, v any) (int, error) {
+// writeChecksummed stores v as a line of JSON followed by its checksum, and returns the size of the file.
+func writeChecksummed(name string, v any) (int, error) {
 	var text bytes.Buffer
 	enc := json.NewEncoder(&text)
 	enc.SetEscapeHTML(false)
@@ -204,8 +204,8 @@ func write(name string, v any) (int, error) {
 	return len(data), atomicfs.WriteFile(name, data)
 }
 
-// read is the reverse of write.
-func read(name string, v any) (int, error) {
+// readChecksummed is the reverse of write.
+func readChecksummed(name string, v any) (int, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
 		return 0, err

@@ -1,0 +1,96 @@
+package builtin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// Register gives a the handlers echo, sleep and fail.
+func Register(a *agent.Agent) {
+	agent.Handle(a, "echo", handleEcho)
+	agent.Handle(a, "sleep", handleSleep)
+	agent.Handle(a, "fail", handleFail)
+}
+
+// handleEcho returns the payload as it came: JSON as JSON, bytes as bytes.
+func handleEcho(_ context.Context, j *agent.Job[[]byte]) (any, error) {
+	if len(j.PayloadBytes) > 0 {
+		return j.PayloadBytes, nil
+	}
+	return j.Payload, nil
+}
+
+// sleepResult is the result of sleep.
+type sleepResult struct {
+	Slept job.Duration `json:"slept"`
+}
+
+// handleSleep waits for as long as {"for":"2s"} says, tells how far it is, and stops at
+// once when it is told to.
+func handleSleep(ctx context.Context, j *agent.Job[job.JSON]) (sleepResult, error) {
+	var p struct {
+		For *job.Duration `json:"for"`
+	}
+	if err := decodePayload(j, &p, `{"for":"2s"}`); err != nil {
+		return sleepResult{}, err
+	}
+	if p.For == nil {
+		return sleepResult{}, badPayloadError("must say for how long, as in {\"for\":\"2s\"}")
+	}
+	length := p.For.Duration()
+	began := time.Now()
+	done := time.NewTimer(length)
+	defer done.Stop()
+	tick := time.NewTicker(max(length/100, 100*time.Millisecond))
+	defer tick.Stop()
+	for {
+		select {
+		case <-done.C:
+			j.Progress(100, "slept "+p.For.String())
+			return sleepResult{*p.For}, nil
+		case <-tick.C:
+			j.Progress(100*float64(time.Since(began))/float64(length), "sleeping")
+		case <-ctx.Done():
+			return sleepResult{}, context.Cause(ctx)
+		}
+	}
+}
+
+// failResult is the result of fail, when it no longer fails.
+type failResult struct {
+	Attempt int `json:"attempt"`
+}
+
+// handleFail fails as {"message","kind","permanent","snooze","times"} says: the first so many
+// attempts, or every one when times is absent.
+func handleFail(_ context.Context, j *agent.Job[job.JSON]) (failResult, error) {
+	var p struct {
+		Message   string        `json:"message"`
+		Kind      string        `json:"kind"`
+		Permanent bool          `json:"permanent"`
+		Snooze    *job.Duration `json:"snooze"`
+		Times     *int          `json:"times"`
+	}
+	if err := decodePayload(j, &p, `{"message":"no disk"}`); err != nil {
+		return failResult{}, err
+	}
+	if p.Times != nil && *p.Times < 0 {
+		return failResult{}, badPayloadError("has %d as \"times\", which must not be negative", *p.Times)
+	}
+	if p.Times != nil && j.Attempt > *p.Times {
+		return failResult{j.Attempt}, nil
+	}
+	err := error(&agent.Error{Kind: p.Kind, Message: cmp.Or(p.Message, "failed as the payload asks")})
+	if p.Snooze != nil {
+		err = fmt.Errorf("%s: %w", cmp.Or(p.Message, "as the payload asks"), agent.Snooze(p.Snooze.Duration()))
+	}
+	if p.Permanent {
+		err = agent.Permanent(err)
+	}
+	return failResult{}, err
+}

@@ -1,0 +1,261 @@
+package builtin
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// agentProcess is an agent that can be killed and stopped.
+type agentProcess struct {
+	*fakeNode
+	cmd *exec.Cmd
+	// marker stands in the arguments of every process that its programs start.
+	marker string
+}
+
+// startAgent runs an agent with a lease of 5 s, which it counts as 2 s.
+func startAgent(t *testing.T, change func(*exec.Cmd)) *agentProcess {
+	t.Helper()
+	n, url := newFakeNode(t)
+	n.mu.Lock()
+	n.welcome.Lease, n.welcome.Margin, n.welcome.Heartbeat = 5000, 3000, 400
+	n.mu.Unlock()
+	p := &agentProcess{fakeNode: n, marker: fmt.Sprintf("3600.%09d", rand.IntN(1e9))}
+	p.cmd = exec.Command("/proc/self/exe", "play", "agent", url)
+	p.cmd.Stderr = os.Stderr
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if change != nil {
+		change(p.cmd)
+	}
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = p.cmd.Process.Kill()
+		_ = p.cmd.Wait()
+		for _, pid := range p.livePIDs() {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	})
+	<-n.received // the hello; it would not hear what came before
+	return p
+}
+
+// script makes the payload of a shell script, in which MARK is a number of seconds, and $0
+// the script itself.
+func (p *agentProcess) script(text string) string {
+	text = strings.ReplaceAll(text, "MARK", p.marker)
+	return fmt.Sprintf(`{"argv":["sh","-c",%q,%q]}`, text, text)
+}
+
+// livePIDs are the processes with the mark that have not ended.
+func (p *agentProcess) livePIDs() (pids []int) {
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, f := range files {
+		var pid int
+		if _, err := fmt.Sscanf(f, "/proc/%d/", &pid); err != nil {
+			continue
+		}
+		if b, err := os.ReadFile(f); err == nil && strings.Contains(string(b), p.marker) && processAlive(pid) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// waitForProcesses waits until so many processes with the mark live.
+func (p *agentProcess) waitForProcesses(count int) {
+	p.t.Helper()
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		n := len(p.livePIDs())
+		if count == 0 && n == 0 || count > 0 && n >= count {
+			return
+		}
+		if time.Now().After(deadline) {
+			p.t.Fatalf("%d processes live, want %d", n, count)
+		}
+	}
+}
+
+// runawayScript is a program that doesn't want to end, and hides what it starts: in a session
+// of its own, as a daemon without files, and without an environment. It begins 6 sleeps
+// and shells.
+const runawayScript = `trap '' TERM
+setsid sh -c 'trap "" TERM; sleep MARK; :' &
+setsid sh -c '(setsid sleep MARK </dev/null >/dev/null 2>&1 &)' &
+env -i sleep MARK &
+exec >&- 2>&-
+while :; do sleep MARK; done`
+
+// forkBombScript starts 127 processes, each in a session of its own.
+const forkBombScript = `trap '' TERM
+n=$((${1:-6}-1))
+[ $n -lt 0 ] || { setsid sh -c "$0" "$0" $n & setsid sh -c "$0" "$0" $n & }
+sleep MARK; :`
+
+func TestExecStopsWithAgentBeforeLeaseExpires(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
+	t.Parallel()
+	for _, tt := range []struct {
+		name, script string
+		processes    int
+		end          func(*agentProcess)
+	}{
+		{"when the agent is killed", runawayScript, 6, func(p *agentProcess) { _ = p.cmd.Process.Kill() }},
+		{"when the agent's whole process group is killed", runawayScript, 6, func(p *agentProcess) { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }},
+		{"when the agent is stopped", runawayScript, 6, func(p *agentProcess) { _ = p.cmd.Process.Signal(syscall.SIGSTOP) }},
+		{"when the agent's whole process group is stopped", runawayScript, 6, func(p *agentProcess) { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGSTOP) }},
+		{"when the cluster doesn't answer", runawayScript, 6, func(p *agentProcess) { p.stopHeartbeatAcks() }},
+		{"when the cluster doesn't answer and the job was cancelled before", runawayScript, 6, func(p *agentProcess) {
+			p.cancel(1)
+			p.stopHeartbeatAcks()
+		}},
+		{"when the cluster has dropped the job that was cancelled before", runawayScript, 6, func(p *agentProcess) {
+			p.cancel(1)
+			p.toAgent <- wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 5, Drop: true}}
+		}},
+		{"when the agent is killed and there are many", forkBombScript, 127, func(p *agentProcess) { _ = p.cmd.Process.Kill() }},
+		{"when the agent is killed while they become many", forkBombScript, 20, func(p *agentProcess) { _ = p.cmd.Process.Kill() }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			p := startAgent(t, nil)
+			p.submit("exec", p.script(tt.script))
+			p.waitForProcesses(tt.processes)
+			tt.end(p)
+			p.waitForProcesses(0)
+			if late := time.Since(p.leaseExpiry()); late > 0 {
+				t.Errorf("the last process ended %s after the lease", late)
+			}
+		})
+	}
+}
+
+func TestExecCannotReadAgentSecrets(t *testing.T) {
+	t.Parallel()
+	const secret = "orr_not_for_programs"
+	inherited, err := os.Create(filepath.Join(t.TempDir(), secret))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inherited.Close()
+	run := func(t *testing.T, user *syscall.Credential, script string) execResult {
+		p := startAgent(t, func(cmd *exec.Cmd) {
+			cmd.Env = append(os.Environ(), "ORRERY_TOKEN="+secret)
+			cmd.ExtraFiles = []*os.File{inherited, inherited, inherited}
+			cmd.SysProcAttr.Credential = user
+			cmd.Dir = "/"
+		})
+		return execResultOf(t, p.run("exec", strings.Replace(p.script(script), "{", fmt.Sprintf(`{"env":{"AGENT":"%d"},`, p.cmd.Process.Pid), 1)))
+	}
+	users := map[string]*syscall.Credential{"as the test's user": nil}
+	if os.Geteuid() == 0 {
+		users["as another user"] = &syscall.Credential{Uid: 65534, Gid: 65534}
+	}
+	for name, user := range users {
+		t.Run(name, func(t *testing.T) {
+			out := run(t, user, `env
+ls -l /proc/self/fd
+for p in self $PPID $AGENT; do
+	tr '\0' '\n' </proc/$p/environ
+	tr '\0' ' ' </proc/$p/cmdline
+done; :`)
+			if strings.Contains(out.Stdout, secret) || !strings.Contains(out.Stdout, "ORRERY_JOB_ID=1") || !strings.Contains(out.Stdout, "orrery-exec") {
+				t.Errorf("a program sees %s\n%s", out.Stdout, out.Stderr)
+			}
+			if user == nil && os.Geteuid() == 0 {
+				return // root may see everything
+			}
+			out = run(t, user, `for p in $PPID $AGENT; do head -c1 /proc/$p/environ; ls /proc/$p/fd/; head -c1 /proc/$p/mem; done; :`)
+			if out.Stdout != "" || strings.Count(out.Stderr, "ermission denied") != 6 {
+				t.Errorf("a program sees %q\n%s", out.Stdout, out.Stderr)
+			}
+		})
+	}
+}
+
+func TestExecAfterAStopReportsNothing(t *testing.T) {
+	t.Parallel()
+	p := startAgent(t, nil)
+	p.submit("exec", p.script("sleep MARK"))
+	p.waitForProcesses(1)
+	_ = p.cmd.Process.Signal(syscall.SIGSTOP)
+	p.waitForProcesses(0)
+	_ = p.cmd.Process.Signal(syscall.SIGCONT)
+	// The lease may be thought good again before the end of the program is seen, but its
+	// end says nothing about the job: others decide about that.
+	for p.submit("echo", `1`); ; {
+		m := <-p.received
+		if m.Result != nil && m.Result.Job == 2 {
+			break
+		}
+		if m.Result != nil {
+			t.Fatalf("result %+v, %+v", m.Result, m.Result.Error)
+		}
+	}
+}
+
+// killSupervisorScript are programs that leave nobody to look after them. What they start
+// before and after is nowhere near them any more.
+var killSupervisorScript = map[string]string{
+	"at once":             `kill -9 $PPID; sleep MARK; :`,
+	"after what it hides": strings.Replace(runawayScript, "exec >&-", "kill -9 $PPID\nexec >&-", 1),
+	"among many":          `[ -n "$1" ] || kill -9 $PPID` + "\n" + forkBombScript,
+}
+
+func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
+	t.Parallel()
+	for name, script := range killSupervisorScript {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := startAgent(t, nil)
+			if o := p.run("exec", p.script(script)); o.Error == nil || o.Error.Kind != "unsupervised" || strings.Contains(o.Error.Message, "may live on") {
+				t.Errorf("got %+v", o.Error)
+			}
+			if left := p.livePIDs(); len(left) > 0 {
+				t.Errorf("%d processes live on", len(left))
+			}
+			if out := execResultOf(t, p.run("exec", `{"argv":["echo","again"]}`)); out.Stdout != "again\n" {
+				t.Errorf("the next one: %+v", out)
+			}
+		})
+	}
+}
+
+func TestExecWaitsForPreviousAgentProcesses(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
+	t.Parallel()
+	p := startAgent(t, nil)
+	p.submit("exec", p.script(forkBombScript))
+	p.waitForProcesses(20)
+	_ = p.cmd.Process.Kill()
+	_ = p.cmd.Wait()
+	again := exec.Command("/proc/self/exe", p.cmd.Args[1:]...)
+	again.Stderr = os.Stderr
+	if err := again.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		_ = again.Process.Kill()
+		_ = again.Wait()
+	}()
+	for m := range p.received {
+		if m.Hello != nil {
+			break
+		}
+	}
+	if left := p.livePIDs(); len(left) > 0 {
+		t.Errorf("the agent is back, and of the one before %d processes live", len(left))
+	}
+}

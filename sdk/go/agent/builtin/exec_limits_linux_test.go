@@ -1,0 +1,128 @@
+package builtin
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+func TestExecFiles(t *testing.T) {
+	folders := t.TempDir()
+	t.Setenv("TMPDIR", folders)
+	n := setup(t)
+	t.Run("are put in before and taken out after", func(t *testing.T) {
+		n.t = t
+		out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","./up.sh <src/a.txt >b.txt; printf '\\377' >c.bin; mkdir -p out; echo 1 >out/1; echo 2 >out/2; cat raw"],
+			"files":{"src/a.txt":"hello","up.sh":"#!/bin/sh\ntr a-z A-Z","raw":{"base64":"aGk="}},"outputs":["b.txt","c.bin","out/*","none*"]}`))
+		got, _ := json.Marshal(out.Files)
+		if want := `{"b.txt":"HELLO","c.bin":{"base64":"/w=="},"out/1":"1\n","out/2":"2\n"}`; string(got) != want || out.Stdout != "hi" {
+			t.Errorf("got %s and %q", got, out.Stdout)
+		}
+	})
+	t.Run("dir is below the folder", func(t *testing.T) {
+		n.t = t
+		if out := execResultOf(t, n.run("exec", `{"argv":["cat","f"],"dir":"sub","files":{"sub/f":"x"}}`)); out.Stdout != "x" {
+			t.Errorf("got %+v", out)
+		}
+	})
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte("orr_secret"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ name, payload, kind, words string }{
+		{"out of the folder", `{"argv":["true"],"files":{"../x":"y"}}`, "bad_payload", `"../x"`},
+		{"an absolute path", `{"argv":["true"],"outputs":["/etc/passwd"]}`, "bad_payload", "/etc/passwd"},
+		{"a folder elsewhere", `{"argv":["true"],"dir":"/etc","outputs":["passwd"]}`, "bad_payload", "below the program's own folder"},
+		{"a link to a file elsewhere", fmt.Sprintf(`{"argv":["ln","-s",%q,"x"],"outputs":["x"]}`, secret), "no_output", "has not made"},
+		{"a link to a folder elsewhere", fmt.Sprintf(`{"argv":["ln","-s",%q,"x"],"outputs":["x/secret"]}`, filepath.Dir(secret)), "no_output", "has not made"},
+		{"a missing one", `{"argv":["true"],"outputs":["x"]}`, "no_output", "has not made the file x"},
+		{"too much", `{"argv":["sh","-c","head -c 2000000 /dev/zero >x"],"outputs":["x"]}`, "too_large", "x is one of 1.9MiB"},
+		{"too much by escapes", `{"argv":["sh","-c","head -c 300000 /dev/zero >x"],"outputs":["x"]}`, "too_large", "1MiB"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			n.t = t
+			assertFailure(t, n.run("exec", tt.payload), tt.kind, tt.words)
+		})
+	}
+	t.Run("a pipe holds nobody up", func(t *testing.T) {
+		n.t = t
+		if out := execResultOf(t, n.run("exec", `{"argv":["mkfifo","x"],"outputs":["x"]}`)); len(out.Files) != 0 {
+			t.Errorf("got %+v", out)
+		}
+	})
+	if left, _ := filepath.Glob(filepath.Join(folders, "*")); len(left) > 0 {
+		t.Errorf("folders were left behind: %s", left)
+	}
+}
+
+func TestExecLimits(t *testing.T) {
+	n := setupWith(t, func(a *agent.Agent) {
+		RegisterExec(a, ExecConfig{Limits: Limits{OpenFiles: 50, FileSize: 1 << 20}})
+	})
+	t.Run("hold for the program and what it starts", func(t *testing.T) {
+		n.t = t
+		out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","ulimit -n; ulimit -Hn; sh -c 'ulimit -n 51' || ulimit -f; ulimit -t"],"limits":{"cpu_time":"1500ms","open_files":40}}`))
+		if out.Stdout != "40\n40\n2048\n2\n" {
+			t.Errorf("got %+v", out)
+		}
+	})
+	t.Run("memory", func(t *testing.T) {
+		n.t = t
+		payload := `{"argv":["sh","-c","x=$(head -c 40000000 /dev/zero | tr '\\0' x); echo ${#x}"]%s}`
+		if out := execResultOf(t, n.run("exec", fmt.Sprintf(payload, ""))); out.Stdout != "40000000\n" {
+			t.Errorf("got %+v", out)
+		}
+		if o := n.run("exec", fmt.Sprintf(payload, `,"limits":{"memory":"20MiB"}`)); o.Error == nil {
+			t.Errorf("got %s", o.Result.Result)
+		}
+	})
+	t.Run("processor time", func(t *testing.T) {
+		n.t = t
+		assertFailure(t, n.run("exec", `{"argv":["sh","-c","while :; do :; done"],"limits":{"cpu_time":"1s"}}`), "exit", "CPU time limit exceeded")
+	})
+	for _, tt := range []struct{ name, payload, kind, words string }{
+		{"a program that there is not", `{"argv":["/no/such"]}`, "not_started", "no such file"},
+		{"more than the agent allows", `{"argv":["true"],"limits":{"open_files":51}}`, "not_allowed", "limits.open_files is 51, and this agent allows 50 at most"},
+		{"an unknown one", `{"argv":["true"],"limits":{"memroy":"1GiB"}}`, "bad_payload", `unknown field "memroy" (did you mean "memory"?)`},
+		{"no size", `{"argv":["true"],"limits":{"memory":"much"}}`, "bad_payload", `"much" is not a size such as 64MiB`},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			n.t = t
+			assertFailure(t, n.run("exec", tt.payload), tt.kind, tt.words)
+		})
+	}
+}
+
+func TestExecAsAnotherUser(t *testing.T) {
+	t.Parallel()
+	own, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if own.Uid != "0" {
+		n := setup(t)
+		assertFailure(t, n.run("exec", `{"argv":["id"],"user":"root"}`), "not_allowed", "only one that runs as root can")
+		return
+	}
+	n := setupWith(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Users: []string{"nobody", "daemon"}}) })
+	out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","id -un; id -Gn; echo $USER $HOME; cat in; echo out >out; test -r /etc/shadow || echo closed"],"files":{"in":"in\n"},"outputs":["out"]}`))
+	nobody, err := user.Lookup("nobody")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "nobody\nnogroup\nnobody " + nobody.HomeDir + "\nin\nclosed\n"; out.Stdout != want || string(out.Files["out"]) != "out\n" {
+		t.Errorf("got %+v, want %q", out, want)
+	}
+	if out := execResultOf(t, n.run("exec", `{"argv":["id","-un"],"user":"daemon","limits":{"open_files":30}}`)); out.Stdout != "daemon\n" {
+		t.Errorf("got %+v", out)
+	}
+	assertFailure(t, n.run("exec", `{"argv":["id"],"user":"root"}`), "not_allowed", "programs run as nobody or daemon on this agent, not as root")
+	assertFailure(t, n.run("exec", `{"argv":["id"],"group":"root"}`), "not_allowed", "nobody is not in the group root")
+	// What the agent could read and the program could not.
+	assertFailure(t, n.run("exec", `{"argv":["sh","-c","ln /etc/shadow x || : >x; exit 0"],"outputs":["y"]}`), "no_output", "y")
+}

@@ -1,0 +1,234 @@
+package builtin
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// fakeNode gives jobs to an agent over a real connection and passes on what it says.
+type fakeNode struct {
+	t         testing.TB
+	toAgent   chan wire.Message
+	received  chan wire.Message
+	lastJobID job.ID
+	welcome   wire.Welcome
+
+	mu sync.Mutex
+	// ignoreHeartbeats lets heartbeats go without an answer; renewed is when the last one came that
+	// was answered.
+	ignoreHeartbeats bool
+	leaseRenewedAt   time.Time
+}
+
+// newFakeNode listens for an agent.
+func newFakeNode(t testing.TB) (n *fakeNode, url string) {
+	t.Helper()
+	n = &fakeNode{
+		t: t, toAgent: make(chan wire.Message, 100), received: make(chan wire.Message, 10_000),
+		welcome: wire.Welcome{Session: "s", Lease: 60_000, Margin: 1000, Heartbeat: 20_000},
+	}
+	server := httptest.NewServer(n)
+	t.Cleanup(server.Close)
+	return n, server.URL
+}
+
+// handleHeartbeat answers a heartbeat, unless the node is mute.
+func (n *fakeNode) handleHeartbeat(hb *wire.Heartbeat) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.ignoreHeartbeats {
+		return
+	}
+	n.leaseRenewedAt = time.Now()
+	n.toAgent <- wire.Message{Beat: &wire.Beat{Seq: hb.Seq}}
+}
+
+// stopHeartbeatAcks ends the answers to heartbeats.
+func (n *fakeNode) stopHeartbeatAcks() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.ignoreHeartbeats = true
+}
+
+// leaseExpiry is when the cluster would give the agent's work to another.
+func (n *fakeNode) leaseExpiry() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.leaseRenewedAt.Add(time.Duration(n.welcome.Lease) * time.Millisecond)
+}
+
+// setup runs an agent with the handlers to try things out with and exec.
+func setup(t testing.TB) *fakeNode {
+	t.Helper()
+	return setupWith(t, func(a *agent.Agent) {
+		Register(a)
+		RegisterExec(a, ExecConfig{Grace: 300 * time.Millisecond, Env: []string{"PASSED_*"}})
+	})
+}
+
+// setupWith runs an agent with other handlers.
+func setupWith(t testing.TB, register func(*agent.Agent)) *fakeNode {
+	t.Helper()
+	n, url := newFakeNode(t)
+	a, err := agent.New(agent.Config{Addrs: []string{url}, Slots: 4, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	register(a)
+	ended := make(chan error, 1)
+	go func() { ended <- a.Run(t.Context()) }()
+	t.Cleanup(func() {
+		_ = a.Close()
+		if err := <-ended; err != nil {
+			t.Errorf("Run: %v", err)
+		}
+	})
+	if m := <-n.received; m.Hello == nil {
+		t.Fatalf("the first message is %+v", m)
+	}
+	return n
+}
+
+func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	n.mu.Lock()
+	mute := n.ignoreHeartbeats
+	n.mu.Unlock()
+	if mute {
+		http.Error(w, "no answer", http.StatusBadGateway)
+		return
+	}
+	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
+	if err != nil {
+		return
+	}
+	defer ws.CloseNow()
+	ws.SetReadLimit(wire.MaxFrame)
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case m := <-n.toAgent:
+				b, _ := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{m})
+				_ = ws.Write(context.Background(), websocket.MessageBinary, b) //nolint:usetesting // must not end with the test
+			}
+		}
+	}()
+	for {
+		_, b, err := ws.Read(ctx)
+		if err != nil {
+			return
+		}
+		msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.Limits{})
+		if err != nil {
+			n.t.Error(err)
+		}
+		for _, m := range msgs {
+			switch {
+			case m.Hello != nil:
+				n.mu.Lock()
+				n.leaseRenewedAt = time.Now()
+				welcome := n.welcome
+				n.mu.Unlock()
+				n.toAgent <- wire.Message{Welcome: &welcome}
+			case m.Heartbeat != nil:
+				n.handleHeartbeat(m.Heartbeat)
+			case m.Result != nil:
+				n.toAgent <- wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}}
+			}
+			n.received <- m
+		}
+	}
+}
+
+// submit gives the agent a job.
+func (n *fakeNode) submit(typ, payload string, mods ...func(*wire.Dispatch)) job.ID {
+	n.lastJobID++
+	d := &wire.Dispatch{Job: n.lastJobID, Fence: 5, Type: typ, Queue: "default", Attempt: 1, MaxAttempts: 5, Payload: job.JSON(payload)}
+	for _, m := range mods {
+		m(d)
+	}
+	n.toAgent <- wire.Message{Dispatch: d}
+	return n.lastJobID
+}
+
+// jobOutcome is what became of a job.
+type jobOutcome struct {
+	*wire.Result
+	lines    []wire.LogLine
+	progress []wire.Progress
+}
+
+// waitForOutcome collects what the agent says until the result comes. Seen, when not nil, is
+// called for each message.
+func (n *fakeNode) waitForOutcome(seen func(wire.Message)) jobOutcome {
+	n.t.Helper()
+	var o jobOutcome
+	for {
+		select {
+		case m := <-n.received:
+			switch {
+			case m.Log != nil:
+				o.lines = append(o.lines, m.Log.Lines...)
+			case m.Progress != nil:
+				o.progress = append(o.progress, *m.Progress)
+			case m.Result != nil:
+				o.Result = m.Result
+			}
+			if seen != nil {
+				seen(m)
+			}
+			if o.Result != nil {
+				return o
+			}
+		case <-time.After(30 * time.Second):
+			n.t.Fatal("no result came")
+		}
+	}
+}
+
+// decodeResult is the result of a job that went well.
+func decodeResult[R any](t *testing.T, o jobOutcome) (r R) {
+	t.Helper()
+	if o.Error != nil {
+		t.Fatalf("%s: %+v", o.Outcome, o.Error)
+	}
+	if err := json.Unmarshal(o.Result.Result, &r); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// assertFailure fails unless the outcome is a failure of this kind with these words.
+func assertFailure(t *testing.T, o jobOutcome, kind, words string) {
+	t.Helper()
+	if o.Error == nil || o.Error.Kind != kind || !strings.Contains(o.Error.Message, words) {
+		t.Errorf("got %s %+v, want %s with %q", o.Outcome, o.Error, kind, words)
+	}
+}
+
+// run is submit and wait.
+func (n *fakeNode) run(typ, payload string, mods ...func(*wire.Dispatch)) jobOutcome {
+	n.t.Helper()
+	n.submit(typ, payload, mods...)
+	return n.waitForOutcome(nil)
+}
+
+func (n *fakeNode) cancel(id job.ID) {
+	n.toAgent <- wire.Message{Cancel: &wire.Cancel{Job: id, Fence: 5, Reason: "enough"}}
+}

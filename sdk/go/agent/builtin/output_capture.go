@@ -1,0 +1,109 @@
+package builtin
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+const (
+	// stderrTailLines and stderrTailBytes bound what of stderr stands in a failure.
+	stderrTailLines = 10
+	stderrTailBytes = 2 << 10
+)
+
+// rawOutputWriter sends what a program writes as raw bytes.
+type rawOutputWriter struct{ job *agent.RawJob }
+
+// Write implements io.Writer. It never fails: Send only does when the program is being stopped,
+// and that must be able to write until it ends.
+func (s rawOutputWriter) Write(p []byte) (int, error) {
+	_ = s.job.Send(bytes.Clone(p))
+	return len(p), nil
+}
+
+// outputCapture takes what a program writes: it passes it on to the log, and keeps the head
+// and the tail. One goroutine writes; the rest is called after it has ended.
+type outputCapture struct {
+	log io.WriteCloser
+	// head is the first half of what is kept, tail the rest so far, cut to the last
+	// half now and then. total counts everything.
+	head, tail []byte
+	halfLimit  int
+	totalBytes int
+}
+
+func newOutputCapture(most int, log io.WriteCloser) *outputCapture {
+	return &outputCapture{log: log, halfLimit: most / 2}
+}
+
+// Write implements io.Writer; it never fails.
+func (s *outputCapture) Write(p []byte) (int, error) {
+	s.capture(p)
+	return s.log.Write(p)
+}
+
+// flush passes on a line that has no end.
+func (s *outputCapture) flush() { _ = s.log.Close() }
+
+func (s *outputCapture) capture(p []byte) {
+	s.totalBytes += len(p)
+	n := min(len(p), s.halfLimit-len(s.head))
+	s.head = append(s.head, p[:n]...)
+	s.tail = append(s.tail, p[n:]...)
+	if len(s.tail) > 2*s.halfLimit {
+		n := copy(s.tail, s.tail[len(s.tail)-s.halfLimit:])
+		s.tail = s.tail[:n]
+	}
+}
+
+// text returns what was written, at most about so many bytes of it and saying what
+// was left out, as valid UTF-8.
+func (s *outputCapture) text(most int) string {
+	half := min(most/2, s.halfLimit)
+	if s.totalBytes <= 2*half {
+		return toValidUTF8(string(s.head) + string(s.tail))
+	}
+	head := trimPartialRuneEnd(s.head[:min(half, len(s.head))])
+	tail := append(append([]byte(nil), s.head[len(head):]...), s.tail...)
+	tail = trimPartialRuneStart(tail[max(0, len(tail)-half):])
+	return toValidUTF8(string(head)) + fmt.Sprintf("\n[… %d bytes left out …]\n", s.totalBytes-len(head)-len(tail)) + toValidUTF8(string(tail))
+}
+
+// lastLines returns the last lines.
+func (s *outputCapture) lastLines() string {
+	b := bytes.TrimRight(append(append([]byte(nil), s.head...), s.tail...), "\r\n\t ")
+	if len(b) > stderrTailBytes {
+		b = trimPartialRuneStart(b[len(b)-stderrTailBytes:])
+	}
+	lines := strings.Split(toValidUTF8(string(b)), "\n")
+	return strings.Join(lines[max(0, len(lines)-stderrTailLines):], "\n")
+}
+
+func toValidUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+
+// trimPartialRuneStart and trimPartialRuneEnd leave out the part of a character at the edge of a cut.
+func trimPartialRuneStart(b []byte) []byte {
+	for i := range min(len(b), utf8.UTFMax) {
+		if utf8.RuneStart(b[i]) {
+			return b[i:]
+		}
+	}
+	return b
+}
+
+func trimPartialRuneEnd(b []byte) []byte {
+	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax); i-- {
+		if utf8.RuneStart(b[i]) {
+			if !utf8.FullRune(b[i:]) {
+				return b[:i]
+			}
+			break
+		}
+	}
+	return b
+}

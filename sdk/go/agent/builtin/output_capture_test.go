@@ -1,0 +1,93 @@
+package builtin
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// closeRecorder is a log.
+type closeRecorder struct {
+	strings.Builder
+
+	closed bool
+}
+
+// Close implements io.Closer.
+func (w *closeRecorder) Close() error {
+	w.closed = true
+	return nil
+}
+
+func TestOutputCapture(t *testing.T) {
+	t.Parallel()
+	write := func(most int, parts ...string) (s *outputCapture, log *closeRecorder) {
+		log = new(closeRecorder)
+		s = newOutputCapture(most, log)
+		for _, p := range parts {
+			if n, err := s.Write([]byte(p)); n != len(p) || err != nil {
+				t.Fatalf("Write: %d, %v", n, err)
+			}
+		}
+		s.flush()
+		return s, log
+	}
+	t.Run("everything goes to the log", func(t *testing.T) {
+		s, log := write(10, "one\ntw", "o\n", "", "\nlast")
+		if got := log.String(); got != "one\ntwo\n\nlast" || !log.closed {
+			t.Errorf("the log has %q, closed %v", got, log.closed)
+		}
+		if got := s.text(1000); got != "one\nt\n[… 3 bytes left out …]\n\nlast" {
+			t.Errorf("text: %q", got)
+		}
+	})
+	t.Run("head and tail are kept and the cut is stated", func(t *testing.T) {
+		for _, step := range []int{1, 7, 10_000} {
+			var all strings.Builder
+			for i := range 2000 {
+				fmt.Fprintf(&all, "%04d\n", i)
+			}
+			var parts []string
+			for s := all.String(); s != ""; {
+				n := min(step, len(s))
+				parts, s = append(parts, s[:n]), s[n:]
+			}
+			s, _ := write(100, parts...)
+			got := s.text(100)
+			if !strings.HasPrefix(got, "0000\n0001\n") || !strings.HasSuffix(got, "1998\n1999\n") || !strings.Contains(got, "[… 9900 bytes left out …]") {
+				t.Errorf("in steps of %d: %q", step, got)
+			}
+			if got := s.text(20); !strings.HasPrefix(got, "0000\n0001\n\n[… 9980") || !strings.HasSuffix(got, "1998\n1999\n") {
+				t.Errorf("with less: %q", got)
+			}
+			if got := s.lastLines(); !strings.HasSuffix(got, "1998\n1999") || strings.Count(got, "\n") != stderrTailLines-1 {
+				t.Errorf("last lines: %q", got)
+			}
+		}
+	})
+	t.Run("characters are not cut", func(t *testing.T) {
+		for most := 20; most < 30; most++ {
+			s, _ := write(most, strings.Repeat("ä€", 100))
+			for _, got := range []string{s.text(most), s.text(most - 7)} {
+				if strings.ContainsRune(got, '\uFFFD') || strings.Count(got, "left out") != 1 {
+					t.Errorf("of %d bytes: %q", most, got)
+				}
+			}
+		}
+	})
+	t.Run("what fits exactly is not cut", func(t *testing.T) {
+		s, _ := write(10, "0123456789")
+		if got := s.text(10); got != "0123456789" {
+			t.Errorf("got %q", got)
+		}
+	})
+	t.Run("output that grows when it is encoded is cut further", func(t *testing.T) {
+		s, _ := write(256<<10, strings.Repeat("\x01", 300<<10))
+		b, err := execResult{}.encode(256<<10, s, s)
+		if err != nil || len(b) > job.MaxPayload || !strings.Contains(string(b), "bytes left out") {
+			t.Errorf("%d bytes, %v", len(b), err)
+		}
+	})
+}

@@ -1,0 +1,286 @@
+package builtin
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// termGrace is how long a worker has to end after SIGTERM: it was asked before, or has nothing to do.
+const termGrace = time.Second
+
+// workerProcess is a process of a worker. It has one job at a time.
+type workerProcess struct {
+	worker    *Worker
+	startedAt time.Time
+	types     []string
+	stdin     *os.File
+	// stderr keeps the last lines; read after ended.
+	stderr *outputCapture
+	stop   chan struct{}
+	// exited is closed when nothing of the process is left, and exit is known.
+	exited chan struct{}
+	exit   supervise.Exit
+
+	mu sync.Mutex
+	// job is what it is doing, nil for nothing. words get what it says meanwhile, and moved is closed
+	// when the job is another, because then another lease counts.
+	job        *agent.RawJob
+	messages   chan workerMessage
+	jobChanged chan struct{}
+	stopped    bool
+}
+
+// startProcess starts a process, and waits until it has said what it handles.
+func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
+	cmd, err := w.buildCommand()
+	if err != nil {
+		return nil, err
+	}
+	p := &workerProcess{worker: w, startedAt: time.Now(), stop: make(chan struct{}), exited: make(chan struct{}), jobChanged: make(chan struct{}), messages: make(chan workerMessage)}
+	p.stderr = newOutputCapture(16<<10, &workerStderr{p})
+	pipes := &stdioPipes{drained: make(chan struct{})}
+	stdout, err1 := pipes.newOutputPipe()
+	stderr, err2 := pipes.newOutputPipe()
+	stdin, in, err3 := os.Pipe()
+	if err := cmp.Or(err1, err2, err3); err != nil {
+		return nil, err
+	}
+	pipes.childEnds, pipes.parentEnds = append(pipes.childEnds, stdin), append(pipes.parentEnds, in)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, p.stdin = stdin, pipes.childEnds[0], pipes.childEnds[1], in
+	hello := make(chan []string, 1)
+	var reading sync.WaitGroup
+	reading.Go(func() { p.readStdout(stdout, hello) })
+	reading.Go(func() { _, _ = io.Copy(p.stderr, stderr) })
+	go func() {
+		reading.Wait()
+		close(pipes.drained)
+	}()
+	failed := make(chan error, 1)
+	go func() {
+		exit, err := w.pool.Run(cmd, supervise.Lifetime{
+			Deadline: p.leaseDeadline, Stop: p.stop, Grace: func() time.Duration { return termGrace },
+			Started: pipes.closeChildEnds, Drained: pipes.drained, Linger: time.Second,
+		})
+		pipes.close(time.Second)
+		p.exit = exit
+		failed <- err
+		close(p.exited)
+		w.handleIdleExit(p)
+	}()
+	select {
+	case p.types = <-hello:
+		return p, nil
+	case <-p.exited:
+		if err := <-failed; err != nil {
+			return nil, fmt.Errorf("%s cannot be started: %w", w.cfg.Argv[0], err)
+		}
+		return nil, fmt.Errorf("%s has ended before it said what it handles: %s", w.cfg.Argv[0], strings.TrimSpace(p.stderr.lastLines()+"\n"+describeExit(p.exit)))
+	case <-ctx.Done():
+		p.terminate()
+		return nil, context.Cause(ctx)
+	}
+}
+
+// buildCommand is what to run. The program is the operator's, so it gets the whole environment but for what is the
+// agent's own.
+func (w *Worker) buildCommand() (*supervise.Command, error) {
+	path, err := exec.LookPath(w.cfg.Argv[0])
+	if err != nil {
+		return nil, err
+	}
+	if path, err = filepath.Abs(path); err != nil {
+		return nil, err
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	cmd := &supervise.Command{Path: path, Argv: w.cfg.Argv, Dir: dir}
+	for _, kv := range os.Environ() {
+		if !strings.HasPrefix(kv, "ORRERY_") {
+			cmd.Env = append(cmd.Env, kv)
+		}
+	}
+	cmd.Env = append(cmd.Env, w.env...)
+	return cmd, nil
+}
+
+// terminate ends the process.
+func (p *workerProcess) terminate() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.stopped {
+		p.stopped = true
+		close(p.stop)
+	}
+}
+
+// leaseDeadline is until when the process may live: without a job as long as the agent.
+func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := supervise.Now()
+	if p.job == nil {
+		return now.Add(1<<63 - 1), p.jobChanged
+	}
+	left, changed := p.job.Lease()
+	return now.Add(left), eitherClosed(changed, p.jobChanged)
+}
+
+// eitherClosed is closed when one of two is. One of them will be: a job ends.
+func eitherClosed(a, b <-chan struct{}) <-chan struct{} {
+	c := make(chan struct{})
+	go func() {
+		defer close(c)
+		select {
+		case <-a:
+		case <-b:
+		}
+	}()
+	return c
+}
+
+// swapJob has the process work for a job, or for none, and returns what it has worked for.
+func (p *workerProcess) swapJob(j *agent.RawJob) (before *agent.RawJob) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before, p.job = p.job, j
+	close(p.jobChanged)
+	p.jobChanged = make(chan struct{})
+	return before
+}
+
+// alive reports whether the process can have another job.
+func (p *workerProcess) alive() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	select {
+	case <-p.exited:
+		return false
+	default:
+		return !p.stopped
+	}
+}
+
+func (p *workerProcess) currentJob() *agent.RawJob {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.job
+}
+
+// runJob has the process do a job.
+func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error) {
+	line, err := encodeWorkerJob(j)
+	if err != nil {
+		return nil, err
+	}
+	p.swapJob(j)
+	defer p.swapJob(nil)
+	go func() { _, _ = p.stdin.Write(line) }() // a program that doesn't read holds nobody up
+	done, late := ctx.Done(), (<-chan time.Time)(nil)
+	for {
+		select {
+		case word := <-p.messages:
+			if !word.isFinal() {
+				word.forwardTo(j)
+				continue
+			}
+			return word.outcome()
+		case <-p.exited:
+			if p.exit.DeadlineExceeded {
+				return nil, fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)
+			}
+			if cause := context.Cause(ctx); cause != nil {
+				return nil, cause
+			}
+			return nil, jobError("worker", "%s", strings.TrimSpace(p.stderr.lastLines()+"\nthe worker has ended: "+describeExit(p.exit)))
+		case <-done:
+			done = nil
+			grace := gracePeriodFor(context.Cause(ctx), p.worker.cfg.Grace)
+			late = time.After(grace)
+			why, _ := json.Marshal(map[string]string{"cancel": context.Cause(ctx).Error()})
+			go func() { _, _ = p.stdin.Write(append(why, '\n')) }()
+		case <-late:
+			p.terminate()
+		}
+	}
+}
+
+// forwardTo passes on what the program says while it works.
+func (w *workerMessage) forwardTo(j *agent.RawJob) {
+	switch {
+	case w.Log != nil:
+		j.Line(cmp.Or(w.Level, "info"), *w.Log)
+	case w.Progress != nil:
+		j.Progress(*w.Progress, w.Message)
+	case w.Part != nil:
+		_ = j.Send(w.Part) // nobody may read it any more; then the job is cancelled
+	}
+}
+
+// readStdout reads the lines of the program.
+func (p *workerProcess) readStdout(stdout io.Reader, hello chan<- []string) {
+	lines := bufio.NewScanner(stdout)
+	lines.Buffer(make([]byte, 0, 64<<10), maxWorkerLineBytes)
+	for lines.Scan() {
+		word := parseWorkerMessage(lines.Bytes())
+		switch {
+		case word.Types != nil:
+			select {
+			case hello <- word.Types:
+			default:
+			}
+		case word.isFinal() && word.Fence != 0 && !p.hasAttempt(word.Fence):
+			p.worker.cfg.Log.Warn("the worker answers a job that it has not, which doesn't count", "fence", word.Fence)
+		case word.isFinal() && p.swapJob(nil) == nil:
+			// It could be taken for the next job's.
+			p.worker.cfg.Log.Error("the worker answers without a job and is started again")
+			p.terminate()
+		case word.isFinal() || p.currentJob() != nil:
+			p.messages <- word
+		case word.Log != nil:
+			p.worker.cfg.Log.Info("the worker says", "text", *word.Log)
+		}
+	}
+	if lines.Err() != nil {
+		p.terminate() // a line without an end
+	}
+	_, _ = io.Copy(io.Discard, stdout)
+}
+
+// hasAttempt reports whether the process has an attempt.
+func (p *workerProcess) hasAttempt(fence job.Fence) bool {
+	j := p.currentJob()
+	return j != nil && j.Fence == fence
+}
+
+// workerStderr takes what the program writes to its stderr: to the log of its job, or to that of the agent.
+type workerStderr struct{ process *workerProcess }
+
+// Write implements io.Writer.
+func (t *workerStderr) Write(b []byte) (int, error) {
+	text := strings.TrimRight(string(b), "\r\n")
+	if j := t.process.currentJob(); j != nil {
+		j.Line("stderr", text)
+	} else if text != "" {
+		t.process.worker.cfg.Log.Info("the worker says", "text", text)
+	}
+	return len(b), nil
+}
+
+// Close implements io.Closer.
+func (t *workerStderr) Close() error { return nil }

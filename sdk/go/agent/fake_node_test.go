@@ -1,0 +1,348 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Times of the fake node's leases.
+const (
+	testLease     = 15 * time.Second
+	testMargin    = 3 * time.Second
+	testHeartbeat = 5 * time.Second
+)
+
+// fakeNode is a node whose side of the protocol a test plays. It lives in the
+// test's bubble: nothing goes over a network.
+type fakeNode struct {
+	t     *testing.T
+	agent *Agent
+	// conns gets each connection that an agent makes.
+	conns chan *fakeConn
+	mu    sync.Mutex
+	// dialErr, when not nil, answers attempts to connect; tries are when they came.
+	dialErr   error
+	dialTimes []time.Time
+	// runResult gets what Run returned.
+	runResult chan error
+	stop      context.CancelFunc
+}
+
+// fakeConn is one connection, seen from the node. It implements conn for the
+// agent.
+type fakeConn struct {
+	t                *testing.T
+	addr             string
+	toAgent          chan []byte
+	closed           chan struct{}
+	once             sync.Once
+	mu               sync.Mutex
+	received         []wire.Message
+	ignoreHeartbeats bool // don't answer heartbeats
+	heartbeats       []wire.Heartbeat
+	frames           int
+	closedGracefully bool
+}
+
+func (l *fakeConn) read() ([]byte, error) {
+	select {
+	case f := <-l.toAgent:
+		return f, nil
+	case <-l.closed:
+		return nil, io.EOF
+	}
+}
+
+func (l *fakeConn) write(frame []byte) error {
+	select {
+	case <-l.closed:
+		return io.ErrClosedPipe
+	default:
+	}
+	msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.Limits{})
+	if err != nil {
+		l.t.Errorf("the agent sent a bad frame: %v", err)
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.frames++
+	for _, m := range msgs {
+		if m.Heartbeat != nil {
+			l.heartbeats = append(l.heartbeats, *m.Heartbeat)
+			if !l.ignoreHeartbeats {
+				l.sendLocked(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
+			}
+			continue
+		}
+		l.received = append(l.received, m)
+	}
+	return nil
+}
+
+func (l *fakeConn) format() wire.Format { return wire.Msgpack }
+func (l *fakeConn) closeGracefully()    { l.closedGracefully = true; l.closeNow() }
+func (l *fakeConn) closeNow()           { l.once.Do(func() { close(l.closed) }) }
+
+// send gives the agent messages in one frame.
+func (l *fakeConn) send(msgs ...wire.Message) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sendLocked(msgs...)
+}
+
+func (l *fakeConn) sendLocked(msgs ...wire.Message) {
+	f, err := wire.AppendFrame(nil, wire.Msgpack, msgs)
+	if err != nil {
+		l.t.Errorf("encode: %v", err)
+	}
+	select {
+	case l.toAgent <- f:
+	default:
+		l.t.Error("the agent does not read")
+	}
+}
+
+// takeMessages waits until nothing moves any more and returns what came since the last
+// call, without heartbeats.
+func (l *fakeConn) takeMessages() []wire.Message {
+	synctest.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	msgs := l.received
+	l.received = nil
+	return msgs
+}
+
+// messageKinds is all, as words.
+func (l *fakeConn) messageKinds() []string {
+	var kinds []string
+	for _, m := range l.takeMessages() {
+		kinds = append(kinds, m.Kind().String())
+	}
+	return kinds
+}
+
+// lastHeartbeat returns the newest heartbeat.
+func (l *fakeConn) lastHeartbeat() wire.Heartbeat {
+	l.t.Helper()
+	synctest.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.heartbeats) == 0 {
+		l.t.Fatal("no heartbeat came")
+	}
+	return l.heartbeats[len(l.heartbeats)-1]
+}
+
+func (l *fakeConn) setIgnoreHeartbeats(mute bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ignoreHeartbeats = mute
+}
+
+// result waits for quiet and returns the only result that came, without the acks.
+func (l *fakeConn) result() *wire.Result {
+	l.t.Helper()
+	var found *wire.Result
+	for _, m := range l.takeMessages() {
+		if m.Result != nil {
+			if found != nil {
+				l.t.Fatalf("two results came: %+v and %+v", found, m.Result)
+			}
+			found = m.Result
+		}
+	}
+	if found == nil {
+		l.t.Fatal("no result came")
+	}
+	return found
+}
+
+// newWelcome is what the fake node answers to a hello.
+func newWelcome() *wire.Welcome {
+	return &wire.Welcome{
+		Session: "s", Node: "n1", Cluster: "c",
+		Lease: testLease.Milliseconds(), Margin: testMargin.Milliseconds(), Heartbeat: testHeartbeat.Milliseconds(),
+	}
+}
+
+// startAgent runs an agent against a fake node; begin gives it its handlers. It must be
+// called in a bubble.
+func startAgent(t *testing.T, cfg Config, begin func(*Agent)) *fakeNode {
+	t.Helper()
+	cfg.Addrs = append(cfg.Addrs, "http://one")
+	if cfg.ID == "" {
+		cfg.ID = "a1"
+	}
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	a, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	begin(a)
+	n := &fakeNode{t: t, agent: a, conns: make(chan *fakeConn, 100), runResult: make(chan error, 1)}
+	a.dial, a.isLeaderless = n.dial, func(context.Context) bool { return false }
+	ctx, cancel := context.WithCancel(t.Context())
+	n.stop = cancel
+	go func() { n.runResult <- a.Run(ctx) }()
+	t.Cleanup(func() {
+		if err := a.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return n
+}
+
+func (n *fakeNode) dial(_ context.Context, addr string) (frameConn, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dialTimes = append(n.dialTimes, time.Now())
+	if n.dialErr != nil {
+		return nil, n.dialErr
+	}
+	l := &fakeConn{t: n.t, addr: addr, toAgent: make(chan []byte, 10_000), closed: make(chan struct{})}
+	n.conns <- l
+	return l, nil
+}
+
+// failDialsWith refuses attempts to connect from now on; nil takes them again.
+func (n *fakeNode) failDialsWith(err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dialErr = err
+}
+
+// dialAttempts returns when the agent tried to connect.
+func (n *fakeNode) dialAttempts() []time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.dialTimes)
+}
+
+// nextConn waits for a connection and returns it with its hello.
+func (n *fakeNode) nextConn() (*fakeConn, *wire.Hello) {
+	n.t.Helper()
+	l := <-n.conns
+	msgs := l.takeMessages()
+	if len(msgs) != 1 || msgs[0].Hello == nil {
+		n.t.Fatalf("the first frame is %+v", msgs)
+	}
+	return l, msgs[0].Hello
+}
+
+// acceptAndWelcome waits for a connection and welcomes it.
+func (n *fakeNode) acceptAndWelcome() *fakeConn {
+	n.t.Helper()
+	l, _ := n.nextConn()
+	l.send(wire.Message{Welcome: newWelcome()})
+	synctest.Wait()
+	return l
+}
+
+// waitForRun returns what Run returned.
+func (n *fakeNode) waitForRun() error {
+	n.t.Helper()
+	select {
+	case err := <-n.runResult:
+		return err
+	case <-time.After(time.Hour):
+		n.t.Fatal("Run does not return")
+		return nil
+	}
+}
+
+// dispatchMessage makes a dispatch message; mods change it.
+func dispatchMessage(id job.ID, fence job.Fence, typ string, mods ...func(*wire.Dispatch)) wire.Message {
+	d := &wire.Dispatch{Job: id, Fence: fence, Type: typ, Queue: "default", Attempt: 1, MaxAttempts: 5, CreatedAt: 1}
+	for _, m := range mods {
+		m(d)
+	}
+	return wire.Message{Dispatch: d}
+}
+
+func withPayload(json string) func(*wire.Dispatch) {
+	return func(d *wire.Dispatch) { d.Payload = job.JSON(json) }
+}
+
+// blockingHandler is a handler that runs until the test lets it go or its context ends.
+type blockingHandler struct {
+	started chan *Job[job.JSON]
+	release chan error
+	// stopCauses gets the cause of the context's end.
+	stopCauses chan error
+	// ignoreCancel doesn't look at the context.
+	ignoreCancel bool
+}
+
+func newBlockingHandler() *blockingHandler {
+	return &blockingHandler{started: make(chan *Job[job.JSON], 100), release: make(chan error), stopCauses: make(chan error, 100)}
+}
+
+func (h *blockingHandler) run(ctx context.Context, j *Job[job.JSON]) (string, error) {
+	h.started <- j
+	done := ctx.Done()
+	if h.ignoreCancel {
+		done = nil
+	}
+	select {
+	case err := <-h.release:
+		return "done", err
+	case <-done:
+		h.stopCauses <- context.Cause(ctx)
+		return "", ctx.Err()
+	}
+}
+
+// startedJobs returns the ids of the handlers that have begun since the last call.
+func (h *blockingHandler) startedJobs() []job.ID {
+	synctest.Wait()
+	var ids []job.ID
+	for {
+		select {
+		case j := <-h.started:
+			ids = append(ids, j.ID)
+		default:
+			return ids
+		}
+	}
+}
+
+func expect[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func expectAll[T comparable](t *testing.T, what string, got []T, want ...T) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func expectCause(t *testing.T, h *blockingHandler, want error) {
+	t.Helper()
+	synctest.Wait()
+	select {
+	case got := <-h.stopCauses:
+		if !errors.Is(got, want) {
+			t.Fatalf("the handler's context ended with %v, want %v", got, want)
+		}
+	default:
+		t.Fatalf("the handler's context did not end; want %v", want)
+	}
+}

@@ -1,0 +1,116 @@
+package agent
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+)
+
+// partialLineTimeout is when the beginning of a line is shown whose end does not come: a prompt,
+// or progress without newlines.
+const partialLineTimeout = time.Second
+
+// Output returns a writer whose text becomes lines of the job's log at the given
+// level, for the output of a process. A line that is long, or whose end does not come
+// within a second, becomes several, broken between characters; all but the last of
+// them are marked with LogLine.More. Close adds what is left. Writes never fail.
+func (j *RawJob) Output(level string) io.WriteCloser {
+	return &lineWriter{emitLine: func(text string, more bool) {
+		if j.hasSink() {
+			j.sink.logFragment(time.Now(), level, text, more)
+		}
+	}}
+}
+
+// lineWriter cuts text into lines.
+type lineWriter struct {
+	// emitLine takes a line; more means that it has not ended.
+	emitLine func(text string, more bool)
+
+	mu sync.Mutex
+	// partial is the beginning of a line that was not added.
+	partial []byte
+	// timer runs while there is a part; nil otherwise.
+	timer  *time.Timer
+	closed bool
+}
+
+// Write implements io.Writer.
+func (o *lineWriter) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for rest := p; len(rest) > 0; {
+		i := bytes.IndexByte(rest, '\n')
+		if i < 0 {
+			o.partial = append(o.partial, rest...)
+			break
+		}
+		o.partial = append(o.partial, rest[:i]...)
+		rest = rest[i+1:]
+		o.emitLine(strings.TrimSuffix(string(o.partial), "\r"), false)
+		o.partial = o.partial[:0]
+	}
+	for len(o.partial) > maxLogLineBytes {
+		o.emitPartial(maxLogLineBytes)
+	}
+	switch {
+	case len(o.partial) == 0 && o.timer != nil:
+		o.timer.Stop()
+		o.timer = nil
+	case len(o.partial) > 0 && o.timer == nil && !o.closed:
+		o.timer = time.AfterFunc(partialLineTimeout, o.flushPartial)
+	}
+	return len(p), nil
+}
+
+// emitPartial adds about the first n bytes of the part as a line that goes on.
+func (o *lineWriter) emitPartial(n int) {
+	n = completeRunesLen(o.partial, n)
+	o.emitLine(string(o.partial[:n]), true)
+	o.partial = append(o.partial[:0], o.partial[n:]...)
+}
+
+// flushPartial adds the beginning of a line.
+func (o *lineWriter) flushPartial() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.timer = nil
+	if n := completeRunesLen(o.partial, len(o.partial)); n > 0 && !o.closed {
+		o.emitPartial(n)
+	}
+}
+
+// Close implements io.Closer. What is written after it goes on as before, but waits for
+// the end of its line.
+func (o *lineWriter) Close() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.closed = true
+	if o.timer != nil {
+		o.timer.Stop()
+		o.timer = nil
+	}
+	if len(o.partial) > 0 {
+		o.emitLine(string(o.partial), false)
+		o.partial = o.partial[:0]
+	}
+	return nil
+}
+
+// completeRunesLen returns how many of the first n bytes of text are no part of a character
+// that goes on after them.
+func completeRunesLen[T string | []byte](text T, n int) int {
+	for i := n - 1; i >= max(0, n-utf8.UTFMax); i-- {
+		if !utf8.RuneStart(text[i]) {
+			continue
+		}
+		if !utf8.FullRuneInString(string(text[i:n])) {
+			return i
+		}
+		break
+	}
+	return n
+}

@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestOutput(t *testing.T) {
+	type added struct {
+		text string
+		more bool
+	}
+	record := func() (*lineWriter, func(t *testing.T, when string, want ...added)) {
+		var got []added
+		o := &lineWriter{emitLine: func(text string, more bool) { got = append(got, added{text, more}) }}
+		return o, func(t *testing.T, when string, want ...added) {
+			t.Helper()
+			synctest.Wait()
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			expect(t, when+": lines", len(got), len(want))
+			for i := range min(len(got), len(want)) {
+				expect(t, when, got[i], want[i])
+			}
+			got = nil
+		}
+	}
+	write := func(o io.Writer, parts ...string) {
+		for _, p := range parts {
+			_, _ = io.WriteString(o, p)
+		}
+	}
+	t.Run("lines come whole, however they are written", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			o, want := record()
+			write(o, "on", "e\ntwo\r\n\nth", "ree\n")
+			want(t, "written", added{"one", false}, added{"two", false}, added{"", false}, added{"three", false})
+			expect(t, "a timer is left", o.timer != nil, false)
+		})
+	})
+	t.Run("a beginning is shown after a second, and goes on", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			o, want := record()
+			write(o, "continue? ")
+			want(t, "at once")
+			time.Sleep(partialLineTimeout)
+			want(t, "after a second", added{"continue? ", true})
+			write(o, "y\nmore\xe2\x82")
+			want(t, "the end of it", added{"y", false})
+			time.Sleep(partialLineTimeout)
+			want(t, "up to half a character", added{"more", true})
+			write(o, "\xac")
+			time.Sleep(partialLineTimeout)
+			want(t, "the character", added{"€", true})
+			write(o, "\n", "last")
+			_ = o.Close()
+			want(t, "closed", added{"", false}, added{"last", false})
+			time.Sleep(time.Minute)
+			want(t, "later")
+		})
+	})
+	t.Run("a long line is broken between characters", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			long := "x" + strings.Repeat("äöü€", 20_000)
+			lines := extractLogLines(runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) {
+				o := j.Output("stdout")
+				for rest := long; rest != ""; {
+					n := min(len(rest), 1000)
+					write(o, rest[:n])
+					rest = rest[n:]
+				}
+				return 0, o.Close()
+			}))
+			var joined strings.Builder
+			for i, l := range lines {
+				joined.WriteString(l.Text)
+				if !utf8.ValidString(l.Text) || len(l.Text) > maxLogLineBytes || l.More != (i < len(lines)-1) || l.Level != "stdout" {
+					t.Errorf("line %d: %d bytes, more %v", i, len(l.Text), l.More)
+				}
+			}
+			expect(t, "joined", joined.String() == long, true)
+		})
+	})
+}

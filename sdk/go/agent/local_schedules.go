@@ -1,0 +1,138 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/local"
+)
+
+// maxLocalLogBytes bounds the log of an attempt of a local schedule, in bytes.
+const maxLocalLogBytes = 64 << 10
+
+// openOutboxDir claims the folder of Config.Outbox until the result is closed, and reads the results
+// and the local schedules in it.
+func (a *Agent) openOutboxDir() (io.Closer, error) {
+	dir := a.cfg.Outbox
+	claim, err := atomicfs.LockDir(dir, cmp.Or(a.cfg.Namespace, job.DefaultNamespace)+"/"+a.cfg.ID)
+	if err != nil {
+		return nil, err
+	}
+	a.outboxLock.Set("lock", atomicfs.LockPath(dir))
+	if err = a.executor.loadSpool(dir); err == nil {
+		a.localSchedules, err = local.Open(local.Config{
+			Dir: dir, MaxBytes: a.cfg.OutboxSize, Slots: a.cfg.Slots, Execute: a.executeLocal, Send: a.executor.sendQueue.send, Log: a.log,
+			SupersededCause: &stopCause{err: ErrCancelled, reason: "the next tick of its schedule has come"},
+		})
+	}
+	if err != nil {
+		_ = claim.Close()
+		return nil, err
+	}
+	return claim, nil
+}
+
+// watchOutboxDir returns an error when the directory of Config.Outbox is no longer the one that the
+// agent has claimed, or nil when ctx is cancelled.
+func (a *Agent) watchOutboxDir(ctx context.Context) error {
+	if err := a.outboxLock.Watch(ctx); err != nil {
+		return fmt.Errorf("agent: the outbox can no longer keep results and local schedules: %w; put the directory back if it still exists, and start the agent again", err)
+	}
+	return nil
+}
+
+// forwardToLocalSchedules passes a message on to the local schedules, if the agent has a folder for them.
+func (a *Agent) forwardToLocalSchedules(m *wire.Message) {
+	if a.localSchedules != nil {
+		a.localSchedules.Receive(m)
+	}
+}
+
+// localAttempt is an attempt of a local schedule. What its handler logs is reported with its end.
+type localAttempt struct {
+	*local.Attempt
+	log logBuffer
+}
+
+// localAttemptKey marks the context of a localAttempt.
+type localAttemptKey struct{}
+
+// executeLocal calls the handler of a tick's job.
+func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
+	at, spec := &localAttempt{Attempt: of}, of.Spec
+	raw := &RawJob{
+		Type: spec.Type, Queue: spec.Queue, Attempt: of.Number, MaxAttempts: spec.MaxAttempts, Snoozed: of.Snoozed, Priority: spec.Priority,
+		Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, LastCheckpoint: of.LastCheckpoint, CreatedAt: of.Planned.Time(), Timeout: spec.Timeout.Duration(),
+		Metadata: spec.Metadata.Map(), Tags: spec.Tags, CorrelationID: spec.CorrelationID, Traceparent: spec.Traceparent,
+		Schedule: of.Schedule, Tick: of.Planned.Time(), sink: at,
+	}
+	if raw.Timeout > 0 {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeoutCause(ctx, raw.Timeout, ErrTimeout)
+		defer stop()
+	}
+	var (
+		out      any
+		err      error
+		returned bool
+	)
+	defer func() {
+		if !returned {
+			err = errorFromPanic(recover())
+		}
+		of.Finish(buildResult(out, err, context.Cause(ctx)), at.log.unackedLines())
+	}()
+	if h := a.executor.handlers[spec.Type]; h != nil {
+		out, err = h(context.WithValue(ctx, localAttemptKey{}, true), raw)
+	} else {
+		err = Permanent(&Error{Kind: "no_handler", Message: fmt.Sprintf("the agent has no handler for the type %q", spec.Type)})
+	}
+	returned = true
+}
+
+// logLines implements told.
+func (at *localAttempt) logLines(now time.Time, level, text string) {
+	for one := range splitLines(text) {
+		at.logFragment(now, level, one, false)
+	}
+}
+
+// logFragment implements told. Of too many lines the first and the newest are kept.
+func (at *localAttempt) logFragment(now time.Time, level, text string, more bool) {
+	b := &at.log
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for piece, rest := range splitLongLine(text) {
+		b.seq++
+		l := wire.LogLine{Seq: b.seq, Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more}
+		b.lines = append(b.lines, l)
+		if b.totalBytes += logLineSize(&l); b.totalBytes > maxLocalLogBytes {
+			_, freed := b.dropMiddleLines(0, len(b.lines), b.totalBytes-maxLocalLogBytes/4*3)
+			b.totalBytes -= freed
+		}
+	}
+}
+
+// reportProgress implements told. Nobody can follow a job that is not recorded yet.
+func (*localAttempt) reportProgress(wire.Progress) {}
+
+// sendChunk implements told, likewise.
+func (*localAttempt) sendChunk(*wire.Chunk) error { return nil }
+
+// IsLocal reports whether the job is that of a local schedule, which the agent has made itself. ID
+// and Fence are zero then, because the job is recorded after its end; Schedule and Tick name it.
+func (j *RawJob) IsLocal() bool { return j.asLocalAttempt() != nil }
+
+func (j *RawJob) asLocalAttempt() *localAttempt {
+	if j == nil {
+		return nil
+	}
+	at, _ := j.sink.(*localAttempt)
+	return at
+}

@@ -1,0 +1,372 @@
+package agent
+
+import (
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+const (
+	// maxLogLineBytes bounds one line of a log, in bytes; text that is longer goes on in the next.
+	maxLogLineBytes = 32 << 10
+	// maxUnackedLogBytes bounds what is kept of one attempt's log until the cluster has recorded
+	// it, maxUnsentLogBytes what waits for the connection. All attempts together keep maxTotalLogBytes,
+	// and beyond it each may still have minAttemptLogBytes of either. A line counts with logLineOverhead
+	// added to its text.
+	maxUnackedLogBytes = 512 << 10
+	maxUnsentLogBytes  = 512 << 10
+	maxTotalLogBytes   = 32 << 20
+	minAttemptLogBytes = 8 << 10
+	logLineOverhead    = 64
+	// progressInterval is the least time between two progress messages of an attempt.
+	progressInterval = 100 * time.Millisecond
+	// maxProgressBytes bounds the message of a progress, in bytes.
+	maxProgressBytes = 1 << 10
+)
+
+// logBuffer keeps an attempt's log lines until they are recorded, and its progress until it
+// is sent. When there are too many lines, those in the middle are left out: the first and
+// the newest are worth most.
+type logBuffer struct {
+	mu sync.Mutex
+	// lines are those that are not known to be recorded. The first of them, as many as sent
+	// says, have been sent. bytes is the size of all, unsent that of the others.
+	lines                   []wire.LogLine
+	sentCount               int
+	totalBytes, unsentBytes int
+	// sentAt is when the first of them was sent.
+	sentAt time.Time
+	// seq is that of the last line.
+	seq int64
+	// pendingProgress is the latest progress, not yet sent; reported is when one was.
+	pendingProgress *wire.Progress
+	progressSentAt  time.Time
+	// queued means that the attempt is in outgoing.logging.
+	queued bool
+	// closed means that no more lines are accepted: the handler has returned. detached means
+	// that no acknowledgement will come: lines are forgotten when they are sent.
+	closed, detached bool
+	// spaceFreed, when not nil, is closed when lines were sent.
+	spaceFreed chan struct{}
+}
+
+// logLines adds text to the log, line by line.
+func (at *attempt) logLines(now time.Time, level, text string) {
+	for one := range splitLines(text) {
+		at.logFragment(now, level, one, false)
+	}
+}
+
+// splitLines cuts text into its lines.
+func splitLines(text string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for one := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+			if !yield(strings.TrimSuffix(one, "\r")) {
+				return
+			}
+		}
+	}
+}
+
+// splitLongLine cuts a line into such as are not too long, and says of each whether the line goes on.
+func splitLongLine(text string) iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		text = strings.ToValidUTF8(text, "\uFFFD")
+		for len(text) > maxLogLineBytes {
+			n := completeRunesLen(text, maxLogLineBytes)
+			if !yield(text[:n], true) {
+				return
+			}
+			text = text[n:]
+		}
+		yield(text, false)
+	}
+}
+
+// logFragment adds one line, or several when it is too long for one. more means that it
+// goes on with what is added next.
+func (at *attempt) logFragment(now time.Time, level, text string, more bool) {
+	for piece, rest := range splitLongLine(text) {
+		at.appendLogLine(wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more})
+	}
+}
+
+func (at *attempt) appendLogLine(l wire.LogLine) {
+	b, cost := &at.log, logLineSize(&l)
+	b.mu.Lock()
+	for b.unsentBytes+cost > maxUnsentLogBytes && !b.closed && at.waitForLogSpace() {
+	}
+	if b.closed {
+		b.mu.Unlock()
+		return
+	}
+	b.seq++
+	l.Seq = b.seq
+	b.lines = append(b.lines, l)
+	b.totalBytes += cost
+	b.unsentBytes += cost
+	freed := b.enforceLimits(at.sendQueue.bufferedLogBytes.Load()+int64(cost) > maxTotalLogBytes)
+	touch := !b.queued
+	b.queued = true
+	b.mu.Unlock()
+	at.sendQueue.bufferedLogBytes.Add(int64(cost - freed))
+	if touch {
+		at.sendQueue.queueLogs(at)
+	}
+}
+
+func logLineSize(l *wire.LogLine) int { return len(l.Text) + logLineOverhead }
+
+// waitForLogSpace releases the buffer's lock until lines were sent. It returns false when
+// waiting is useless: there is no connection, or the attempt was told to stop.
+func (at *attempt) waitForLogSpace() bool {
+	b := &at.log
+	gone := at.sendQueue.disconnected()
+	if gone == nil || at.ctx.Err() != nil {
+		return false
+	}
+	if b.spaceFreed == nil {
+		b.spaceFreed = make(chan struct{})
+	}
+	room := b.spaceFreed
+	b.mu.Unlock()
+	defer b.mu.Lock()
+	select {
+	case <-room:
+		return true
+	case <-gone:
+		return true // look again: there may be another connection
+	case <-at.ctx.Done():
+		return false
+	}
+}
+
+// enforceLimits leaves lines out when there are too many, and returns how many bytes that has
+// freed. The buffer is locked.
+func (b *logBuffer) enforceLimits(scarce bool) (freed int) {
+	sent, unsent := maxUnackedLogBytes, maxUnsentLogBytes
+	if scarce {
+		sent, unsent = minAttemptLogBytes, minAttemptLogBytes
+	}
+	if b.totalBytes-b.unsentBytes > sent {
+		n, bytes := b.dropMiddleLines(0, b.sentCount, b.totalBytes-b.unsentBytes-sent/4*3)
+		b.sentCount -= n
+		freed += bytes
+	}
+	if b.unsentBytes > unsent {
+		_, bytes := b.dropMiddleLines(b.sentCount, len(b.lines), b.unsentBytes-unsent/4*3)
+		b.unsentBytes -= bytes
+		freed += bytes
+	}
+	b.totalBytes -= freed
+	return freed
+}
+
+// dropMiddleLines takes about so many bytes out of the lines from..to, so that the first
+// and the last of them remain, about as many of either. It returns how many lines and
+// bytes it took. The line after the gap says what is missing.
+func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
+	all := 0
+	for i := from; i < to; i++ {
+		all += logLineSize(&b.lines[i])
+	}
+	first, kept := from, 0
+	for first < to && kept+logLineSize(&b.lines[first]) <= (all-bytes)/2 {
+		kept += logLineSize(&b.lines[first])
+		first++
+	}
+	next := first
+	var cut, text int64
+	for next < to-1 && freed < bytes {
+		l := &b.lines[next]
+		freed += logLineSize(l)
+		cut += l.Cut + 1
+		text += l.CutBytes + int64(len(l.Text))
+		next++
+	}
+	if n = next - first; n > 0 {
+		b.lines[next].Cut += cut
+		b.lines[next].CutBytes += text
+		b.lines = slices.Delete(b.lines, first, next)
+	}
+	return n, freed
+}
+
+// reportProgress replaces what has not been sent yet.
+func (at *attempt) reportProgress(p wire.Progress) {
+	p.Job, p.Fence = at.id(), at.fence()
+	p.Message = truncateText(p.Message, maxProgressBytes)
+	b := &at.log
+	b.mu.Lock()
+	if b.closed {
+		b.mu.Unlock()
+		return
+	}
+	b.pendingProgress = &p
+	touch := !b.queued && time.Since(b.progressSentAt) >= progressInterval
+	b.queued = b.queued || touch
+	b.mu.Unlock()
+	if touch {
+		at.sendQueue.queueLogs(at)
+	}
+}
+
+// queueProgress queues a progress that waited for its pace.
+func (at *attempt) queueProgress() {
+	b := &at.log
+	b.mu.Lock()
+	touch := b.pendingProgress != nil && !b.queued
+	b.queued = b.queued || touch
+	b.mu.Unlock()
+	if touch {
+		at.sendQueue.queueLogs(at)
+	}
+}
+
+// close accepts no more lines.
+func (b *logBuffer) close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.closed = true
+	b.signalSpace()
+}
+
+// detachLog is for an attempt that is being forgotten, so that no acknowledgement will reach
+// it: lines that were not sent are sent once, the others are forgotten. With again those
+// that are not known to be recorded are sent once more.
+func (at *attempt) detachLog(again bool) {
+	b := &at.log
+	b.mu.Lock()
+	b.closed, b.detached, b.pendingProgress = true, true, nil
+	if again {
+		b.markAllUnsent()
+	}
+	freed := b.removeFirst(b.sentCount)
+	touch := !b.queued && len(b.lines) > 0
+	b.queued = b.queued || touch
+	b.signalSpace()
+	b.mu.Unlock()
+	if freed > 0 {
+		at.sendQueue.bufferedLogBytes.Add(int64(-freed))
+	}
+	if touch {
+		at.sendQueue.queueLogs(at)
+	}
+}
+
+// removeFirst removes the first n lines, which were sent, and returns what they counted.
+func (b *logBuffer) removeFirst(n int) (freed int) {
+	for i := range n {
+		freed += logLineSize(&b.lines[i])
+	}
+	clear(b.lines[:n])
+	if b.lines = b.lines[n:]; len(b.lines) == 0 {
+		b.lines = nil
+	}
+	b.sentCount -= n
+	b.totalBytes -= freed
+	return freed
+}
+
+// markAllUnsent makes everything unsent.
+func (b *logBuffer) markAllUnsent() { b.sentCount, b.unsentBytes = 0, b.totalBytes }
+
+// ackLogLines forgets the lines up to seq, and with resend has those after it sent
+// again.
+func (at *attempt) ackLogLines(seq int64, resend bool) {
+	b := &at.log
+	b.mu.Lock()
+	n := 0
+	for n < b.sentCount && b.lines[n].Seq <= seq {
+		n++
+	}
+	freed := b.removeFirst(n)
+	if n > 0 {
+		b.sentAt = time.Now()
+	}
+	b.mu.Unlock()
+	at.sendQueue.bufferedLogBytes.Add(int64(-freed))
+	if resend {
+		at.resendLogLines(0)
+	}
+}
+
+// resendLogLines sends the lines again that are not known to be recorded, if no acknowledgement
+// came for the given time.
+func (at *attempt) resendLogLines(after time.Duration) {
+	b := &at.log
+	b.mu.Lock()
+	touch := false
+	if b.sentCount > 0 && time.Since(b.sentAt) >= after {
+		b.markAllUnsent()
+		touch = !b.queued
+		b.queued = true
+	}
+	b.mu.Unlock()
+	if touch {
+		at.sendQueue.queueLogs(at)
+	}
+}
+
+func (b *logBuffer) signalSpace() {
+	if b.spaceFreed != nil {
+		close(b.spaceFreed)
+		b.spaceFreed = nil
+	}
+}
+
+// takeUnsent returns lines worth about budget bytes, at least one if there is any, and the
+// progress. It reports whether more is left.
+func (b *logBuffer) takeUnsent(budget int, logged *atomic.Int64) (lines []wire.LogLine, report *wire.Progress, more bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n, size := b.sentCount, 0
+	for n < len(b.lines) && (n == b.sentCount || size < budget) {
+		size += logLineSize(&b.lines[n])
+		n++
+	}
+	if n > b.sentCount {
+		if b.sentCount == 0 {
+			b.sentAt = time.Now()
+		}
+		// A copy: what is left out later changes the lines.
+		lines = slices.Clone(b.lines[b.sentCount:n])
+		b.sentCount = n
+		b.unsentBytes -= size
+		b.signalSpace()
+		if b.detached {
+			logged.Add(int64(-b.removeFirst(n)))
+		}
+	}
+	if report = b.pendingProgress; report != nil {
+		b.pendingProgress, b.progressSentAt = nil, time.Now()
+	}
+	b.queued = b.sentCount < len(b.lines)
+	return lines, report, b.queued
+}
+
+// unackedLines returns the lines that are not known to be recorded.
+func (b *logBuffer) unackedLines() []wire.LogLine {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.lines)
+}
+
+// restore gives the log of an attempt that has ended the lines that were not recorded.
+func (b *logBuffer) restore(lines []wire.LogLine, out *sendQueue) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lines = lines
+	for i := range lines {
+		b.totalBytes += logLineSize(&lines[i])
+		b.seq = lines[i].Seq
+	}
+	b.unsentBytes = b.totalBytes
+	out.bufferedLogBytes.Add(int64(b.totalBytes))
+}

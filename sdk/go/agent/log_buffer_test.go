@@ -1,0 +1,290 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/slogtest"
+	"testing/synctest"
+	"time"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// runAndCollectMessages runs one attempt with the given handler and returns the messages about it.
+func runAndCollectMessages(t *testing.T, fn func(context.Context, *Job[job.JSON]) (int, error)) []wire.Message {
+	t.Helper()
+	n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "t", fn) })
+	l := n.acceptAndWelcome()
+	l.send(dispatchMessage(1, 7, "t"))
+	time.Sleep(time.Minute)
+	var about []wire.Message
+	for _, m := range l.takeMessages() {
+		if m.Log != nil || m.Progress != nil || m.Result != nil {
+			about = append(about, m)
+			if m.Result != nil {
+				break // it comes again without an answer
+			}
+		}
+	}
+	return about
+}
+
+func extractLogLines(msgs []wire.Message) []wire.LogLine {
+	var lines []wire.LogLine
+	for _, m := range msgs {
+		if m.Log != nil {
+			lines = append(lines, m.Log.Lines...)
+		}
+	}
+	return lines
+}
+
+func TestLog(t *testing.T) {
+	t.Run("lines have numbers, levels and attributes, and come before the result", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			msgs := runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) {
+				j.Logf("hello %d", 1)
+				log := j.Log().With("user", "Ann Lee").WithGroup("req")
+				log.Warn("slow", "took", 3*time.Second, "size", 7, slog.Group("from", "host", "h"))
+				time.Sleep(time.Second)
+				log.Debug("two\nlines")
+				log.Error("bad", "err", errors.New("broken"), "when", began)
+				j.Line("stderr", "with an end\r\n")
+				j.Line("stdout", "")
+				return 0, nil
+			})
+			if msgs[len(msgs)-1].Result == nil {
+				t.Errorf("the result isn't last")
+			}
+			want := []struct{ level, text string }{
+				{"info", "hello 1"},
+				{"warn", `slow user="Ann Lee" req.took=3s req.size=7 req.from.host=h`},
+				{"debug", "two"},
+				{"debug", `lines user="Ann Lee"`},
+				{"error", `bad user="Ann Lee" req.err=broken req.when=` + began.Format(time.RFC3339Nano)},
+				{"stderr", "with an end"},
+				{"stdout", ""},
+			}
+			lines := extractLogLines(msgs)
+			expect(t, "lines", len(lines), len(want))
+			for i, l := range lines {
+				expect(t, "seq", l.Seq, int64(i+1))
+				expect(t, "level", l.Level, want[i].level)
+				expect(t, "text", l.Text, want[i].text)
+			}
+			expect(t, "time", lines[2].Time, began.Add(time.Second).UnixMilli())
+		})
+	})
+	t.Run("a long line goes on in the next, and bytes that are not text are replaced", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			long := "x" + strings.Repeat("é", 50_000) + strings.Repeat("€", 10_000)
+			lines := extractLogLines(runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) {
+				j.Line("info", long)
+				j.Line("info", "a\xffb")
+				return 0, nil
+			}))
+			var joined strings.Builder
+			last := len(lines) - 1
+			for i, l := range lines[:last] {
+				if len(l.Text) > maxLogLineBytes || !utf8.ValidString(l.Text) || l.More != (i < last-1) {
+					t.Errorf("line %d: %d bytes, valid %v, more %v", i, len(l.Text), utf8.ValidString(l.Text), l.More)
+				}
+				joined.WriteString(l.Text)
+			}
+			expect(t, "joined", joined.String() == long, true)
+			expect(t, "text", lines[last].Text, "a\uFFFDb")
+		})
+	})
+	t.Run("a flood arrives whole, in frames of a good size", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			const count = 20_000
+			msgs := runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) {
+				for range count {
+					j.Line("stdout", strings.Repeat("x", 200))
+				}
+				return 0, nil
+			})
+			lines := extractLogLines(msgs)
+			expect(t, "lines", len(lines), count)
+			expect(t, "last number", lines[count-1].Seq, count)
+			for _, m := range msgs {
+				if m.Log != nil && m.Log.Msgsize() > 2*wire.SoftFrame {
+					t.Errorf("a message of %d bytes", m.Log.Msgsize())
+				}
+			}
+		})
+	})
+	t.Run("without a connection the first and the newest lines are kept, and the gap is counted", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			const count = 10_000
+			gone := make(chan bool)
+			n := startAgent(t, Config{}, func(a *Agent) {
+				Handle(a, "t", func(_ context.Context, j *Job[job.JSON]) (int, error) {
+					j.Logf("first")
+					<-gone
+					for range count {
+						j.Line("stdout", strings.Repeat("x", 200))
+					}
+					return 0, nil
+				})
+			})
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 7, "t"))
+			l.takeMessages()
+			l.closeNow()
+			synctest.Wait()
+			gone <- true
+			l2 := n.acceptAndWelcome()
+			msgs := l2.takeMessages()
+			lines := extractLogLines(msgs)
+			last, cut := int64(0), int64(0)
+			for _, l := range lines {
+				expect(t, "seq", l.Seq, last+l.Cut+1)
+				if last, cut = l.Seq, cut+l.Cut; l.Cut > 0 {
+					expect(t, "bytes of the gap", l.CutBytes, 200*l.Cut)
+				}
+			}
+			expect(t, "the last line", last, count+1)
+			expect(t, "lines and those left out", int64(len(lines))+cut, count+1)
+			if len(lines) < 1500 || cut == 0 {
+				t.Errorf("%d lines were kept", len(lines))
+			}
+			if r := msgs[len(msgs)-1].Result; r == nil || r.LogSeq != count+1 {
+				t.Errorf("the result isn't last, or doesn't know its last line: %+v", r)
+			}
+			l2.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
+			synctest.Wait()
+			expect(t, "budget in the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
+		})
+	})
+	t.Run("lines are said again until they are acknowledged", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := startAgent(t, Config{}, func(a *Agent) {
+				Handle(a, "t", func(ctx context.Context, j *Job[job.JSON]) (int, error) {
+					for range 4 {
+						j.Logf("line")
+					}
+					<-ctx.Done()
+					j.Logf("last")
+					return 0, nil
+				})
+			})
+			numbers := func(l *fakeConn) (all []int64) {
+				for _, line := range extractLogLines(l.takeMessages()) {
+					all = append(all, line.Seq)
+				}
+				return all
+			}
+			want := func(when string, got []int64, want ...int64) {
+				t.Helper()
+				if !slices.Equal(got, want) {
+					t.Errorf("%s: lines %v, want %v", when, got, want)
+				}
+			}
+			l := n.acceptAndWelcome()
+			l.send(dispatchMessage(1, 7, "t"))
+			want("at first", numbers(l), 1, 2, 3, 4)
+			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, Seq: 1}})
+			want("acknowledged", numbers(l))
+			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, Seq: 1, Resend: true}})
+			want("asked for", numbers(l), 2, 3, 4)
+			l.send(wire.Message{Welcome: &wire.Welcome{Session: "s", Lease: 15000, Margin: 3000, Heartbeat: 5000}})
+			want("of a new leader", numbers(l), 2, 3, 4)
+			l.closeNow()
+			l = n.acceptAndWelcome()
+			want("in a new session", numbers(l), 2, 3, 4)
+			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, Seq: 3}})
+			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 7, Drop: true}})
+			// Line 5 may have been sent before the handler's end has all of them said again.
+			dropped := numbers(l)
+			want("dropped", dropped[max(len(dropped)-2, 0):], 4, 5)
+			expect(t, "budget in the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
+		})
+	})
+	t.Run("nothing is taken after the handler has returned", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			var late *Job[job.JSON]
+			msgs := runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) { late = j; return 0, nil })
+			late.Logf("too late")
+			late.Progress(1, "too late")
+			expect(t, "messages", len(msgs), 1)
+			expect(t, "kept", len(late.attempt.log.lines), 0)
+		})
+	})
+}
+
+func TestLogHandler(t *testing.T) {
+	out := newSendQueue()
+	var at *attempt
+	slogtest.Run(t, func(*testing.T) slog.Handler {
+		at = &attempt{sendQueue: out}
+		return &jobLogHandler{sink: at}
+	}, func(t *testing.T) map[string]any {
+		// What slogtest wants to see of a line: the message is one word there, and
+		// no value is quoted.
+		l := at.log.lines[0]
+		words := strings.Fields(l.Text)
+		got := map[string]any{slog.LevelKey: l.Level, slog.MessageKey: words[0]}
+		// A line always has a time; the handler takes the present when a record
+		// has none.
+		if !strings.HasSuffix(t.Name(), "zero-time") {
+			got[slog.TimeKey] = l.Time
+		}
+		for _, w := range words[1:] {
+			key, value, _ := strings.Cut(w, "=")
+			in := got
+			parts := strings.Split(key, ".")
+			for _, p := range parts[:len(parts)-1] {
+				if _, ok := in[p].(map[string]any); !ok {
+					in[p] = map[string]any{}
+				}
+				in = in[p].(map[string]any)
+			}
+			in[parts[len(parts)-1]] = value
+		}
+		return got
+	})
+}
+
+func TestProgress(t *testing.T) {
+	t.Run("only the latest is sent, at a pace, and the last before the result", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			msgs := runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) {
+				for i := range 1000 {
+					j.Step(i+1, 1000, "working")
+					time.Sleep(time.Millisecond)
+				}
+				return 0, nil
+			})
+			if n := len(msgs); n < 5 || n > 15 {
+				t.Errorf("%d messages in a second", n)
+			}
+			last := msgs[len(msgs)-2].Progress
+			if last == nil || last.Step != 1000 || last.Steps != 1000 || last.Percent != 100 || last.Message != "working" {
+				t.Errorf("the last progress is %+v", last)
+			}
+		})
+	})
+	t.Run("it is bounded", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			msgs := runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) {
+				j.Progress(250, strings.Repeat("x", 5000))
+				time.Sleep(time.Second)
+				j.Step(-3, 0, "")
+				return 0, nil
+			})
+			expect(t, "percent", msgs[0].Progress.Percent, 100)
+			if n := len(msgs[0].Progress.Message); n > maxProgressBytes {
+				t.Errorf("a message of %d bytes", n)
+			}
+			expect(t, "step", msgs[1].Progress.Step, 0)
+		})
+	})
+}

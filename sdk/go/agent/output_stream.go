@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+var errHandlerReturned = errors.New("agent: the handler has returned")
+
+// outputStream is what the handler of a job sends to whoever follows the job.
+type outputStream struct {
+	mu sync.Mutex
+	// creditAdded, which has room for one token, says that there is new credit; nil until somebody waits.
+	creditAdded chan struct{}
+	// offset is how long all parts so far are, in bytes.
+	offset int64
+	// credit is how much may be sent over the connection that link names.
+	credit     int64
+	creditConn *chan struct{}
+	closed     bool
+}
+
+// sendChunk sends a part as soon as there is credit for it. Without a connection nobody follows, and the
+// part is missing for who does later.
+func (at *attempt) sendChunk(m *wire.Chunk) error {
+	m.Job, m.Fence = at.id(), at.fence()
+	at.log.mu.Lock()
+	m.LogSeq = at.log.seq
+	at.log.mu.Unlock()
+	p := &at.output
+	for {
+		link := at.sendQueue.disconnectCh.Load()
+		p.mu.Lock()
+		if link != p.creditConn {
+			p.creditConn, p.credit = link, wire.OutputCredit
+		}
+		switch {
+		case p.closed:
+			p.mu.Unlock()
+			return errHandlerReturned
+		case link == nil || p.credit > 0:
+			m.At = p.offset
+			p.offset += m.Length()
+			p.credit -= m.Cost()
+			if !at.revoked.Load() {
+				at.sendQueue.send(wire.Message{Chunk: m})
+			}
+			p.mu.Unlock()
+			return nil
+		}
+		if p.creditAdded == nil {
+			p.creditAdded = make(chan struct{}, 1)
+		}
+		more := p.creditAdded
+		p.mu.Unlock()
+		select {
+		case <-more:
+		case <-*link:
+		case <-at.ctx.Done():
+			return context.Cause(at.ctx)
+		}
+	}
+}
+
+// handleCredit gives an attempt new credit.
+func (e *executor) handleCredit(m *wire.Credit) {
+	e.mu.Lock()
+	at := e.find(m.Job, m.Fence)
+	e.mu.Unlock()
+	if at == nil {
+		return
+	}
+	at.output.mu.Lock()
+	defer at.output.mu.Unlock()
+	at.output.credit += m.Bytes
+	select {
+	case at.output.creditAdded <- struct{}{}:
+	default: // it says so already, or nobody waits
+	}
+}
+
+// close accepts no more parts.
+func (p *outputStream) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = true
+}

@@ -1,0 +1,204 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// minBackoff and maxBackoff bound the pause before a new connection.
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 10 * time.Second
+	// An agent whose connection another process has ended waits for duplicateIDMinBackoff, doubled
+	// each time up to duplicateIDMaxBackoff, so that the two don't take turns for ever. After a session of
+	// duplicateIDResetAfter the other seems to be gone.
+	duplicateIDMinBackoff = time.Second
+	duplicateIDMaxBackoff = time.Minute
+	duplicateIDResetAfter = 3 * duplicateIDMaxBackoff
+	// stableSessionDuration is how long a session must have lasted for the next pause to be short.
+	stableSessionDuration = 5 * time.Second
+)
+
+// tryOtherNodeError is an error that says that another node will do: this one shuts down, is
+// being drained, or is full.
+type tryOtherNodeError struct{ error }
+
+func (e tryOtherNodeError) Unwrap() error { return e.error }
+
+// duplicateIDError is an error that says that another process has connected with the agent's id.
+type duplicateIDError struct{ error }
+
+func (e duplicateIDError) Unwrap() error { return e.error }
+
+// reconnectLoop connects again and again, to one node after the other, until ctx
+// ends or a node refuses the agent for good. When a good connection is lost, or a
+// node sends the agent away, the next one is tried at once.
+func (a *Agent) reconnectLoop(ctx context.Context) error {
+	pause := minBackoff
+	known := false  // a node has welcomed this agent
+	refusals := 0   // in a row, by nodes that take no agents
+	duplicates := 0 // in a row, connections that another process has ended
+	for {
+		addr := a.nodeAddrs.next()
+		began := time.Now()
+		welcomed, err := a.connect(ctx, addr)
+		if ctx.Err() != nil || a.byeSent.Load() {
+			return nil //nolint:nilerr // the end was asked for, and err is only how it came
+		}
+		known = known || welcomed
+		// A wrong credential is reported at once. Once the agent was taken, a
+		// refused handshake is more likely a node that is being set up anew, and
+		// running work is worth waiting for.
+		if refused, ok := errors.AsType[*RefusedError](err); ok && (!known || welcomed) {
+			return refused
+		}
+		if time.Since(began) >= duplicateIDResetAfter {
+			duplicates = 0
+		}
+		if _, ok := errors.AsType[duplicateIDError](err); ok {
+			wait := min(duplicateIDMinBackoff<<min(duplicates, 10), duplicateIDMaxBackoff)
+			wait = wait/2 + rand.N(wait)
+			duplicates++
+			a.log.Warn("another process connects with the id of this agent, and each ends the other's connection; give every process an id of its own",
+				"addr", addr, "times", duplicates, "next_try", wait)
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(wait):
+			}
+			continue
+		}
+		steadily := welcomed && time.Since(began) >= stableSessionDuration
+		if steadily {
+			pause = minBackoff
+		}
+		_, sentAway := errors.AsType[tryOtherNodeError](err)
+		if refusals++; welcomed || !sentAway {
+			refusals = 0
+		}
+		// With each node at most once in a row, lest they pass the agent round.
+		if others := a.nodeAddrs.count() - 1; others > 0 && (steadily || sentAway && refusals <= others) {
+			a.log.Info("connecting to another node", "addr", addr, "error", err)
+			continue
+		}
+		pause = nextBackoff(pause)
+		a.log.Warn("not connected", "addr", addr, "error", err, "next_try", pause)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+	}
+}
+
+func (a *Agent) connect(ctx context.Context, addr string) (welcomed bool, err error) {
+	c, err := a.dial(ctx, addr)
+	if err != nil {
+		return false, err
+	}
+	defer c.closeNow()
+	return a.runSession(ctx, addr, c)
+}
+
+// nextBackoff returns the pause that follows one of the given length: decorrelated
+// jitter, so that agents that lost the same node don't come back together.
+// (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.)
+func nextBackoff(last time.Duration) time.Duration {
+	return min(maxBackoff, minBackoff+rand.N(3*last-minBackoff))
+}
+
+// updateNodeAddrs takes the addresses of nodes that the node at over told, but for those that it
+// may not be believed.
+func (a *Agent) updateNodeAddrs(addrs []string, over string) {
+	believed := make([]string, 0, len(addrs))
+	for _, raw := range addrs {
+		addr, err := normalizeAddr(raw)
+		switch {
+		case err != nil:
+		case a.cfg.trustsAddr(addr, over):
+			believed = append(believed, addr)
+		default:
+			a.log.Debug("an address is passed over: the token would be less safe there", "addr", addr, "told_by", over)
+		}
+	}
+	if len(addrs) > 0 {
+		a.nodeAddrs.update(believed)
+	}
+}
+
+// nodeList is the list of addresses to try, in turn.
+type nodeList struct {
+	mu         sync.Mutex
+	configured []string
+	// addrs is in an order of its own, so that the agents of a node that goes away don't
+	// all choose the same other one. at is the next.
+	addrs     []string
+	nextIndex int
+}
+
+func newNodeList(given []string) *nodeList {
+	n := &nodeList{configured: given, addrs: slices.Clone(given)}
+	n.shuffle()
+	return n
+}
+
+// shuffle makes a new order; n.mu is held, or n is new.
+func (n *nodeList) shuffle() {
+	rand.Shuffle(len(n.addrs), func(i, j int) { n.addrs[i], n.addrs[j] = n.addrs[j], n.addrs[i] })
+	n.nextIndex = 0
+}
+
+func (n *nodeList) next() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.nextIndex %= len(n.addrs)
+	addr := n.addrs[n.nextIndex]
+	n.nextIndex++
+	return addr
+}
+
+func (n *nodeList) list() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.addrs)
+}
+
+func (n *nodeList) count() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.addrs)
+}
+
+// maxNodes bounds the list; a cluster has a handful.
+const maxNodes = 100
+
+// update replaces what was learnt before. What is not an address is passed over. The
+// node that the agent is connected to, which next returned last, becomes the last to
+// be tried.
+func (n *nodeList) update(addrs []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := slices.Clone(n.configured)
+	for _, raw := range addrs {
+		addr, err := normalizeAddr(raw)
+		if err == nil && !slices.Contains(all, addr) && len(all) < maxNodes {
+			all = append(all, addr)
+		}
+	}
+	if len(all) == len(n.addrs) && !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(n.addrs, addr) }) {
+		return // the same; the order stays
+	}
+	present := ""
+	if n.nextIndex > 0 {
+		present = n.addrs[n.nextIndex-1]
+	}
+	n.addrs = all
+	n.shuffle()
+	if i := slices.Index(n.addrs, present); i >= 0 {
+		n.addrs = append(slices.Delete(n.addrs, i, i+1), present)
+	}
+}

@@ -1,0 +1,233 @@
+package agent
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// sendQueue is what waits to be sent, in three parts: control messages in order, results,
+// and the attempts that have log lines or progress. One writer per connection takes frames
+// out of it; whatever arrives while one is being written goes into the next.
+//
+// Control messages belong to a session and are dropped with it. Results and log lines stay
+// with their attempts until they are acknowledged, and are queued again for a new session.
+type sendQueue struct {
+	// wake has room for one token; the writer waits for it.
+	wake chan struct{}
+	// bufferedLogBytes is how many bytes of log lines all attempts keep.
+	bufferedLogBytes atomic.Int64
+	// disconnectCh is closed when the present connection is gone; nil without one.
+	disconnectCh atomic.Pointer[chan struct{}]
+
+	mu          sync.Mutex
+	control     []wire.Message
+	results     []*attempt
+	pendingLogs []*attempt
+	// writing means that the writer is sending a frame. The channels of flushWaiters are closed
+	// when it isn't, and nothing is queued.
+	writing      bool
+	flushWaiters []chan struct{}
+}
+
+func newSendQueue() *sendQueue { return &sendQueue{wake: make(chan struct{}, 1)} }
+
+// offline reports whether there is no connection.
+func (o *sendQueue) offline() bool { return o.disconnectCh.Load() == nil }
+
+// disconnected returns a channel that is closed when the present connection is lost; nil
+// when there is none.
+func (o *sendQueue) disconnected() <-chan struct{} {
+	if p := o.disconnectCh.Load(); p != nil {
+		return *p
+	}
+	return nil
+}
+
+// startSession opens a session with the results that were not acknowledged.
+func (o *sendQueue) startSession(results []*attempt) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	link := make(chan struct{})
+	o.disconnectCh.Store(&link)
+	o.control, o.results = nil, results
+	o.wakeWriter()
+}
+
+// requeueResults queues all results once more, for a new leader.
+func (o *sendQueue) requeueResults(results []*attempt) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.offline() {
+		o.results = results
+		o.wakeWriter()
+	}
+}
+
+// endSession closes the session.
+func (o *sendQueue) endSession() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if p := o.disconnectCh.Swap(nil); p != nil {
+		close(*p)
+	}
+	o.control, o.results, o.writing = nil, nil, false
+	o.checkFlushed()
+}
+
+// send queues control messages. Without a connection they are dropped.
+func (o *sendQueue) send(msgs ...wire.Message) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.offline() {
+		return
+	}
+	o.control = append(o.control, msgs...)
+	o.wakeWriter()
+}
+
+// queueResult queues the result of an attempt.
+func (o *sendQueue) queueResult(at *attempt) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.offline() {
+		return
+	}
+	o.results = append(o.results, at)
+	o.wakeWriter()
+}
+
+// queueLogs queues an attempt that has lines or progress. The caller makes sure, with
+// logBuffer.queued, that it is queued only once.
+func (o *sendQueue) queueLogs(at *attempt) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.pendingLogs = append(o.pendingLogs, at)
+	o.wakeWriter()
+}
+
+func (o *sendQueue) wakeWriter() {
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+// frameBuilder is what goes into one WebSocket message.
+type frameBuilder struct {
+	msgs []wire.Message
+	size int
+}
+
+func (f *frameBuilder) reset() {
+	clear(f.msgs)
+	f.msgs, f.size = f.msgs[:0], 0
+}
+
+// full reports whether another n bytes belong into the next frame.
+func (f *frameBuilder) full(n int) bool {
+	return len(f.msgs) > 0 && (f.size+n > wire.SoftFrame || len(f.msgs) >= maxFrameMessages)
+}
+
+// maxFrameMessages is well below what a node takes.
+const maxFrameMessages = 2000
+
+func (f *frameBuilder) add(m wire.Message, size int) {
+	f.msgs = append(f.msgs, m)
+	f.size += size
+}
+
+// addLogLines adds lines and progress of an attempt, as far as the frame has room. It reports
+// whether more is left.
+func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
+	if f.full(1) {
+		return true
+	}
+	lines, report, more := at.log.takeUnsent(wire.SoftFrame-f.size, &at.sendQueue.bufferedLogBytes)
+	if len(lines) > 0 {
+		m := wire.Message{Log: &wire.Log{Job: at.id(), Fence: at.fence(), Lines: lines}}
+		f.add(m, m.Log.Msgsize())
+	}
+	if report != nil && !at.revoked.Load() {
+		f.add(wire.Message{Progress: report}, report.Msgsize())
+	}
+	return more
+}
+
+// nextFrame fills f and reports whether there is anything to write. The order matters:
+// control messages first, so that a heartbeat never waits for logs; then results,
+// each after the output and the log of its attempt; then lines and progress of running attempts.
+func (o *sendQueue) nextFrame(f *frameBuilder) bool {
+	f.reset()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	n := 0
+	for ; n < len(o.control); n++ {
+		m, size := &o.control[n], 32
+		if m.Heartbeat != nil || m.Checkpoint != nil || m.Chunk != nil || m.Reply != nil || m.Post != nil || m.Twin != nil || m.Step != nil || m.Ticks != nil {
+			size = m.Msgsize()
+		}
+		if f.full(size) {
+			break
+		}
+		f.add(*m, size)
+	}
+	o.control = slices.Delete(o.control, 0, n)
+
+	n = 0
+	for _, at := range o.results {
+		size := at.result.Msgsize()
+		if o.hasQueuedOutput(at.result) || f.addLogLines(at) || f.full(size) {
+			break
+		}
+		if !at.revoked.Load() {
+			f.add(wire.Message{Result: at.result}, size)
+		}
+		n++
+	}
+	o.results = slices.Delete(o.results, 0, n)
+
+	logging := len(o.pendingLogs)
+	n = 0
+	for ; n < logging && !f.full(1); n++ {
+		if at := o.pendingLogs[n]; f.addLogLines(at) {
+			o.pendingLogs = append(o.pendingLogs, at) // behind the others
+		}
+	}
+	o.pendingLogs = slices.Delete(o.pendingLogs, 0, n)
+	if o.writing = len(f.msgs) > 0; !o.writing {
+		o.checkFlushed()
+	}
+	return o.writing
+}
+
+// hasQueuedOutput reports whether output of a result's job is still queued: the node takes none after
+// the result. o.mu is held.
+func (o *sendQueue) hasQueuedOutput(r *wire.Result) bool {
+	return r.Sent > 0 && slices.ContainsFunc(o.control, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
+}
+
+// flushed returns a channel that is closed as soon as everything queued has been
+// written, or the connection is gone.
+func (o *sendQueue) flushed() <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	ch := make(chan struct{})
+	o.flushWaiters = append(o.flushWaiters, ch)
+	o.checkFlushed()
+	return ch
+}
+
+// checkFlushed closes the channels of flushWaiters if everything has been written; o.mu is
+// held.
+func (o *sendQueue) checkFlushed() {
+	if !o.offline() && (o.writing || len(o.control)+len(o.results)+len(o.pendingLogs) > 0) {
+		return
+	}
+	for _, ch := range o.flushWaiters {
+		close(ch)
+	}
+	o.flushWaiters = nil
+}

@@ -1,0 +1,27 @@
+package agent
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+func TestResultIsSentAfterJobOutput(t *testing.T) {
+	o := newSendQueue()
+	o.startSession(nil)
+	for range 3 { // each leaves room in its frame for a result, and none for the next part
+		o.send(wire.Message{Chunk: &wire.Chunk{Job: 1, Fence: 10, Bytes: make([]byte, wire.SoftFrame*2/3)}})
+	}
+	for _, r := range []*wire.Result{{Job: 2, Fence: 10, Sent: 1}, {Job: 1, Fence: 10, Sent: 1}} {
+		at := &attempt{sendQueue: o}
+		at.result = r
+		o.queueResult(at)
+	}
+	var kinds []string
+	for f := new(frameBuilder); o.nextFrame(f); {
+		for _, m := range f.msgs {
+			kinds = append(kinds, m.Kind().String())
+		}
+	}
+	expectAll(t, "messages", kinds, "chunk", "result", "chunk", "chunk", "result")
+}

@@ -1,0 +1,61 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// TestResultSpool has the network go silent: the connection seems to be there, and nothing is answered.
+// A process that begins with what is on disk a moment later delivers the result.
+func TestResultSpool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, dir, after := newBlockingHandler(), t.TempDir(), t.TempDir()
+		handle := func(a *Agent) { Handle(a, "hold", h.run) }
+		l := startAgent(t, Config{ID: "a", Outbox: dir}, handle).acceptAndWelcome()
+		l.send(dispatchMessage(1, 10, "hold"))
+		h.release <- nil
+		<-time.After(spoolAfter + 2*tickInterval)
+		synctest.Wait()
+		if err := os.CopyFS(after, os.DirFS(dir)); err != nil {
+			t.Fatal(err)
+		}
+		_, hello := startAgent(t, Config{ID: "a", Outbox: after}, handle).nextConn()
+		expectAll(t, "outbox", hello.Outbox, wire.Held{Job: 1, Fence: 10})
+	})
+}
+
+func TestAgentStopsWhenItsOutboxIsReplaced(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "outbox")
+	// The agent has claimed the directory by the time it connects.
+	var once sync.Once
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		once.Do(func() {
+			if err := errors.Join(os.Rename(dir, dir+".moved"), os.Mkdir(dir, 0o700)); err != nil {
+				t.Error(err)
+			}
+		})
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	defer node.Close()
+	a, err := New(Config{Addrs: []string{node.URL}, ID: "a", Outbox: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	Handle(a, "hold", newBlockingHandler().run)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := a.Run(ctx); err == nil || !strings.Contains(err.Error(), "the outbox can no longer keep") {
+		t.Errorf("Run returned %v", err)
+	}
+}

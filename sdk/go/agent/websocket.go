@@ -1,0 +1,200 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/coalesce"
+	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// frameConn is one connection to a node, which carries frames.
+type frameConn interface {
+	// read returns the next frame, which is valid until the next call.
+	read() ([]byte, error)
+	// write sends one frame. Only one goroutine calls it.
+	write(frame []byte) error
+	// format is how the frames are written.
+	format() wire.Format
+	// closeGracefully closes in good order, within a second.
+	closeGracefully()
+	// closeNow closes at once. It may be called at any time and more than once.
+	closeNow()
+}
+
+// dialTimeout bounds the handshake, failoverDialTimeout when there are other nodes to try: the
+// lease of what the agent executes runs.
+const (
+	dialTimeout         = 10 * time.Second
+	failoverDialTimeout = 3 * time.Second
+)
+
+// webSocketConn is a conn over the network.
+type webSocketConn struct {
+	ws         *websocket.Conn
+	coalescer  *coalesce.Transport
+	wireFormat wire.Format
+	readBuf    []byte
+}
+
+// dial connects to the node at addr. An error that wraps *RefusedError means that
+// the node doesn't want this agent.
+func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, error) {
+	secret, err := a.tokens.get(ctx, a.log)
+	if err != nil {
+		return nil, err
+	}
+	timeout := dialTimeout
+	if a.nodeAddrs.count() > 1 {
+		timeout = failoverDialTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	header := http.Header{}
+	if secret != "" {
+		header.Set("Authorization", "Bearer "+secret)
+	}
+	if a.cfg.Namespace != "" {
+		header.Set(job.NamespaceHeader, a.cfg.Namespace)
+	}
+	client := *cmp.Or(a.cfg.HTTP, http.DefaultClient)
+	corked := coalesce.NewTransport(client.Transport)
+	client.Transport = corked
+	ws, resp, err := websocket.Dial(ctx, addr+wire.Path, &websocket.DialOptions{
+		HTTPClient:      &client,
+		HTTPHeader:      header,
+		Subprotocols:    []string{a.cfg.Format.Subprotocol()},
+		CompressionMode: websocket.CompressionDisabled,
+	})
+	if err != nil {
+		return nil, handshakeError(addr, resp, err)
+	}
+	format, ok := wire.FormatOf(ws.Subprotocol())
+	if !ok {
+		_ = ws.CloseNow()
+		return nil, fmt.Errorf("connect to %s: it speaks none of the subprotocols of Orrery", addr)
+	}
+	ws.SetReadLimit(wire.MaxFrame)
+	return &webSocketConn{ws: ws, coalescer: corked, wireFormat: format}, nil
+}
+
+// dialError says why a handshake got no answer, without the words of each layer that it
+// went through.
+func dialError(addr string, err error) error {
+	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
+		return fmt.Errorf("%s; %s", text, hint)
+	}
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return fmt.Errorf("no node listens at %s", addr)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%s did not answer in time", addr)
+	}
+	cause := err
+	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
+		cause = inner
+	}
+	return fmt.Errorf("connect to %s: %w", addr, cause)
+}
+
+// handshakeError finds the node's own words in a refused handshake.
+func handshakeError(addr string, resp *http.Response, err error) error {
+	if resp == nil || resp.StatusCode == http.StatusSwitchingProtocols {
+		return dialError(addr, err)
+	}
+	var problem struct {
+		Code   string `json:"code"`
+		Title  string `json:"title"`
+		Detail string `json:"detail"`
+		Hint   string `json:"hint"`
+	}
+	said := resp.Status
+	if resp.Body != nil {
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
+		if trust.RequiresTLS(resp.StatusCode, body) {
+			return fmt.Errorf("%s speaks https; use https%s", addr, strings.TrimPrefix(addr, "http"))
+		}
+		if json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != "" {
+			said = strings.Trim(problem.Title+": "+problem.Detail, ": ")
+			if problem.Hint != "" {
+				said += "; " + problem.Hint
+			}
+		} else if words := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); words != "" {
+			said += ", not as a node does: " + words
+		}
+	}
+	said = truncateText(said, maxErrorMessageBytes)
+	switch resp.StatusCode {
+	case http.StatusUnauthorized, http.StatusForbidden:
+		code := problem.Code
+		if code == "" {
+			code = strings.ToLower(strings.ReplaceAll(http.StatusText(resp.StatusCode), " ", "_"))
+		}
+		return &RefusedError{Addr: addr, Code: code, Message: said}
+	case http.StatusServiceUnavailable:
+		return tryOtherNodeError{fmt.Errorf("connect to %s: the answer is %d, %s", addr, resp.StatusCode, said)}
+	default:
+		return fmt.Errorf("connect to %s: the answer is %d, %s", addr, resp.StatusCode, said)
+	}
+}
+
+func (c *webSocketConn) format() wire.Format { return c.wireFormat }
+
+// read uses a context without end: one that ends would close the connection at a
+// moment nobody chose. cut ends a read.
+func (c *webSocketConn) read() ([]byte, error) {
+	_, r, err := c.ws.Reader(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	if cap(c.readBuf) > 4*wire.SoftFrame {
+		c.readBuf = nil // don't keep what one large payload needed
+	}
+	c.readBuf, err = appendAll(c.readBuf[:0], r)
+	return c.readBuf, err
+}
+
+func (c *webSocketConn) write(frame []byte) error {
+	typ := websocket.MessageText
+	if c.wireFormat.Binary() {
+		typ = websocket.MessageBinary
+	}
+	return c.coalescer.Batch(len(frame), func() error { return c.ws.Write(context.Background(), typ, frame) })
+}
+
+func (c *webSocketConn) closeGracefully() {
+	t := time.AfterFunc(time.Second, c.closeNow)
+	defer t.Stop()
+	_ = c.ws.Close(websocket.StatusNormalClosure, "bye")
+}
+
+func (c *webSocketConn) closeNow() { _ = c.ws.CloseNow() }
+
+// appendAll reads r to its end.
+func appendAll(b []byte, r io.Reader) ([]byte, error) {
+	for {
+		if len(b) == cap(b) {
+			b = append(b, 0)[:len(b)]
+		}
+		n, err := r.Read(b[len(b):cap(b)])
+		b = b[:len(b)+n]
+		if err == io.EOF { //nolint:errorlint // an io.Reader returns io.EOF itself
+			return b, nil
+		}
+		if err != nil {
+			return b, err
+		}
+	}
+}

@@ -1,0 +1,529 @@
+package workflowtest
+
+import (
+	"cmp"
+	"container/heap"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// StartTime is when runs begin that nobody says more of.
+const StartTime = job.Time(1_800_000_000_000)
+
+// Simulator stores runs and carries out their turns as a node does, in memory.
+type Simulator struct {
+	// Workflows are those that steps can begin by name.
+	Workflows map[string]*workflow.Definition
+	// Execute returns what becomes of a job, a call or a request.
+	Execute func(Work) Outcome
+	// Agents are those that selectors find; by default there are none.
+	Agents func(selector string) []string
+	// DuplicateMessage says that a message comes again a second later, as it can after a change of leaders; nil is never.
+	DuplicateMessage func() bool
+	// LoseTransition says that a turn was not recorded, because something else was first: it is made again; nil is never.
+	LoseTransition func() bool
+	// OnTransition is told every turn; nil is nobody.
+	OnTransition func(d *workflow.Definition, before, after *job.Run, t *workflow.Turn)
+
+	now         job.Time
+	lastID      job.ID
+	runs        map[job.ID]*simulatedRun
+	pending     eventHeap
+	seq         int
+	started     []StartedStep
+	transitions int
+}
+
+// Work is what a stub plays.
+type Work struct {
+	Run  job.ID
+	Step string
+	// Item counts from 1; zero is a step without items.
+	Item int64
+	// Kind is "job", "call" or "notify"; Type the type of the job or the call, or the address.
+	Kind, Type string
+	Payload    job.JSON
+	// Attempt counts how often the same was done, from 1.
+	Attempt int
+}
+
+// Outcome is what becomes of it.
+type Outcome struct {
+	Output job.JSON
+	// Fail is why it has failed; "" is that it has completed.
+	Fail string
+	// Duration is how long it takes. Hangs means that it ends only when it is asked to.
+	Duration job.Duration
+	Hangs    bool
+}
+
+// StartedStep is something that a run has done.
+type StartedStep struct {
+	At   job.Time
+	Run  job.ID
+	Step string
+	Item int64
+}
+
+// String is the step, with its item if it has one.
+func (b StartedStep) String() string {
+	if b.Item > 0 {
+		return fmt.Sprintf("%s[%d]", b.Step, b.Item)
+	}
+	return b.Step
+}
+
+// simulatedRun is a run with what belongs to it.
+type simulatedRun struct {
+	sim        *Simulator
+	definition *workflow.Definition
+	row        *job.Run
+	items      map[string]map[int64]*job.RunItem
+	lists      map[string]job.JSON
+	memory     workflow.Memory
+	attempts   map[string]int
+	// openJobs are jobs that end when they are asked to.
+	openJobs map[job.ID]job.StepRef
+	// performedActions are the tries that the machine has done itself.
+	performedActions map[string]bool
+}
+
+// timedEvent happens at a time.
+type timedEvent struct {
+	at  job.Time
+	seq int
+	do  func()
+}
+
+type eventHeap []timedEvent
+
+func (e eventHeap) Len() int { return len(e) }
+func (e eventHeap) Less(i, j int) bool {
+	return cmp.Or(cmp.Compare(e[i].at, e[j].at), e[i].seq-e[j].seq) < 0
+}
+func (e eventHeap) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
+func (e *eventHeap) Push(x any)   { *e = append(*e, x.(timedEvent)) }
+func (e *eventHeap) Pop() any {
+	old := *e
+	x := old[len(old)-1]
+	*e = old[:len(old)-1]
+	return x
+}
+
+// Now is the time in the machine.
+func (m *Simulator) Now() job.Time { return cmp.Or(m.now, StartTime) }
+
+// ScheduleAt has something done at a time, after what was asked for before.
+func (m *Simulator) ScheduleAt(at job.Time, do func()) {
+	m.seq++
+	heap.Push(&m.pending, timedEvent{max(at, m.Now()), m.seq, do})
+}
+
+// Start begins a run. The input must have been checked by Definition.Input.
+func (m *Simulator) Start(d *workflow.Definition, input job.JSON) job.ID {
+	return m.start(d, job.RunSpec{Workflow: d.Name, Version: 1, Input: input, Depth: 1})
+}
+
+func (m *Simulator) start(d *workflow.Definition, spec job.RunSpec) job.ID {
+	if m.runs == nil {
+		m.runs = make(map[job.ID]*simulatedRun)
+	}
+	m.lastID++
+	r := &job.Run{ID: m.lastID, RunSpec: spec, CreatedAt: m.Now()}
+	r.State = job.RunRunning
+	m.runs[r.ID] = &simulatedRun{
+		sim: m, definition: d, row: r, items: make(map[string]map[int64]*job.RunItem), attempts: make(map[string]int),
+		openJobs: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), lists: make(map[string]job.JSON),
+	}
+	m.wake(r.ID)
+	return r.ID
+}
+
+// Run returns a run as it stands, nil for none.
+func (m *Simulator) Run(id job.ID) *job.Run {
+	if r := m.runs[id]; r != nil {
+		return r.row
+	}
+	return nil
+}
+
+// Item returns the row of an item of a step, nil for none.
+func (m *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
+	if r := m.runs[id]; r != nil {
+		return r.items[step][item]
+	}
+	return nil
+}
+
+// Started lists what all runs have begun, in order.
+func (m *Simulator) Started() []StartedStep { return m.started }
+
+// Transitions counts the turns that were made.
+func (m *Simulator) Transitions() int { return m.transitions }
+
+// Explain says why a run has not ended.
+func (m *Simulator) Explain(id job.ID) []string {
+	r := m.runs[id]
+	return workflow.Explain(r.definition, r.row, r)
+}
+
+// Send puts a message into the inbox of a run, which is looked at next.
+func (m *Simulator) Send(id job.ID, msg job.RunMessage) {
+	r := m.runs[id]
+	if r == nil {
+		return
+	}
+	if msg.Kind == job.RunStepEnded && m.DuplicateMessage != nil && m.DuplicateMessage() {
+		m.ScheduleAt(m.Now().Add(job.Second), func() { m.appendToInbox(r, msg) })
+	}
+	m.appendToInbox(r, msg)
+}
+
+func (m *Simulator) appendToInbox(r *simulatedRun, msg job.RunMessage) {
+	msg.At = m.Now()
+	row := new(*r.row)
+	row.Inbox = append(slices.Clip(row.Inbox), msg)
+	r.row = row
+	m.wake(row.ID)
+}
+
+func (m *Simulator) wake(id job.ID) { m.ScheduleAt(m.Now(), func() { m.advance(m.runs[id]) }) }
+
+// RunUntil lets time pass until a time has come.
+func (m *Simulator) RunUntil(end job.Time) {
+	for m.pending.Len() > 0 && m.pending[0].at <= end {
+		m.RunEvents(1)
+	}
+	m.now = max(m.Now(), end)
+}
+
+// RunEvents lets time pass until nothing happens any more, or so many things have happened. It returns how many have.
+func (m *Simulator) RunEvents(most int) (n int) {
+	for ; m.pending.Len() > 0 && n < most; n++ {
+		e := heap.Pop(&m.pending).(timedEvent)
+		m.now = max(m.Now(), e.at)
+		e.do()
+	}
+	return n
+}
+
+// advance makes one turn of a run, unless there is nothing to look at.
+func (m *Simulator) advance(r *simulatedRun) {
+	row := r.row
+	due := row.WakeAt > 0 && row.WakeAt <= m.Now()
+	if len(row.Inbox) == 0 && !due && (row.StartedAt != 0 || row.State != job.RunRunning) {
+		return
+	}
+	m.transitions++
+	t := workflow.Advance(r.definition, row, r)
+	if m.LoseTransition != nil && m.LoseTransition() {
+		m.wake(row.ID)
+		return
+	}
+	next := row.WithTransition(&t.RunTransition)
+	r.row = next
+	for i := range t.Items {
+		r.setItem(t.Items[i].Step, t.Items[i].Item, &t.Items[i])
+	}
+	for _, l := range t.Lists {
+		r.lists[l.Step] = l.Items
+	}
+	for _, s := range t.Steps {
+		if s.WaitIndex == 0 && s.State == job.StepWaiting {
+			next.Step(s.ID).WaitIndex = uint64(m.transitions)
+		}
+	}
+	r.applyEffects(t)
+	if m.OnTransition != nil {
+		m.OnTransition(r.definition, row, r.row, t)
+	}
+	if t.Ended {
+		r.notifyParent()
+	}
+	if w := r.row.WakeAt; w > 0 {
+		m.ScheduleAt(w, func() { m.advance(r) })
+	}
+	r.performActions()
+}
+
+// applyEffects does what a turn has decided besides the run's own part.
+func (r *simulatedRun) applyEffects(t *workflow.Turn) {
+	for _, j := range t.Jobs {
+		r.sim.lastID++
+		id := r.sim.lastID
+		r.recordStart(j.Step, j.Item, id, 0)
+		r.executeWork(Work{Kind: "job", Type: j.Template.Type, Step: j.Step, Item: j.Item, Payload: j.Template.Payload}, job.RunMessage{Step: j.Step, Item: j.Item, Job: id})
+	}
+	for _, c := range t.Runs {
+		r.startChild(c)
+	}
+	for _, o := range t.Reopen {
+		r.recordStart(o.Step, o.Item, 0, o.Run)
+		r.sim.Send(o.Run, job.RunMessage{Kind: o.Word})
+	}
+	for _, s := range t.Cancel {
+		r.cancel(s)
+	}
+	if t.Pass != 0 {
+		for _, id := range r.runningChildren() {
+			r.sim.Send(id, job.RunMessage{Kind: t.Pass})
+		}
+	}
+}
+
+// recordStart writes down what does a step, or an item of it.
+func (r *simulatedRun) recordStart(step string, item int64, id, child job.ID) {
+	r.sim.started = append(r.sim.started, StartedStep{r.sim.Now(), r.row.ID, step, item})
+	if item > 0 {
+		r.setItem(step, item, &job.RunItem{StepRef: job.StepRef{Run: r.row.ID, Step: step, Item: item}, State: job.StepRunning, Job: id, Child: child})
+		return
+	}
+	s := r.row.Step(step)
+	s.Job, s.Run = id, child
+}
+
+func (r *simulatedRun) setItem(step string, n int64, it *job.RunItem) {
+	if r.items[step] == nil {
+		r.items[step] = make(map[int64]*job.RunItem)
+	}
+	r.items[step][n] = it
+}
+
+// executeWork asks for the outcome of something, and tells the run when its time has come.
+func (r *simulatedRun) executeWork(w Work, end job.RunMessage) {
+	w.Run = r.row.ID
+	key := fmt.Sprint(w.Step, w.Item)
+	r.attempts[key]++
+	w.Attempt = r.attempts[key]
+	var o Outcome
+	if r.sim.Execute != nil {
+		o = r.sim.Execute(w)
+	}
+	end.Kind, end.State, end.Payload = job.RunStepEnded, job.StepCompleted, o.Output
+	if o.Fail != "" {
+		end.State, end.Payload, end.Error = job.StepFailed, nil, &job.RunError{Kind: "stub", Message: o.Fail}
+	}
+	if end.Job != 0 {
+		r.openJobs[end.Job] = job.StepRef{Step: end.Step, Item: end.Item}
+	}
+	if o.Hangs {
+		return
+	}
+	r.sim.ScheduleAt(r.sim.Now().Add(o.Duration), func() {
+		if end.Job != 0 {
+			if _, open := r.openJobs[end.Job]; !open {
+				return // it was cancelled
+			}
+			delete(r.openJobs, end.Job)
+		}
+		r.sim.Send(r.row.ID, end)
+	})
+}
+
+// startChild begins another run.
+func (r *simulatedRun) startChild(c workflow.Child) {
+	d, spec := r.definition.Body(c.Body), job.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.Body, Input: c.Input, Depth: r.row.Depth + 1}
+	spec.Parent = &job.StepRef{Run: r.row.ID, Step: c.Step, Item: c.Item}
+	fail := ""
+	if c.Body == "" {
+		if d = r.sim.Workflows[c.Workflow]; d == nil {
+			fail = "there is no workflow " + c.Workflow
+		} else if in, faults := d.Input(c.Input); len(faults) > 0 {
+			fail = "the input is refused: " + faults[0].Error()
+		} else {
+			spec.Input = in
+		}
+	}
+	if c.Detached {
+		spec.Parent = nil
+	}
+	if fail == "" {
+		id := r.sim.start(d, spec)
+		if c.Detached {
+			r.sim.Send(r.row.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, State: job.StepCompleted})
+		} else {
+			r.recordStart(c.Step, c.Item, 0, id)
+		}
+		return
+	}
+	r.recordStart(c.Step, c.Item, 0, 0)
+	r.sim.Send(r.row.ID, job.RunMessage{Kind: job.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
+}
+
+// runningChildren are the runs under way for which this one waits.
+func (r *simulatedRun) runningChildren() (all []job.ID) {
+	for i := range r.row.Steps {
+		s := &r.row.Steps[i]
+		if s.State == job.StepRunning && s.Run != 0 {
+			all = append(all, s.Run)
+		}
+		for _, it := range r.items[s.ID] {
+			if it.State == job.StepRunning && it.Child != 0 {
+				all = append(all, it.Child)
+			}
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// cancel asks jobs and runs to stop. Jobs do at once.
+func (r *simulatedRun) cancel(s workflow.Stop) {
+	if s.Run != 0 {
+		r.sim.Send(s.Run, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
+		return
+	}
+	var ids []job.ID
+	for id, of := range r.openJobs {
+		if id == s.Job || s.Job == 0 && of.Step == s.Step {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		of := r.openJobs[id]
+		delete(r.openJobs, id)
+		r.sim.Send(r.row.ID, job.RunMessage{
+			Kind: job.RunStepEnded, Step: of.Step, Item: of.Item, Job: id, State: job.StepCancelled, Error: &job.RunError{Kind: "cancelled", Message: s.Reason},
+		})
+	}
+	if s.Job != 0 {
+		return
+	}
+	for _, n := range r.Items(s.Step, job.StepRunning, 0, len(r.items[s.Step])) {
+		if it := r.items[s.Step][n]; it.Child != 0 {
+			r.sim.Send(it.Child, job.RunMessage{Kind: job.RunCancel, Text: s.Reason})
+		}
+	}
+}
+
+// notifyParent tells the run that waits for this one that it has ended.
+func (r *simulatedRun) notifyParent() {
+	p := r.row.Parent
+	if p == nil {
+		return
+	}
+	states := map[job.RunState]job.RunStepState{
+		job.RunCompleted: job.StepCompleted, job.RunFailed: job.StepFailed, job.RunCancelled: job.StepCancelled, job.RunTimedOut: job.StepTimedOut,
+	}
+	r.sim.Send(p.Run, job.RunMessage{
+		Kind: job.RunStepEnded, Step: p.Step, Item: p.Item, Run: r.row.ID, State: states[r.row.State], Payload: r.row.Output, Error: r.row.Error,
+	})
+}
+
+// performActions does what a node does itself: calls and requests.
+func (r *simulatedRun) performActions() {
+	for _, a := range r.definition.Acts(r.row, r) {
+		key := fmt.Sprint(a.Step, "/", a.Times)
+		if a.Call == nil && a.Notify == nil || r.performedActions[key] {
+			continue
+		}
+		r.performedActions[key] = true
+		r.sim.started = append(r.sim.started, StartedStep{At: r.sim.Now(), Run: r.row.ID, Step: a.Step})
+		w := Work{Kind: "notify", Step: a.Step}
+		if a.Call != nil {
+			w.Kind, w.Type, w.Payload = "call", a.Call.Type, a.Call.Payload
+		} else {
+			w.Type, w.Payload = a.Notify.URL, a.Notify.Body
+		}
+		r.executeWork(w, job.RunMessage{Step: a.Step, StartCount: a.Times})
+	}
+}
+
+// PublishEvent gives an event to all steps that wait for one like it.
+func (m *Simulator) PublishEvent(e job.JSON) {
+	ids := make([]job.ID, 0, len(m.runs))
+	for id := range m.runs {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		r := m.runs[id]
+		for _, a := range r.definition.Acts(r.row, r) {
+			if a.Event == nil {
+				continue
+			}
+			if yes, wrong := a.Event.Matches(e, nil); yes && wrong == nil {
+				m.Send(id, job.RunMessage{Kind: job.RunEvent, Step: a.Step, Payload: e})
+			}
+		}
+	}
+}
+
+// The rest makes a run the world of its own turns.
+
+// Now implements workflow.World.
+func (r *simulatedRun) Now() job.Time { return r.sim.Now() }
+
+// Memory implements workflow.World.
+func (r *simulatedRun) Memory() *workflow.Memory { return &r.memory }
+
+// Parent implements workflow.World.
+func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.World) {
+	if r.row.Parent == nil || r.sim.runs[r.row.Parent.Run] == nil {
+		return nil, nil, nil
+	}
+	p := r.sim.runs[r.row.Parent.Run]
+	return p.definition, p.row, p
+}
+
+// Outputs implements workflow.World.
+func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
+	numbers := make([]int64, 0, len(r.items[step]))
+	for n := range r.items[step] {
+		numbers = append(numbers, n)
+	}
+	slices.Sort(numbers)
+	var b strings.Builder
+	b.WriteByte('[')
+	for i, n := range numbers {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		if out := r.items[step][n].Output; len(out) > 0 {
+			b.Write(out)
+		} else {
+			b.WriteString("null")
+		}
+		if b.Len() > job.MaxOutput {
+			return nil, workflow.TooLarge(step)
+		}
+	}
+	b.WriteByte(']')
+	return job.JSON(b.String()), nil
+}
+
+// Items implements workflow.World.
+func (r *simulatedRun) Items(step string, state job.RunStepState, from int64, n int) (found []int64) {
+	for i, it := range r.items[step] {
+		if it.State == state && (n > 0 && i > from || n < 0 && i < from) {
+			found = append(found, i)
+		}
+	}
+	slices.Sort(found)
+	if n < 0 {
+		slices.Reverse(found)
+		n = -n
+	}
+	return found[:min(n, len(found))]
+}
+
+// Item implements workflow.World.
+func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
+	if list := r.lists[step]; item == job.ListItem && list != nil {
+		return &job.RunItem{Output: list}
+	}
+	return r.items[step][item]
+}
+
+// Agents implements workflow.World.
+func (r *simulatedRun) Agents(selector string) []string {
+	if r.sim.Agents == nil {
+		return nil
+	}
+	return r.sim.Agents(selector)
+}

@@ -1,0 +1,64 @@
+package workflowtest_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+const deploy = `
+workflow: deploy-app
+input:
+  version: {type: string}
+on_failure: compensate
+steps:
+  - id: fetch
+    job: exec
+    with: {argv: [fetch-package, "${{ input.version }}"]}
+  - id: install
+    foreach: "${{ steps.fetch.output.files }}"
+    limit: 2
+    job: exec
+    with: {argv: [install, "${{ item }}"]}
+    compensate: {job: exec, with: {argv: [uninstall, "${{ item }}"]}}
+  - id: verify
+    if: "${{ size(steps.install.outputs) > 0 }}"
+    approval: {roles: [operator], timeout: 1h, on_timeout: reject}
+`
+
+// TestSimulator runs a workflow whose approval never comes, so that it is undone.
+func TestSimulator(t *testing.T) {
+	d, problems := workflow.Parse([]byte(deploy), workflow.Options{})
+	if d == nil {
+		t.Fatal(problems)
+	}
+	in, faults := d.Input(job.JSON(`{"version":"1.2"}`))
+	if len(faults) > 0 {
+		t.Fatal(faults)
+	}
+	m := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
+		if w.Step == "fetch" {
+			return workflowtest.Outcome{Output: job.JSON(`{"files":["a","b","c"]}`), Duration: job.Second}
+		}
+		return workflowtest.Outcome{Duration: job.Second}
+	}}
+	id := m.Start(d, in)
+	m.RunEvents(1000)
+	r := m.Run(id)
+	if r.State != job.RunFailed || r.Error == nil || r.Error.Kind != "rejected" {
+		t.Errorf("%s, %+v", r.State, r.Error)
+	}
+	var did []string
+	for _, b := range m.Started() {
+		did = append(did, b.String())
+	}
+	if want := []string{"fetch", "install[1]", "install[2]", "install[3]", "~install[3]", "~install[2]", "~install[1]"}; !slices.Equal(did, want) {
+		t.Errorf("did %q, want %q", did, want)
+	}
+	if took := r.EndedAt.Sub(r.StartedAt); took < job.Hour || took > job.Hour+10*job.Second {
+		t.Errorf("took %s", took)
+	}
+}
