@@ -38,9 +38,9 @@ docs/handlers.md says what each field means, and what becomes of commands when t
 are cancelled, and when the agent is killed or loses the cluster. Commands run as the
 agent's user: use one that is made for them, or run the agent as root with --exec-user.`
 
-func newAgent(a *app) *cobra.Command {
+func newAgentCmd(a *app) *cobra.Command {
 	var cfg agent.Config
-	var with builtins
+	var with builtinFlags
 	var drain time.Duration
 	var logs logFlags
 	cmd := &cobra.Command{
@@ -51,7 +51,7 @@ func newAgent(a *app) *cobra.Command {
   orrery agent --addr https://node1:7700,https://node2:7700 --token-file token \
     --exec --queues build,default --group builders --label os=linux`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			err := nothing()(cmd, args)
+			err := noArgs()(cmd, args)
 			if e, ok := errors.AsType[*exitError](err); ok {
 				e.hint = "`orrery agent` runs one; `orrery agents` lists and shows those that there are"
 			}
@@ -59,16 +59,16 @@ func newAgent(a *app) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = a.daemonize(cmd.Context(), &logs)
-			ctx, ended, err := a.keepAgent(cmd.Context(), &with.update, cfg.Log)
+			ctx, ended, err := a.superviseAgent(cmd.Context(), &with.update, cfg.Log)
 			if ended || err != nil {
 				return err
 			}
 			if cfg.Token, err = a.token(); err != nil {
 				return err
 			}
-			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.authority(), a.pinned(), a.isInsecure()
-			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodes(), version(), drain
-			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.within()
+			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
+			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
+			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
 			ag, err := a.newBuiltinAgent(cfg, with)
 			if err != nil {
 				return err
@@ -77,26 +77,26 @@ func newAgent(a *app) *cobra.Command {
 			switch {
 			case !errors.Is(err, agent.ErrRestart):
 				return err
-			case with.update.kept != nil:
-				return with.update.kept.Restart()
+			case with.update.supervised != nil:
+				return with.update.supervised.Restart()
 			}
-			a.flush()
-			return beginAnew()
+			a.flushOutput()
+			return reexec()
 		},
 	}
 	flags := cmd.Flags()
-	with.flags(cmd)
+	with.register(cmd)
 	flags.StringSliceVar(&cfg.Queues, "queues", nil, "`queues` to take jobs from (default \"default\")")
 	flags.IntVar(&cfg.Slots, "slots", 0, "how many jobs to run at once (default one per processor)")
 	flags.StringVar(&cfg.ID, "id", "", "`id` that stays the same over restarts (default: the host's name and a random suffix)")
 	flags.StringVar(&cfg.Name, "name", "", "`name` for people (default: the id, or the host's name)")
 	flags.StringVar(&cfg.Group, "group", "", "`group` that the agent belongs to")
-	flags.Var(pairsFlag{&cfg.Labels}, "label", "label, `key=value`; may be repeated")
+	flags.Var(keyValueFlag{&cfg.Labels}, "label", "label, `key=value`; may be repeated")
 	drain = 30 * time.Second
 	flags.Var(durationFlag{&drain}, "drain", "`duration` that running jobs get to finish on exit")
 	flags.Var(sizeFlag{&cfg.OutboxSize, 4 << 10}, "outbox-size", "`size` that unreported ticks of local schedules may take in --outbox (default 64MiB)")
 	flags.StringVar(&cfg.Outbox, "outbox", "", "`folder` for local schedules and for results that can't be delivered, so that they outlive the agent; needs --id")
-	logs.declare(cmd, "info")
-	cmd.AddCommand(newAgentConformance(a))
+	logs.register(cmd, "info")
+	cmd.AddCommand(newAgentConformanceCmd(a))
 	return cmd
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newAgentConformance(a *app) *cobra.Command {
+func newAgentConformanceCmd(a *app) *cobra.Command {
 	var names []string
 	var list, verbose bool
 	var parallel int
@@ -29,24 +29,24 @@ case fails.`,
   orrery agent conformance --list`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if list {
-				return nothing()(cmd, args)
+				return noArgs()(cmd, args)
 			}
-			return takes(1, -1, "the agent's program after --")(cmd, args)
+			return argRange(1, -1, "the agent's program after --")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cases, err := chosenCases(names)
+			cases, err := selectConformanceCases(names)
 			switch {
 			case err != nil:
 				return err
 			case list:
-				return a.listCases(cases)
+				return a.listConformanceCases(cases)
 			}
 			failed := 0
 			err = conformance.Run(cmd.Context(), conformance.Config{Command: args, Parallel: parallel, Report: func(r conformance.Result) {
 				if !r.Passed {
 					failed++
 				}
-				a.caseResult(r, verbose)
+				a.printConformanceResult(r, verbose)
 			}}, cases)
 			if err != nil {
 				return err
@@ -55,7 +55,7 @@ case fails.`,
 				const hint = "`orrery agent conformance --case NAME --verbose` shows all that was said, and what the program printed"
 				return failuref(hint, "%d of %d cases failed", failed, len(cases))
 			}
-			return a.unwritten()
+			return a.outputError()
 		},
 	}
 	flags := cmd.Flags()
@@ -66,8 +66,8 @@ case fails.`,
 	return cmd
 }
 
-// chosenCases returns those with the given names, all without any.
-func chosenCases(names []string) ([]conformance.Case, error) {
+// selectConformanceCases returns those with the given names, all without any.
+func selectConformanceCases(names []string) ([]conformance.Case, error) {
 	all, err := conformance.Cases()
 	if err != nil || len(names) == 0 {
 		return all, err
@@ -85,7 +85,7 @@ next:
 				continue next
 			}
 		}
-		e := usagef("there is no case %q", clipText(name, 40))
+		e := usagef("there is no case %q", truncate(name, 40))
 		if e.hint = "`orrery agent conformance --list` lists them"; spelling.Nearest(name, known) != "" {
 			e.hint = fmt.Sprintf("did you mean %q? %s", spelling.Nearest(name, known), e.hint)
 		}
@@ -94,27 +94,27 @@ next:
 	return chosen, nil
 }
 
-func (a *app) listCases(cases []conformance.Case) error {
+func (a *app) listConformanceCases(cases []conformance.Case) error {
 	for _, c := range cases {
 		if a.json {
-			if err := a.line(map[string]string{"case": c.Name, "rule": c.Rule}); err != nil {
+			if err := a.printJSONLine(map[string]string{"case": c.Name, "rule": c.Rule}); err != nil {
 				return err
 			}
 			continue
 		}
 		a.printf("%s\n    %s\n", c.Name, c.Rule)
 	}
-	return a.unwritten()
+	return a.outputError()
 }
 
-// caseResult writes the line of a case, and with verbose all that was said.
-func (a *app) caseResult(r conformance.Result, verbose bool) {
+// printConformanceResult writes the line of a case, and with verbose all that was said.
+func (a *app) printConformanceResult(r conformance.Result, verbose bool) {
 	if !verbose {
 		r.Transcript, r.Output = nil, ""
 	}
 	if a.json {
-		if err := a.line(r); err != nil {
-			a.lost.CompareAndSwap(nil, &err)
+		if err := a.printJSONLine(r); err != nil {
+			a.writeErr.CompareAndSwap(nil, &err)
 		}
 		return
 	}
@@ -122,17 +122,17 @@ func (a *app) caseResult(r conformance.Result, verbose bool) {
 	case r.Skipped != "":
 		a.printf("skip  %s (%s)\n", r.Case, r.Skipped)
 	case r.Passed:
-		a.printf("ok    %s (%s)\n", r.Case, took(r.Took))
+		a.printf("ok    %s (%s)\n", r.Case, formatElapsed(r.Elapsed))
 	default:
-		a.printf("FAIL  %s (%s): %s\n", r.Case, took(r.Took), printable(r.Fault.Error()))
+		a.printf("FAIL  %s (%s): %s\n", r.Case, formatElapsed(r.Elapsed), sanitize(r.Violation.Error()))
 	}
 	if verbose {
 		a.printf("      %s\n", r.Rule)
 		for _, line := range r.Transcript {
-			a.printf("    %s\n", printable(line))
+			a.printf("    %s\n", sanitize(line))
 		}
 		if r.Output != "" {
-			a.printf("      the program printed:\n        %s\n", strings.ReplaceAll(printable(r.Output), "\n", "\n        "))
+			a.printf("      the program printed:\n        %s\n", strings.ReplaceAll(sanitize(r.Output), "\n", "\n        "))
 		}
 	}
 }

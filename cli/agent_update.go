@@ -13,16 +13,16 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
-// updates says whether jobs may replace the agent's program.
-type updates struct {
-	keyFile string
-	key     ed25519.PublicKey
-	kept    *updater.Client // nil when they may not
+// selfUpdateConfig says whether jobs may replace the agent's program.
+type selfUpdateConfig struct {
+	keyFile    string
+	publicKey  ed25519.PublicKey
+	supervised *updater.Client // nil when they may not
 }
 
-// keepAgent makes this process the keeper of an agent that can be updated, until that has ended. In the agent
+// superviseAgent makes this process the keeper of an agent that can be updated, until that has ended. In the agent
 // itself it returns at once, with a context that ends when the keeper says so.
-func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ context.Context, ended bool, err error) {
+func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog.Logger) (_ context.Context, ended bool, err error) {
 	if u.keyFile == "" {
 		return ctx, false, nil
 	}
@@ -30,14 +30,14 @@ func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ co
 	if err != nil {
 		return ctx, false, usagef("--update-key: %s", err)
 	}
-	if u.key, err = builtin.ParseUpdateKey(text); err != nil {
+	if u.publicKey, err = builtin.ParseUpdateKey(text); err != nil {
 		return ctx, false, usagef("--update-key %s: %s; `openssl pkey -in key.pem -pubout` writes one", u.keyFile, err)
 	}
 	if runtime.GOOS == "windows" {
 		return ctx, false, usagef("--update-key doesn't work on Windows")
 	}
 	within, cancel := context.WithCancelCause(ctx)
-	if u.kept = updater.Connect(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.kept != nil {
+	if u.supervised = updater.Connect(func() { cancel(errInterrupted) }, func() { a.exit(exitFailure) }); u.supervised != nil {
 		return within, false, nil
 	}
 	cancel(nil)
@@ -52,7 +52,7 @@ func (a *app) keepAgent(ctx context.Context, u *updates, log *slog.Logger) (_ co
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
 		log.Warn("programs of jobs can look into the agent's process", "error", err)
 	}
-	a.started()
+	a.markStarted()
 	streams := a.daemon.Load()
 	code, err := updater.Run(ctx, updater.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: streams.stdout, Stderr: streams.stderr})
 	if err == nil && code != 0 {

@@ -15,13 +15,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// selectHelp is what is said of every flag that chooses agents.
-const selectHelp = "agents that fit, as in `env=prod`,group!=web,gpu_utilization<50, or an expression in CEL"
+// selectorFlagHelp is what is said of every flag that chooses agents.
+const selectorFlagHelp = "agents that fit, as in `env=prod`,group!=web,gpu_utilization<50, or an expression in CEL"
 
-func newAgents(a *app) *cobra.Command {
+func newAgentsCmd(a *app) *cobra.Command {
 	var selector string
 	ls := func(cmd *cobra.Command, _ []string) error { return a.listAgents(cmd, selector) }
-	cmd := isGroup(&cobra.Command{
+	cmd := asGroup(&cobra.Command{
 		Use:   "agents",
 		Short: "List agents and how busy they are",
 		Long: `List agents and how busy they are.
@@ -43,25 +43,25 @@ slots. It is less than its slots while the agent is held back; see "orrery agent
 		}
 		err := unknown(cmd, args)
 		if e, ok := errors.AsType[*exitError](err); ok && len(nearestCommands(cmd, args[0])) == 0 {
-			e.hint = fmt.Sprintf("`orrery agents show %s` shows an agent with this id", clipText(args[0], 40))
+			e.hint = fmt.Sprintf("`orrery agents show %s` shows an agent with this id", truncate(args[0], 40))
 		}
 		return err
 	}
-	list := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List agents", Args: nothing(), RunE: ls}
-	cmd.Flags().StringVar(&selector, "select", "", selectHelp)
+	list := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List agents", Args: noArgs(), RunE: ls}
+	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
 	list.Flags().AddFlagSet(cmd.Flags())
-	cmd.AddCommand(list, newAgentsShow(a), newAgentsLabel(a), newAgentsCordon(a), newAgentsUncordon(a),
-		newAgentsOrder(a, job.OrderShutdown, "Have agents finish and end", ""),
-		newAgentsOrder(a, job.OrderRestart, "Have agents finish and begin anew", `
+	cmd.AddCommand(list, newAgentsShowCmd(a), newAgentsLabelCmd(a), newAgentsCordonCmd(a), newAgentsUncordonCmd(a),
+		newAgentsOrderCmd(a, job.OrderShutdown, "Have agents finish and end", ""),
+		newAgentsOrderCmd(a, job.OrderRestart, "Have agents finish and begin anew", `
 
 "orrery agent" begins with the program as it is on disk then, so this is also how agents
 are upgraded.`),
-		newAgentsDrain(a), newAgentsHistory(a), newAgentsForget(a), newAgentsSend(a), newAgentsListen(a))
+		newAgentsDrainCmd(a), newAgentsHistoryCmd(a), newAgentsRmCmd(a), newAgentsSendCmd(a), newAgentsListenCmd(a))
 	return cmd
 }
 
 func (a *app) listAgents(cmd *cobra.Command, selector string) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	case err != nil:
 		return err
 	case a.json:
-		return lines(a, agents)
+		return printJSONLines(a, agents)
 	case len(agents) == 0 && selector != "":
 		a.notef("no agent fits\n")
 		return nil
@@ -81,18 +81,18 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	now := time.Now()
 	t := newTable(a.out, "ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE")
 	for _, ag := range agents {
-		t.row(ag.ID, ag.Name, ag.Group, standing(ag), busy(ag), credit(ag), strings.Join(ag.Queues, ","),
-			strings.Join(types(ag), ","), age(agentSince(ag), now))
+		t.addRow(ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), creditText(ag), strings.Join(ag.Queues, ","),
+			strings.Join(capabilityNames(ag), ","), formatAge(agentStatusSince(ag), now))
 	}
-	if err := t.end(); err != nil {
+	if err := t.flush(); err != nil {
 		return err
 	}
-	a.noteBehind(agents)
+	a.warnOutdatedHandlers(agents)
 	return nil
 }
 
-// noteBehind names the agents that handle a type in an older version than others.
-func (a *app) noteBehind(agents []client.Agent) {
+// warnOutdatedHandlers names the agents that handle a type in an older version than others.
+func (a *app) warnOutdatedHandlers(agents []client.Agent) {
 	by := make(map[string][]string)
 	for i := range agents {
 		for _, b := range agents[i].Behind {
@@ -110,8 +110,8 @@ func (a *app) noteBehind(agents []client.Agent) {
 	}
 }
 
-// behind is what an agent handles in an older version than others.
-func behind(ag client.Agent) string {
+// outdatedHandlersText is what an agent handles in an older version than others.
+func outdatedHandlersText(ag client.Agent) string {
 	var parts []string
 	for _, b := range ag.Behind {
 		parts = append(parts, fmt.Sprintf("%s %s, others have %s", b.Type, cmp.Or(b.Version, "without a version"), b.Newest))
@@ -119,13 +119,13 @@ func behind(ag client.Agent) string {
 	return strings.Join(parts, "; ")
 }
 
-func newAgentsShow(a *app) *cobra.Command {
+func newAgentsShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "Show an agent",
-		Args:  takes(1, 1, "the id of an agent"),
+		Args:  argRange(1, 1, "the id of an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -134,23 +134,23 @@ func newAgentsShow(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return a.document(ag)
+				return a.printJSON(ag)
 			}
 			now := time.Now()
-			return fields(a.out,
-				"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", standing(*ag), "busy", busy(*ag), "credit", credit(*ag),
-				"held back", heldBack(*ag, now),
-				"cordoned", cordonText(ag.Cordoned), "order", orderText(ag.Order),
-				"labels", labelText(ag.Labels), "server's labels", labelText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(types(*ag), ", "), "behind", behind(*ag),
+			return printFields(a.out,
+				"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", creditText(*ag),
+				"held back", throttleText(*ag, now),
+				"cordoned", cordonText(ag.Cordoned), "order", agentOrderText(ag.Order),
+				"labels", labelsText(ag.Labels), "server's labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "behind", outdatedHandlersText(*ag),
 				"version", ag.Version, "node", ag.Node, "session", ag.Session,
-				"first seen", moment(ag.FirstSeenAt, now), "connected", moment(ag.ConnectedAt, now),
-				"disconnected", moment(ag.DisconnectedAt, now), "gauges", gauges(ag.Load),
+				"first seen", formatTimestamp(ag.FirstSeenAt, now), "connected", formatTimestamp(ag.ConnectedAt, now),
+				"disconnected", formatTimestamp(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
 			)
 		},
 	}
 }
 
-func busy(ag client.Agent) string {
+func slotUsageText(ag client.Agent) string {
 	if ag.Load == nil {
 		return fmt.Sprintf("-/%d", ag.Slots)
 	}
@@ -161,8 +161,8 @@ func busy(ag client.Agent) string {
 	return text
 }
 
-// standing is the agent's status, and whether it is held back.
-func standing(ag client.Agent) string {
+// agentStatusText is the agent's status, and whether it is held back.
+func agentStatusText(ag client.Agent) string {
 	switch {
 	case ag.Order != nil && !ag.Status.Offline():
 		return job.AgentDraining.String() + ", " + ag.Order.Action.String()
@@ -181,17 +181,17 @@ func cordonText(p *job.Pause) string {
 	if p == nil {
 		return ""
 	}
-	return saidText("since "+p.At.String()+untilText(p.Until), p.By, p.Reason)
+	return withActorAndReason("since "+p.At.String()+untilText(p.Until), p.By, p.Reason)
 }
 
-func orderText(o *job.Order) string {
+func agentOrderText(o *job.Order) string {
 	if o == nil {
 		return ""
 	}
-	return saidText(o.Action.String()+", since "+o.At.String(), o.By, o.Reason)
+	return withActorAndReason(o.Action.String()+", since "+o.At.String(), o.By, o.Reason)
 }
 
-func saidText(text, by, reason string) string {
+func withActorAndReason(text, by, reason string) string {
 	if by != "" {
 		text += " by " + by
 	}
@@ -201,16 +201,16 @@ func saidText(text, by, reason string) string {
 	return text
 }
 
-// credit is how many more jobs the agent would be given now.
-func credit(ag client.Agent) string {
+// creditText is how many more jobs the agent would be given now.
+func creditText(ag client.Agent) string {
 	if ag.Load == nil {
 		return ""
 	}
 	return strconv.Itoa(ag.Load.Credit)
 }
 
-// heldBack says why an agent gets less than it has slots.
-func heldBack(ag client.Agent, now time.Time) string {
+// throttleText says why an agent gets less than it has slots.
+func throttleText(ag client.Agent, now time.Time) string {
 	if ag.Load == nil || ag.Load.HeldBack == nil {
 		return ""
 	}
@@ -222,12 +222,12 @@ func heldBack(ag client.Agent, now time.Time) string {
 	}[h.Reason]
 	text := fmt.Sprintf("%s: %d jobs in a row; ", cmp.Or(what, h.Reason), h.Failures)
 	if h.Until != 0 {
-		return text + fmt.Sprintf("tried again %s", moment(h.Until, now))
+		return text + fmt.Sprintf("tried again %s", formatTimestamp(h.Until, now))
 	}
 	return text + fmt.Sprintf("it gets %d at once beside what it executes", h.Window)
 }
 
-func types(ag client.Agent) []string {
+func capabilityNames(ag client.Agent) []string {
 	names := make([]string, len(ag.Capabilities))
 	for i, c := range ag.Capabilities {
 		if names[i] = c.Type; c.Version != "" {
@@ -237,15 +237,15 @@ func types(ag client.Agent) []string {
 	return names
 }
 
-// agentSince is when the agent came into the status that it has.
-func agentSince(ag client.Agent) job.Time {
+// agentStatusSince is when the agent came into the status that it has.
+func agentStatusSince(ag client.Agent) job.Time {
 	if ag.Status == job.AgentReady || ag.Status == job.AgentDraining || ag.DisconnectedAt == 0 {
 		return ag.ConnectedAt
 	}
 	return ag.DisconnectedAt
 }
 
-func gauges(l *client.AgentLoad) string {
+func gaugesText(l *client.AgentLoad) string {
 	if l == nil {
 		return ""
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newAgentsDrain(a *app) *cobra.Command {
+func newAgentsDrainCmd(a *app) *cobra.Command {
 	var wait bool
-	cmd := newAgentsOrder(a, job.OrderDrain, "Take agents out of service", `
+	cmd := newAgentsOrderCmd(a, job.OrderDrain, "Take agents out of service", `
 
 Drained agents are cordoned as well: a process that comes back gets no jobs until
 "orrery agents uncordon". What an agent has not finished within --within, and not while it
@@ -28,12 +28,12 @@ stops either, goes to other agents.`)
 	return cmd
 }
 
-// drainedEvery is how often it is looked how many jobs are left.
-const drainedEvery = time.Second
+// drainPollInterval is how often it is looked how many jobs are left.
+const drainPollInterval = time.Second
 
 // awaitDrained waits until the agents that drain are gone: those that are named, or all.
 func (a *app) awaitDrained(ctx context.Context, ids []string) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -46,25 +46,25 @@ func (a *app) awaitDrained(ctx context.Context, ids []string) error {
 		if err != nil {
 			return err
 		}
-		left, jobs := drainingOf(agents)
+		left, jobs := countDraining(agents)
 		if left == 0 {
-			a.done("all are drained\n")
+			a.printStatus("all are drained\n")
 			return nil
 		}
-		if text := count(left, "agent") + " drain, with " + count(jobs, "job") + " left\n"; text != before {
-			a.done("%s", text)
+		if text := pluralize(left, "agent") + " drain, with " + pluralize(jobs, "job") + " left\n"; text != before {
+			a.printStatus("%s", text)
 			before = text
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(drainedEvery):
+		case <-time.After(drainPollInterval):
 		}
 	}
 }
 
-// drainingOf counts the agents that are to be gone, and their jobs.
-func drainingOf(agents []client.Agent) (left, jobs int) {
+// countDraining counts the agents that are to be gone, and their jobs.
+func countDraining(agents []client.Agent) (left, jobs int) {
 	for _, ag := range agents {
 		if ag.Order == nil || ag.Order.Action != job.OrderDrain || ag.Status.Offline() {
 			continue
@@ -77,13 +77,13 @@ func drainingOf(agents []client.Agent) (left, jobs int) {
 	return left, jobs
 }
 
-func newAgentsHistory(a *app) *cobra.Command {
+func newAgentsHistoryCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "history ID",
 		Short: "Show what has happened to an agent",
-		Args:  takes(1, 1, "the id of an agent"),
+		Args:  argRange(1, 1, "the id of an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -92,14 +92,14 @@ func newAgentsHistory(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, changes)
+				return printJSONLines(a, changes)
 			}
 			now := time.Now()
 			t := newTable(a.out, "WHEN", "WHAT", "DETAIL", "NODE", "BY")
 			for _, x := range changes {
-				t.row(age(x.At, now), x.Event, x.Detail, x.Node, x.By)
+				t.addRow(formatAge(x.At, now), x.Event, x.Detail, x.Node, x.By)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newAgentsSend(a *app) *cobra.Command {
+func newAgentsSendCmd(a *app) *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
 		Use:   "send ID MESSAGE",
@@ -15,7 +15,7 @@ func newAgentsSend(a *app) *cobra.Command {
 		Long: `Send a message to an agent: JSON, @FILE or - for stdin. Nobody answers, and nothing is
 kept: "orrery call" waits for an answer, and a job is done whatever happens.`,
 		Example: `  orrery agents send worker-7 '{"config":7}' --topic reload`,
-		Args:    takes(2, 2, "the id of an agent, and a message"),
+		Args:    argRange(2, 2, "the id of an agent, and a message"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			b, err := a.readInput(args[1], job.MaxPayload)
 			if err != nil {
@@ -24,7 +24,7 @@ kept: "orrery call" waits for an answer, and a job is done whatever happens.`,
 			if err := checkJSON(b); err != nil {
 				return usagef("the message is not JSON: %s", err)
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -35,13 +35,13 @@ kept: "orrery call" waits for an answer, and a job is done whatever happens.`,
 	return cmd
 }
 
-func newAgentsListen(a *app) *cobra.Command {
+func newAgentsListenCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "listen ID",
 		Short: "Show the messages that an agent sends",
-		Args:  takes(1, 1, "the id of an agent"),
+		Args:  argRange(1, 1, "the id of an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -50,20 +50,20 @@ func newAgentsListen(a *app) *cobra.Command {
 					return err
 				}
 				if m.Missing > 0 {
-					a.notef("… %s missing here\n", count(m.Missing, "message"))
+					a.notef("… %s missing here\n", pluralize(m.Missing, "message"))
 				}
 				switch text := string(m.Data) + string(m.DataBytes); {
 				case a.json:
-					err = a.line(m)
+					err = a.printJSONLine(m)
 				case m.Topic != "":
-					a.printf("%s  %s\n", m.Topic, printable(text))
+					a.printf("%s  %s\n", m.Topic, sanitize(text))
 				default:
-					a.printf("%s\n", printable(text))
+					a.printf("%s\n", sanitize(text))
 				}
 				if err != nil {
 					return err
 				}
-				if err := a.unwritten(); err != nil {
+				if err := a.outputError(); err != nil {
 					return err
 				}
 			}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newBackup(a *app) *cobra.Command {
+func newBackupCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up the whole cluster into one file",
@@ -24,9 +24,9 @@ Nodes make backups by themselves too, into backups/ below their data folder; kee
 some on another machine.`,
 		Example: `  orrery backup /backups/orrery-$(date +%F).db
   orrery backup - | gzip > orrery.db.gz`,
-		Args: takes(1, 1, "the name of a file, or -"),
+		Args: argRange(1, 1, "the name of a file, or -"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -37,15 +37,15 @@ some on another machine.`,
 
 func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 	began := time.Now()
-	show := a.progress("received")
+	show := a.newTransferProgress("received")
 	if path == "-" {
 		if isTerminal(a.out) {
 			e := usagef("a backup is no text for a terminal")
 			e.hint = "name a file, or send the output into a pipe"
 			return e
 		}
-		info, err := c.BackupTo(ctx, a.out, show.tell)
-		show.end()
+		info, err := c.BackupTo(ctx, a.out, show.update)
+		show.clear()
 		if err == nil {
 			a.warnAnomalies(info.Anomalies)
 		}
@@ -54,15 +54,15 @@ func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return usagef("%s is no file that could be replaced", path)
 	}
-	info, err := c.Backup(ctx, path, show.tell)
-	show.end()
+	info, err := c.Backup(ctx, path, show.update)
+	show.clear()
 	switch {
 	case err != nil:
 		return err
 	case a.json:
-		return a.document(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
+		return a.printJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
 	}
-	a.printf("%s in %s after %s\n", byteText(info.Size), path, took(time.Since(began)))
+	a.printf("%s in %s after %s\n", formatBytes(info.Size), path, formatElapsed(time.Since(began)))
 	a.warnAnomalies(info.Anomalies)
 	return nil
 }
@@ -75,7 +75,7 @@ func (a *app) warnAnomalies(n int) {
 	}
 }
 
-func newRestore(a *app) *cobra.Command {
+func newRestoreCmd(a *app) *cobra.Command {
 	var yes, pause bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
@@ -89,9 +89,9 @@ when you know what it may do.
 
 A new cluster is restored in the same way: start it empty, then restore into it.`,
 		Example: `  orrery backup before.db && orrery restore orrery-2027-01-31.db`,
-		Args:    takes(1, 1, "the name of a file"),
+		Args:    argRange(1, 1, "the name of a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -119,15 +119,15 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 			return err
 		}
 		question := fmt.Sprintf("Everything in cluster %s (%s, applied up to %d) will be replaced with the %s of %s from %s. Go on?",
-			orElse(cl.ClusterID, "without a name"), count(len(cl.Servers), "node"), cl.Applied, byteText(info.Size()), path, info.ModTime().Format(time.DateTime))
+			orElse(cl.ClusterID, "without a name"), pluralize(len(cl.Servers), "node"), cl.Applied, formatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
 		if err := a.confirm(ctx, question); err != nil {
 			return err
 		}
 	}
 	began := time.Now()
-	show := a.progress("sent")
-	cl, err := c.Restore(ctx, path, client.RestoreOptions{PauseSchedules: pause, Progress: show.tell})
-	show.end()
+	show := a.newTransferProgress("sent")
+	cl, err := c.Restore(ctx, path, client.RestoreOptions{PauseSchedules: pause, Progress: show.update})
+	show.clear()
 	const look = "look at it before you try again: `orrery cluster status` and `orrery job ls`"
 	e, ok := errors.AsType[*client.Error](err)
 	switch {
@@ -138,9 +138,9 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 	case err != nil:
 		return err
 	case a.json:
-		return a.document(cl)
+		return a.printJSON(cl)
 	}
-	a.printf("cluster %s holds what %s holds, after %s\n", cl.ClusterID, path, took(time.Since(began)))
+	a.printf("cluster %s holds what %s holds, after %s\n", cl.ClusterID, path, formatElapsed(time.Since(began)))
 	if pause {
 		a.printf("its schedules are paused: `orrery schedule ls` shows them, `orrery schedule resume NAME` lets one go on\n")
 	}
@@ -148,46 +148,46 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 	return nil
 }
 
-// progress shows how far something has come, on one line that is overwritten. It
+// transferProgress shows how far something has come, on one line that is overwritten. It
 // shows nothing when nobody watches, or it is done soon.
-type progress struct {
-	a      *app
-	verb   string
-	watch  bool
-	next   time.Time
-	length int
+type transferProgress struct {
+	a          *app
+	verb       string
+	enabled    bool
+	nextUpdate time.Time
+	lineWidth  int
 }
 
 const (
-	progressAfter = time.Second
-	progressEvery = 250 * time.Millisecond
+	progressDelay    = time.Second
+	progressInterval = 250 * time.Millisecond
 )
 
-func (a *app) progress(verb string) *progress {
-	return &progress{a: a, verb: verb, watch: isTerminal(a.err) && !a.json, next: time.Now().Add(progressAfter)}
+func (a *app) newTransferProgress(verb string) *transferProgress {
+	return &transferProgress{a: a, verb: verb, enabled: isTerminal(a.err) && !a.json, nextUpdate: time.Now().Add(progressDelay)}
 }
 
-// tell is a client.Progress.
-func (p *progress) tell(done, total int64) {
+// update is a client.Progress.
+func (p *transferProgress) update(done, total int64) {
 	now := time.Now()
-	if !p.watch || now.Before(p.next) {
+	if !p.enabled || now.Before(p.nextUpdate) {
 		return
 	}
-	p.next = now.Add(progressEvery)
-	text := byteText(done) + " " + p.verb
+	p.nextUpdate = now.Add(progressInterval)
+	text := formatBytes(done) + " " + p.verb
 	if total > 0 {
-		text = fmt.Sprintf("%d%%, %s of %s %s", 100*done/total, byteText(done), byteText(total), p.verb)
+		text = fmt.Sprintf("%d%%, %s of %s %s", 100*done/total, formatBytes(done), formatBytes(total), p.verb)
 		if done == total && p.verb == "sent" {
 			text += "; the cluster works on it"
 		}
 	}
-	p.a.notef("\r%-*s", p.length, text)
-	p.length = len(text)
+	p.a.notef("\r%-*s", p.lineWidth, text)
+	p.lineWidth = len(text)
 }
 
-// end removes the line.
-func (p *progress) end() {
-	if p.length > 0 {
-		p.a.notef("\r%-*s\r", p.length, "")
+// clear removes the line.
+func (p *transferProgress) clear() {
+	if p.lineWidth > 0 {
+		p.a.notef("\r%-*s\r", p.lineWidth, "")
 	}
 }

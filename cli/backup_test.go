@@ -18,7 +18,7 @@ func TestBackupAndRestoreReportAnomalies(t *testing.T) {
 			io.WriteString(w, `{"anomalies":`+count+`}`)
 		}))
 		t.Cleanup(node.Close)
-		b, path := setup(t), filepath.Join(t.TempDir(), "backup.db")
+		b, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
 		for _, args := range [][]string{{"backup", path}, {"backup", "-"}, {"restore", "-y", path}} {
 			code, out, errs := b.run(append(args, "--addr", node.URL)...)
 			warned := strings.Contains(errs, "anomalies in the backup: "+count) && strings.Contains(errs, "orrery cluster verify")

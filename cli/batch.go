@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newBatch(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newBatchCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "batch",
 		Aliases: []string{"batches"},
 		Short:   "Make, fill, follow and cancel batches of jobs",
@@ -21,12 +21,12 @@ func newBatch(a *app) *cobra.Command {
 once, whatever happens to nodes and jobs.`,
 	})
 	cmd.AddCommand(
-		newBatchCreate(a), newBatchAdd(a), newBatchClose(a), newBatchLs(a), newBatchShow(a), newBatchWait(a), newBatchCancel(a), newBatchRm(a),
+		newBatchCreateCmd(a), newBatchAddCmd(a), newBatchCloseCmd(a), newBatchLsCmd(a), newBatchShowCmd(a), newBatchWaitCmd(a), newBatchCancelCmd(a), newBatchRmCmd(a),
 	)
 	return cmd
 }
 
-func newBatchLs(a *app) *cobra.Command {
+func newBatchLsCmd(a *app) *cobra.Command {
 	opts := client.BatchListOptions{}
 	cmd := &cobra.Command{
 		Use:     "ls",
@@ -34,7 +34,7 @@ func newBatchLs(a *app) *cobra.Command {
 		Short:   "List batches, newest first",
 		Example: `  orrery batch ls --state open,running
   orrery job ls --batch 42 --state failed,timed_out`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.Limit < 0 {
 				return usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
@@ -44,7 +44,7 @@ func newBatchLs(a *app) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.Var(statesFlag[job.BatchState, *job.BatchState]{&opts.States}, "state", "only in these `states`")
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(wordsFor(job.BatchStates), cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.BatchStates), cobra.ShellCompDirectiveNoFileComp))
 	flags.Var(idFlag{&opts.Parent}, "parent", "only those in this batch, by its `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "only with all of these `tags`")
 	flags.StringVar(&opts.Text, "text", "", "only those whose description has this `text`")
@@ -53,7 +53,7 @@ func newBatchLs(a *app) *cobra.Command {
 }
 
 func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -72,21 +72,21 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 			break
 		}
 		if a.json {
-			if err := a.line(b); err != nil {
+			if err := a.printJSONLine(b); err != nil {
 				return err
 			}
 			continue
 		}
-		t.row(b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended-b.Jobs[job.Completed], age(b.CreatedAt, now), orDash(int(b.Parent)), b.Description)
+		t.addRow(b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended-b.Jobs[job.Completed], formatAge(b.CreatedAt, now), numberOrEmpty(int(b.Parent)), b.Description)
 	}
 	switch {
 	case a.json:
 		return nil
 	case n == 0:
-		a.notef("no batches%s\n", suchAs(cmd))
+		a.notef("no batches%s\n", filteredSuffix(cmd))
 		return nil
 	}
-	if err := t.end(); err != nil {
+	if err := t.flush(); err != nil {
 		return err
 	}
 	if limit > 0 && n > limit {
@@ -95,13 +95,13 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	return nil
 }
 
-func newBatchShow(a *app) *cobra.Command {
+func newBatchShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "Show a batch with its counts, and why it has not ended",
-		Args:  takes(1, 1, "the id of a batch"),
+		Args:  argRange(1, 1, "the id of a batch"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.oneBatch(args)
+			id, c, err := a.batchIDAndClient(args)
 			if err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func newBatchShow(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return a.document(b)
+				return a.printJSON(b)
 			}
 			var why []string
 			if !b.State.Ended() {
@@ -125,56 +125,56 @@ func newBatchShow(a *app) *cobra.Command {
 	}
 }
 
-// oneBatch returns the batch that is the only argument, and whom to ask about it.
-func (a *app) oneBatch(args []string) (job.ID, *client.Client, error) {
-	ids, err := batchIDs(args)
+// batchIDAndClient returns the batch that is the only argument, and whom to ask about it.
+func (a *app) batchIDAndClient(args []string) (job.ID, *client.Client, error) {
+	ids, err := parseBatchIDs(args)
 	if err != nil {
 		return 0, nil, err
 	}
-	c, err := a.client()
+	c, err := a.newClient()
 	return ids[0], c, err
 }
 
 func (a *app) showBatch(b *client.Batch, why []string, now time.Time) error {
-	return fields(a.out,
+	return printFields(a.out,
 		"batch", b.ID,
 		"description", b.Description,
 		"state", b.State,
-		"progress", progressOf(b),
-		"jobs", statesText(&b.Jobs),
-		"batches", nestedText(b.Batches),
+		"progress", batchProgressText(b),
+		"jobs", stateCountsText(&b.Jobs),
+		"batches", nestedBatchesText(b.Batches),
 		"waits", strings.Join(why, "; "),
 		"reason", b.CancelReason,
-		"parent", orDash(int(b.Parent)),
-		"created", moment(b.CreatedAt, now),
-		"closed", moment(b.ClosedAt, now),
-		"ended", moment(b.EndedAt, now),
+		"parent", numberOrEmpty(int(b.Parent)),
+		"created", formatTimestamp(b.CreatedAt, now),
+		"closed", formatTimestamp(b.ClosedAt, now),
+		"ended", formatTimestamp(b.EndedAt, now),
 		"on success", callbackText(b.OnSuccess, b.Callbacks.Success),
 		"on failure", callbackText(b.OnFailure, b.Callbacks.Failure),
 		"on complete", callbackText(b.OnComplete, b.Callbacks.Complete),
 		"tags", strings.Join(b.Tags, ", "),
-		"metadata", labelText(b.Metadata),
+		"metadata", labelsText(b.Metadata),
 	)
 }
 
-// batchStands is its state in a sentence.
-func batchStands(s job.BatchState) string {
+// batchStatePhrase is its state in a sentence.
+func batchStatePhrase(s job.BatchState) string {
 	if s == job.BatchSucceeded || s == job.BatchFailed {
 		return "has " + s.String()
 	}
 	return "is " + s.String()
 }
 
-// progressOf is how far a batch is: "45 of 100 jobs, 45 %".
-func progressOf(b *client.Batch) string {
+// batchProgressText is how far a batch is: "45 of 100 jobs, 45 %".
+func batchProgressText(b *client.Batch) string {
 	if b.Progress.Total == 0 {
 		return "no jobs"
 	}
-	return fmt.Sprintf("%d of %s, %.4g %%", b.Progress.Ended, count(b.Progress.Total, "job"), b.Progress.Percent)
+	return fmt.Sprintf("%d of %s, %.4g %%", b.Progress.Ended, pluralize(b.Progress.Total, "job"), b.Progress.Percent)
 }
 
-// statesText is "3 completed, 1 failed".
-func statesText(c *job.StateCounts) string {
+// stateCountsText is "3 completed, 1 failed".
+func stateCountsText(c *job.StateCounts) string {
 	var parts []string
 	for _, s := range job.States {
 		if c[s] > 0 {
@@ -184,7 +184,7 @@ func statesText(c *job.StateCounts) string {
 	return strings.Join(parts, ", ")
 }
 
-func nestedText(n job.NestedCounts) string {
+func nestedBatchesText(n job.NestedCounts) string {
 	if n == (job.NestedCounts{}) {
 		return ""
 	}
@@ -202,16 +202,16 @@ func callbackText(t *job.Template, made job.ID) string {
 	return fmt.Sprintf("%s, job %d", t.Type, made)
 }
 
-func newBatchWait(a *app) *cobra.Command {
+func newBatchWaitCmd(a *app) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait ID",
 		Short: "Wait for the end of a batch",
 		Long: `Wait for the end of a batch, on a terminal with its progress. The exit code is 0 when it
 succeeded, and 3 when it ended in any other way.`,
-		Args: takes(1, 1, "the id of a batch"),
+		Args: argRange(1, 1, "the id of a batch"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.oneBatch(args)
+			id, c, err := a.batchIDAndClient(args)
 			if err != nil {
 				return err
 			}
@@ -231,34 +231,34 @@ succeeded, and 3 when it ended in any other way.`,
 
 // waitBatch waits for the end of a batch, and says how it ended.
 func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error {
-	end := a.followBatch(ctx, c, id)
+	end := a.startBatchProgress(ctx, c, id)
 	b, err := c.WaitBatch(ctx, id)
 	end()
 	if err != nil {
 		return err
 	}
 	if a.json {
-		if err := a.document(b); err != nil {
+		if err := a.printJSON(b); err != nil {
 			return err
 		}
 	}
 	bad := b.Progress.Ended - b.Jobs[job.Completed]
 	if b.State == job.BatchSucceeded {
 		if !a.json {
-			a.printf("batch %d succeeded after %s, with %s\n", id, took(b.EndedAt.Sub(b.CreatedAt).Duration()), count(b.Progress.Total, "job"))
+			a.printf("batch %d succeeded after %s, with %s\n", id, formatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), pluralize(b.Progress.Total, "job"))
 		}
 		return nil
 	}
-	e := &exitError{code: exitJob, text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, count(b.Progress.Total, "job"))}
+	e := &exitError{code: exitJobFailed, text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, pluralize(b.Progress.Total, "job"))}
 	if b.State == job.BatchFailed && bad > 0 {
 		e.hint = fmt.Sprintf("`orrery job ls --batch %d --state failed,timed_out,cancelled,expired` lists them; retried with success, they let the batch succeed", id)
 	}
 	return e
 }
 
-// followBatch shows how far a batch is, on a terminal, until the function that it returns is
+// startBatchProgress shows how far a batch is, on a terminal, until the function that it returns is
 // called.
-func (a *app) followBatch(ctx context.Context, c *client.Client, id job.ID) (end func()) {
+func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.ID) (end func()) {
 	if a.json || !isTerminal(a.err) {
 		return func() {}
 	}
@@ -269,7 +269,7 @@ func (a *app) followBatch(ctx context.Context, c *client.Client, id job.ID) (end
 		defer tick.Stop()
 		for {
 			if b, err := c.Batch(ctx, id); err == nil {
-				a.notef("\r\x1b[K%s; %s", progressOf(b), statesText(&b.Jobs))
+				a.notef("\r\x1b[K%s; %s", batchProgressText(b), stateCountsText(&b.Jobs))
 			}
 			select {
 			case <-ctx.Done():
@@ -285,12 +285,12 @@ func (a *app) followBatch(ctx context.Context, c *client.Client, id job.ID) (end
 	}
 }
 
-// batchIDs reads ids from arguments.
-func batchIDs(args []string) ([]job.ID, error) {
+// parseBatchIDs reads ids from arguments.
+func parseBatchIDs(args []string) ([]job.ID, error) {
 	ids := make([]job.ID, len(args))
 	for i, s := range args {
 		if err := (idFlag{&ids[i]}).Set(s); err != nil {
-			return nil, usagef("%q is not the id of a batch; ids are whole numbers, see `orrery batch ls`", clipText(s, 40))
+			return nil, usagef("%q is not the id of a batch; ids are whole numbers, see `orrery batch ls`", truncate(s, 40))
 		}
 	}
 	return ids, nil

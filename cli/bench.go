@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newBench(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newBenchCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:   "bench",
 		Short: "Measure a running cluster",
 		Long: `Measure a running cluster: put load on it, and tell what it did, how long that took
@@ -88,9 +88,9 @@ that has worked has room already.`,
 			`  orrery bench idle-agents --agents 10000 --duration 1m`,
 		},
 	} {
-		cmd.AddCommand(newBenchMode(a, b.mode, b.short, b.long, b.example))
+		cmd.AddCommand(newBenchModeCmd(a, b.mode, b.short, b.long, b.example))
 	}
-	cmd.AddCommand(newBenchWorkflows(a))
+	cmd.AddCommand(newBenchWorkflowsCmd(a))
 	return cmd
 }
 
@@ -99,38 +99,38 @@ type benchFlags struct {
 	payload          int64
 	duration, warmup time.Duration
 	retention        time.Duration
-	profile          string
+	cpuProfile       string
 }
 
-func newBenchMode(a *app, mode bench.Mode, short, long, example string) *cobra.Command {
+func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobra.Command {
 	cfg := bench.Config{Mode: mode}
 	var f benchFlags
 	cmd := &cobra.Command{
-		Use: string(mode), Short: short, Long: long, Example: example, Args: nothing(),
+		Use: string(mode), Short: short, Long: long, Example: example, Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Addrs = a.nodes()
+			cfg.Addrs = a.nodeAddrs()
 			cfg.Payload, cfg.Duration, cfg.Retention = int(f.payload), f.duration, f.retention
 			if cfg.Warmup = f.warmup; cfg.Warmup == 0 && cmd.Flags().Changed("warmup") {
 				cfg.Warmup = -1
 			}
-			if err := checkBench(cmd, &cfg); err != nil {
+			if err := validateBenchFlags(cmd, &cfg); err != nil {
 				return err
 			}
 			var err error
 			if cfg.Token, err = a.token(); err != nil {
 				return err
 			}
-			cfg.CAFile, cfg.Pins, cfg.Insecure = a.authority(), a.pinned(), a.isInsecure()
-			return a.bench(cmd.Context(), cfg, f.profile)
+			cfg.CAFile, cfg.Pins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
+			return a.runBench(cmd.Context(), cfg, f.cpuProfile)
 		},
 	}
-	declareBench(cmd, mode, &cfg, &f)
+	registerBenchFlags(cmd, mode, &cfg, &f)
 	return cmd
 }
 
-// checkBench refuses zero, which is no number of anything here, and leaves what was
+// validateBenchFlags refuses zero, which is no number of anything here, and leaves what was
 // not given to the defaults: they depend on what was.
-func checkBench(cmd *cobra.Command, cfg *bench.Config) error {
+func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 	for name, n := range map[string]*int{
 		"connections": &cfg.Connections, "batch": &cfg.Batch, "agents": &cfg.Agents, "slots": &cfg.Slots, "in-flight": &cfg.InFlight,
 	} {
@@ -144,8 +144,8 @@ func checkBench(cmd *cobra.Command, cfg *bench.Config) error {
 	return nil
 }
 
-// declareBench declares the flags that mean something in a mode.
-func declareBench(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *benchFlags) {
+// registerBenchFlags declares the flags that mean something in a mode.
+func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *benchFlags) {
 	flags := cmd.Flags()
 	d := bench.Config{Mode: mode}.Defaults()
 	idle := mode == bench.IdleAgents
@@ -159,8 +159,8 @@ func declareBench(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *ben
 		flags.Var(durationFlag{&f.duration}, "duration", "for how long to measure")
 	}
 	if mode == bench.Calls {
-		flags.BoolVar(&cfg.All, "all", false, "call all agents at once")
-		flags.IntVar(&cfg.Shared, "shared", 0, "how many connections the callers share (default: each has one)")
+		flags.BoolVar(&cfg.AllAgents, "all", false, "call all agents at once")
+		flags.IntVar(&cfg.SharedConnections, "shared", 0, "how many connections the callers share (default: each has one)")
 		f.payload = int64(d.Payload)
 		flags.Var(sizeFlag{n: &f.payload}, "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.Payload))
 	}
@@ -170,7 +170,7 @@ func declareBench(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *ben
 		flags.Var(sizeFlag{n: &f.payload}, "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.Payload))
 		flags.Int64Var(&cfg.Jobs, "jobs", d.Jobs, "how many to submit in all, instead of a duration")
 		flags.Var(durationFlag{&f.retention}, "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
-		flags.BoolVar(&cfg.Keep, "keep", false, "leave the jobs in the cluster, as they are")
+		flags.BoolVar(&cfg.KeepJobs, "keep", false, "leave the jobs in the cluster, as they are")
 	}
 	if !idle && mode != bench.Process {
 		f.warmup = d.Warmup
@@ -184,14 +184,14 @@ func declareBench(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *ben
 	if mode == bench.EndToEnd {
 		flags.IntVar(&cfg.InFlight, "in-flight", d.InFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
 	}
-	flags.StringVar(&f.profile, "cpuprofile", "", "write a profile of the bench itself to this `file`")
+	flags.StringVar(&f.cpuProfile, "cpuprofile", "", "write a profile of the bench itself to this `file`")
 	_ = flags.MarkHidden("cpuprofile")
 }
 
-// bench measures, and shows the report; also one that is wrong, or incomplete.
-func (a *app) bench(ctx context.Context, cfg bench.Config, profile string) error {
+// runBench measures, and shows the report; also one that is wrong, or incomplete.
+func (a *app) runBench(ctx context.Context, cfg bench.Config, profile string) error {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(mostGCPercent) // it may share the processors with the node
+		debug.SetGCPercent(maxGCPercent) // it may share the processors with the node
 	}
 	if profile != "" {
 		file, err := os.Create(profile)
@@ -204,16 +204,16 @@ func (a *app) bench(ctx context.Context, cfg bench.Config, profile string) error
 		}
 		defer pprof.StopCPUProfile()
 	}
-	line := &progressLine{a: a, live: isTerminal(a.err)}
-	cfg.Progress = line.show
+	line := &benchProgress{a: a, enabled: isTerminal(a.err)}
+	cfg.Progress = line.update
 	rep, err := bench.Run(ctx, cfg)
-	line.end()
+	line.clear()
 	if rep != nil {
 		if a.json {
-			if err := a.document(rep); err != nil {
+			if err := a.printJSON(rep); err != nil {
 				return err
 			}
-		} else if err := showBench(a, rep); err != nil {
+		} else if err := printBenchReport(a, rep); err != nil {
 			return err
 		}
 	}
@@ -223,43 +223,43 @@ func (a *app) bench(ctx context.Context, cfg bench.Config, profile string) error
 	return err
 }
 
-// progressLine shows how far a measurement is, in one line of the terminal. A stream
+// benchProgress shows how far a measurement is, in one line of the terminal. A stream
 // that is no terminal gets nothing.
-type progressLine struct {
-	a     *app
-	live  bool
-	width int
+type benchProgress struct {
+	a       *app
+	enabled bool
+	width   int
 }
 
-func (l *progressLine) show(p bench.Progress) {
-	if !l.live {
+func (l *benchProgress) update(p bench.Progress) {
+	if !l.enabled {
 		return
 	}
 	text := fmt.Sprintf("%s  %ds", p.Stage, int(p.Elapsed.Seconds()))
-	if p.Of > 0 {
-		text += fmt.Sprintf(" of %ds", int(p.Of.Seconds()))
+	if p.Duration > 0 {
+		text += fmt.Sprintf(" of %ds", int(p.Duration.Seconds()))
 	}
-	text += fmt.Sprintf("  %s  %s/s", thousands(p.Done), thousands(int64(p.Rate)))
+	text += fmt.Sprintf("  %s  %s/s", formatThousands(p.Done), formatThousands(int64(p.Rate)))
 	if p.P99 > 0 {
-		text += fmt.Sprintf("  p99 %s ms", millis(p.P99))
+		text += fmt.Sprintf("  p99 %s ms", formatMillis(p.P99))
 	}
 	if p.Waiting > 0 {
-		text += fmt.Sprintf("  %s waiting", thousands(p.Waiting))
+		text += fmt.Sprintf("  %s waiting", formatThousands(p.Waiting))
 	}
 	if p.Errors > 0 {
-		text += fmt.Sprintf("  %s", count(p.Errors, "error"))
+		text += fmt.Sprintf("  %s", pluralize(p.Errors, "error"))
 	}
 	l.write(text)
 }
 
 // write replaces the line.
-func (l *progressLine) write(text string) {
+func (l *benchProgress) write(text string) {
 	l.a.notef("\r%s%s", text, strings.Repeat(" ", max(l.width-len(text), 0)))
 	l.width = len(text)
 }
 
-// end removes the line.
-func (l *progressLine) end() {
+// clear removes the line.
+func (l *benchProgress) clear() {
 	if l.width > 0 {
 		l.write("")
 		l.a.notef("\r")

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newBenchWorkflows(a *app) *cobra.Command {
+func newBenchWorkflowsCmd(a *app) *cobra.Command {
 	var cfg bench.WorkflowConfig
 	cmd := &cobra.Command{
 		Use:   "workflows",
@@ -16,24 +16,24 @@ func newBenchWorkflows(a *app) *cobra.Command {
 at a time, then as many as the cluster can do.`,
 		Example: `  orrery bench workflows
   orrery bench workflows --steps 10 --runs 5000`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			token, err := a.token()
 			if err != nil {
 				return err
 			}
-			cfg.Client = client.Config{Addrs: a.nodes(), Token: token, CAFile: a.authority(), Pins: a.pinned(), Insecure: a.isInsecure(), UserAgent: "orrery-bench"}
-			cfg.Agent = agent.Config{Addrs: a.nodes(), Token: token, CAFile: a.authority(), Pins: a.pinned(), Insecure: a.isInsecure()}
+			cfg.Client = client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), UserAgent: "orrery-bench"}
+			cfg.Agent = agent.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure()}
 			rep, err := bench.Workflows(cmd.Context(), cfg)
 			if err != nil {
 				return err
 			}
 			if a.json {
-				return a.document(rep)
+				return a.printJSON(rep)
 			}
-			a.printf("%s runs/s: %s runs of %s\n", thousands(int64(rep.Rate)), thousands(int64(rep.Runs)), count(int64(rep.Steps), "step"))
+			a.printf("%s runs/s: %s runs of %s\n", formatThousands(int64(rep.Rate)), formatThousands(int64(rep.Runs)), pluralize(int64(rep.Steps), "step"))
 			a.printf("one run alone takes %.3g ms (p50), %.3g ms (p99)\n", rep.P50, rep.P99)
-			return a.unwritten()
+			return a.outputError()
 		},
 	}
 	flags := cmd.Flags()

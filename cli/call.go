@@ -23,10 +23,10 @@ type callFlags struct {
 	sentinel string
 }
 
-func (f *callFlags) add(cmd *cobra.Command) {
+func (f *callFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Agent, "on", "", "the `agent` with this id, or all that fit a selector such as env=prod or id=a|b")
-	flags.StringVar(&f.opts.Selector, "select", "", selectHelp)
+	flags.StringVar(&f.opts.Selector, "select", "", selectorFlagHelp)
 	flags.StringVar(&f.opts.Target, "target", "", "how many of them, taken at random: a `number`, 20% or all (default 1)")
 	flags.BoolVar(&f.all, "all", false, "all of them, as --target all")
 	flags.IntVar(&f.opts.Enough, "enough", 0, "end when so `many` have answered")
@@ -52,12 +52,12 @@ func (f *callFlags) options() client.CallOptions {
 	return opts
 }
 
-// several reports whether more than one agent may answer.
-func several(opts client.CallOptions) bool {
+// targetsMultipleAgents reports whether more than one agent may answer.
+func targetsMultipleAgents(opts client.CallOptions) bool {
 	return opts.Agent == "" && !slices.Contains([]string{"", "1", "one"}, opts.Target)
 }
 
-func newCall(a *app) *cobra.Command {
+func newCallCmd(a *app) *cobra.Command {
 	var f callFlags
 	var payload string
 	cmd := &cobra.Command{
@@ -71,7 +71,7 @@ and --target or --all say otherwise.`,
 		Example: `  orrery call echo --payload '{"hello":"world"}'
   orrery call cache.clear --select group=web --all
   orrery call metrics.read --on worker-7 --json | jq .answer.result`,
-		Args: takes(1, 1, "a type of jobs"),
+		Args: argRange(1, 1, "a type of jobs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var body any
 			if cmd.Flags().Changed("payload") {
@@ -84,15 +84,15 @@ and --target or --all say otherwise.`,
 				}
 				body = json.RawMessage(b)
 			}
-			return a.callWith(cmd.Context(), args[0], body, &f)
+			return a.callWithInput(cmd.Context(), args[0], body, &f)
 		},
 	}
-	f.add(cmd)
+	f.register(cmd)
 	cmd.Flags().StringVar(&payload, "payload", "", "`JSON` for the handlers; @FILE reads a file, - stdin")
 	return cmd
 }
 
-func newExec(a *app) *cobra.Command {
+func newExecCmd(a *app) *cobra.Command {
 	var f callFlags
 	cmd := &cobra.Command{
 		Use:   "exec [flags] -- PROGRAM [ARGUMENT...]",
@@ -111,24 +111,24 @@ The exit code is that of the program, or 1 when it has failed on one of several 
   orrery exec --all -- df -h /
   orrery exec --on group=web --timeout 10m -- systemctl restart nginx
   tar c site | orrery exec --on web-1 -- tar x -C /srv`,
-		Args: takes(1, -1, "a program after --"),
+		Args: argRange(1, -1, "a program after --"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.input == "" && !f.opts.FireAndForget && piped(a.in) {
+			if f.input == "" && !f.opts.FireAndForget && isPiped(a.in) {
 				f.input = "-"
 			}
 			payload := map[string]any{"argv": args}
-			if !several(f.options()) && !a.json {
+			if !targetsMultipleAgents(f.options()) && !a.json {
 				payload["raw"] = true // its output may be piped on, and need not be text
 			}
-			return a.callWith(cmd.Context(), "exec", payload, &f)
+			return a.callWithInput(cmd.Context(), "exec", payload, &f)
 		},
 	}
-	f.add(cmd)
+	f.register(cmd)
 	return cmd
 }
 
-// piped reports whether a command's input is a pipe or a file, and not a terminal or nothing.
-func piped(in io.Reader) bool {
+// isPiped reports whether a command's input is a pipe or a file, and not a terminal or nothing.
+func isPiped(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	if !ok {
 		return false
@@ -137,8 +137,8 @@ func piped(in io.Reader) bool {
 	return err == nil && info.Mode()&(os.ModeCharDevice|os.ModeDir) == 0
 }
 
-// callWith makes a call with the input that the flags name.
-func (a *app) callWith(ctx context.Context, typ string, payload any, f *callFlags) error {
+// callWithInput makes a call with the input that the flags name.
+func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *callFlags) error {
 	opts := f.options()
 	switch f.input {
 	case "", os.DevNull:
@@ -152,81 +152,81 @@ func (a *app) callWith(ctx context.Context, typ string, payload any, f *callFlag
 		defer file.Close()
 		opts.Input = file
 	}
-	return a.call(ctx, typ, payload, opts)
+	return a.runCall(ctx, typ, payload, opts)
 }
 
-// call makes a call and shows what comes of it: the agent in front of each line when there may
+// runCall makes a call and shows what comes of it: the agent in front of each line when there may
 // be several.
-func (a *app) call(ctx context.Context, typ string, payload any, opts client.CallOptions) error {
-	c, err := a.client()
+func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.CallOptions) error {
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
-	s := callShow{a: a, many: several(opts), program: typ == "exec"}
+	s := callPrinter{a: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec"}
 	for p, err := range c.Call(ctx, typ, payload, opts) {
 		if err != nil {
 			return err
 		}
 		if a.json {
-			if err := a.line(p); err != nil {
+			if err := a.printJSONLine(p); err != nil {
 				return err
 			}
 		}
-		s.show(&p)
-		if err := a.unwritten(); err != nil {
+		s.printPart(&p)
+		if err := a.outputError(); err != nil {
 			return err
 		}
 	}
-	return s.end()
+	return s.finish()
 }
 
-// callShow shows a call.
-type callShow struct {
-	a       *app
-	many    bool
-	program bool // its output was shown as it came
-	failed  []*client.CallAnswer
-	good    int
-	over    client.CallEnd
+// callPrinter shows a call.
+type callPrinter struct {
+	a              *app
+	multipleAgents bool
+	isExec         bool // its output was shown as it came
+	failed         []*client.CallAnswer
+	succeeded      int
+	callEnd        client.CallEnd
 }
 
-func (s *callShow) show(p *client.CallPart) {
+func (s *callPrinter) printPart(p *client.CallPart) {
 	switch {
 	case p.Answer != nil && p.Answer.Outcome != job.Completed.String():
 		s.failed = append(s.failed, p.Answer)
 	case p.Answer != nil:
-		s.good++
-		if !s.program {
-			s.data(p.Agent, p.Answer.Result, p.Answer.ResultBytes)
+		s.succeeded++
+		if !s.isExec {
+			s.printData(p.Agent, p.Answer.Result, p.Answer.ResultBytes)
 			break
 		}
 		var out struct {
 			Files json.RawMessage `json:"files"`
 		}
 		if json.Unmarshal(p.Answer.Result, &out) == nil {
-			s.text(p.Agent, string(out.Files), false)
+			s.printLines(p.Agent, string(out.Files), false)
 		}
 	case p.End != nil:
-		s.over = *p.End
+		s.callEnd = *p.End
 	case p.Line != nil:
-		s.text(p.Agent, p.Line.Text+"\n", p.Line.Level == "stderr" || !s.program)
+		s.printLines(p.Agent, p.Line.Text+"\n", p.Line.Level == "stderr" || !s.isExec)
 	case p.Progress != nil:
 	default:
-		s.data(p.Agent, p.Data, p.DataBytes)
+		s.printData(p.Agent, p.Data, p.DataBytes)
 	}
 }
 
-// data shows JSON as a line, and the raw bytes of a single agent as they are.
-func (s *callShow) data(agent string, text job.JSON, raw []byte) {
-	if len(raw) > 0 && !s.many && !s.a.json {
+// printData shows JSON as a line, and the raw bytes of a single agent as they are.
+func (s *callPrinter) printData(agent string, text job.JSON, raw []byte) {
+	if len(raw) > 0 && !s.multipleAgents && !s.a.json {
 		s.a.printf("%s", raw)
 		return
 	}
-	s.text(agent, string(text)+string(raw), false)
+	s.printLines(agent, string(text)+string(raw), false)
 }
 
-// text shows lines of an agent; aside means that they are not what was asked for.
-func (s *callShow) text(agent, text string, aside bool) {
+// printLines shows lines of an agent; aside means that they are not what was asked for.
+func (s *callPrinter) printLines(agent, text string, aside bool) {
 	if s.a.json || text == "" {
 		return
 	}
@@ -235,25 +235,25 @@ func (s *callShow) text(agent, text string, aside bool) {
 		say = s.a.notef
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
-		if s.many {
-			say("%s  %s\n", agent, printable(line))
+		if s.multipleAgents {
+			say("%s  %s\n", agent, sanitize(line))
 		} else {
 			say("%s\n", line)
 		}
 	}
 }
 
-// end says what has gone wrong.
-func (s *callShow) end() error {
-	if !s.over.Expired() {
-		s.over.Silent = nil // they were not waited for
+// finish says what has gone wrong.
+func (s *callPrinter) finish() error {
+	if !s.callEnd.Expired() {
+		s.callEnd.Silent = nil // they were not waited for
 	}
-	if len(s.failed) == 0 && len(s.over.Silent) == 0 {
+	if len(s.failed) == 0 && len(s.callEnd.Silent) == 0 {
 		return nil
 	}
-	if !s.many && len(s.failed) == 1 {
+	if !s.multipleAgents && len(s.failed) == 1 {
 		f := s.failed[0]
-		if f.Error != nil && f.Error.ExitCode != nil && s.program {
+		if f.Error != nil && f.Error.ExitCode != nil && s.isExec {
 			return &exitError{code: *f.Error.ExitCode} // what it has written says why
 		}
 		return failuref("", "%s", (&client.CallError{Answer: f}).Error())
@@ -263,13 +263,13 @@ func (s *callShow) end() error {
 			s.a.notef("%s\n", (&client.CallError{Answer: f}).Error())
 		}
 	}
-	if n := len(s.over.Silent); n > 0 {
-		some := s.over.Silent[:min(n, 10)]
+	if n := len(s.callEnd.Silent); n > 0 {
+		some := s.callEnd.Silent[:min(n, 10)]
 		more := ""
 		if n > len(some) {
 			more = " and " + strconv.Itoa(n-len(some)) + " others"
 		}
-		s.a.notef("no answer (%s) of %s%s\n", s.over.Reason, strings.Join(slices.Clone(some), ", "), more)
+		s.a.notef("no answer (%s) of %s%s\n", s.callEnd.Reason, strings.Join(slices.Clone(some), ", "), more)
 	}
-	return failuref("", "%d of %d agents have answered well", s.good, s.over.Asked)
+	return failuref("", "%d of %d agents have answered well", s.succeeded, s.callEnd.Asked)
 }

@@ -18,9 +18,9 @@ import (
 	"testing"
 )
 
-// bundle is a test node with scripted answers, and command lines that speak with
+// fixture is a test node with scripted answers, and command lines that speak with
 // it.
-type bundle struct {
+type fixture struct {
 	t   *testing.T
 	mux *http.ServeMux
 	url string
@@ -32,9 +32,9 @@ type bundle struct {
 	stop  atomic.Value // func(), of interrupted
 }
 
-func setup(t *testing.T) *bundle {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bundle{t: t, mux: http.NewServeMux(), env: map[string]string{}, in: strings.NewReader("")}
+	b := &fixture{t: t, mux: http.NewServeMux(), env: map[string]string{}, in: strings.NewReader("")}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		b.mu.Lock()
@@ -48,21 +48,21 @@ func setup(t *testing.T) *bundle {
 	return b
 }
 
-// seen are the requests so far; forget begins anew.
-func (b *bundle) seen() []string {
+// requests are the requests so far; forget begins anew.
+func (b *fixture) requests() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.calls)
 }
 
-func (b *bundle) forget() {
+func (b *fixture) resetRequests() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.calls = nil
 }
 
-// answer makes the node answer a pattern of http.ServeMux.
-func (b *bundle) answer(pattern string, status int, body string) {
+// respond makes the node answer a pattern of http.ServeMux.
+func (b *fixture) respond(pattern string, status int, body string) {
 	b.mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
 		kind := "application/json"
 		switch {
@@ -78,7 +78,7 @@ func (b *bundle) answer(pattern string, status int, body string) {
 }
 
 // run runs a command line.
-func (b *bundle) run(args ...string) (code int, out, errs string) {
+func (b *fixture) run(args ...string) (code int, out, errs string) {
 	b.t.Helper()
 	var o, e bytes.Buffer
 	code = Run(b.t.Context(), Env{In: b.in, Out: &o, Err: &e, Getenv: func(k string) string { return b.env[k] }}, args)
@@ -86,11 +86,11 @@ func (b *bundle) run(args ...string) (code int, out, errs string) {
 }
 
 const (
-	completed = `{"id":7,"type":"echo","queue":"default","state":"completed","priority":4,"max_attempts":5,"failures":0,"lost":0,` +
+	completedJobJSON = `{"id":7,"type":"echo","queue":"default","state":"completed","priority":4,"max_attempts":5,"failures":0,"lost":0,` +
 		`"created_at":"2027-01-31T08:00:00.000Z","finished_at":"2027-01-31T08:00:00.120Z",` +
 		`"attempts":[{"number":1,"fence":9,"agent":"a1","dispatched_at":"2027-01-31T08:00:00.010Z","finished_at":"2027-01-31T08:00:00.110Z","outcome":"completed"}],` +
 		`"payload":{"a":1},"result":{"b":2}}`
-	failed = `{"id":8,"type":"fail","queue":"default","state":"failed","priority":4,"max_attempts":1,"failures":1,"lost":0,` +
+	failedJobJSON = `{"id":8,"type":"fail","queue":"default","state":"failed","priority":4,"max_attempts":1,"failures":1,"lost":0,` +
 		`"created_at":"2027-01-31T08:00:00.000Z","finished_at":"2027-01-31T08:00:01.000Z",` +
 		`"error":{"kind":"exit","message":"exit code 3\u001b[31m","exit_code":3}}`
 )
@@ -181,7 +181,7 @@ func TestUsage(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			code, out, errs := setup(t).run(tt.args...)
+			code, out, errs := newFixture(t).run(tt.args...)
 			if code != exitUsage || out != "" || !strings.Contains(errs, tt.want) || !strings.HasPrefix(errs, "orrery: ") {
 				t.Errorf("exit code %d\n%s%s\nwant 2 and %q", code, out, errs, tt.want)
 			}
@@ -190,7 +190,7 @@ func TestUsage(t *testing.T) {
 }
 
 func TestHelp(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	for _, args := range [][]string{{}, {"job"}, {"job", "submit", "--help"}, {"demo", "--help"}, {"help", "dead"}, {"completion", "bash"}} {
 		code, out, errs := b.run(args...)
 		if code != exitOK || out == "" || errs != "" {
@@ -203,7 +203,7 @@ func TestHelp(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	if code, out, _ := b.run("--version"); code != 0 || out != versionLine() {
 		t.Errorf("--version: code %d, %q", code, out)
 	}
@@ -216,8 +216,8 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-func TestNoNode(t *testing.T) {
-	b := setup(t)
+func TestUnreachableNode(t *testing.T) {
+	b := newFixture(t)
 	code, out, errs := b.run("job", "ls", "--addr", "127.0.0.1:1")
 	want := "orrery: no node listens at http://127.0.0.1:1\nhint: start a node with `orrery dev`, or name a running one with --addr or ORRERY_ADDR\n"
 	if code != exitFailure || out != "" || errs != want {
@@ -232,7 +232,7 @@ func TestWrongAddress(t *testing.T) {
 	secure.StartTLS()
 	t.Cleanup(secure.Close)
 	for _, args := range [][]string{{"events", "-f"}, {"job", "submit", "echo", "--wait"}, {"bench", "latency"}} {
-		b := setup(t)
+		b := newFixture(t)
 		plain := b.url
 		b.env["ORRERY_ADDR"] = strings.Replace(secure.URL, "https", "http", 1)
 		code, _, errs := b.run(args...)
@@ -253,7 +253,7 @@ func TestWrongAddress(t *testing.T) {
 }
 
 func TestToken(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	var got string
 	b.mux.HandleFunc("GET /v1/queues", func(w http.ResponseWriter, r *http.Request) {
 		got = r.Header.Get("Authorization")

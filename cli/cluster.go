@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newCluster(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newClusterCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:   "cluster",
 		Short: "See and change the nodes of the cluster",
 		Long: `See and change the nodes of the cluster. Any node can be asked; what only the
@@ -23,21 +23,21 @@ leader can do is handed on to it.`,
   orrery cluster remove n-k3xq7w2abc`,
 	})
 	cmd.AddCommand(
-		newClusterStatus(a), newClusterMembers(a), newClusterJoin(a), newClusterRemove(a), newClusterTransfer(a),
-		newClusterDrain(a), newClusterVerify(a), newClusterSnapshot(a), newClusterKey(a), newClusterRecover(a),
+		newClusterStatusCmd(a), newClusterMembersCmd(a), newClusterJoinCmd(a), newClusterRemoveCmd(a), newClusterTransferCmd(a),
+		newClusterDrainCmd(a), newClusterVerifyCmd(a), newClusterSnapshotCmd(a), newClusterKeyCmd(a), newClusterRecoverCmd(a),
 	)
 	return cmd
 }
 
-func newClusterStatus(a *app) *cobra.Command {
+func newClusterStatusCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the nodes, and what is wrong with them",
 		Long: `Show the nodes as the leader sees them, and what is wrong with them. Without a
 leader it shows what the node that was asked knows, and ends with code 1.`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -46,7 +46,7 @@ leader it shows what the node that was asked knows, and ends with code 1.`,
 				return err
 			}
 			if a.json {
-				err = a.document(cl)
+				err = a.printJSON(cl)
 			} else {
 				err = a.showCluster(cl, time.Now())
 			}
@@ -68,28 +68,28 @@ func (a *app) showCluster(cl *client.Cluster, now time.Time) error {
 	case name == "":
 		a.printf("node %s belongs to no cluster yet\n", cl.Node)
 	case cl.Leader == "":
-		a.printf("cluster %s, %s, no leader\n", name, count(len(cl.Servers), "node"))
+		a.printf("cluster %s, %s, no leader\n", name, pluralize(len(cl.Servers), "node"))
 	default:
-		a.printf("cluster %s, %s, %s leads in term %d\n", name, count(len(cl.Servers), "node"), cl.Leader, cl.Term)
+		a.printf("cluster %s, %s, %s leads in term %d\n", name, pluralize(len(cl.Servers), "node"), cl.Leader, cl.Term)
 	}
-	members := membersOf(cl)
+	members := knownMembers(cl)
 	if len(members) > 0 && name != "" {
 		a.printf("\n")
-		if err := membersTable(a.out, members, now).end(); err != nil {
+		if err := membersTable(a.out, members, now).flush(); err != nil {
 			return err
 		}
 	}
-	if wrong := concerns(cl, members, now); len(wrong) > 0 {
+	if wrong := clusterWarnings(cl, members, now); len(wrong) > 0 {
 		a.printf("\n")
 		for _, text := range wrong {
-			a.printf("%s\n", printable(text))
+			a.printf("%s\n", sanitize(text))
 		}
 	}
 	return nil
 }
 
-// membersOf are the members, or what is known of them without the leader.
-func membersOf(cl *client.Cluster) []client.Member {
+// knownMembers are the members, or what is known of them without the leader.
+func knownMembers(cl *client.Cluster) []client.Member {
 	if len(cl.Members) > 0 {
 		return cl.Members
 	}
@@ -106,7 +106,7 @@ func membersOf(cl *client.Cluster) []client.Member {
 
 func membersTable(w io.Writer, members []client.Member, now time.Time) *table {
 	t := newTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "APPLIED", "LAG", "MEMORY", "CONTACT")
-	t.spare = []string{"API", "VERSION", "MEMORY", "APPLIED"}
+	t.optionalColumns = []string{"API", "VERSION", "MEMORY", "APPLIED"}
 	for _, m := range members {
 		applied, lag, memory := "", "", ""
 		if m.Applied > 0 {
@@ -116,14 +116,14 @@ func membersTable(w io.Writer, members []client.Member, now time.Time) *table {
 			lag = fmt.Sprint(m.Lag)
 		}
 		if m.Memory != nil {
-			memory = byteText(m.Memory.Used) + " of " + byteText(m.Memory.Limit)
+			memory = formatBytes(m.Memory.Used) + " of " + formatBytes(m.Memory.Limit)
 		}
-		t.row(m.ID, role(m), memberState(m), m.Address, m.HTTP, m.Version, applied, lag, memory, age(m.LastContact, now))
+		t.addRow(m.ID, memberRole(m), memberState(m), m.Address, m.HTTP, m.Version, applied, lag, memory, formatAge(m.LastContact, now))
 	}
 	return t
 }
 
-func role(m client.Member) string {
+func memberRole(m client.Member) string {
 	switch {
 	case m.Leader:
 		return "leader"
@@ -136,7 +136,7 @@ func role(m client.Member) string {
 func memberState(m client.Member) string {
 	switch {
 	case m.Installing != nil:
-		return "receiving " + percent(m.Installing)
+		return "receiving " + snapshotProgressText(m.Installing)
 	case m.State == "troubled":
 		return "in trouble"
 	case m.State != "":
@@ -147,18 +147,18 @@ func memberState(m client.Member) string {
 	return "unknown"
 }
 
-func percent(in *client.Installing) string {
+func snapshotProgressText(in *client.Installing) string {
 	if in.Size <= 0 {
-		return byteText(in.Bytes)
+		return formatBytes(in.Bytes)
 	}
 	return fmt.Sprintf("%d%%", 100*in.Bytes/in.Size)
 }
 
-// farBehind is from which lag on a node is worth a sentence, in entries of the log.
-const farBehind = 1000
+// lagWarningThreshold is from which lag on a node is worth a sentence, in entries of the log.
+const lagWarningThreshold = 1000
 
-// concerns are sentences about what is wrong with the cluster, the worst first.
-func concerns(cl *client.Cluster, members []client.Member, now time.Time) []string {
+// clusterWarnings are sentences about what is wrong with the cluster, the worst first.
+func clusterWarnings(cl *client.Cluster, members []client.Member, now time.Time) []string {
 	var all []string
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	voters, alive, stale := 0, 0, false
@@ -182,7 +182,7 @@ func concerns(cl *client.Cluster, members []client.Member, now time.Time) []stri
 	case cl.ClusterID == "":
 		say("%s", orElse(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
 	case cl.Leader == "":
-		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, count(voters, "voter"))
+		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, pluralize(voters, "voter"))
 		say("when all came back with other addresses, start one again with --join and the address of another")
 		say("when that many are gone for good: `orrery cluster recover --help`")
 	case stale:
@@ -195,24 +195,24 @@ func concerns(cl *client.Cluster, members []client.Member, now time.Time) []stri
 	for _, m := range members {
 		switch {
 		case m.Installing != nil && m.Installing.Size > 0:
-			say("%s receives a copy of the database: %s of %s", m.ID, byteText(m.Installing.Bytes), byteText(m.Installing.Size))
+			say("%s receives a copy of the database: %s of %s", m.ID, formatBytes(m.Installing.Bytes), formatBytes(m.Installing.Size))
 		case m.Installing != nil:
-			say("%s receives a copy of the database: %s so far", m.ID, byteText(m.Installing.Bytes))
+			say("%s receives a copy of the database: %s so far", m.ID, formatBytes(m.Installing.Bytes))
 		case m.State == "stopping":
 			say("%s is stopping", m.ID)
 		case m.State == "stopped":
-			say("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, age(m.LastContact, now), m.ID)
+			say("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, formatAge(m.LastContact, now), m.ID)
 		case m.State == "restoring":
 			say("%s restores a backup", m.ID)
 		case m.State == "joining" && !m.Alive:
 			say("%s is joining: it has not answered yet", m.ID)
 		case !m.Alive && !m.Stale && m.LastContact != 0:
-			say("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, age(m.LastContact, now), m.ID)
+			say("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, formatAge(m.LastContact, now), m.ID)
 		case !m.Alive && !m.Stale:
 			say("%s has not been heard of; start it, or take it out with `orrery cluster remove %s`", m.ID, m.ID)
 		case !m.Voter && !m.Stale:
 			say("%s is joining: it gets its vote when it has caught up", m.ID)
-		case m.Lag > farBehind:
+		case m.Lag > lagWarningThreshold:
 			say("%s is %d entries behind", m.ID, m.Lag)
 		}
 		if m.Trouble != "" {
@@ -247,14 +247,14 @@ func orElse(s, other string) string {
 	return s
 }
 
-func newClusterMembers(a *app) *cobra.Command {
+func newClusterMembersCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "members",
 		Aliases: []string{"ls", "list"},
 		Short:   "List the nodes",
-		Args:    nothing(),
+		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -263,16 +263,16 @@ func newClusterMembers(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, members)
+				return printJSONLines(a, members)
 			case slices.ContainsFunc(members, func(m client.Member) bool { return m.Stale }):
 				a.notef("there is no leader to ask; this is what one node knows\n")
 			}
-			return membersTable(a.out, members, time.Now()).end()
+			return membersTable(a.out, members, time.Now()).flush()
 		},
 	}
 }
 
-func newClusterJoin(a *app) *cobra.Command {
+func newClusterJoinCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "join ADDRESS",
 		Short: "Tell a node of another one",
@@ -284,9 +284,9 @@ it has caught up. Two clusters are never merged.
 A new node can name another one itself, with --join at its start.`,
 		Example: `  orrery cluster join 10.0.0.4:7701
   orrery --addr http://10.0.0.4:7700 cluster join 10.0.0.1:7701`,
-		Args: takes(1, 1, "the address of a node's cluster port"),
+		Args: argRange(1, 1, "the address of a node's cluster port"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -295,7 +295,7 @@ A new node can name another one itself, with --join at its start.`,
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(cl)
+				return a.printJSON(cl)
 			}
 			a.printf("%s has answered; `orrery cluster status` shows how the joining goes on\n", args[0])
 			return nil
@@ -303,15 +303,15 @@ A new node can name another one itself, with --join at its start.`,
 	}
 }
 
-// member finds the member that a person means: by its id, or by a beginning of it
+// resolveMember finds the member that a person means: by its id, or by a beginning of it
 // that no other has.
-func (a *app) member(ctx context.Context, c *client.Client, text string) (client.Member, error) {
+func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) (client.Member, error) {
 	cl, err := c.Cluster(ctx)
 	if err != nil {
 		return client.Member{}, err
 	}
 	var found []client.Member
-	for _, m := range membersOf(cl) {
+	for _, m := range knownMembers(cl) {
 		if m.ID == text {
 			return m, nil
 		}
@@ -323,7 +323,7 @@ func (a *app) member(ctx context.Context, c *client.Client, text string) (client
 	case 1:
 		return found[0], nil
 	case 0:
-		return client.Member{}, failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", clipText(text, 40))
+		return client.Member{}, failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", truncate(text, 40))
 	}
-	return client.Member{}, failuref("give more of the id", "%q is the beginning of several: %s and %s", clipText(text, 40), found[0].ID, found[1].ID)
+	return client.Member{}, failuref("give more of the id", "%q is the beginning of several: %s and %s", truncate(text, 40), found[0].ID, found[1].ID)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newClusterKey(a *app) *cobra.Command {
+func newClusterKeyCmd(a *app) *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "key",
@@ -31,21 +31,21 @@ log.
   drop   remove the line with the old key`,
 		Example: `  orrery cluster key --out cluster.key
   orrery cluster key >> cluster.key        # a further line, to change the key`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			key := keyring.Generate()
 			if out == "" {
 				if a.json {
-					return a.document(map[string]string{"key": key})
+					return a.printJSON(map[string]string{"key": key})
 				}
 				a.printf("%s\n", key)
 				return nil
 			}
-			if err := writeNew(out, key+"\n"); err != nil {
+			if err := writeKeyFile(out, key+"\n"); err != nil {
 				return err
 			}
 			if a.json {
-				return a.document(map[string]string{"file": out})
+				return a.printJSON(map[string]string{"file": out})
 			}
 			a.printf("%s holds a new cluster key; copy it to every node, and to nobody else\n", out)
 			return nil
@@ -55,8 +55,8 @@ log.
 	return cmd
 }
 
-// writeNew makes a file with a secret in it, and never touches one that is there.
-func writeNew(path, text string) error {
+// writeKeyFile makes a file with a secret in it, and never touches one that is there.
+func writeKeyFile(path, text string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return failuref("a key that is in use must not be lost; choose another name, or add a line to it: `orrery cluster key >> "+path+"`", "%s is there already", path)

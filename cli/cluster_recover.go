@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newClusterRecover(a *app) *cobra.Command {
+func newClusterRecoverCmd(a *app) *cobra.Command {
 	var cfg server.RecoveryConfig
 	var yes, dryRun bool
 	var logs logFlags
@@ -35,22 +35,22 @@ cannot use are renamed to NAME.aside-N in the data directory.
      nodes aside and start them with --join.`,
 		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
   orrery cluster recover --data /var/lib/orrery`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = logs.logger(a.err)
 			cfg.Version = version()
-			return a.recover(cmd, cfg, yes, dryRun)
+			return a.recoverCluster(cmd, cfg, yes, dryRun)
 		},
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `folder` of the node")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how recent this node's data is and what may be missing")
 	_ = cmd.MarkFlagDirname("data")
-	logs.declare(cmd, "warn")
+	logs.register(cmd, "warn")
 	return cmd
 }
 
-func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun bool) (err error) {
+func (a *app) recoverCluster(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun bool) (err error) {
 	ctx := cmd.Context()
 	r, err := server.OpenRecovery(ctx, cfg)
 	if err != nil {
@@ -59,7 +59,7 @@ func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun
 	defer func() { err = errors.Join(err, r.Close()) }()
 	switch {
 	case dryRun && a.json:
-		return a.document(map[string]any{
+		return a.printJSON(map[string]any{
 			"node": r.Node, "cluster_id": r.Cluster, "term": r.Term, "index": r.Index, "recorded_at": r.Last,
 			"others": r.OtherServers, "log_problem": r.LogProblem, "warnings": r.Warnings,
 		})
@@ -78,12 +78,12 @@ func (a *app) recover(cmd *cobra.Command, cfg server.RecoveryConfig, yes, dryRun
 		return failuref("nothing is lost by this: it can be done again", "%s", err)
 	}
 	if a.json {
-		return a.document(map[string]any{
+		return a.printJSON(map[string]any{
 			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.PreviousClusterID,
 			"last": done.LastIndex, "recorded_at": done.Time, "gone": done.RemovedServers, "moved_aside": done.MovedAside,
 		})
 	}
-	a.printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.LastIndex, timeText(done.Time))
+	a.printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.LastIndex, localTimeText(done.Time))
 	for _, path := range done.MovedAside {
 		a.printf("moved aside: %s\n", path)
 	}
@@ -99,7 +99,7 @@ func recoveryText(r *server.Recovery) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.Term, r.Index)
 	if r.Last != 0 {
-		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", timeText(r.Last))
+		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(r.Last))
 	}
 	if r.LogProblem != "" {
 		fmt.Fprintf(&b, "The log will be moved aside: %s.\n", r.LogProblem)
@@ -131,7 +131,7 @@ func serverNames(servers []cluster.Server) string {
 	return strings.Join(names, " and ")
 }
 
-func timeText(t job.Time) string {
+func localTimeText(t job.Time) string {
 	if t == 0 {
 		return "nothing"
 	}

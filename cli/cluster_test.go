@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-const threeNodes = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"n-one","state":"follower","term":4,"applied":90,` +
+const threeNodeClusterJSON = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"n-one","state":"follower","term":4,"applied":90,` +
 	`"servers":[{"id":"n-one","address":"10.0.0.1:7701","voter":true},{"id":"n-two","address":"10.0.0.2:7701","voter":true},{"id":"n-three","address":"10.0.0.3:7701","voter":true}],` +
 	`"members":[` +
 	`{"id":"n-one","address":"10.0.0.1:7701","voter":true,"leader":true,"http":"http://10.0.0.1:7700","version":"v1","alive":true,"applied":90,"lag":0,"memory":{"limit":268435456,"used":96000000}},` +
@@ -25,8 +25,8 @@ const threeNodes = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader"
 	`{"id":"n-three","address":"10.0.0.3:7701","voter":true,"http":"http://10.0.0.3:7700","version":"v1","alive":true,"applied":90,"lag":0}]}`
 
 func TestClusterStatus(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/cluster", 200, threeNodes)
+	b := newFixture(t)
+	b.respond("GET /v1/cluster", 200, threeNodeClusterJSON)
 	code, out, errs := b.run("cluster", "status")
 	want := `cluster c-abc, 3 nodes, n-one leads in term 4
 
@@ -49,8 +49,8 @@ n-three  voter   ready  10.0.0.3:7701  http://10.0.0.3:7700  v1       90       0
 	}
 }
 
-// TestConcerns: what is wrong is said in sentences, and nothing else is.
-func TestConcerns(t *testing.T) {
+// TestClusterWarnings: what is wrong is said in sentences, and nothing else is.
+func TestClusterWarnings(t *testing.T) {
 	now := time.Now()
 	node := func(id string, change ...func(*client.Member)) client.Member {
 		m := client.Member{Server: client.Server{ID: id, Voter: true}, Alive: true, Version: "v1"}
@@ -112,7 +112,7 @@ func TestConcerns(t *testing.T) {
 			if tt.change != nil {
 				tt.change(cl)
 			}
-			got := concerns(cl, tt.members, now)
+			got := clusterWarnings(cl, tt.members, now)
 			if len(got) != len(tt.want) {
 				t.Fatalf("%q, want %q", got, tt.want)
 			}
@@ -125,9 +125,9 @@ func TestConcerns(t *testing.T) {
 	}
 }
 
-func TestClusterStatus_without_a_leader(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/cluster", 200, `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"","state":"candidate","term":5,"applied":90,`+
+func TestClusterStatusWithoutLeader(t *testing.T) {
+	b := newFixture(t)
+	b.respond("GET /v1/cluster", 200, `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"","state":"candidate","term":5,"applied":90,`+
 		`"servers":[{"id":"n-one","address":"10.0.0.1:7701","voter":true},{"id":"n-two","address":"10.0.0.2:7701","voter":true},{"id":"n-three","address":"10.0.0.3:7701","voter":true}],`+
 		`"members_error":"the cluster has no leader at the moment"}`)
 	code, out, errs := b.run("cluster", "status")
@@ -150,13 +150,13 @@ when that many are gone for good: ` + "`orrery cluster recover --help`\n"
 }
 
 func TestClusterChanges(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/cluster", 200, threeNodes)
+	b := newFixture(t)
+	b.respond("GET /v1/cluster", 200, threeNodeClusterJSON)
 	for _, verb := range []string{"join", "remove", "drain"} {
-		b.answer("POST /v1/cluster/"+verb, 200, threeNodes)
+		b.respond("POST /v1/cluster/"+verb, 200, threeNodeClusterJSON)
 	}
-	b.answer("POST /v1/cluster/transfer", 200, `{"leader":"n-two"}`)
-	b.answer("POST /v1/cluster/snapshot", 200, `{"index":77}`)
+	b.respond("POST /v1/cluster/transfer", 200, `{"leader":"n-two"}`)
+	b.respond("POST /v1/cluster/snapshot", 200, `{"index":77}`)
 	for _, tt := range []struct {
 		args       string
 		in         string
@@ -172,11 +172,11 @@ func TestClusterChanges(t *testing.T) {
 		{"cluster transfer n-tw", "", `POST /v1/cluster/transfer {"to":"n-two"}`, "n-two leads now"},
 		{"cluster snapshot", "", `POST /v1/cluster/snapshot`, "everything up to 77 is in the database"},
 	} {
-		b.forget()
+		b.resetRequests()
 		b.in = strings.NewReader(tt.in)
 		code, out, errs := b.run(strings.Fields(tt.args)...)
-		if code != 0 || last(b) != tt.call || !strings.Contains(out, tt.want) {
-			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, b.seen(), out, errs)
+		if code != 0 || lastRequest(b) != tt.call || !strings.Contains(out, tt.want) {
+			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, b.requests(), out, errs)
 		}
 		if code, out, _ := b.run(append(strings.Fields(tt.args), "--json")...); tt.in == "" && (code != 0 || !strings.HasPrefix(out, "{")) {
 			t.Errorf("%s --json: %d %s", tt.args, code, out)
@@ -191,11 +191,11 @@ func TestClusterChanges(t *testing.T) {
 		{"cluster drain x", "", `no node of the cluster is called "x"`},
 		{"cluster transfer n-", "", "is the beginning of several"},
 	} {
-		b.forget()
+		b.resetRequests()
 		b.in = strings.NewReader(tt.in)
 		code, out, errs := b.run(strings.Fields(tt.args)...)
-		if code != exitFailure || len(b.seen()) != 1 || out != "" || !strings.Contains(errs, tt.want) {
-			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, b.seen(), out, errs)
+		if code != exitFailure || len(b.requests()) != 1 || out != "" || !strings.Contains(errs, tt.want) {
+			t.Errorf("%s: exit code %d, %q\n%s%s", tt.args, code, b.requests(), out, errs)
 		}
 	}
 	b.in = strings.NewReader("")
@@ -204,9 +204,9 @@ func TestClusterChanges(t *testing.T) {
 	}
 }
 
-// last is the last request.
-func last(b *bundle) string {
-	all := b.seen()
+// lastRequest is the last request.
+func lastRequest(b *fixture) string {
+	all := b.requests()
 	if len(all) == 0 {
 		return ""
 	}
@@ -231,8 +231,8 @@ func TestClusterVerify(t *testing.T) {
 		},
 		{`{"index":7,"faults":{"n1":"why"}}`, 1, "ID  HASH AT 7\nn1  why\n", "restore an earlier backup"},
 	} {
-		b := setup(t)
-		b.answer("POST /v1/cluster/verify", 200, tt.answer)
+		b := newFixture(t)
+		b.respond("POST /v1/cluster/verify", 200, tt.answer)
 		code, out, errs := b.run("cluster", "verify")
 		if code != tt.code || out != tt.out || !strings.Contains(errs, tt.errs) || (tt.errs == "") != (errs == "") {
 			t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -244,7 +244,7 @@ func TestClusterVerify(t *testing.T) {
 }
 
 func TestClusterKey(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	path := filepath.Join(t.TempDir(), "cluster.key")
 	if code, out, errs := b.run("cluster", "key", "--out", path); code != 0 || !strings.Contains(out, "copy it to every node") {
 		t.Fatalf("%d %s%s", code, out, errs)
@@ -273,7 +273,7 @@ func TestClusterKey(t *testing.T) {
 }
 
 func TestBackup(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	content := strings.Repeat("0123456789", 1000)
 	sum := sha256.Sum256([]byte(content))
 	b.mux.HandleFunc("POST /v1/cluster/backup", func(w http.ResponseWriter, _ *http.Request) {
@@ -301,47 +301,47 @@ func TestBackup(t *testing.T) {
 }
 
 func TestRestore(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/cluster", 200, threeNodes)
-	b.answer("POST /v1/cluster/restore", 200, threeNodes)
+	b := newFixture(t)
+	b.respond("GET /v1/cluster", 200, threeNodeClusterJSON)
+	b.respond("POST /v1/cluster/restore", 200, threeNodeClusterJSON)
 	path := filepath.Join(t.TempDir(), "b.db")
 	if err := os.WriteFile(path, []byte("a database"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	b.in = strings.NewReader("no\n")
 	code, _, errs := b.run("restore", path)
-	if code != exitFailure || !strings.Contains(errs, "Everything in cluster c-abc (3 nodes, applied up to 90) will be replaced with the 10 B of "+path) || len(b.seen()) != 1 {
-		t.Errorf("%d %s %q", code, errs, b.seen())
+	if code != exitFailure || !strings.Contains(errs, "Everything in cluster c-abc (3 nodes, applied up to 90) will be replaced with the 10 B of "+path) || len(b.requests()) != 1 {
+		t.Errorf("%d %s %q", code, errs, b.requests())
 	}
 	b.in = strings.NewReader("yes\n")
 	if code, out, errs := b.run("restore", path); code != 0 || !strings.HasPrefix(out, "cluster c-abc holds what "+path+" holds") {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
-	if got := last(b); got != "POST /v1/cluster/restore?confirm=true a database" {
+	if got := lastRequest(b); got != "POST /v1/cluster/restore?confirm=true a database" {
 		t.Error(got)
 	}
 	if code, out, _ := b.run("restore", path, "--yes", "--json"); code != 0 || !strings.HasPrefix(out, "{") {
 		t.Errorf("%d %s", code, out)
 	}
-	b.forget()
+	b.resetRequests()
 	for _, tt := range []struct{ path, want string }{{path + "x", "no such file"}, {filepath.Dir(path), "is no file"}, {os.DevNull, "is no file"}} {
-		if code, _, errs := b.run("restore", tt.path, "--yes"); code == 0 || !strings.Contains(errs, tt.want) || len(b.seen()) != 0 {
+		if code, _, errs := b.run("restore", tt.path, "--yes"); code == 0 || !strings.Contains(errs, tt.want) || len(b.requests()) != 0 {
 			t.Errorf("%s: %d %s", tt.path, code, errs)
 		}
 	}
 }
 
-// TestRestore_whose_end_is_not_known says so.
-func TestRestore_whose_end_is_not_known(t *testing.T) {
-	b := setup(t)
+// TestRestoreWithUnknownOutcome says so.
+func TestRestoreWithUnknownOutcome(t *testing.T) {
+	b := newFixture(t)
 	b.mux.HandleFunc("POST /v1/cluster/restore", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	path := filepath.Join(t.TempDir(), "b.db")
 	if err := os.WriteFile(path, []byte("a database"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	code, _, errs := b.run("restore", path, "--yes")
-	if code != exitFailure || !strings.Contains(errs, "the cluster may be restored, or as it was") || len(b.seen()) != 1 {
-		t.Errorf("%d %s %q", code, errs, b.seen())
+	if code != exitFailure || !strings.Contains(errs, "the cluster may be restored, or as it was") || len(b.requests()) != 1 {
+		t.Errorf("%d %s %q", code, errs, b.requests())
 	}
 }
 
@@ -354,7 +354,7 @@ func TestServerSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b := setup(t)
+	b := newFixture(t)
 	// What is wrong is found before anything is started.
 	write("data: " + dir + "\nhttp: 127.0.0.1:0\nlog-level: wran\n")
 	if code, _, errs := b.run("server", "--config", file); code != exitUsage || !strings.Contains(errs, `server.yaml:3: log-level: "wran" is not a level; did you mean "warn"?`) {
@@ -390,7 +390,7 @@ func TestSizeFlag(t *testing.T) {
 	}
 	var d time.Duration
 	for text, want := range map[string]time.Duration{"off": -1, "Never": -1, "12h": 12 * time.Hour, "2d": 48 * time.Hour} {
-		if err := (offFlag{d: &d}).Set(text); err != nil || d != want {
+		if err := (durationOrOffFlag{d: &d}).Set(text); err != nil || d != want {
 			t.Errorf("%s: %s %v", text, d, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newCp(a *app) *cobra.Command {
+func newCpCmd(a *app) *cobra.Command {
 	var c copier
 	cmd := &cobra.Command{
 		Use:   "cp SOURCE... DESTINATION",
@@ -29,7 +29,7 @@ that both are the same.`,
 		Example: `  orrery cp app.tar.gz web-1:releases/
   orrery cp web-1:logs/today.txt .
   orrery cp --recursive --delete site web-1:www`,
-		Args: takes(2, -1, "what to copy, and where to"),
+		Args: argRange(2, -1, "what to copy, and where to"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.a = a
 			return c.run(cmd.Context(), args[:len(args)-1], args[len(args)-1])
@@ -43,19 +43,19 @@ that both are the same.`,
 // copier copies between this machine and an agent.
 type copier struct {
 	a                *app
-	c                *client.Client
+	client           *client.Client
 	agent            string
 	recursive, prune bool
 
-	copied, same, removed int
-	bytes                 int64
+	copied, unchanged, removed int
+	bytesCopied                int64
 }
 
-// hashTime bounds calls in which the agent reads whole files.
-const hashTime = 6 * time.Hour
+// checksumTimeout bounds calls in which the agent reads whole files.
+const checksumTimeout = 6 * time.Hour
 
-// remotePath divides AGENT:PATH. A colon after a slash belongs to a local name.
-func remotePath(name string) (agent, path string, ok bool) {
+// splitRemotePath divides AGENT:PATH. A colon after a slash belongs to a local name.
+func splitRemotePath(name string) (agent, path string, ok bool) {
 	agent, path, ok = strings.Cut(name, ":")
 	return agent, path, ok && agent != "" && !strings.ContainsAny(agent, `/\`)
 }
@@ -64,9 +64,9 @@ func (c *copier) run(ctx context.Context, sources []string, to string) error {
 	if c.prune && (!c.recursive || len(sources) > 1) {
 		return usagef("--delete goes with --recursive and one source")
 	}
-	agent, target, up := remotePath(to)
+	agent, target, up := splitRemotePath(to)
 	for i, s := range sources {
-		from, name, remote := remotePath(s)
+		from, name, remote := splitRemotePath(s)
 		switch {
 		case up == remote:
 			return usagef("one side must be local and the other AGENT:PATH, as in `orrery cp notes.txt web-1:notes.txt`")
@@ -77,21 +77,21 @@ func (c *copier) run(ctx context.Context, sources []string, to string) error {
 		}
 	}
 	var err error
-	if c.c, err = c.a.client(); err != nil {
+	if c.client, err = c.a.newClient(); err != nil {
 		return err
 	}
 	c.agent = agent
 	for _, s := range sources {
 		if up {
-			err = c.up(ctx, s, target, len(sources) > 1)
+			err = c.upload(ctx, s, target, len(sources) > 1)
 		} else {
-			err = c.down(ctx, s, to, len(sources) > 1)
+			err = c.download(ctx, s, to, len(sources) > 1)
 		}
 		if err != nil {
-			return c.explain(err)
+			return c.addHint(err)
 		}
 	}
-	c.a.notef("%d copied (%s), %d the same already", c.copied, byteText(c.bytes), c.same)
+	c.a.notef("%d copied (%s), %d the same already", c.copied, formatBytes(c.bytesCopied), c.unchanged)
 	if c.removed > 0 {
 		c.a.notef(", %d removed", c.removed)
 	}
@@ -99,29 +99,29 @@ func (c *copier) run(ctx context.Context, sources []string, to string) error {
 	return nil
 }
 
-// explain says what to do about a failure.
-func (c *copier) explain(err error) error {
+// addHint says what to do about a failure.
+func (c *copier) addHint(err error) error {
 	if e, ok := errors.AsType[*client.CallError](err); ok && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "no_handler" {
 		return failuref("start it with `orrery agent --file DIR`", "agent %s has no folder for files", c.agent)
 	}
 	return err
 }
 
-// ask has the agent answer. What only the connection is to blame for is asked again.
-func ask[R any](ctx context.Context, c *copier, typ string, args map[string]any, timeout time.Duration) (R, error) {
+// callWithRetry has the agent answer. What only the connection is to blame for is asked again.
+func callWithRetry[R any](ctx context.Context, c *copier, typ string, args map[string]any, timeout time.Duration) (R, error) {
 	for try := 0; ; try++ {
-		r, err := client.Ask[R](ctx, c.c, typ, args, client.CallOptions{Agent: c.agent, Timeout: timeout})
-		if err == nil || !passing(err) || try == 5 {
+		r, err := client.Ask[R](ctx, c.client, typ, args, client.CallOptions{Agent: c.agent, Timeout: timeout})
+		if err == nil || !isTransient(err) || try == 5 {
 			return r, err
 		}
-		if err := pause(ctx, try); err != nil {
+		if err := sleepBackoff(ctx, try); err != nil {
 			return r, err
 		}
 	}
 }
 
-// passing reports whether an error may be gone in a moment.
-func passing(err error) bool {
+// isTransient reports whether an error may be gone in a moment.
+func isTransient(err error) bool {
 	if e, ok := errors.AsType[*client.CallError](err); ok {
 		return e.Answer == nil || e.Answer.Outcome == "cancelled" // the agent has lost its connection
 	}
@@ -131,8 +131,8 @@ func passing(err error) bool {
 	return false
 }
 
-// pause waits before another try.
-func pause(ctx context.Context, try int) error {
+// sleepBackoff waits before another try.
+func sleepBackoff(ctx context.Context, try int) error {
 	select {
 	case <-time.After(time.Second << min(try, 4)):
 		return nil
@@ -141,11 +141,11 @@ func pause(ctx context.Context, try int) error {
 	}
 }
 
-// listing is all that is in a folder of the agent, by the path below it.
-func (c *copier) listing(ctx context.Context, folder string) (map[string]*builtin.FileInfo, error) {
+// listRemote is all that is in a folder of the agent, by the path below it.
+func (c *copier) listRemote(ctx context.Context, folder string) (map[string]*builtin.FileInfo, error) {
 	all := make(map[string]*builtin.FileInfo)
 	for after := ""; ; {
-		l, err := ask[builtin.FileList](ctx, c, "file.list", map[string]any{"path": folder, "recursive": true, "sum": true, "after": after}, hashTime)
+		l, err := callWithRetry[builtin.FileList](ctx, c, "file.list", map[string]any{"path": folder, "recursive": true, "sum": true, "after": after}, checksumTimeout)
 		if err != nil {
 			if e, ok := errors.AsType[*client.CallError](err); ok && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "not_found" {
 				return all, nil
@@ -161,8 +161,8 @@ func (c *copier) listing(ctx context.Context, folder string) (map[string]*builti
 	}
 }
 
-// inside is where a source goes: into the target when that is a folder.
-func inside(target, source string, folder bool) string {
+// destinationPath is where a source goes: into the target when that is a folder.
+func destinationPath(target, source string, folder bool) string {
 	if folder {
 		return path.Join(target, path.Base(filepath.ToSlash(source)))
 	}

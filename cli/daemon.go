@@ -42,22 +42,22 @@ func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
 		select {
 		case <-starting.Done():
 		case <-time.After(startupGrace):
-			say(a.err, "interrupted during startup", "")
+			printError(a.err, "interrupted during startup", "")
 			a.exit(exitInterrupted)
 		}
 	})
 	return log
 }
 
-// started ends the startup phase described at daemonize.
-func (a *app) started() {
+// markStarted ends the startup phase described at daemonize.
+func (a *app) markStarted() {
 	if a.endStartup != nil {
 		a.endStartup()
 	}
 }
 
-// flush writes any queued output. It waits at most a second for each stream.
-func (a *app) flush() {
+// flushOutput writes any queued output. It waits at most a second for each stream.
+func (a *app) flushOutput() {
 	if d := a.daemon.Load(); d != nil {
 		d.errQueue.Flush()
 		d.outQueue.Flush()
@@ -66,6 +66,6 @@ func (a *app) flush() {
 
 // exit ends the process without an orderly shutdown. Any goroutine may call it.
 func (a *app) exit(code int) {
-	a.flush()
+	a.flushOutput()
 	os.Exit(code)
 }

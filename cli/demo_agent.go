@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	demoType  = "demo.hash"
-	demoSlots = 4
+	demoJobType = "demo.hash"
+	demoSlots   = 4
 )
 
 // hashArgs is the payload of a demo.hash job.
 type hashArgs struct {
 	Path string `json:"path"`
-	// Linger is how long the first attempt waits before it begins.
-	Linger job.Duration `json:"linger,omitempty"`
+	// FirstAttemptDelay is how long the first attempt waits before it begins.
+	FirstAttemptDelay job.Duration `json:"linger,omitempty"`
 }
 
 // hashResult is its result.
@@ -35,31 +35,31 @@ type hashResult struct {
 	Bytes  int64  `json:"bytes"`
 }
 
-// newDemoAgent is the command that the demonstration runs as its agent. It ends
+// newDemoAgentCmd is the command that the demonstration runs as its agent. It ends
 // when its stdin does, so it never outlives the demonstration, however that ends.
-func newDemoAgent(a *app) *cobra.Command {
+func newDemoAgentCmd(a *app) *cobra.Command {
 	var cfg agent.Config
 	cmd := &cobra.Command{
 		Use:    "demo-agent",
 		Short:  "The agent of `orrery demo`",
 		Hidden: true,
-		Args:   nothing(),
+		Args:   noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Addrs, cfg.Version = a.nodes(), version()
+			cfg.Addrs, cfg.Version = a.nodeAddrs(), version()
 			cfg.DrainTimeout = time.Second
 			cfg.Log = slog.New(slog.NewTextHandler(a.err, nil))
 			ag, err := agent.New(cfg)
 			if err != nil {
 				return usagef("%s", err)
 			}
-			agent.Handle(ag, demoType, handleHash)
+			agent.Handle(ag, demoJobType, handleHash)
 			ctx, cancel := context.WithCancelCause(cmd.Context())
 			defer cancel(nil)
 			go func() {
 				_, _ = io.Copy(io.Discard, a.in)
 				cancel(errInterrupted)
 			}()
-			return unlessInterrupted(ag.Run(ctx))
+			return ignoreInterrupt(ag.Run(ctx))
 		},
 	}
 	cmd.Flags().StringVar(&cfg.ID, "id", "demo", "`id` of the agent")
@@ -69,9 +69,9 @@ func newDemoAgent(a *app) *cobra.Command {
 
 // handleHash is the handler of demo.hash.
 func handleHash(ctx context.Context, j *agent.Job[hashArgs]) (hashResult, error) {
-	if j.Args.Linger > 0 && j.Attempt == 1 {
+	if j.Args.FirstAttemptDelay > 0 && j.Attempt == 1 {
 		j.Logf("taking my time with %s, so that I can be killed in the middle", j.Args.Path)
-		t := time.NewTimer(j.Args.Linger.Duration())
+		t := time.NewTimer(j.Args.FirstAttemptDelay.Duration())
 		defer t.Stop()
 		select {
 		case <-t.C:
@@ -94,8 +94,8 @@ type demoAgent struct {
 	cmd   *exec.Cmd
 	stdin io.Closer
 	log   *os.File
-	// ended is closed after the process has ended.
-	ended chan struct{}
+	// exited is closed after the process has ended.
+	exited chan struct{}
 }
 
 // startAgent starts the next agent, a process of this same program.
@@ -104,9 +104,9 @@ func (d *demo) startAgent() error {
 	if err != nil {
 		return failuref("", "find the program itself, to run it as an agent: %s", err)
 	}
-	d.started++
-	g := &demoAgent{id: "demo-agent-" + strconv.Itoa(d.started), ended: make(chan struct{})}
-	if g.log, err = os.Create(filepath.Join(d.tmp, fmt.Sprintf("agent-%d.log", d.started))); err != nil {
+	d.agentsStarted++
+	g := &demoAgent{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
+	if g.log, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
 		return failuref("", "%s", err)
 	}
 	// The process ends with its stdin; a context would only kill it.
@@ -122,10 +122,10 @@ func (d *demo) startAgent() error {
 	go func() {
 		_ = g.cmd.Wait()
 		_ = g.log.Close()
-		close(g.ended)
+		close(g.exited)
 	}()
 	d.agent = g
-	d.sayf("agent    %s started, process %d\n", g.id, g.pid())
+	d.printf("agent    %s started, process %d\n", g.id, g.pid())
 	return nil
 }
 
@@ -136,7 +136,7 @@ func (g *demoAgent) kill() error {
 	if err := g.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return failuref("", "kill the agent: %s", err)
 	}
-	<-g.ended
+	<-g.exited
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (g *demoAgent) stop() {
 	t := time.NewTimer(3 * time.Second)
 	defer t.Stop()
 	select {
-	case <-g.ended:
+	case <-g.exited:
 	case <-t.C:
 		_ = g.kill()
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// demoStall is how long the demonstration goes on without anything happening.
-const demoStall = time.Minute
+// stallTimeout is how long the demonstration goes on without anything happening.
+const stallTimeout = time.Minute
 
 // demoFeed follows the feed of the demonstration's node. All but the channel is
 // used by one goroutine.
@@ -22,41 +22,41 @@ type demoFeed struct {
 	// err is set before events is closed.
 	err  error
 	stop context.CancelFunc
-	jobs map[job.ID]*demoJob
-	// ended counts jobs that have ended.
-	ended int
-	// news are losses and rescues that were not yet told.
-	news []demoNews
+	jobs map[job.ID]*trackedJob
+	// finishedJobs counts jobs that have ended.
+	finishedJobs int
+	// pendingNotices are losses and rescues that were not yet told.
+	pendingNotices []notice
 }
 
-// demoNews is a loss or a rescue.
-type demoNews struct {
-	what    string // "lost", "revoked" or "rescue"
+// notice is a loss or a rescue.
+type notice struct {
+	kind    string // "lost", "revoked" or "rescue"
 	job     job.ID
 	attempt int
 	agent   string
 }
 
-// demoJob is what the feed told of one job.
-type demoJob struct {
+// trackedJob is what the feed told of one job.
+type trackedJob struct {
 	state   job.State
 	attempt int
 	agent   string
-	losses  []demoLoss
+	losses  []lostAttempt
 }
 
-// demoLoss is an attempt that was lost with its agent.
-type demoLoss struct {
+// lostAttempt is an attempt that was lost with its agent.
+type lostAttempt struct {
 	Attempt int    `json:"attempt"`
 	Agent   string `json:"agent"`
-	// How is "lost", or "revoked" when the agent was gone before it had the job.
-	How string `json:"how"`
+	// Reason is "lost", or "revoked" when the agent was gone before it had the job.
+	Reason string `json:"how"`
 }
 
-// demoRescue is a job that came through the loss of its agent.
-type demoRescue struct {
-	Job    job.ID     `json:"job"`
-	Losses []demoLoss `json:"losses"`
+// rescuedJob is a job that came through the loss of its agent.
+type rescuedJob struct {
+	Job    job.ID        `json:"job"`
+	Losses []lostAttempt `json:"losses"`
 	// Attempt is the one that ended well, on Agent.
 	Attempt int       `json:"attempt"`
 	Agent   string    `json:"agent"`
@@ -65,7 +65,7 @@ type demoRescue struct {
 
 func followFeed(ctx context.Context, c *client.Client) *demoFeed {
 	ctx, cancel := context.WithCancel(ctx)
-	f := &demoFeed{events: make(chan job.Event, 256), jobs: map[job.ID]*demoJob{}}
+	f := &demoFeed{events: make(chan job.Event, 256), jobs: map[job.ID]*trackedJob{}}
 	done := make(chan struct{})
 	f.stop = func() {
 		cancel()
@@ -89,14 +89,14 @@ func followFeed(ctx context.Context, c *client.Client) *demoFeed {
 	return f
 }
 
-// take records one event.
-func (f *demoFeed) take(e job.Event) {
+// record records one event.
+func (f *demoFeed) record(e job.Event) {
 	if e.Job == 0 {
 		return
 	}
 	j := f.jobs[e.Job]
 	if j == nil {
-		j = &demoJob{}
+		j = &trackedJob{}
 		f.jobs[e.Job] = j
 	}
 	if e.State != 0 {
@@ -106,28 +106,28 @@ func (f *demoFeed) take(e job.Event) {
 	case job.JobDispatched:
 		j.attempt, j.agent = e.Attempt, e.Agent
 		if len(j.losses) > 0 {
-			f.news = append(f.news, demoNews{"rescue", e.Job, e.Attempt, e.Agent})
+			f.pendingNotices = append(f.pendingNotices, notice{"rescue", e.Job, e.Attempt, e.Agent})
 		}
 	case job.JobLost, job.JobRevoked:
 		how := "lost"
 		if e.Type == job.JobRevoked {
 			how = "revoked"
 		}
-		l := demoLoss{cmp.Or(e.Attempt, j.attempt), cmp.Or(e.Agent, j.agent), how}
+		l := lostAttempt{cmp.Or(e.Attempt, j.attempt), cmp.Or(e.Agent, j.agent), how}
 		j.losses = append(j.losses, l)
-		f.news = append(f.news, demoNews{how, e.Job, l.Attempt, l.Agent})
+		f.pendingNotices = append(f.pendingNotices, notice{how, e.Job, l.Attempt, l.Agent})
 	case job.JobCompleted, job.JobFailed, job.JobTimedOut, job.JobCancelled, job.JobExpired:
-		f.ended++
+		f.finishedJobs++
 	default:
 	}
 }
 
-func (f *demoFeed) running(id job.ID) bool {
+func (f *demoFeed) isRunning(id job.ID) bool {
 	j := f.jobs[id]
 	return j != nil && j.state == job.Running
 }
 
-func (f *demoFeed) allEnded(ids []job.ID) bool {
+func (f *demoFeed) allFinished(ids []job.ID) bool {
 	return !slices.ContainsFunc(ids, func(id job.ID) bool {
 		j := f.jobs[id]
 		return j == nil || !j.state.Terminal()
@@ -135,39 +135,39 @@ func (f *demoFeed) allEnded(ids []job.ID) bool {
 }
 
 // rescues lists the jobs that lost an attempt, by id.
-func (f *demoFeed) rescues() []demoRescue {
-	var all []demoRescue
+func (f *demoFeed) rescues() []rescuedJob {
+	var all []rescuedJob
 	for _, id := range slices.Sorted(maps.Keys(f.jobs)) {
 		if j := f.jobs[id]; len(j.losses) > 0 {
-			all = append(all, demoRescue{id, j.losses, j.attempt, j.agent, j.state})
+			all = append(all, rescuedJob{id, j.losses, j.attempt, j.agent, j.state})
 		}
 	}
 	return all
 }
 
-// until takes events, and shows progress, until cond holds.
-func (d *demo) until(ctx context.Context, what string, cond func() bool) error {
-	stalled := time.NewTimer(demoStall)
+// waitUntil takes events, and shows progress, until cond holds.
+func (d *demo) waitUntil(ctx context.Context, what string, cond func() bool) error {
+	stalled := time.NewTimer(stallTimeout)
 	defer stalled.Stop()
 	for !cond() {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-d.agent.ended:
+		case <-d.agent.exited:
 			return failuref("", "agent %s ended by itself", d.agent.id)
 		case <-stalled.C:
-			return failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", took(demoStall), what, d.feed.ended, len(d.files))
+			return failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", formatElapsed(stallTimeout), what, d.feed.finishedJobs, len(d.files))
 		case e, ok := <-d.feed.events:
 			if !ok {
 				return fmt.Errorf("follow the events: %w", d.feed.err)
 			}
-			stalled.Reset(demoStall)
-			d.feed.take(e)
+			stalled.Reset(stallTimeout)
+			d.feed.record(e)
 			if len(d.feed.events) == 0 {
-				d.tell() // what came together is told together
+				d.printProgress() // what came together is told together
 			}
 		}
 	}
-	d.tell()
+	d.printProgress()
 	return nil
 }

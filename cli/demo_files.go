@@ -13,30 +13,30 @@ import (
 	"unicode/utf8"
 )
 
-// maxDemoFile bounds the files that are hashed, in bytes: a demonstration should
+// maxFileSize bounds the files that are hashed, in bytes: a demonstration should
 // not read a disk image twice.
-const maxDemoFile = 256 << 20
+const maxFileSize = 256 << 20
 
 // demoFile is a file to hash.
 type demoFile struct {
-	path string // absolute
-	name string // below the folder
-	size int64
-	mod  time.Time
+	path    string // absolute
+	name    string // below the folder
+	size    int64
+	modTime time.Time
 }
 
 // demoFiles is what was found below a folder.
 type demoFiles struct {
 	root  string
 	files []demoFile
-	// more means that there were more than the limit.
-	more  bool
-	large int
+	// truncated means that there were more than the limit.
+	truncated bool
+	tooLarge  int
 	// unreadable holds what could not be read, with the reason.
 	unreadable []string
 }
 
-func (f *demoFiles) skipped() int { return f.large + len(f.unreadable) }
+func (f *demoFiles) skipped() int { return f.tooLarge + len(f.unreadable) }
 
 // findFiles walks a folder in lexical order and takes regular files, up to limit.
 // It leaves out .git and the data of a node.
@@ -58,14 +58,14 @@ func findFiles(dir string, limit int) (*demoFiles, error) {
 		name, _ := filepath.Rel(root, path)
 		switch {
 		case err != nil:
-			found.unreadable = append(found.unreadable, name+": "+why(err))
+			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
 			return nil
-		case e.IsDir() && path != root && (e.Name() == ".git" || e.Name() == defaultData):
+		case e.IsDir() && path != root && (e.Name() == ".git" || e.Name() == defaultDataDir):
 			return fs.SkipDir
 		case !e.Type().IsRegular():
 			return nil
 		case len(found.files) == limit:
-			found.more = true
+			found.truncated = true
 			return fs.SkipAll
 		}
 		info, err := e.Info()
@@ -73,10 +73,10 @@ func findFiles(dir string, limit int) (*demoFiles, error) {
 		case errors.Is(err, fs.ErrNotExist):
 			return nil // gone in the meantime
 		case err != nil:
-			found.unreadable = append(found.unreadable, name+": "+why(err))
+			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
 			return nil
-		case info.Size() > maxDemoFile:
-			found.large++
+		case info.Size() > maxFileSize:
+			found.tooLarge++
 			return nil
 		case !utf8.ValidString(path):
 			found.unreadable = append(found.unreadable, name+": its name is not UTF-8")
@@ -84,7 +84,7 @@ func findFiles(dir string, limit int) (*demoFiles, error) {
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			found.unreadable = append(found.unreadable, name+": "+why(err))
+			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
 			return nil
 		}
 		_ = f.Close()
@@ -100,8 +100,8 @@ func findFiles(dir string, limit int) (*demoFiles, error) {
 	return found, nil
 }
 
-// why is an error without the path that it repeats.
-func why(err error) string {
+// pathErrorText is an error without the path that it repeats.
+func pathErrorText(err error) string {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err.Error()
 	}
@@ -111,7 +111,7 @@ func why(err error) string {
 // changed reports whether the file is no longer as it was found.
 func (f demoFile) changed() bool {
 	info, err := os.Stat(f.path)
-	return err != nil || info.Size() != f.size || !info.ModTime().Equal(f.mod)
+	return err != nil || info.Size() != f.size || !info.ModTime().Equal(f.modTime)
 }
 
 // hashFile returns the SHA-256 of a file and its length.

@@ -31,7 +31,7 @@ func TestFindFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer big.Close()
-	if err := big.Truncate(maxDemoFile + 1); err != nil {
+	if err := big.Truncate(maxFileSize + 1); err != nil {
 		t.Fatal(err)
 	}
 	names := func(f *demoFiles) string {
@@ -46,11 +46,11 @@ func TestFindFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.more || found.large != 1 || len(found.unreadable) != 1 {
+	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.truncated || found.tooLarge != 1 || len(found.unreadable) != 1 {
 		t.Errorf("found %s, %+v", got, found)
 	}
 	found, err = findFiles(dir, 2)
-	if err != nil || names(found) != "a/.hidden a/1" || !found.more {
+	if err != nil || names(found) != "a/.hidden a/1" || !found.truncated {
 		t.Errorf("with a limit: %+v, %v", found, err)
 	}
 	if f := found.files[1]; f.changed() {
@@ -64,7 +64,7 @@ func TestFindFiles(t *testing.T) {
 	}
 }
 
-func TestFindFiles_nothingToDo(t *testing.T) {
+func TestFindFilesRejectsEmptyInput(t *testing.T) {
 	empty := t.TempDir()
 	file := filepath.Join(empty, "f")
 	for _, tt := range []struct{ name, dir, want string }{
@@ -89,7 +89,7 @@ func TestFindFiles_nothingToDo(t *testing.T) {
 }
 
 func TestDemoFeed(t *testing.T) {
-	f := &demoFeed{jobs: map[job.ID]*demoJob{}}
+	f := &demoFeed{jobs: map[job.ID]*trackedJob{}}
 	for _, e := range []job.Event{
 		{Type: job.AgentConnected, Agent: "one"},
 		{Type: job.JobSubmitted, Job: 1, State: job.Pending},
@@ -99,9 +99,9 @@ func TestDemoFeed(t *testing.T) {
 		{Type: job.JobDispatched, Job: 2, State: job.Dispatched, Attempt: 1, Agent: "one"},
 		{Type: job.JobCompleted, Job: 2, State: job.Completed},
 	} {
-		f.take(e)
+		f.record(e)
 	}
-	if !f.running(1) || f.running(2) || f.allEnded([]job.ID{1, 2}) || !f.allEnded([]job.ID{2}) || f.allEnded([]job.ID{3}) {
+	if !f.isRunning(1) || f.isRunning(2) || f.allFinished([]job.ID{1, 2}) || !f.allFinished([]job.ID{2}) || f.allFinished([]job.ID{3}) {
 		t.Errorf("jobs %+v %+v", f.jobs[1], f.jobs[2])
 	}
 	if len(f.rescues()) != 0 {
@@ -112,22 +112,22 @@ func TestDemoFeed(t *testing.T) {
 		{Type: job.JobDispatched, Job: 1, State: job.Dispatched, Attempt: 2, Agent: "two"},
 		{Type: job.JobCompleted, Job: 1, State: job.Completed},
 	} {
-		f.take(e)
+		f.record(e)
 	}
 	r := f.rescues()
-	if len(r) != 1 || r[0].Attempt != 2 || r[0].Agent != "two" || r[0].Losses[0] != (demoLoss{1, "one", "lost"}) || f.ended != 2 {
-		t.Errorf("rescues %+v, %d ended", r, f.ended)
+	if len(r) != 1 || r[0].Attempt != 2 || r[0].Agent != "two" || r[0].Losses[0] != (lostAttempt{1, "one", "lost"}) || f.finishedJobs != 2 {
+		t.Errorf("rescues %+v, %d ended", r, f.finishedJobs)
 	}
 	want := []string{"lost     attempt 1 on one; back in the queue: job 1", "rescue   attempt 2 on two: job 1"}
-	for i, n := range f.news {
-		if got := newsText([]demoNews{n}); i >= len(want) || got != want[i] {
+	for i, n := range f.pendingNotices {
+		if got := noticeText([]notice{n}); i >= len(want) || got != want[i] {
 			t.Errorf("news %q", got)
 		}
 	}
 }
 
-func TestRanges(t *testing.T) {
-	if got := ranges([]job.ID{9, 1, 5, 7, 6}); got != "1, 5-7, 9" {
+func TestFormatIDRanges(t *testing.T) {
+	if got := formatIDRanges([]job.ID{9, 1, 5, 7, 6}); got != "1, 5-7, 9" {
 		t.Errorf("%q", got)
 	}
 }

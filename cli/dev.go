@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// devDrain is how long running jobs get to finish on exit.
-const devDrain = 5 * time.Second
+// devDrainTimeout is how long running jobs get to finish on exit.
+const devDrainTimeout = 5 * time.Second
 
 // devOptions are the flags of dev that are not about the node.
 type devOptions struct {
@@ -21,7 +21,7 @@ type devOptions struct {
 	slots int
 }
 
-func newDev(a *app) *cobra.Command {
+func newDevCmd(a *app) *cobra.Command {
 	var cfg server.Config
 	var opts devOptions
 	var logs logFlags
@@ -33,7 +33,7 @@ sleep and fail, and with --exec also exec, which runs commands ("orrery agent --
 shows their payloads). Everything works as it does in a cluster.`,
 		Example: `  orrery dev
   orrery dev --exec --data /tmp/try`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = a.daemonize(cmd.Context(), &logs)
 			var err error
@@ -44,32 +44,32 @@ shows their payloads). Everything works as it does in a cluster.`,
 			cfg.Version = version()
 			cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // one tries things out
 			return a.withNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
-				return a.dev(ctx, s, cfg, opts)
+				return a.runDevAgent(ctx, s, cfg, opts)
 			})
 		},
 	}
-	nodeFlags(cmd, &cfg)
+	registerNodeFlags(cmd, &cfg)
 	cmd.Flags().BoolVar(&opts.exec, "exec", false, "let jobs run commands on this machine")
 	cmd.Flags().IntVar(&opts.slots, "slots", 0, "how many jobs the agent runs at once (default one per processor)")
-	logs.declare(cmd, "warn")
+	logs.register(cmd, "warn")
 	return cmd
 }
 
-// dev runs the agent beside the node until ctx ends.
-func (a *app) dev(ctx context.Context, s *server.Server, cfg server.Config, opts devOptions) error {
+// runDevAgent runs the agent beside the node until ctx ends.
+func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Config, opts devOptions) error {
 	url := localURL(s)
 	ag, err := a.newBuiltinAgent(agent.Config{
 		Addrs: []string{url}, Token: cfg.Token, ID: "dev", Name: "dev", Slots: opts.slots, Version: version(),
-		DrainTimeout: devDrain, Log: cfg.Log.With(slog.String("part", "agent")),
-	}, builtins{exec: opts.exec})
+		DrainTimeout: devDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
+	}, builtinFlags{exec: opts.exec})
 	if err != nil {
 		return err
 	}
-	a.welcome(url, cfg, opts)
-	return a.runAgent(ctx, ag, devDrain)
+	a.printDevBanner(url, cfg, opts)
+	return a.runAgent(ctx, ag, devDrainTimeout)
 }
 
-func (a *app) welcome(url string, cfg server.Config, opts devOptions) {
+func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 	data := cfg.Data
 	if abs, err := filepath.Abs(data); err == nil {
 		data = abs

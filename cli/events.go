@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newEvents(a *app) *cobra.Command {
+func newEventsCmd(a *app) *cobra.Command {
 	var opts client.EventOptions
 	var follow bool
 	var after string
@@ -27,12 +27,12 @@ goes on behind one, without a gap and without a repetition.`,
   orrery events --after 1234.0 --follow --type job.failed,job.timed_out
   orrery events --kind schedule,queue --subject nightly
   orrery events --job 42 --json`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if opts.Types, err = eventTypes(names); err != nil {
+			if opts.Types, err = parseEventTypes(names); err != nil {
 				return err
 			}
-			if opts.Jobs, err = jobIDs(jobs); err != nil {
+			if opts.Jobs, err = parseJobIDs(jobs); err != nil {
 				return err
 			}
 			switch {
@@ -49,11 +49,11 @@ goes on behind one, without a gap and without a repetition.`,
 				opts.After = &job.EventID{}
 			}
 			opts.NoFollow = !follow
-			if name := a.within(); name != "" && len(opts.Namespaces) == 0 {
+			if name := a.activeNamespace(); name != "" && len(opts.Namespaces) == 0 {
 				opts.Namespaces = []string{name}
 			}
 			if follow {
-				if err := a.knownNamespaces(cmd.Context(), opts.Namespaces); err != nil {
+				if err := a.checkNamespacesExist(cmd.Context(), opts.Namespaces); err != nil {
 					return err
 				}
 			}
@@ -61,7 +61,7 @@ goes on behind one, without a gap and without a repetition.`,
 			if err != nil || shown > 0 || follow {
 				return err
 			}
-			return a.knownNamespaces(cmd.Context(), opts.Namespaces)
+			return a.checkNamespacesExist(cmd.Context(), opts.Namespaces)
 		},
 	}
 	flags := cmd.Flags()
@@ -80,8 +80,8 @@ goes on behind one, without a gap and without a repetition.`,
 	return cmd
 }
 
-// eventTypes reads the types of --type.
-func eventTypes(names []string) (list []job.EventType, err error) {
+// parseEventTypes reads the types of --type.
+func parseEventTypes(names []string) (list []job.EventType, err error) {
 	for _, name := range names {
 		t, err := job.ParseEventType(name)
 		if w, ok := errors.AsType[*job.EnumError](err); ok {
@@ -93,10 +93,10 @@ func eventTypes(names []string) (list []job.EventType, err error) {
 	return list, nil
 }
 
-// knownNamespaces is the error of one that there is not: nothing happens in it. What happened in one
+// checkNamespacesExist is the error of one that there is not: nothing happens in it. What happened in one
 // that is gone can still be shown.
-func (a *app) knownNamespaces(ctx context.Context, names []string) error {
-	c, err := a.client()
+func (a *app) checkNamespacesExist(ctx context.Context, names []string) error {
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (a *app) knownNamespaces(ctx context.Context, names []string) error {
 
 // showEvents shows events, and returns how many.
 func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown int, err error) {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return 0, err
 	}
@@ -123,13 +123,13 @@ func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown in
 		case err != nil:
 			return shown, err
 		case a.json:
-			if err := a.line(e); err != nil {
+			if err := a.printJSONLine(e); err != nil {
 				return shown, err
 			}
 		default:
 			// A stream has no last row, so its columns are of fixed width.
-			a.printf("%-10s %s %-18s %s\n", e.ID, e.Time.Time().Local().Format("15:04:05.000"), e.Type, printable(eventText(e)))
-			if err := a.unwritten(); err != nil {
+			a.printf("%-10s %s %-18s %s\n", e.ID, e.Time.Time().Local().Format("15:04:05.000"), e.Type, sanitize(eventText(e)))
+			if err := a.outputError(); err != nil {
 				return shown, err
 			}
 		}

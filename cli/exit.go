@@ -19,9 +19,9 @@ const (
 	exitFailure = 1
 	// exitUsage means that the command line is wrong; nothing was done.
 	exitUsage = 2
-	// exitJob means that the command worked, and the job that it waited for ended
+	// exitJobFailed means that the command worked, and the job that it waited for ended
 	// badly.
-	exitJob = 3
+	exitJobFailed = 3
 	// exitInterrupted means that Ctrl-C came before what was waited for.
 	exitInterrupted = 130
 )
@@ -48,37 +48,37 @@ func failuref(hint, format string, args ...any) *exitError {
 	return &exitError{code: exitFailure, text: fmt.Sprintf(format, args...), hint: hint}
 }
 
-// report tells what went wrong and returns the exit code. scoped makes the commands in a hint
+// reportError tells what went wrong and returns the exit code. scoped makes the commands in a hint
 // such as work.
-func report(w io.Writer, err error, scoped func(string) string) int {
+func reportError(w io.Writer, err error, scoped func(string) string) int {
 	if err == nil {
 		return exitOK
 	}
 	if e, ok := errors.AsType[*exitError](err); ok {
 		if e.text != "" {
-			say(w, e.text, scoped(e.hint))
+			printError(w, e.text, scoped(e.hint))
 		}
 		return e.code
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		// What was being done stands before the answer of the node.
 		prefix, _ := strings.CutSuffix(err.Error(), e.Error())
-		say(w, prefix+e.Message(), scoped(clientHint(e)))
+		printError(w, prefix+e.Message(), scoped(clientErrorHint(e)))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
 			return exitUsage // only the node knew that it is wrong
 		}
 		return exitFailure
 	}
 	if errors.Is(err, errInterrupted) || errors.Is(err, context.Canceled) {
-		say(w, "interrupted", "")
+		printError(w, "interrupted", "")
 		return exitInterrupted
 	}
-	say(w, err.Error(), "")
+	printError(w, err.Error(), "")
 	return exitFailure
 }
 
-// clientHint puts the hint of the SDK into the words of the command line.
-func clientHint(e *client.Error) string {
+// clientErrorHint puts the hint of the SDK into the words of the command line.
+func clientErrorHint(e *client.Error) string {
 	switch {
 	case errors.Is(e, syscall.ECONNREFUSED):
 		return "start a node with `orrery dev`, or name a running one with --addr or ORRERY_ADDR"
@@ -108,9 +108,9 @@ func clientHint(e *client.Error) string {
 	return e.Hint
 }
 
-func say(w io.Writer, text, hint string) {
-	fmt.Fprintf(w, "orrery: %s\n", printable(text))
+func printError(w io.Writer, text, hint string) {
+	fmt.Fprintf(w, "orrery: %s\n", sanitize(text))
 	if hint != "" {
-		fmt.Fprintf(w, "hint: %s\n", printable(hint))
+		fmt.Fprintf(w, "hint: %s\n", sanitize(hint))
 	}
 }

@@ -38,21 +38,21 @@ func (f durationFlag) Set(s string) error {
 
 func (f durationFlag) Type() string { return "duration" }
 
-// intFlag is a number on the command line for which 0 is not the same as none.
-type intFlag struct{ n **int }
+// optionalIntFlag is a number on the command line for which 0 is not the same as none.
+type optionalIntFlag struct{ n **int }
 
-func (f intFlag) String() string { return "" }
+func (f optionalIntFlag) String() string { return "" }
 
-func (f intFlag) Set(s string) error {
+func (f optionalIntFlag) Set(s string) error {
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		return fmt.Errorf("%q is not a whole number", clipText(s, 40))
+		return fmt.Errorf("%q is not a whole number", truncate(s, 40))
 	}
 	*f.n = &n
 	return nil
 }
 
-func (f intFlag) Type() string { return "int" }
+func (f optionalIntFlag) Type() string { return "int" }
 
 // timeFlag is a time on the command line: RFC 3339, or a duration that is
 // counted from now, backwards when ago is set.
@@ -105,40 +105,40 @@ func (f statesFlag[S, P]) Set(s string) error {
 
 func (f statesFlag[S, P]) Type() string { return "states" }
 
-// wordFlag is one of several words on the command line.
-type wordFlag struct {
-	to *string
-	// what is what the word is, with its article.
-	what  string
-	words []string
+// enumFlag is one of several words on the command line.
+type enumFlag struct {
+	target *string
+	// noun is what the word is, with its article.
+	noun    string
+	choices []string
 }
 
-func (f wordFlag) String() string {
-	if f.to == nil {
+func (f enumFlag) String() string {
+	if f.target == nil {
 		return ""
 	}
-	return *f.to
+	return *f.target
 }
 
-func (f wordFlag) Set(s string) error {
-	if !slices.Contains(f.words, s) {
-		return &job.EnumError{Value: s, Description: f.what, Known: f.words}
+func (f enumFlag) Set(s string) error {
+	if !slices.Contains(f.choices, s) {
+		return &job.EnumError{Value: s, Description: f.noun, Known: f.choices}
 	}
-	*f.to = s
+	*f.target = s
 	return nil
 }
 
-func (f wordFlag) Type() string { return "string" }
+func (f enumFlag) Type() string { return "string" }
 
-// declareWord declares a flag that is one of several words, with their completion.
-func declareWord(cmd *cobra.Command, f wordFlag, name, usage string) {
+// registerEnumFlag declares a flag that is one of several words, with their completion.
+func registerEnumFlag(cmd *cobra.Command, f enumFlag, name, usage string) {
 	cmd.Flags().Var(f, name, usage)
-	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(f.words, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(f.choices, cobra.ShellCompDirectiveNoFileComp))
 }
 
 // textFlag is a value on the command line that its type understands; an empty text is the
 // default.
-type textFlag struct{ to encoding.TextUnmarshaler }
+type textFlag struct{ target encoding.TextUnmarshaler }
 
 func (f textFlag) String() string { return "" }
 
@@ -146,43 +146,43 @@ func (f textFlag) Set(s string) error {
 	if s == "" {
 		return nil
 	}
-	return f.to.UnmarshalText([]byte(s))
+	return f.target.UnmarshalText([]byte(s))
 }
 
 func (f textFlag) Type() string { return "string" }
 
-// pairsFlag is a set of labels on the command line: key=value, and more by
+// keyValueFlag is a set of labels on the command line: key=value, and more by
 // repeating the flag, so that a value may hold anything.
-type pairsFlag struct{ m *map[string]string }
+type keyValueFlag struct{ m *map[string]string }
 
-func (f pairsFlag) String() string { return "" }
+func (f keyValueFlag) String() string { return "" }
 
-func (f pairsFlag) Set(s string) error {
+func (f keyValueFlag) Set(s string) error {
 	key, value, ok := strings.Cut(s, "=")
 	if !ok || key == "" {
-		return fmt.Errorf("%q is not key=value", clipText(s, 40))
+		return fmt.Errorf("%q is not key=value", truncate(s, 40))
 	}
 	if *f.m == nil {
 		*f.m = map[string]string{}
 	}
 	if first, ok := (*f.m)[key]; ok && first != value {
-		return fmt.Errorf("%s: %w", clipText(key, 40), errRepeated(first, value))
+		return fmt.Errorf("%s: %w", truncate(key, 40), errRepeated(first, value))
 	}
 	(*f.m)[key] = value
 	return nil
 }
 
-func (f pairsFlag) Type() string { return "key=value" }
+func (f keyValueFlag) Type() string { return "key=value" }
 
-// within refuses values of a flag that lie outside of bounds, which text writes for people.
+// restrictRange refuses values of a flag that lie outside of bounds, which text writes for people.
 // A value that the flag has by itself, or for a word such as off, is not among them.
-func within[T cmp.Ordered](cmd *cobra.Command, name string, to *T, least, most T, text func(T) string) {
+func restrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, least, most T, text func(T) string) {
 	f := cmd.Flags().Lookup(name)
 	f.Value = boundedFlag{f.Value, func(s string) error {
 		if *to >= least && *to <= most {
 			return nil
 		}
-		return fmt.Errorf("%q is out of range; it must be %s to %s", clipText(s, 40), text(least), text(most))
+		return fmt.Errorf("%q is out of range; it must be %s to %s", truncate(s, 40), text(least), text(most))
 	}}
 }
 
@@ -202,9 +202,9 @@ func (f boundedFlag) Set(s string) error {
 // durationText writes a duration as job.ParseDuration reads it.
 func durationText(d time.Duration) string { return job.DurationOf(d).String() }
 
-// notZero refuses flags that were given as zero where that would mean the default, which is
+// rejectZeroFlags refuses flags that were given as zero where that would mean the default, which is
 // something else.
-func notZero(cmd *cobra.Command, names ...string) error {
+func rejectZeroFlags(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
 			return usagef("--%s can't be zero; leave it out for the default", name)
@@ -217,8 +217,8 @@ func notZero(cmd *cobra.Command, names ...string) error {
 // are KiB, MiB, GiB and TiB, as for control groups and containers.
 type sizeFlag struct {
 	n *int64
-	// least is the smallest that is taken; zero is no bound.
-	least int64
+	// minimum is the smallest that is taken; zero is no bound.
+	minimum int64
 }
 
 func (f sizeFlag) String() string { return "" }
@@ -252,9 +252,9 @@ func (f sizeFlag) Set(s string) error {
 		if err != nil || n <= 0 || n > math.MaxInt64/u.bytes {
 			break
 		}
-		if n*u.bytes < f.least {
-			e := fmt.Sprintf("%q is %s, and the least is %s", s, count(n*u.bytes, "byte"), binaryText(f.least))
-			if u.name == "" && n < 1<<20 && n*1_000_000 >= f.least {
+		if n*u.bytes < f.minimum {
+			e := fmt.Sprintf("%q is %s, and the least is %s", s, pluralize(n*u.bytes, "byte"), formatBinarySize(f.minimum))
+			if u.name == "" && n < 1<<20 && n*1_000_000 >= f.minimum {
 				e += fmt.Sprintf("; did you mean %dMB?", n)
 			}
 			return errors.New(e)
@@ -262,28 +262,28 @@ func (f sizeFlag) Set(s string) error {
 		*f.n = n * u.bytes
 		return nil
 	}
-	return fmt.Errorf("%q is not a size such as 64MiB or 500MB", clipText(s, 40))
+	return fmt.Errorf("%q is not a size such as 64MiB or 500MB", truncate(s, 40))
 }
 
 func (f sizeFlag) Type() string { return "size" }
 
-// binaryText is a size in whole KiB or MiB.
-func binaryText(n int64) string {
+// formatBinarySize is a size in whole KiB or MiB.
+func formatBinarySize(n int64) string {
 	if n%(1<<20) == 0 {
 		return fmt.Sprintf("%dMiB", n>>20)
 	}
 	return fmt.Sprintf("%dKiB", n>>10)
 }
 
-// offFlag is a duration on the command line, or off, which is -1.
-type offFlag struct {
-	d     *time.Duration
-	least time.Duration
+// durationOrOffFlag is a duration on the command line, or off, which is -1.
+type durationOrOffFlag struct {
+	d       *time.Duration
+	minimum time.Duration
 }
 
-func (f offFlag) String() string { return "" }
+func (f durationOrOffFlag) String() string { return "" }
 
-func (f offFlag) Set(s string) error {
+func (f durationOrOffFlag) Set(s string) error {
 	switch strings.ToLower(s) {
 	case "off", "never", "no":
 		*f.d = -1
@@ -294,16 +294,16 @@ func (f offFlag) Set(s string) error {
 		return err
 	}
 	if d <= 0 {
-		return fmt.Errorf("%q is no time; off turns it off", clipText(s, 40))
+		return fmt.Errorf("%q is no time; off turns it off", truncate(s, 40))
 	}
-	if d.Duration() < f.least {
-		return fmt.Errorf("%q is too short; the least is %s", clipText(s, 40), durationText(f.least))
+	if d.Duration() < f.minimum {
+		return fmt.Errorf("%q is too short; the least is %s", truncate(s, 40), durationText(f.minimum))
 	}
 	*f.d = d.Duration()
 	return nil
 }
 
-func (f offFlag) Type() string { return "duration" }
+func (f durationOrOffFlag) Type() string { return "duration" }
 
 // idFlag is an id on the command line.
 type idFlag struct{ id *job.ID }
@@ -313,7 +313,7 @@ func (f idFlag) String() string { return "" }
 func (f idFlag) Set(s string) error {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || n < 1 {
-		return fmt.Errorf("%q is no id; ids are whole numbers", clipText(s, 40))
+		return fmt.Errorf("%q is no id; ids are whole numbers", truncate(s, 40))
 	}
 	*f.id = job.ID(n)
 	return nil
@@ -341,34 +341,34 @@ func (f idsFlag) Type() string { return "ids" }
 
 var (
 	_ pflag.Value = sizeFlag{}
-	_ pflag.Value = intFlag{}
-	_ pflag.Value = wordFlag{}
+	_ pflag.Value = optionalIntFlag{}
+	_ pflag.Value = enumFlag{}
 	_ pflag.Value = textFlag{}
-	_ pflag.Value = offFlag{}
-	_ pflag.Value = pairsFlag{}
+	_ pflag.Value = durationOrOffFlag{}
+	_ pflag.Value = keyValueFlag{}
 	_ pflag.Value = durationFlag{}
 	_ pflag.Value = timeFlag{}
 	_ pflag.Value = statesFlag[job.State, *job.State]{}
 )
 
-// filterFlags declares the flags that select jobs.
-func filterFlags(cmd *cobra.Command, f *client.Filter) {
+// registerFilterFlags declares the flags that select jobs.
+func registerFilterFlags(cmd *cobra.Command, f *client.Filter) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&f.Queues, "queue", nil, "only in these `queues`")
 	flags.StringSliceVar(&f.Types, "type", nil, "only of these `types`")
 	flags.StringSliceVar(&f.Tags, "tag", nil, "only with one of these `tags`")
-	flags.Var(pairsFlag{&f.Metadata}, "meta", "only with this metadata, `key=value`; may be repeated")
+	flags.Var(keyValueFlag{&f.Metadata}, "meta", "only with this metadata, `key=value`; may be repeated")
 	flags.StringSliceVar(&f.ErrorKinds, "error-kind", nil, "only with these `kinds` of error")
 	flags.Var(timeFlag{&f.CreatedAfter, true}, "since", "only created after this `time`, or so long ago")
 }
 
-// jobIDs reads ids from arguments.
-func jobIDs(args []string) ([]job.ID, error) {
+// parseJobIDs reads ids from arguments.
+func parseJobIDs(args []string) ([]job.ID, error) {
 	ids := make([]job.ID, len(args))
 	for i, s := range args {
 		n, err := strconv.ParseInt(s, 10, 64)
 		if err != nil || n < 1 {
-			return nil, usagef("%q is not the id of a job; ids are whole numbers, see `orrery job ls`", clipText(s, 40))
+			return nil, usagef("%q is not the id of a job; ids are whole numbers, see `orrery job ls`", truncate(s, 40))
 		}
 		ids[i] = job.ID(n)
 	}

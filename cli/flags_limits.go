@@ -13,13 +13,13 @@ import (
 var (
 	_ pflag.Value = concurrencyFlag{}
 	_ pflag.Value = rateFlag{}
-	_ pflag.Value = paceFlag{}
+	_ pflag.Value = rateLimitFlag{}
 	_ pflag.Value = unitsFlag{}
 )
 
-// cutParts reads the parts that follow on KEY=VALUE, such as ,units=2,when_full=drop, into what
+// cutOptions reads the parts that follow on KEY=VALUE, such as ,units=2,when_full=drop, into what
 // parts point to, and returns what stands before them. A key may have commas itself.
-func cutParts(s string, parts map[string]any) (rest string, err error) {
+func cutOptions(s string, parts map[string]any) (rest string, err error) {
 	given := map[string]string{}
 	for {
 		i := strings.LastIndexByte(s, ',')
@@ -32,7 +32,7 @@ func cutParts(s string, parts map[string]any) (rest string, err error) {
 			return "", fmt.Errorf("%s: %w", name, errRepeated(value, later))
 		}
 		given[name] = value
-		if err := setPart(reflect.ValueOf(to).Elem(), value); err != nil {
+		if err := parseField(reflect.ValueOf(to).Elem(), value); err != nil {
 			return "", fmt.Errorf("%s: %w", name, err)
 		}
 		if n, ok := to.(*int); ok && *n < 1 {
@@ -42,17 +42,17 @@ func cutParts(s string, parts map[string]any) (rest string, err error) {
 	}
 }
 
-// cutKey divides KEY=REST at the last =, because a key may have one.
-func cutKey(s string) (key, rest string, err error) {
+// cutLimitKey divides KEY=REST at the last =, because a key may have one.
+func cutLimitKey(s string) (key, rest string, err error) {
 	key = s
 	if i := strings.LastIndexByte(s, '='); i >= 0 {
 		key, rest = s[:i], s[i+1:]
 	}
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
-		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", clipText(s, 60))
+		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", truncate(s, 60))
 	}
 	if wrong := job.ValidateLimitKey(key); wrong != "" {
-		return "", "", fmt.Errorf("the key of %q %s", clipText(s, 60), wrong)
+		return "", "", fmt.Errorf("the key of %q %s", truncate(s, 60), wrong)
 	}
 	return key, rest, nil
 }
@@ -65,25 +65,25 @@ func (f concurrencyFlag) Type() string   { return "KEY=N" }
 
 func (f concurrencyFlag) Set(s string) error {
 	var c job.Concurrency
-	s, err := cutParts(s, map[string]any{"units": &c.Units, "when_full": &c.WhenFull})
+	s, err := cutOptions(s, map[string]any{"units": &c.Units, "when_full": &c.WhenFull})
 	if err != nil {
 		return err
 	}
 	n := ""
-	if c.Key, n, err = cutKey(s); err != nil {
+	if c.Key, n, err = cutLimitKey(s); err != nil {
 		return err
 	}
 	if n != "" {
 		if c.Limit, err = strconv.Atoi(n); err != nil || c.Limit < 1 {
-			return fmt.Errorf("%q is not KEY=N with a whole number above zero, such as tenant:acme=10", clipText(s, 60))
+			return fmt.Errorf("%q is not KEY=N with a whole number above zero, such as tenant:acme=10", truncate(s, 60))
 		}
 	}
 	*f.list = append(*f.list, c)
 	return nil
 }
 
-// parsePace reads N/DURATION.
-func parsePace(s string) (p job.RateLimit, err error) {
+// parseRate reads N/DURATION.
+func parseRate(s string) (p job.RateLimit, err error) {
 	n, per, ok := strings.Cut(s, "/")
 	if p.N, err = strconv.Atoi(n); err == nil && ok {
 		if per != "" && (per[0] < '0' || per[0] > '9') {
@@ -92,7 +92,7 @@ func parsePace(s string) (p job.RateLimit, err error) {
 		p.Per, err = job.ParseDuration(per)
 	}
 	if err != nil || !ok || p.N < 1 || p.Per < 1 {
-		return p, fmt.Errorf("%q is not N/DURATION, such as 100/1m", clipText(s, 40))
+		return p, fmt.Errorf("%q is not N/DURATION, such as 100/1m", truncate(s, 40))
 	}
 	return p, nil
 }
@@ -105,16 +105,16 @@ func (f rateFlag) Type() string   { return "KEY=N/DURATION" }
 
 func (f rateFlag) Set(s string) error {
 	var r job.Rate
-	s, err := cutParts(s, map[string]any{"burst": &r.Burst, "units": &r.Units, "when_full": &r.WhenFull})
+	s, err := cutOptions(s, map[string]any{"burst": &r.Burst, "units": &r.Units, "when_full": &r.WhenFull})
 	if err != nil {
 		return err
 	}
 	pace := ""
-	if r.Key, pace, err = cutKey(s); err != nil {
+	if r.Key, pace, err = cutLimitKey(s); err != nil {
 		return err
 	}
 	if pace != "" {
-		p, err := parsePace(pace)
+		p, err := parseRate(pace)
 		if err != nil {
 			return err
 		}
@@ -124,26 +124,26 @@ func (f rateFlag) Set(s string) error {
 	return nil
 }
 
-// none leaves to the jobs what a limit could say.
-const none = "none"
+// noLimit leaves to the jobs what a limit could say.
+const noLimit = "none"
 
-// paceFlag is N/DURATION with ,burst=N, or none.
-type paceFlag struct{ p **job.RateLimit }
+// rateLimitFlag is N/DURATION with ,burst=N, or none.
+type rateLimitFlag struct{ p **job.RateLimit }
 
-func (f paceFlag) String() string { return "" }
-func (f paceFlag) Type() string   { return "N/DURATION" }
+func (f rateLimitFlag) String() string { return "" }
+func (f rateLimitFlag) Type() string   { return "N/DURATION" }
 
-func (f paceFlag) Set(s string) error {
-	if s == none {
+func (f rateLimitFlag) Set(s string) error {
+	if s == noLimit {
 		*f.p = new(job.RateLimit)
 		return nil
 	}
 	var burst int
-	s, err := cutParts(s, map[string]any{"burst": &burst})
+	s, err := cutOptions(s, map[string]any{"burst": &burst})
 	if err != nil {
 		return err
 	}
-	p, err := parsePace(s)
+	p, err := parseRate(s)
 	p.Burst = burst
 	*f.p = &p
 	return err
@@ -151,21 +151,21 @@ func (f paceFlag) Set(s string) error {
 
 // unitsFlag is a number above zero, or none.
 type unitsFlag struct {
-	n    **int
-	most int
+	n       **int
+	maximum int
 }
 
 func (f unitsFlag) String() string { return "" }
 func (f unitsFlag) Type() string   { return "N" }
 
 func (f unitsFlag) Set(s string) error {
-	if s == none {
+	if s == noLimit {
 		*f.n = new(int)
 		return nil
 	}
 	n, err := strconv.Atoi(s)
-	if err != nil || n < 1 || n > f.most {
-		return fmt.Errorf("%q is neither a whole number from 1 to %d nor none", clipText(s, 40), f.most)
+	if err != nil || n < 1 || n > f.maximum {
+		return fmt.Errorf("%q is neither a whole number from 1 to %d nor none", truncate(s, 40), f.maximum)
 	}
 	*f.n = &n
 	return nil

@@ -13,18 +13,18 @@ type repeatable interface{ repeatable() }
 
 func (statesFlag[S, P]) repeatable() {}
 func (idsFlag) repeatable()          {}
-func (pairsFlag) repeatable()        {}
-func (partsFlag) repeatable()        {}
+func (keyValueFlag) repeatable()     {}
+func (structFlag) repeatable()       {}
 func (concurrencyFlag) repeatable()  {}
 func (rateFlag) repeatable()         {}
 
-// singleFlag rejects a second, different value, which would silently replace the first.
-type singleFlag struct {
+// singleValueFlag rejects a second, different value, which would silently replace the first.
+type singleValueFlag struct {
 	pflag.Value
 	first *string
 }
 
-func (f *singleFlag) Set(s string) error {
+func (f *singleValueFlag) Set(s string) error {
 	if f.first != nil && *f.first != s {
 		return errRepeated(*f.first, s)
 	}
@@ -36,20 +36,20 @@ func (f *singleFlag) Set(s string) error {
 }
 
 func errRepeated(first, second string) error {
-	return fmt.Errorf("given twice, as %q and %q; it takes one value", clipText(first, 40), clipText(second, 40))
+	return fmt.Errorf("given twice, as %q and %q; it takes one value", truncate(first, 40), truncate(second, 40))
 }
 
-// rejectRepeatedFlags makes every single-valued flag of cmd and its subcommands a singleFlag.
+// rejectRepeatedFlags makes every single-valued flag of cmd and its subcommands a singleValueFlag.
 func rejectRepeatedFlags(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		switch f.Value.(type) {
-		case pflag.SliceValue, repeatable, *singleFlag:
+		case pflag.SliceValue, repeatable, *singleValueFlag:
 			return
 		}
 		if f.DefValue == "0s" {
 			f.DefValue = "0" // pflag omits "0s" from the help only for its own duration type
 		}
-		f.Value = &singleFlag{Value: f.Value}
+		f.Value = &singleValueFlag{Value: f.Value}
 	}
 	cmd.Flags().VisitAll(wrap)
 	cmd.PersistentFlags().VisitAll(wrap)

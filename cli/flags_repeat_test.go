@@ -19,9 +19,9 @@ func TestRepeatedFlagsAreRejected(t *testing.T) {
 		"job ls --json --json=false",
 		"server --data a --data b",
 	} {
-		b := setup(t)
+		b := newFixture(t)
 		code, _, errs := b.run(strings.Fields(line)...)
-		if code != exitUsage || !strings.Contains(errs, "given twice") || len(b.seen()) > 0 {
+		if code != exitUsage || !strings.Contains(errs, "given twice") || len(b.requests()) > 0 {
 			t.Errorf("%s: exit code %d, %s", line, code, errs)
 		}
 	}
@@ -36,15 +36,15 @@ func TestApplyReadsEveryFile(t *testing.T) {
 	}
 	first, second := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	for _, kind := range []string{"schedule", "type"} {
-		b := setup(t)
-		b.answer("/", 200, `{}`)
+		b := newFixture(t)
+		b.respond("/", 200, `{}`)
 		code, _, errs := b.run(kind, "apply", "-f", first, "-f", second)
-		seen := strings.Join(b.seen(), "\n")
+		seen := strings.Join(b.requests(), "\n")
 		if code != 0 || !strings.Contains(seen, "PUT /v1/"+kind+"s/a") || !strings.Contains(seen, "PUT /v1/"+kind+"s/b") {
 			t.Errorf("%s: exit code %d, %s\n%s", kind, code, errs, seen)
 		}
-		b.forget()
-		if code, _, errs := b.run(kind, "apply", "-f", first, "-f", first); code != exitUsage || len(b.seen()) > 0 {
+		b.resetRequests()
+		if code, _, errs := b.run(kind, "apply", "-f", first, "-f", first); code != exitUsage || len(b.requests()) > 0 {
 			t.Errorf("%s defined twice: exit code %d, %s", kind, code, errs)
 		}
 	}

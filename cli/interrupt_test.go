@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// interrupted runs a command line that is interrupted as soon as a request waits.
-func (b *bundle) interrupted(stdin string, args ...string) (code int, out, errs string) {
+// runInterrupted runs a command line that is interrupted as soon as a request waits.
+func (b *fixture) runInterrupted(stdin string, args ...string) (code int, out, errs string) {
 	b.t.Helper()
 	ctx, cancel := context.WithCancelCause(b.t.Context())
 	defer cancel(nil)
@@ -53,7 +53,7 @@ func TestInterrupted(t *testing.T) {
 		{"cluster snapshot", "orrery: interrupted\n"},
 	} {
 		t.Run(tt.line, func(t *testing.T) {
-			b := setup(t)
+			b := newFixture(t)
 			b.mux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Prefer") != "" {
 					cancel, _ := b.stop.Load().(func())
@@ -63,15 +63,15 @@ func TestInterrupted(t *testing.T) {
 				w.WriteHeader(http.StatusCreated)
 				_, _ = w.Write([]byte(pending))
 			})
-			b.answer("POST /v1/schedules/s/run", 201, pending)
-			if code, _, errs := b.interrupted("", strings.Fields(tt.line)...); code != exitInterrupted || errs != tt.want {
+			b.respond("POST /v1/schedules/s/run", 201, pending)
+			if code, _, errs := b.runInterrupted("", strings.Fields(tt.line)...); code != exitInterrupted || errs != tt.want {
 				t.Errorf("code %d, %q", code, errs)
 			}
 		})
 	}
 	t.Run("before the node has answered", func(t *testing.T) {
-		b := setup(t)
-		code, _, errs := b.interrupted("", "job", "submit", "echo", "--wait")
+		b := newFixture(t)
+		code, _, errs := b.runInterrupted("", "job", "submit", "echo", "--wait")
 		if code != exitInterrupted || !strings.Contains(errs, "the job may have been recorded") || !strings.Contains(errs, "orrery job ls --type echo") {
 			t.Errorf("code %d, %q", code, errs)
 		}

@@ -4,16 +4,16 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJob(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newJobCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "job",
 		Aliases: []string{"jobs"},
 		Short:   "Submit, find, follow and change jobs",
 	})
 	cmd.AddCommand(
-		newJobSubmit(a), newJobLs(a), newJobShow(a), newJobExplain(a), newJobLogs(a), newJobWatch(a), newJobResult(a), newJobWait(a),
-		newJobCancel(a), newJobRetry(a), newJobPromote(a), newJobPause(a), newJobResume(a),
-		newJobSignal(a), newJobSet(a), newJobDelete(a), newJobSearch(a),
+		newJobSubmitCmd(a), newJobLsCmd(a), newJobShowCmd(a), newJobExplainCmd(a), newJobLogsCmd(a), newJobWatchCmd(a), newJobResultCmd(a), newJobWaitCmd(a),
+		newJobCancelCmd(a), newJobRetryCmd(a), newJobPromoteCmd(a), newJobPauseCmd(a), newJobResumeCmd(a),
+		newJobSignalCmd(a), newJobSetCmd(a), newJobDeleteCmd(a), newJobSearchCmd(a),
 	)
 	return cmd
 }

@@ -19,13 +19,13 @@ type bulkFlags struct {
 	perSecond   int
 }
 
-const filterHelp = `
+const bulkFilterHelp = `
 
 With --filter it is done to all jobs that fit, by an operation of the cluster that goes on
 when this command ends: the filter is that of GET /v1/jobs, such as
 "state=pending&type=email.send&created_after=1h", or @NAME for a saved search.`
 
-func (f *bulkFlags) declare(a *app, cmd *cobra.Command) {
+func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.filter, "filter", nil, "all jobs that fit this `filter`; several add up")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only count them")
@@ -35,9 +35,9 @@ func (f *bulkFlags) declare(a *app, cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("filter", a.completeSearches)
 }
 
-// given reports whether the command is about a filter, and refuses what makes no sense
+// usesFilter reports whether the command is about a filter, and refuses what makes no sense
 // together.
-func (f *bulkFlags) given(cmd *cobra.Command, args []string) (bool, error) {
+func (f *bulkFlags) usesFilter(cmd *cobra.Command, args []string) (bool, error) {
 	switch {
 	case len(f.filter) > 0 && len(args) > 0:
 		return false, usagef("give ids or --filter, not both")
@@ -56,15 +56,15 @@ func (f *bulkFlags) given(cmd *cobra.Command, args []string) (bool, error) {
 	return false, nil
 }
 
-// bulk has something done to many jobs: counted first, asked about, and followed to the end.
+// runBulkOperation has something done to many jobs: counted first, asked about, and followed to the end.
 // done says what becomes of them.
-func (a *app) bulk(ctx context.Context, f *bulkFlags, b client.Bulk, done string) error {
-	query, err := a.filterText(f.filter)
+func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk, done string) error {
+	query, err := a.resolveFilters(f.filter)
 	if err != nil {
 		return err
 	}
 	b.Filter, b.PerSecond = client.Filter{Query: query}, f.perSecond
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -74,12 +74,12 @@ func (a *app) bulk(ctx context.Context, f *bulkFlags, b client.Bulk, done string
 		case err != nil:
 			return err
 		case f.dryRun && a.json:
-			return a.document(p)
+			return a.printJSON(p)
 		case f.dryRun || p.Matched == 0:
-			a.printf("%s would be %s\n", matched(p), done)
+			a.printf("%s would be %s\n", matchedJobsText(p), done)
 			return nil
 		}
-		if err := a.confirm(ctx, fmt.Sprintf("%s will be %s. Go on?", matched(p), done)); err != nil {
+		if err := a.confirm(ctx, fmt.Sprintf("%s will be %s. Go on?", matchedJobsText(p), done)); err != nil {
 			return err
 		}
 	}
@@ -89,31 +89,31 @@ func (a *app) bulk(ctx context.Context, f *bulkFlags, b client.Bulk, done string
 	}
 	if f.background {
 		if a.json {
-			return a.document(o)
+			return a.printJSON(o)
 		}
 		a.printf("operation %d has begun; `orrery operation show %d` says how far it is\n", o.ID, o.ID)
 		return nil
 	}
-	return a.follow(ctx, c, o, done)
+	return a.followOperation(ctx, c, o, done)
 }
 
-// matched is how many jobs a preview has found, for people.
-func matched(p *client.Preview) string {
+// matchedJobsText is how many jobs a preview has found, for people.
+func matchedJobsText(p *client.Preview) string {
 	if p.AtLeast {
-		return "at least " + count(p.Matched, "job")
+		return "at least " + pluralize(p.Matched, "job")
 	}
-	return count(p.Matched, "job")
+	return pluralize(p.Matched, "job")
 }
 
-// followWait is how long a node is asked to wait for the end of an operation, and between
+// operationPollWait is how long a node is asked to wait for the end of an operation, and between
 // two signs of life.
-const followWait = 2 * time.Second
+const operationPollWait = 2 * time.Second
 
-// follow waits for the end of an operation, and shows how far it is to a person.
-func (a *app) follow(ctx context.Context, c *client.Client, o *client.Operation, done string) error {
+// followOperation waits for the end of an operation, and shows how far it is to a person.
+func (a *app) followOperation(ctx context.Context, c *client.Client, o *client.Operation, done string) error {
 	id, shown := o.ID, false
 	for o.State == job.OperationRunning {
-		next, err := c.Operation(ctx, id, followWait)
+		next, err := c.Operation(ctx, id, operationPollWait)
 		if err != nil {
 			if errors.Is(err, errInterrupted) || ctx.Err() != nil {
 				a.notef("\noperation %d goes on; `orrery operation cancel %d` stops it\n", id, id)
@@ -129,14 +129,14 @@ func (a *app) follow(ctx context.Context, c *client.Client, o *client.Operation,
 		a.notef("\r%40s\r", "")
 	}
 	if a.json {
-		return a.document(o)
+		return a.printJSON(o)
 	}
-	a.printf("%s %s%s\n", count(o.Done, "job"), done, leftOut(o))
-	return operationFailure(o)
+	a.printf("%s %s%s\n", pluralize(o.Done, "job"), done, skippedJobsText(o))
+	return operationError(o)
 }
 
-// leftOut says what an operation did not change.
-func leftOut(o *client.Operation) (text string) {
+// skippedJobsText says what an operation did not change.
+func skippedJobsText(o *client.Operation) (text string) {
 	if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d passed over that had changed meanwhile", o.Skipped)
 	}
@@ -146,9 +146,9 @@ func leftOut(o *client.Operation) (text string) {
 	return text
 }
 
-// operationFailure is the error of an operation that did not do all that it was to do, nil
+// operationError is the error of an operation that did not do all that it was to do, nil
 // when it did.
-func operationFailure(o *client.Operation) error {
+func operationError(o *client.Operation) error {
 	hint := fmt.Sprintf("`orrery operation show %d` says more", o.ID)
 	switch {
 	case o.State == job.OperationCancelled:

@@ -8,19 +8,19 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJobExplain(a *app) *cobra.Command {
+func newJobExplainCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain ID",
 		Short: "Say why a job is not running, and what can be done",
 		Example: `  orrery job explain 42
   orrery job explain 42 --json | jq .reasons`,
-		Args: takes(1, 1, "the id of a job"),
+		Args: argRange(1, 1, "the id of a job"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := jobIDs(args)
+			ids, err := parseJobIDs(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -29,11 +29,11 @@ func newJobExplain(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return a.document(x)
+				return a.printJSON(x)
 			}
 			a.printf("job %d is %s\n", x.Job, x.State)
-			a.block("why", strings.Join(x.Reasons, "\n"))
-			a.block("what can be done", a.scoped(strings.Join(x.Next, "\n")))
+			a.printSection("why", strings.Join(x.Reasons, "\n"))
+			a.printSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
 			return nil
 		},
 	}
@@ -42,7 +42,7 @@ func newJobExplain(a *app) *cobra.Command {
 // explainSubmission says what would become of a submission. One that would be refused is an
 // error, as it would be without --explain.
 func (a *app) explainSubmission(ctx context.Context, s client.Submission) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (a *app) explainSubmission(ctx context.Context, s client.Submission) error 
 	case err != nil:
 		return err
 	case a.json:
-		return a.document(x)
+		return a.printJSON(x)
 	case x.Problem != nil:
 		return x.Problem
 	}
@@ -65,7 +65,7 @@ func (a *app) explainSubmission(ctx context.Context, s client.Submission) error 
 	default:
 		a.printf("it would wait\n")
 	}
-	a.block("why", strings.Join(x.Reasons, "\n"))
-	a.block("what can be done", a.scoped(strings.Join(x.Next, "\n")))
+	a.printSection("why", strings.Join(x.Reasons, "\n"))
+	a.printSection("what can be done", a.rewriteHint(strings.Join(x.Next, "\n")))
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJobLogs(a *app) *cobra.Command {
+func newJobLogsCmd(a *app) *cobra.Command {
 	var opts client.LogOptions
 	var raw bool
 	cmd := &cobra.Command{
@@ -19,13 +19,13 @@ until the job has ended.`,
 		Example: `  orrery job logs 42 --tail 100
   orrery job logs 42 --follow
   orrery job logs 42 --attempt 1 --raw > output.txt`,
-		Args: takes(1, 1, "the id of a job"),
+		Args: argRange(1, 1, "the id of a job"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := jobIDs(args)
+			ids, err := parseJobIDs(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -33,7 +33,7 @@ until the job has ended.`,
 				return usagef("--attempt and --tail count from 1")
 			}
 			if opts.Follow {
-				a.tellWaiting(cmd.Context(), c, ids[0])
+				a.noteNotStarted(cmd.Context(), c, ids[0])
 			}
 			return a.showLog(cmd.Context(), c, ids[0], opts, raw)
 		},
@@ -56,7 +56,7 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
 	opts.OnGap = func(cut client.LogCut) {
-		a.notef("… %s of %d bytes are missing here\n", count(cut.Lines, "line"), cut.Bytes)
+		a.notef("… %s of %d bytes are missing here\n", pluralize(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
 	for l, err := range c.Logs(ctx, id, opts) {
@@ -69,7 +69,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 		n++
 		switch {
 		case a.json:
-			if err := a.line(l); err != nil {
+			if err := a.printJSONLine(l); err != nil {
 				return err
 			}
 		case raw:
@@ -86,28 +86,28 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 			if l.Continued {
 				more = " …"
 			}
-			a.printf("%s %-6s %s\n", l.Time.Time().Local().Format("15:04:05.000"), l.Level, printable(l.Text)+more)
+			a.printf("%s %-6s %s\n", l.Time.Time().Local().Format("15:04:05.000"), l.Level, sanitize(l.Text)+more)
 		}
-		if err := a.unwritten(); err != nil {
+		if err := a.outputError(); err != nil {
 			return err
 		}
 	}
 	if n == 0 && !opts.Follow && !a.json {
-		return a.noLog(ctx, c, id, opts.Attempt)
+		return a.explainEmptyLog(ctx, c, id, opts.Attempt)
 	}
 	return nil
 }
 
-// tellWaiting tells who follows the log of a job that it has not begun. That this can't be
+// noteNotStarted tells who follows the log of a job that it has not begun. That this can't be
 // found out is no reason to fail: following it will say why.
-func (a *app) tellWaiting(ctx context.Context, c *client.Client, id job.ID) {
+func (a *app) noteNotStarted(ctx context.Context, c *client.Client, id job.ID) {
 	if j, err := c.Get(ctx, id); err == nil && j.Attempt() == 0 && j.State.Waiting() {
 		a.notef("job %d is %s and has not begun; `orrery job show %d` says why it waits\n", id, j.State, id)
 	}
 }
 
-// noLog says why there is nothing to show of a job's log.
-func (a *app) noLog(ctx context.Context, c *client.Client, id job.ID, attempt int) error {
+// explainEmptyLog says why there is nothing to show of a job's log.
+func (a *app) explainEmptyLog(ctx context.Context, c *client.Client, id job.ID, attempt int) error {
 	j, err := c.Get(ctx, id)
 	if err != nil {
 		return err

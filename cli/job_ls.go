@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-func newJobLs(a *app) *cobra.Command {
+func newJobLsCmd(a *app) *cobra.Command {
 	var opts client.ListOptions
 	var filters []string
 	cmd := &cobra.Command{
@@ -28,14 +28,14 @@ func newJobLs(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
 				if !strings.HasPrefix(arg, "@") {
-					return usagef("%q is not the name of a saved search; those begin with @", clipText(arg, 40))
+					return usagef("%q is not the name of a saved search; those begin with @", truncate(arg, 40))
 				}
 			}
 			var err error
-			if opts.Query, err = a.filterText(slices.Concat(args, filters)); err != nil {
+			if opts.Query, err = a.resolveFilters(slices.Concat(args, filters)); err != nil {
 				return err
 			}
-			if err := saidTwice(cmd, opts.Query); err != nil {
+			if err := rejectFilterOverlap(cmd, opts.Query); err != nil {
 				return err
 			}
 			if opts.Limit < 0 {
@@ -51,7 +51,7 @@ func newJobLs(a *app) *cobra.Command {
 		states[i] = s.String()
 	}
 	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp))
-	filterFlags(cmd, &opts.Filter)
+	registerFilterFlags(cmd, &opts.Filter)
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "only those that these `schedules` made")
 	flags.Var(idsFlag{&opts.Batches}, "batch", "only those of the batches with these `ids`")
 	flags.StringSliceVar(&opts.Agents, "agent", nil, "only those of these `agents`")
@@ -63,9 +63,9 @@ func newJobLs(a *app) *cobra.Command {
 	return cmd
 }
 
-// saidTwice refuses flags for what a filter says already: together they would select more than
+// rejectFilterOverlap refuses flags for what a filter says already: together they would select more than
 // each of them.
-func saidTwice(cmd *cobra.Command, query string) (err error) {
+func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 	values, _ := url.ParseQuery(query) // it was checked
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		name := strings.ReplaceAll(f.Name, "-", "_")
@@ -73,14 +73,14 @@ func saidTwice(cmd *cobra.Command, query string) (err error) {
 			name = "created_after"
 		}
 		if _, twice := values[name]; twice && err == nil {
-			err = usagef("%s is in the filter %q already; leave out --%s, or the filter", name, clipText(query, 60), f.Name)
+			err = usagef("%s is in the filter %q already; leave out --%s, or the filter", name, truncate(query, 60), f.Name)
 		}
 	})
 	return err
 }
 
 func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -100,21 +100,21 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 			break
 		}
 		if a.json {
-			if err := a.line(j); err != nil {
+			if err := a.printJSONLine(j); err != nil {
 				return err
 			}
 			continue
 		}
-		t.row(j.ID, j.Type, j.Queue, j.State, j.Priority, tries(j), age(j.CreatedAt, now), jobTook(j, now), j.Agent, note(j, now))
+		t.addRow(j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), formatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNote(j, now))
 	}
 	switch {
 	case a.json:
 		return nil
 	case n == 0:
-		a.notef("no jobs%s\n", suchAs(cmd))
+		a.notef("no jobs%s\n", filteredSuffix(cmd))
 		return nil
 	}
-	if err := t.end(); err != nil {
+	if err := t.flush(); err != nil {
 		return err
 	}
 	if limit > 0 && n > limit {
@@ -123,37 +123,37 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	return nil
 }
 
-// suchAs is " like that" when flags narrowed a list.
-func suchAs(cmd *cobra.Command) string {
+// filteredSuffix is " like that" when flags narrowed a list.
+func filteredSuffix(cmd *cobra.Command) string {
 	if cmd.Flags().NFlag() > 0 {
 		return " like that"
 	}
 	return ""
 }
 
-// tries is attempts made of those that failing may use up.
-func tries(j *job.Job) string { return fmt.Sprintf("%d/%d", j.Attempt(), j.MaxAttempts) }
+// attemptCountText is attempts made of those that failing may use up.
+func attemptCountText(j *job.Job) string { return fmt.Sprintf("%d/%d", j.Attempt(), j.MaxAttempts) }
 
-func jobTook(j *job.Job, now time.Time) string {
+func jobDurationText(j *job.Job, now time.Time) string {
 	if len(j.Attempts) == 0 {
 		return ""
 	}
-	return runTime(j.Attempts[len(j.Attempts)-1], now)
+	return attemptDurationText(j.Attempts[len(j.Attempts)-1], now)
 }
 
-// note is what one wants to know about a job besides its state.
-func note(j *job.Job, now time.Time) string {
+// jobNote is what one wants to know about a job besides its state.
+func jobNote(j *job.Job, now time.Time) string {
 	switch {
 	case j.Paused != nil:
 		return "paused " + pauseText(j.Paused.At, j.Paused.By, j.Paused.Until, j.Paused.Reason, now)
 	case j.State == job.Scheduled && j.Steps.Waiting():
-		return waitText(j.Steps, now)
+		return stepWaitText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
-		return waitsFor(j)
+		return dependencyText(j)
 	case j.State == job.Scheduled && j.Error != nil:
-		return fmt.Sprintf("runs again %s; %s", age(j.ReadyAt, now), j.Error.Message)
+		return fmt.Sprintf("runs again %s; %s", formatAge(j.ReadyAt, now), j.Error.Message)
 	case j.State == job.Scheduled:
-		return "runs " + age(j.ReadyAt, now)
+		return "runs " + formatAge(j.ReadyAt, now)
 	case j.State == job.Cancelled:
 		return j.CancelReason
 	case j.CancelRequested && j.State.Active():
@@ -163,13 +163,13 @@ func note(j *job.Job, now time.Time) string {
 	case j.State != job.Completed && !j.State.Active() && j.Error != nil:
 		return j.Error.Message
 	case j.Lost > 0:
-		return count(j.Lost, "attempt") + " lost"
+		return pluralize(j.Lost, "attempt") + " lost"
 	}
 	return ""
 }
 
-// waitsFor says which other jobs one waits for.
-func waitsFor(j *job.Job) string {
+// dependencyText says which other jobs one waits for.
+func dependencyText(j *job.Job) string {
 	if len(j.WaitingFor) == 1 {
 		return fmt.Sprintf("waits for job %d", j.WaitingFor[0])
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJobResult(a *app) *cobra.Command {
+func newJobResultCmd(a *app) *cobra.Command {
 	var payload, checkpoint bool
 	cmd := &cobra.Command{
 		Use:   "result ID",
@@ -17,13 +17,13 @@ or raw bytes.`,
 		Example: `  orrery job result 42 | jq .
   orrery job result 42 > picture.png
   orrery job result 42 --payload`,
-		Args: takes(1, 1, "the id of a job"),
+		Args: argRange(1, 1, "the id of a job"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := jobIDs(args)
+			ids, err := parseJobIDs(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}

@@ -9,21 +9,21 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// changeFlags say what becomes different about a job.
-type changeFlags struct {
+// jobChangeFlags say what becomes different about a job.
+type jobChangeFlags struct {
 	client.Change
 	payload string
 }
 
-func (f *changeFlags) declare(cmd *cobra.Command) {
+func (f *jobChangeFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.Var(intFlag{&f.Priority}, "priority", "0 to 9, higher first")
+	flags.Var(optionalIntFlag{&f.Priority}, "priority", "0 to 9, higher first")
 	flags.StringVar(&f.Queue, "queue", "", "`queue` to wait in")
 	flags.Var(timeFlag{&f.RunAt, false}, "run-at", "run it only at this `time`, or so long from now; 0s is now")
-	declarePayload(cmd, &f.payload)
+	registerPayloadFlag(cmd, &f.payload)
 }
 
-func declarePayload(cmd *cobra.Command, to *string) {
+func registerPayloadFlag(cmd *cobra.Command, to *string) {
 	cmd.Flags().StringVar(to, "payload", "", "another payload as `JSON`, @FILE, or - for stdin")
 }
 
@@ -42,19 +42,19 @@ func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 	return json.RawMessage(b), nil
 }
 
-func newJobSet(a *app) *cobra.Command {
-	var f changeFlags
+func newJobSetCmd(a *app) *cobra.Command {
+	var f jobChangeFlags
 	var many bulkFlags
 	var rev uint64
 	cmd := &cobra.Command{
 		Use:   "set [ID...]",
 		Short: "Change jobs that wait: priority, queue, time, payload",
-		Long:  "Change jobs that wait. Those that an agent has are refused." + filterHelp,
+		Long:  "Change jobs that wait. Those that an agent has are refused." + bulkFilterHelp,
 		Example: `  orrery job set 42 --priority 9 --run-at 0s
   orrery job set 42 --payload @better.json --if-revision 3
   orrery job set --filter "type=report&state=pending" --queue slow --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			byFilter, err := many.given(cmd, args)
+			byFilter, err := many.usesFilter(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -65,39 +65,39 @@ func newJobSet(a *app) *cobra.Command {
 				return usagef("say what changes: --priority, --queue, --run-at or --payload")
 			}
 			if byFilter {
-				return a.bulk(cmd.Context(), &many, client.Bulk{Action: job.BulkSet, Set: f.Change}, "changed")
+				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkSet, Set: f.Change}, "changed")
 			}
 			var opts []client.ActionOption
 			if rev != 0 {
 				opts = append(opts, client.AtRevision(rev))
 			}
-			return a.change(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				return c.Set(ctx, id, f.Change, opts...)
 			})
 		},
 	}
-	f.declare(cmd)
-	many.declare(a, cmd)
+	f.register(cmd)
+	many.register(a, cmd)
 	cmd.Flags().Uint64Var(&rev, "if-revision", 0, "only while the job has this `revision`, as `orrery job show --json` has it")
 	return cmd
 }
 
-func newJobDelete(a *app) *cobra.Command {
+func newJobDeleteCmd(a *app) *cobra.Command {
 	var many bulkFlags
 	cmd := &cobra.Command{
 		Use:     "delete [ID...]",
 		Aliases: []string{"rm"},
 		Short:   "Remove jobs that have ended, with their logs",
-		Long:    "Remove jobs that have ended, before their retention is over." + filterHelp,
+		Long:    "Remove jobs that have ended, before their retention is over." + bulkFilterHelp,
 		Example: `  orrery job delete 42 43
   orrery job delete --filter "state=cancelled&created_before=30d"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if byFilter, err := many.given(cmd, args); byFilter {
-				return a.bulk(cmd.Context(), &many, client.Bulk{Action: job.BulkDelete}, "removed for good")
+			if byFilter, err := many.usesFilter(cmd, args); byFilter {
+				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkDelete}, "removed for good")
 			} else if err != nil {
 				return err
 			}
-			ids, err := jobIDs(args)
+			ids, err := parseJobIDs(args)
 			if err != nil {
 				return err
 			}
@@ -105,11 +105,11 @@ func newJobDelete(a *app) *cobra.Command {
 				if err := c.Delete(ctx, id); err != nil {
 					return err
 				}
-				a.done("job %d is gone\n", id)
+				a.printStatus("job %d is gone\n", id)
 				return nil
 			})
 		},
 	}
-	many.declare(a, cmd)
+	many.register(a, cmd)
 	return cmd
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJobShow(a *app) *cobra.Command {
+func newJobShowCmd(a *app) *cobra.Command {
 	var events bool
 	cmd := &cobra.Command{
 		Use:   "show ID",
@@ -18,13 +18,13 @@ func newJobShow(a *app) *cobra.Command {
 		Example: `  orrery job show 42
   orrery job show 42 --events
   orrery job show 42 --json | jq .attempts`,
-		Args: takes(1, 1, "the id of a job"),
+		Args: argRange(1, 1, "the id of a job"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := jobIDs(args)
+			ids, err := parseJobIDs(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -36,7 +36,7 @@ func newJobShow(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return a.document(j)
+				return a.printJSON(j)
 			}
 			var why []string
 			if !j.State.Terminal() && !j.State.Active() {
@@ -59,40 +59,40 @@ func (a *app) showJobEvents(cmd *cobra.Command, c *client.Client, id job.ID) err
 		return err
 	}
 	if a.json {
-		return lines(a, events)
+		return printJSONLines(a, events)
 	}
 	t := newTable(a.out, "ID", "TIME", "EVENT", "STATE", "TRY", "AGENT", "DETAIL")
 	for _, e := range events {
-		t.row(e.ID, e.Time, e.Type, stateText(e.State), orDash(e.Attempt), e.Agent, e.Detail)
+		t.addRow(e.ID, e.Time, e.Type, stateText(e.State), numberOrEmpty(e.Attempt), e.Agent, e.Detail)
 	}
-	return t.end()
+	return t.flush()
 }
 
 // showJob shows a job; why says why it waits.
 func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
-	err := fields(a.out,
+	err := printFields(a.out,
 		"job", j.ID,
 		"type", j.Type,
 		"queue", j.Queue,
-		"state", stateNote(j),
-		"note", note(j, now),
+		"state", jobStateText(j),
+		"note", jobNote(j, now),
 		"waits", strings.Join(why, "; "),
-		"schedule", scheduleText(j),
-		"step", stepOfRun(j.RunStep),
-		"batch", orDash(int(j.Batch)),
-		"callback of", orDash(int(j.CallbackOf)),
+		"schedule", jobScheduleText(j),
+		"step", stepRefText(j.RunStep),
+		"batch", numberOrEmpty(int(j.Batch)),
+		"callback of", numberOrEmpty(int(j.CallbackOf)),
 		"priority", j.Priority,
 		"attempts", attemptsText(j),
-		"created", moment(j.CreatedAt, now),
-		"ready", waitingUntil(j, now),
-		"started", moment(j.StartedAt, now),
-		"finished", moment(j.FinishedAt, now),
+		"created", formatTimestamp(j.CreatedAt, now),
+		"ready", readyAtText(j, now),
+		"started", formatTimestamp(j.StartedAt, now),
+		"finished", formatTimestamp(j.FinishedAt, now),
 		"agent", j.Agent,
-		"timeout", orEmpty(j.Timeout),
-		"lease", orEmpty(j.Lease),
-		"expires", moment(j.ExpiresAt, now),
+		"timeout", durationOrEmpty(j.Timeout),
+		"lease", durationOrEmpty(j.Lease),
+		"expires", formatTimestamp(j.ExpiresAt, now),
 		"tags", strings.Join(j.Tags, ", "),
-		"metadata", labelText(j.Metadata),
+		"metadata", labelsText(j.Metadata),
 		"correlation", j.CorrelationID,
 		"key", j.IdempotencyKey,
 	)
@@ -107,26 +107,26 @@ func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
 			if at.Outcome == 0 {
 				outcome = "under way"
 			}
-			t.row(at.Number, outcome, at.Agent, age(at.DispatchedAt, now), runTime(at, now), failureText(at.Error))
+			t.addRow(at.Number, outcome, at.Agent, formatAge(at.DispatchedAt, now), attemptDurationText(at, now), failureText(at.Error))
 		}
-		if err := t.end(); err != nil {
+		if err := t.flush(); err != nil {
 			return err
 		}
 	}
 	if err := a.showSteps(j.Steps, now); err != nil {
 		return err
 	}
-	a.block("payload", payloadText(j))
-	a.block("result", resultText(j))
+	a.printSection("payload", payloadText(j))
+	a.printSection("result", resultText(j))
 	if j.Error != nil && j.State != job.Completed && !j.State.Active() {
-		a.block("error", failureText(j.Error)+"\n"+j.Error.Stack)
+		a.printSection("error", failureText(j.Error)+"\n"+j.Error.Stack)
 	}
 	return nil
 }
 
-// block writes a heading and an indented text, when there is one.
-func (a *app) block(head, text string) {
-	text = strings.TrimSpace(printable(text))
+// printSection writes a heading and an indented text, when there is one.
+func (a *app) printSection(head, text string) {
+	text = strings.TrimSpace(sanitize(text))
 	if text == "" {
 		return
 	}
@@ -137,11 +137,11 @@ func payloadText(j *job.Job) string {
 	if len(j.PayloadBytes) > 0 {
 		return fmt.Sprintf("(%d bytes; --json has them in base64)", len(j.PayloadBytes))
 	}
-	return pretty(j.Payload)
+	return indentJSON(j.Payload)
 }
 
-// scheduleText says which schedule made the job, and for which planned time.
-func scheduleText(j *job.Job) string {
+// jobScheduleText says which schedule made the job, and for which planned time.
+func jobScheduleText(j *job.Job) string {
 	switch {
 	case j.Schedule == "":
 		return ""
@@ -151,7 +151,7 @@ func scheduleText(j *job.Job) string {
 	return j.Schedule + ", for " + j.Tick.String()
 }
 
-func stateNote(j *job.Job) string {
+func jobStateText(j *job.Job) string {
 	if j.CancelRequested && j.State.Active() {
 		return j.State.String() + ", asked to stop"
 	}
@@ -172,32 +172,32 @@ func attemptsText(j *job.Job) string {
 	return text
 }
 
-func waitingUntil(j *job.Job, now time.Time) string {
+func readyAtText(j *job.Job, now time.Time) string {
 	if !j.State.Waiting() {
 		return ""
 	}
-	return moment(j.ReadyAt, now)
+	return formatTimestamp(j.ReadyAt, now)
 }
 
-// moment is a time and how long ago it was.
-func moment(t job.Time, now time.Time) string {
+// formatTimestamp is a time and how long ago it was.
+func formatTimestamp(t job.Time, now time.Time) string {
 	switch {
 	case t == 0:
 		return ""
 	case t.Time().After(now.Add(2 * time.Second)):
-		return fmt.Sprintf("%s (%s)", t, age(t, now))
+		return fmt.Sprintf("%s (%s)", t, formatAge(t, now))
 	}
-	return fmt.Sprintf("%s (%s ago)", t, age(t, now))
+	return fmt.Sprintf("%s (%s ago)", t, formatAge(t, now))
 }
 
-func orEmpty(d job.Duration) string {
+func durationOrEmpty(d job.Duration) string {
 	if d == 0 {
 		return ""
 	}
 	return d.String()
 }
 
-func orDash[N ~int | ~uint64](n N) string {
+func numberOrEmpty[N ~int | ~uint64](n N) string {
 	if n == 0 {
 		return ""
 	}
@@ -212,7 +212,7 @@ func stateText(s job.State) string {
 	return s.String()
 }
 
-func labelText(l job.Labels) string {
+func labelsText(l job.Labels) string {
 	parts := make([]string, len(l))
 	for i, x := range l {
 		parts[i] = x.Key + "=" + x.Value
@@ -234,8 +234,8 @@ func failureText(f *job.Failure) string {
 	return text
 }
 
-// stepOfRun names the step that a job does, "" for none.
-func stepOfRun(of *job.StepRef) string {
+// stepRefText names the step that a job does, "" for none.
+func stepRefText(of *job.StepRef) string {
 	switch {
 	case of == nil:
 		return ""

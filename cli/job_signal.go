@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJobSignal(a *app) *cobra.Command {
+func newJobSignalCmd(a *app) *cobra.Command {
 	payload := "null"
 	cmd := &cobra.Command{
 		Use:   "signal ID NAME",
@@ -18,16 +18,16 @@ func newJobSignal(a *app) *cobra.Command {
 		Long: `Send a signal to a job: the first step that waits for one of this name gets it, also when it
 begins to wait later.`,
 		Example: `  orrery job signal 42 approved --payload '{"by":"ann"}'`,
-		Args:    takes(2, 2, "the id of a job, and the name of a signal"),
+		Args:    argRange(2, 2, "the id of a job, and the name of a signal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseInt(args[0], 10, 64)
 			if err != nil || id <= 0 {
-				return usagef("%q is not the id of a job", clipText(args[0], 40))
+				return usagef("%q is not the id of a job", truncate(args[0], 40))
 			}
 			if !job.JSON(payload).Valid() {
 				return usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -36,9 +36,9 @@ begins to wait later.`,
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(j)
+				return a.printJSON(j)
 			}
-			a.done("job %d has the signal %s\n", id, args[1])
+			a.printStatus("job %d has the signal %s\n", id, args[1])
 			return nil
 		},
 	}
@@ -46,8 +46,8 @@ begins to wait later.`,
 	return cmd
 }
 
-// waitText says what a job waits for between two steps, "" for nothing.
-func waitText(s *job.Steps, now time.Time) string {
+// stepWaitText says what a job waits for between two steps, "" for nothing.
+func stepWaitText(s *job.Steps, now time.Time) string {
 	if !s.Waiting() {
 		return ""
 	}
@@ -56,7 +56,7 @@ func waitText(s *job.Steps, now time.Time) string {
 		text = "waits for the signal " + w.Signal
 	}
 	if w.Until != 0 {
-		text += " until " + moment(w.Until, now)
+		text += " until " + formatTimestamp(w.Until, now)
 	}
 	return text
 }
@@ -70,16 +70,16 @@ func (a *app) showSteps(s *job.Steps, now time.Time) error {
 		a.printf("\n")
 		t := newTable(a.out, "STEP", "ENDED", "RESULT")
 		for _, x := range s.Done {
-			t.row(x.Name, age(x.At, now), clipText(string(x.Result), 60))
+			t.addRow(x.Name, formatAge(x.At, now), truncate(string(x.Result), 60))
 		}
-		if err := t.end(); err != nil {
+		if err := t.flush(); err != nil {
 			return err
 		}
 	}
 	var names []string
 	for _, x := range s.Signals {
-		names = append(names, fmt.Sprintf("%s, %s", x.Name, age(x.At, now)))
+		names = append(names, fmt.Sprintf("%s, %s", x.Name, formatAge(x.At, now)))
 	}
-	a.block("signals that nobody has waited for yet", strings.Join(names, "\n"))
+	a.printSection("signals that nobody has waited for yet", strings.Join(names, "\n"))
 	return nil
 }

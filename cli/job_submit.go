@@ -21,7 +21,7 @@ type submitFlags struct {
 	explain bool
 }
 
-func newJobSubmit(a *app) *cobra.Command {
+func newJobSubmitCmd(a *app) *cobra.Command {
 	var s client.Submission
 	var f submitFlags
 	cmd := &cobra.Command{
@@ -55,21 +55,21 @@ docs/policies.md says what each of them promises.`,
 				args = args[:dash]
 			}
 			if len(args) == 2 && s.Unique != nil && strings.Contains(args[1], "=") {
-				e := usagef("`%s` takes one type, not also %q", cmd.CommandPath(), clipText(args[1], 40))
-				e.hint = "the parts of --unique stand behind an equals sign: --unique=" + clipText(args[1], 40)
+				e := usagef("`%s` takes one type, not also %q", cmd.CommandPath(), truncate(args[1], 40))
+				e.hint = "the parts of --unique stand behind an equals sign: --unique=" + truncate(args[1], 40)
 				return e
 			}
-			return takes(1, 1, "the type of the job (a command to execute stands after --)")(cmd, args)
+			return argRange(1, 1, "the type of the job (a command to execute stands after --)")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Type = args[0]
 			if s.Delay != 0 && !s.RunAt.IsZero() {
 				return usagef("give --delay or --run-at, not both")
 			}
-			if err := notZero(cmd, "expires-in", "lease", "retention"); err != nil {
+			if err := rejectZeroFlags(cmd, "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
-			if err := f.fill(a, cmd, &s, args); err != nil {
+			if err := f.fillPayload(a, cmd, &s, args); err != nil {
 				return err
 			}
 			if f.explain && (f.wait || f.follow || f.quiet) {
@@ -78,11 +78,11 @@ docs/policies.md says what each of them promises.`,
 			if f.explain {
 				return a.explainSubmission(cmd.Context(), s)
 			}
-			return a.submit(cmd.Context(), s, f)
+			return a.submitJob(cmd.Context(), s, f)
 		},
 	}
 	flags := cmd.Flags()
-	f.declare(cmd, &s, false)
+	f.register(cmd, &s, false)
 	flags.BoolVar(&f.wait, "wait", false, "wait for its end; exit code 3 when that is a bad one")
 	flags.BoolVar(&f.follow, "follow", false, "show its log while waiting for its end")
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print only its id")
@@ -90,24 +90,24 @@ docs/policies.md says what each of them promises.`,
 	return cmd
 }
 
-// submit submits, and shows as much of the rest as was asked for.
-func (a *app) submit(ctx context.Context, s client.Submission, f submitFlags) error {
-	c, err := a.client()
+// submitJob submits, and shows as much of the rest as was asked for.
+func (a *app) submitJob(ctx context.Context, s client.Submission, f submitFlags) error {
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
 	j, how, err := c.SubmitWithOutcome(ctx, s)
 	if err != nil {
-		return unsubmitted(ctx, s, err)
+		return submitInterruptedError(ctx, s, err)
 	}
 	if how != 0 && !f.quiet && !a.json {
-		a.notef("no new job: job %d %s\n", j.ID, joinedText(how))
+		a.notef("no new job: job %d %s\n", j.ID, deduplicationText(how))
 	}
-	return a.submitted(ctx, c, j, f)
+	return a.reportSubmitted(ctx, c, j, f)
 }
 
-// joinedText says of a job that was there what a submission has made of it.
-func joinedText(how job.DedupOutcome) string {
+// deduplicationText says of a job that was there what a submission has made of it.
+func deduplicationText(how job.DedupOutcome) string {
 	switch how {
 	case job.DedupReplaced:
 		return "is the same, and has got what this one says"
@@ -120,49 +120,49 @@ func joinedText(how job.DedupOutcome) string {
 	}
 }
 
-// submitted shows a job that was recorded, and as much of the rest as was asked for.
-func (a *app) submitted(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
+// reportSubmitted shows a job that was recorded, and as much of the rest as was asked for.
+func (a *app) reportSubmitted(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
 	known := f.wait && !f.follow && j.State.Terminal() // by its idempotency key
 	if !a.json && !f.quiet && !known {
-		a.printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, whenReady(j))
-		if err := a.unwritten(); err != nil {
-			return unshown(j.ID, err)
+		a.printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, readySuffix(j))
+		if err := a.outputError(); err != nil {
+			return idNotPrintedError(j.ID, err)
 		}
 	}
 	if !a.json && !f.quiet || f.wait || f.follow {
-		a.warnStuck(ctx, c, j) // a script may wait for ever as well
+		a.warnStuckJob(ctx, c, j) // a script may wait for ever as well
 	}
 	if f.follow {
 		if err := a.followLog(ctx, c, j.ID); err != nil {
-			return unfinished(ctx, j.ID, err)
+			return waitInterruptedError(ctx, j.ID, err)
 		}
 	}
 	if (f.follow || f.wait) && !j.State.Terminal() {
 		id := j.ID
 		if j, err = c.Wait(ctx, id); err != nil {
-			return unfinished(ctx, id, err)
+			return waitInterruptedError(ctx, id, err)
 		}
 	}
 	switch {
 	case a.json:
-		if err := a.document(j); err != nil {
-			return unshown(j.ID, err)
+		if err := a.printJSON(j); err != nil {
+			return idNotPrintedError(j.ID, err)
 		}
 	case f.quiet:
 		a.printf("%d\n", j.ID)
-		if err := a.unwritten(); err != nil {
-			return unshown(j.ID, err)
+		if err := a.outputError(); err != nil {
+			return idNotPrintedError(j.ID, err)
 		}
 	}
 	if f.wait || f.follow {
-		return a.ended(j, !f.quiet && !a.json)
+		return a.reportJobOutcome(j, !f.quiet && !a.json)
 	}
 	return nil
 }
 
-// warnStuck says why a job that was just submitted does not begin, if nothing will happen
+// warnStuckJob says why a job that was just submitted does not begin, if nothing will happen
 // to it by itself. That it can't be found out is no reason to fail: the job is recorded.
-func (a *app) warnStuck(ctx context.Context, c *client.Client, j *job.Job) {
+func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	if j.State != job.Pending {
 		return
 	}
@@ -180,23 +180,23 @@ func (a *app) warnWaiting(stuck bool, reasons []string) {
 	stuck = stuck || len(reasons) > 0 && !slices.ContainsFunc(reasons, func(why string) bool { return !cordoned(why) })
 	for _, why := range reasons {
 		if stuck || strings.Contains(why, " is paused ") {
-			a.notef("warning: %s\n", printable(why))
+			a.notef("warning: %s\n", sanitize(why))
 		}
 	}
 }
 
-func whenReady(j *job.Job) string {
+func readySuffix(j *job.Job) string {
 	switch {
 	case j.State != job.Scheduled:
 		return ""
 	case j.ReadyAt == 0:
-		return ", " + waitsFor(j)
+		return ", " + dependencyText(j)
 	}
 	return ", ready at " + j.ReadyAt.String()
 }
 
-// unsubmitted is the error of submitting a job when no node has answered.
-func unsubmitted(ctx context.Context, s client.Submission, err error) error {
+// submitInterruptedError is the error of submitting a job when no node has answered.
+func submitInterruptedError(ctx context.Context, s client.Submission, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
@@ -206,14 +206,14 @@ func unsubmitted(ctx context.Context, s client.Submission, err error) error {
 	}
 }
 
-// unshown is the error of a job that was recorded, and whose id could not be written to
+// idNotPrintedError is the error of a job that was recorded, and whose id could not be written to
 // stdout. Who takes it for a refusal submits the job a second time.
-func unshown(id job.ID, err error) error {
+func idNotPrintedError(id job.ID, err error) error {
 	return failuref(fmt.Sprintf("don't submit it again; `orrery job show %d` shows it", id), "job %d was submitted, but its id could not be written: %s", id, err)
 }
 
-// unfinished is the error of waiting for a job that goes on without us.
-func unfinished(ctx context.Context, id job.ID, err error) error {
+// waitInterruptedError is the error of waiting for a job that goes on without us.
+func waitInterruptedError(ctx context.Context, id job.ID, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}

@@ -46,9 +46,9 @@ func TestJobSubmit(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t)
+			b := newFixture(t)
 			b.in = strings.NewReader(tt.in)
-			b.answer("POST /v1/jobs", 201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`)
+			b.respond("POST /v1/jobs", 201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`)
 			code, out, errs := b.run(append([]string{"job", "submit"}, tt.args...)...)
 			if code != 0 || out != "job 7 pending: echo in queue default\n" || errs != "" {
 				t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -61,7 +61,7 @@ func TestJobSubmit(t *testing.T) {
 }
 
 func TestJobSubmit_tooLarge(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	b.in = strings.NewReader(`"` + strings.Repeat("x", job.MaxPayload) + `"`)
 	if code, _, errs := b.run("job", "submit", "a", "--payload", "-"); code != exitFailure || !strings.Contains(errs, "more than 1048576 bytes") || len(b.calls) != 0 {
 		t.Errorf("exit code %d\n%s", code, errs)
@@ -75,17 +75,17 @@ func TestJobSubmit_wait(t *testing.T) {
 		code         int
 		out, errs    string
 	}{
-		{"completed", completed, nil, 0, "job 7 completed after 120ms\n{\n  \"b\": 2\n}\n", ""},
+		{"completed", completedJobJSON, nil, 0, "job 7 completed after 120ms\n{\n  \"b\": 2\n}\n", ""},
 		{
-			"failed", failed, nil, exitJob, "job 8 failed after 1s\n",
+			"failed", failedJobJSON, nil, exitJobFailed, "job 8 failed after 1s\n",
 			"orrery: job 8 failed with exit: exit code 3·[31m\nhint: `orrery job logs 8` shows its log, `orrery job retry 8` runs it again\n",
 		},
-		{"only the id", completed, []string{"-q"}, 0, "7\n", ""},
+		{"only the id", completedJobJSON, []string{"-q"}, 0, "7\n", ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t)
-			b.answer("POST /v1/jobs", 201, tt.answer)
+			b := newFixture(t)
+			b.respond("POST /v1/jobs", 201, tt.answer)
 			code, out, errs := b.run(append([]string{"job", "submit", "x", "--wait"}, tt.args...)...)
 			if code != tt.code || out != tt.out || errs != tt.errs {
 				t.Errorf("exit code %d\n%s%s\nwant %d\n%s%s", code, out, errs, tt.code, tt.out, tt.errs)
@@ -95,10 +95,10 @@ func TestJobSubmit_wait(t *testing.T) {
 }
 
 func TestJobSubmit_follow(t *testing.T) {
-	b := setup(t)
-	b.answer("POST /v1/jobs", 201, `{"id":7,"type":"exec","queue":"default","state":"pending"}`)
-	b.answer("GET /v1/jobs/7/logs", 200, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"time\":\"2027-01-31T08:00:00.000Z\",\"level\":\"stdout\",\"text\":\"Linux\"}\n\nevent: end\ndata: {}\n\n")
-	b.answer("GET /v1/jobs/7", 200, completed)
+	b := newFixture(t)
+	b.respond("POST /v1/jobs", 201, `{"id":7,"type":"exec","queue":"default","state":"pending"}`)
+	b.respond("GET /v1/jobs/7/logs", 200, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"time\":\"2027-01-31T08:00:00.000Z\",\"level\":\"stdout\",\"text\":\"Linux\"}\n\nevent: end\ndata: {}\n\n")
+	b.respond("GET /v1/jobs/7", 200, completedJobJSON)
 	code, out, errs := b.run("job", "submit", "exec", "--follow", "--", "uname")
 	if code != 0 || !strings.Contains(out, "stdout Linux\n") || !strings.HasSuffix(out, "\"b\": 2\n}\n") || errs != "" {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -106,7 +106,7 @@ func TestJobSubmit_follow(t *testing.T) {
 }
 
 func TestJobWait_interrupted(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	first := true
 	b.mux.HandleFunc("GET /v1/jobs/7", func(w http.ResponseWriter, r *http.Request) {
@@ -126,7 +126,7 @@ func TestJobWait_interrupted(t *testing.T) {
 }
 
 func TestJobWait_timeout(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	b.mux.HandleFunc("GET /v1/jobs/7", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	code, _, errs := b.run("job", "wait", "7", "--timeout", "20ms")
 	if code != exitFailure || !strings.Contains(errs, "job 7 has not ended within 20ms") {
@@ -135,8 +135,8 @@ func TestJobWait_timeout(t *testing.T) {
 }
 
 func TestJobLs(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/jobs", 200, `{"jobs":[`+failed+`,`+completed+`]}`)
+	b := newFixture(t)
+	b.respond("GET /v1/jobs", 200, `{"jobs":[`+failedJobJSON+`,`+completedJobJSON+`]}`)
 	code, out, errs := b.run("job", "ls", "--limit", "1", "--type", "a,b", "--state", "failed", "--state", "completed", "--meta", "k=v")
 	rows := strings.Split(out, "\n")
 	if code != 0 || !strings.HasPrefix(rows[0], "ID  TYPE  QUEUE") || !strings.HasPrefix(rows[1], "8   fail  default  failed") || len(rows) != 3 {
@@ -155,17 +155,17 @@ func TestJobLs(t *testing.T) {
 }
 
 func TestJobLs_none(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/jobs", 200, `{"jobs":[]}`)
+	b := newFixture(t)
+	b.respond("GET /v1/jobs", 200, `{"jobs":[]}`)
 	if code, out, errs := b.run("job", "ls", "--type", "a"); code != 0 || out != "" || errs != "no jobs like that\n" {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }
 
 func TestJobShow(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/jobs/7", 200, completed)
-	b.answer("GET /v1/jobs/9", 404, `{"status":404,"code":"job_not_found","detail":"there is no job 9","hint":"GET /v1/jobs lists those that there are"}`)
+	b := newFixture(t)
+	b.respond("GET /v1/jobs/7", 200, completedJobJSON)
+	b.respond("GET /v1/jobs/9", 404, `{"status":404,"code":"job_not_found","detail":"there is no job 9","hint":"GET /v1/jobs lists those that there are"}`)
 	code, out, _ := b.run("job", "show", "7")
 	for _, want := range []string{"state     completed\n", "\nTRY  OUTCOME    AGENT", "1    completed  a1 ", "\npayload\n  {\n    \"a\": 1\n  }\n", "\nresult\n"} {
 		if code != 0 || !strings.Contains(out, want) {
@@ -181,8 +181,8 @@ func TestJobShow(t *testing.T) {
 }
 
 func TestJobExplain(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","reasons":["agent a is busy","agent b is busy"],"next":["more agents help"]}`)
+	b := newFixture(t)
+	b.respond("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","reasons":["agent a is busy","agent b is busy"],"next":["more agents help"]}`)
 	code, out, _ := b.run("job", "explain", "7")
 	if want := "job 7 is pending\n\nwhy\n  agent a is busy\n  agent b is busy\n\nwhat can be done\n  more agents help\n"; code != 0 || out != want {
 		t.Errorf("exit code %d, got\n%s\nwant\n%s", code, out, want)
@@ -190,8 +190,8 @@ func TestJobExplain(t *testing.T) {
 }
 
 func TestJobLogs(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/jobs/7/logs", 200, `{"lines":[{"attempt":1,"fence":9,"seq":1,"time":"2027-01-31T08:00:00.000Z","level":"info","text":"a\u001b[2Jb"}]}`)
+	b := newFixture(t)
+	b.respond("GET /v1/jobs/7/logs", 200, `{"lines":[{"attempt":1,"fence":9,"seq":1,"time":"2027-01-31T08:00:00.000Z","level":"info","text":"a\u001b[2Jb"}]}`)
 	if code, out, _ := b.run("job", "logs", "7"); code != 0 || !strings.HasSuffix(out, " info   a·[2Jb\n") {
 		t.Errorf("exit code %d %q", code, out)
 	}
@@ -201,9 +201,9 @@ func TestJobLogs(t *testing.T) {
 }
 
 func TestJobCancel(t *testing.T) {
-	b := setup(t)
-	b.answer("POST /v1/jobs/7/cancel", 200, `{"id":7,"state":"running","cancel_requested":true}`)
-	b.answer("POST /v1/jobs/8/cancel", 409, `{"status":409,"code":"wrong_state","detail":"job 8 is completed and cannot be cancelled"}`)
+	b := newFixture(t)
+	b.respond("POST /v1/jobs/7/cancel", 200, `{"id":7,"state":"running","cancel_requested":true}`)
+	b.respond("POST /v1/jobs/8/cancel", 409, `{"status":409,"code":"wrong_state","detail":"job 8 is completed and cannot be cancelled"}`)
 	code, out, errs := b.run("job", "cancel", "8", "7", "--reason", "no longer needed")
 	if code != exitFailure || out != "job 7 is running, asked to stop\n" || !strings.HasPrefix(errs, "orrery: job 8: job 8 is completed and cannot be cancelled\n") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -213,7 +213,7 @@ func TestJobCancel(t *testing.T) {
 	}
 }
 
-func TestNote(t *testing.T) {
+func TestJobNote(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_000)
 	tests := []struct {
 		name string
@@ -232,7 +232,7 @@ func TestNote(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := note(&tt.job, now); got != tt.want {
+			if got := jobNote(&tt.job, now); got != tt.want {
 				t.Errorf("%q, want %q", got, tt.want)
 			}
 		})
@@ -254,8 +254,8 @@ func TestJobLogs_empty(t *testing.T) {
 		{"as JSON", "--json", `"state":"pending"`, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t)
-			b.answer("GET /v1/jobs/7", 200, `{"id":7,"type":"x","queue":"default","created_at":"2027-01-31T08:00:00.000Z",`+tt.rest+`}`)
+			b := newFixture(t)
+			b.respond("GET /v1/jobs/7", 200, `{"id":7,"type":"x","queue":"default","created_at":"2027-01-31T08:00:00.000Z",`+tt.rest+`}`)
 			b.mux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Query().Get("follow") != "" {
 					w.Header().Set("Content-Type", "text/event-stream")
@@ -275,10 +275,10 @@ func TestJobLogs_empty(t *testing.T) {
 // TestJobSubmit_stuck: whoever waits for a job that nobody will run is told so, a script too.
 func TestJobSubmit_stuck(t *testing.T) {
 	for flags, warned := range map[string]bool{"": true, "--wait": true, "--wait --json": true, "--wait -q": true, "--json": false, "-q": false} {
-		b := setup(t)
-		b.answer("POST /v1/jobs", 201, `{"id":7,"type":"ech","queue":"default","state":"pending","created_at":"2027-01-31T08:00:00.000Z"}`)
-		b.answer("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","stuck":true,"reasons":["no agent handles jobs of type ech"],"next":[]}`)
-		b.answer("GET /v1/jobs/7", 200, completed)
+		b := newFixture(t)
+		b.respond("POST /v1/jobs", 201, `{"id":7,"type":"ech","queue":"default","state":"pending","created_at":"2027-01-31T08:00:00.000Z"}`)
+		b.respond("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","stuck":true,"reasons":["no agent handles jobs of type ech"],"next":[]}`)
+		b.respond("GET /v1/jobs/7", 200, completedJobJSON)
 		code, _, errs := b.run(strings.Fields("job submit ech " + flags)...)
 		if code != exitOK || strings.Contains(errs, "no agent handles jobs of type ech") != warned {
 			t.Errorf("%q: exit code %d, %q", flags, code, errs)
@@ -287,8 +287,8 @@ func TestJobSubmit_stuck(t *testing.T) {
 }
 
 func TestJobSubmit_explain(t *testing.T) {
-	b := setup(t)
-	b.answer("POST /v1/explain", 200, `{"outcome":"waits","reasons":["queue slow is paused"],"next":["POST /v1/queues/slow/resume lets its jobs go on"]}`)
+	b := newFixture(t)
+	b.respond("POST /v1/explain", 200, `{"outcome":"waits","reasons":["queue slow is paused"],"next":["POST /v1/queues/slow/resume lets its jobs go on"]}`)
 	code, out, errs := b.run("job", "submit", "x", "--queue", "slow", "--explain")
 	if want := "it would wait\n\nwhy\n  queue slow is paused\n\nwhat can be done\n  `orrery queue resume slow` lets its jobs go on\n"; code != exitOK || out != want {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -300,8 +300,8 @@ func TestJobSubmit_explain(t *testing.T) {
 		t.Errorf("exit code %d %s", code, errs)
 	}
 
-	b = setup(t)
-	b.answer("POST /v1/explain", 200, `{"outcome":"refused","reasons":["priority is 10"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"priority is 10"}}`)
+	b = newFixture(t)
+	b.respond("POST /v1/explain", 200, `{"outcome":"refused","reasons":["priority is 10"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"priority is 10"}}`)
 	if code, _, errs := b.run("job", "submit", "x", "--priority", "9", "--explain"); code != exitUsage || errs != "orrery: priority is 10\n" {
 		t.Errorf("exit code %d %s", code, errs)
 	}

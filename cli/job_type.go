@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newType(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newTypeCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "type",
 		Aliases: []string{"types"},
 		Short:   "Say what types of jobs are like; pause and resume them",
@@ -21,18 +21,18 @@ func newType(a *app) *cobra.Command {
 themselves, and what follows its errors. A type of which nothing is said is as good as
 any.`,
 	})
-	cmd.AddCommand(newTypeLs(a), newTypeShow(a), newTypeApply(a), newTypePause(a), newTypeResume(a), newTypeRm(a))
+	cmd.AddCommand(newTypeLsCmd(a), newTypeShowCmd(a), newTypeApplyCmd(a), newTypePauseCmd(a), newTypeResumeCmd(a), newTypeRmCmd(a))
 	return cmd
 }
 
-func newTypeLs(a *app) *cobra.Command {
+func newTypeLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List the types of which something is said",
-		Args:    nothing(),
+		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -45,7 +45,7 @@ func newTypeLs(a *app) *cobra.Command {
 			}
 			switch {
 			case a.json:
-				return lines(a, all)
+				return printJSONLines(a, all)
 			case len(all) == 0:
 				a.notef("nothing is said of any type; `orrery type apply -f FILE` does it\n")
 				return nil
@@ -56,14 +56,14 @@ func newTypeLs(a *app) *cobra.Command {
 				if len(x.Schema) > 0 {
 					schema = "yes"
 				}
-				t.row(x.Name, x.Agents, schema, defaultsText(x.Defaults), orDash(len(x.Errors)), pausedText(x, now), x.Description)
+				t.addRow(x.Name, x.Agents, schema, defaultsText(x.Defaults), numberOrEmpty(len(x.Errors)), typePauseText(x, now), x.Description)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }
 
-func pausedText(t *client.JobType, now time.Time) string {
+func typePauseText(t *client.JobType, now time.Time) string {
 	if !t.Paused {
 		return ""
 	}
@@ -72,12 +72,12 @@ func pausedText(t *client.JobType, now time.Time) string {
 
 // pauseText says since when something is paused, by whom, when that ends and why.
 func pauseText(at job.Time, by string, until job.Time, reason string, now time.Time) string {
-	text := age(at, now)
+	text := formatAge(at, now)
 	if by != "" {
 		text += " by " + by
 	}
 	if until != 0 {
-		text += ", ends " + cmp.Or(age(until, now), "now")
+		text += ", ends " + cmp.Or(formatAge(until, now), "now")
 	}
 	if reason != "" {
 		text += " (" + reason + ")"
@@ -119,13 +119,13 @@ func defaultsText(d *job.Defaults) string {
 	return strings.Join(parts, " ")
 }
 
-func newTypeShow(a *app) *cobra.Command {
+func newTypeShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show what is said of a type",
-		Args:  takes(1, 1, "the name of a type"),
+		Args:  argRange(1, 1, "the name of a type"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -134,17 +134,17 @@ func newTypeShow(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return a.document(t)
+				return a.printJSON(t)
 			}
 			now := time.Now()
-			err = fields(a.out,
+			err = printFields(a.out,
 				"type", t.Name,
 				"what", t.Description,
-				"paused", pausedText(t, now),
+				"paused", typePauseText(t, now),
 				"defaults", defaultsText(t.Defaults),
 				"retention", retentionText(t.Retention),
 				"agents", t.Agents,
-				"changed", moment(t.UpdatedAt, now),
+				"changed", formatTimestamp(t.UpdatedAt, now),
 				"by", t.UpdatedBy,
 				"revision", t.Rev,
 			)
@@ -159,14 +159,14 @@ func newTypeShow(a *app) *cobra.Command {
 				}
 				policies = append(policies, text)
 			}
-			a.block("errors", strings.Join(policies, "\n"))
-			a.block("schema", pretty(t.Schema))
+			a.printSection("errors", strings.Join(policies, "\n"))
+			a.printSection("schema", indentJSON(t.Schema))
 			return nil
 		},
 	}
 }
 
-func newTypeApply(a *app) *cobra.Command {
+func newTypeApplyCmd(a *app) *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
@@ -176,13 +176,13 @@ func newTypeApply(a *app) *cobra.Command {
 leaves out is said no longer; pauses stay.`,
 		Example: `  orrery type apply -f types.yaml
   echo '{name: email.send, defaults: {timeout: 30s, queue: mail}}' | orrery type apply -f -`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list, err := a.readDefinitions(files, "type")
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -195,7 +195,7 @@ leaves out is said no longer; pauses stay.`,
 					return fmt.Errorf("type %s: %w", d.name, err)
 				}
 				if a.json {
-					if err := a.line(t); err != nil {
+					if err := a.printJSONLine(t); err != nil {
 						return err
 					}
 					continue
@@ -212,34 +212,34 @@ leaves out is said no longer; pauses stay.`,
 
 // pauseFlags are those of all commands that pause something.
 type pauseFlags struct {
-	reason       string
-	until, lasts time.Time
+	reason               string
+	until, afterDuration time.Time
 }
 
-func (f *pauseFlags) declare(cmd *cobra.Command, with string) {
+func (f *pauseFlags) register(cmd *cobra.Command, with string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.reason, "reason", "", "why; it is shown with the "+with)
 	flags.Var(timeFlag{&f.until, false}, "until", "go on by itself at this `time`")
-	flags.Var(timeFlag{&f.lasts, false}, "for", "go on by itself after this `duration`")
+	flags.Var(timeFlag{&f.afterDuration, false}, "for", "go on by itself after this `duration`")
 }
 
-// end is when the pause ends, zero for never.
-func (f *pauseFlags) end() (time.Time, error) {
-	if !f.until.IsZero() && !f.lasts.IsZero() {
+// resumeTime is when the pause ends, zero for never.
+func (f *pauseFlags) resumeTime() (time.Time, error) {
+	if !f.until.IsZero() && !f.afterDuration.IsZero() {
 		return time.Time{}, usagef("give --until or --for, not both")
 	}
-	return cmp.Or(f.until, f.lasts), nil
+	return cmp.Or(f.until, f.afterDuration), nil
 }
 
-func newTypePause(a *app) *cobra.Command {
+func newTypePauseCmd(a *app) *cobra.Command {
 	var f pauseFlags
 	cmd := &cobra.Command{
 		Use:     "pause NAME...",
 		Short:   "Stop giving out jobs of a type; what runs goes on",
 		Example: `  orrery type pause email.send --reason "wrong template" --for 2h`,
-		Args:    takes(1, -1, "the names of types"),
+		Args:    argRange(1, -1, "the names of types"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			until, err := f.end()
+			until, err := f.resumeTime()
 			if err != nil {
 				return err
 			}
@@ -248,7 +248,7 @@ func newTypePause(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.done("type %s is paused%s\n", name, untilText(t.PausedUntil))
+				a.printStatus("type %s is paused%s\n", name, untilText(t.PausedUntil))
 				if t.Agents == 0 {
 					a.notef("warning: no connected agent handles %s; it is paused for the jobs that may come\n", name)
 				}
@@ -256,47 +256,47 @@ func newTypePause(a *app) *cobra.Command {
 			})
 		},
 	}
-	f.declare(cmd, "type")
+	f.register(cmd, "type")
 	return cmd
 }
 
-func newTypeResume(a *app) *cobra.Command {
+func newTypeResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume NAME...",
 		Short: "Give out jobs of a type again",
-		Args:  takes(1, -1, "the names of types"),
+		Args:  argRange(1, -1, "the names of types"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
 				if _, err := c.ResumeType(ctx, name); err != nil {
 					return err
 				}
-				a.done("type %s is resumed\n", name)
+				a.printStatus("type %s is resumed\n", name)
 				return nil
 			})
 		},
 	}
 }
 
-func newTypeRm(a *app) *cobra.Command {
+func newTypeRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Forget what is said of a type; its jobs stay",
-		Args:    takes(1, -1, "the names of types"),
+		Args:    argRange(1, -1, "the names of types"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
 				if err := c.DeleteType(ctx, name, client.Precondition{}); err != nil {
 					return err
 				}
-				a.done("nothing is said of type %s any more\n", name)
+				a.printStatus("nothing is said of type %s any more\n", name)
 				return nil
 			})
 		},
 	}
 }
 
-// typeNames are the types of which something is said, and those that agents handle.
-func typeNames(ctx context.Context, c *client.Client, begun string) (list []cobra.Completion, err error) {
+// completeTypes are the types of which something is said, and those that agents handle.
+func completeTypes(ctx context.Context, c *client.Client, begun string) (list []cobra.Completion, err error) {
 	seen := map[string]bool{}
 	add := func(name string) {
 		if !seen[name] {
@@ -304,7 +304,7 @@ func typeNames(ctx context.Context, c *client.Client, begun string) (list []cobr
 			list = append(list, name)
 		}
 	}
-	for t, err := range c.Types(ctx, client.TypeOptions{Prefix: begun, Limit: mostNames, PageSize: mostNames}) {
+	for t, err := range c.Types(ctx, client.TypeOptions{Prefix: begun, Limit: maxCompletions, PageSize: maxCompletions}) {
 		if err != nil {
 			return list, err
 		}

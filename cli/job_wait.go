@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJobWait(a *app) *cobra.Command {
+func newJobWaitCmd(a *app) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait ID",
@@ -18,13 +18,13 @@ func newJobWait(a *app) *cobra.Command {
 completed, and 3 when it ended in any other way.`,
 		Example: `  orrery job wait 42
   orrery job wait 42 --timeout 5m --json | jq .result`,
-		Args: takes(1, 1, "the id of a job"),
+		Args: argRange(1, 1, "the id of a job"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := jobIDs(args)
+			ids, err := parseJobIDs(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -37,33 +37,33 @@ completed, and 3 when it ended in any other way.`,
 			}
 			j, err := c.Wait(ctx, ids[0])
 			if err != nil {
-				return unfinished(cmd.Context(), ids[0], err)
+				return waitInterruptedError(cmd.Context(), ids[0], err)
 			}
 			if a.json {
-				if err := a.document(j); err != nil {
+				if err := a.printJSON(j); err != nil {
 					return err
 				}
 			}
-			return a.ended(j, !a.json)
+			return a.reportJobOutcome(j, !a.json)
 		},
 	}
 	cmd.Flags().Var(durationFlag{&timeout}, "timeout", "wait no longer than this `duration`")
 	return cmd
 }
 
-// ended shows how a job ended, when shown is set, and returns the error that gives
+// reportJobOutcome shows how a job ended, when shown is set, and returns the error that gives
 // the exit code.
-func (a *app) ended(j *job.Job, shown bool) error {
+func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	if shown {
-		a.printf("job %d %s%s%s\n", j.ID, j.State, lasted(j), afterAttempts(j))
+		a.printf("job %d %s%s%s\n", j.ID, j.State, elapsedSuffix(j), attemptSuffix(j))
 		if text := resultText(j); text != "" {
-			a.printf("%s\n", printable(text))
+			a.printf("%s\n", sanitize(text))
 		}
 	}
 	if j.State == job.Completed {
 		return nil
 	}
-	e := &exitError{code: exitJob, text: fmt.Sprintf("job %d %s", j.ID, badEnd(j))}
+	e := &exitError{code: exitJobFailed, text: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
 	if j.State.DeadLetter() {
 		e.hint = fmt.Sprintf("`orrery job logs %d` shows its log, `orrery job retry %d` runs it again", j.ID, j.ID)
 		if j.Error != nil && j.Error.Kind == "bad_payload" {
@@ -73,8 +73,8 @@ func (a *app) ended(j *job.Job, shown bool) error {
 	return e
 }
 
-// badEnd says in words how a job ended.
-func badEnd(j *job.Job) string {
+// jobFailureText says in words how a job ended.
+func jobFailureText(j *job.Job) string {
 	switch {
 	case j.State == job.Cancelled && j.CancelReason != "":
 		return "was cancelled: " + j.CancelReason
@@ -88,15 +88,15 @@ func badEnd(j *job.Job) string {
 	return fmt.Sprintf("failed with %s: %s", j.Error.Kind, j.Error.Message)
 }
 
-// lasted is how long the job took from submission to end.
-func lasted(j *job.Job) string {
+// elapsedSuffix is how long the job took from submission to end.
+func elapsedSuffix(j *job.Job) string {
 	if j.FinishedAt == 0 {
 		return ""
 	}
-	return " after " + took(j.FinishedAt.Sub(j.CreatedAt).Duration())
+	return " after " + formatElapsed(j.FinishedAt.Sub(j.CreatedAt).Duration())
 }
 
-func afterAttempts(j *job.Job) string {
+func attemptSuffix(j *job.Job) string {
 	if n := j.Attempt(); n > 1 {
 		return fmt.Sprintf(", in attempt %d", n)
 	}
@@ -107,18 +107,18 @@ func afterAttempts(j *job.Job) string {
 func resultText(j *job.Job) string {
 	switch {
 	case len(j.Result) > 0:
-		return pretty(j.Result)
+		return indentJSON(j.Result)
 	case len(j.ResultBytes) > 0:
 		return fmt.Sprintf("(%d bytes; --json has them in base64)", len(j.ResultBytes))
 	}
 	return ""
 }
 
-// runTime is how long an attempt took, or takes already.
-func runTime(at job.Attempt, now time.Time) string {
+// attemptDurationText is how long an attempt took, or takes already.
+func attemptDurationText(at job.Attempt, now time.Time) string {
 	end := now
 	if at.FinishedAt != 0 {
 		end = at.FinishedAt.Time()
 	}
-	return took(end.Sub(at.DispatchedAt.Time()))
+	return formatElapsed(end.Sub(at.DispatchedAt.Time()))
 }

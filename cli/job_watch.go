@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newJobWatch(a *app) *cobra.Command {
+func newJobWatchCmd(a *app) *cobra.Command {
 	var opts client.WatchOptions
 	var raw bool
 	cmd := &cobra.Command{
@@ -21,13 +21,13 @@ when the job completed, and 3 when it ended in any other way.`,
 		Example: `  orrery job watch 42
   orrery job watch 42 --raw > dump.sql
   orrery job watch 42 --json | jq -c .progress`,
-		Args: takes(1, 1, "the id of a job"),
+		Args: argRange(1, 1, "the id of a job"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ids, err := jobIDs(args)
+			ids, err := parseJobIDs(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -47,7 +47,7 @@ when the job completed, and 3 when it ended in any other way.`,
 				if err != nil {
 					return err
 				}
-				if err := a.showPart(&p); err != nil {
+				if err := a.showWatchEvent(&p); err != nil {
 					return err
 				}
 				last = p
@@ -59,7 +59,7 @@ when the job completed, and 3 when it ended in any other way.`,
 			if err != nil {
 				return err
 			}
-			return a.ended(j, false)
+			return a.reportJobOutcome(j, false)
 		},
 	}
 	flags := cmd.Flags()
@@ -70,13 +70,13 @@ when the job completed, and 3 when it ended in any other way.`,
 	return cmd
 }
 
-// showPart shows one thing that comes of a job.
-func (a *app) showPart(p *client.JobPart) error {
+// showWatchEvent shows one thing that comes of a job.
+func (a *app) showWatchEvent(p *client.JobPart) error {
 	switch {
 	case a.json:
-		return a.line(p)
+		return a.printJSONLine(p)
 	case p.Line != nil:
-		a.notef("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, printable(p.Line.Text))
+		a.notef("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, sanitize(p.Line.Text))
 	case p.Progress != nil:
 		a.notef("%s\n", progressText(*p.Progress))
 	case p.Missing > 0:
@@ -90,5 +90,5 @@ func (a *app) showPart(p *client.JobPart) error {
 	default:
 		a.printf("%s", p.DataBytes)
 	}
-	return a.unwritten()
+	return a.outputError()
 }

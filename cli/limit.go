@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newLimit(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newLimitCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "limit",
 		Aliases: []string{"limits"},
 		Short:   "See and declare how much runs at once, and how much starts per time",
@@ -20,18 +20,18 @@ func newLimit(a *app) *cobra.Command {
 per time. Tenants, which are the fairness keys of jobs, take turns by their weights. What
 is declared here wins over what jobs carry, and counts at once for those that wait.`,
 	})
-	cmd.AddCommand(newLimitLs(a), newLimitSet(a), newLimitShow(a), newLimitPause(a), newLimitResume(a), newLimitRm(a))
+	cmd.AddCommand(newLimitLsCmd(a), newLimitSetCmd(a), newLimitShowCmd(a), newLimitPauseCmd(a), newLimitResumeCmd(a), newLimitRmCmd(a))
 	return cmd
 }
 
-func newLimitLs(a *app) *cobra.Command {
+func newLimitLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls [PREFIX]",
 		Aliases: []string{"list"},
 		Short:   "List declared limits, and the keys for which most jobs wait",
-		Args:    takes(0, 1, "the beginning of keys"),
+		Args:    argRange(0, 1, "the beginning of keys"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -40,7 +40,7 @@ func newLimitLs(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, limits)
+				return printJSONLines(a, limits)
 			case len(limits) == 0:
 				a.notef("no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own\n")
 				return nil
@@ -63,19 +63,19 @@ func showLimits(a *app, limits []client.Limit) error {
 		l := &limits[i]
 		running, waiting, declared := "", "", "no"
 		if l.Use != nil {
-			running, waiting = runningText(l.Use), waitingText(l.Use)
+			running, waiting = limitRunningText(l.Use), limitWaitingText(l.Use)
 		}
 		if l.Declared {
 			declared = "yes"
 		}
-		atOnce, rate := inForce(l)
-		t.row(l.Key, atOnce, rate, orDash(l.Weight), running, waiting, declared, l.Description)
+		atOnce, rate := effectiveLimits(l)
+		t.addRow(l.Key, atOnce, rate, numberOrEmpty(l.Weight), running, waiting, declared, l.Description)
 	}
-	return t.end()
+	return t.flush()
 }
 
-// inForce is what counts for a key.
-func inForce(l *client.Limit) (atOnce, rate string) {
+// effectiveLimits is what counts for a key.
+func effectiveLimits(l *client.Limit) (atOnce, rate string) {
 	n, pace := l.Concurrency, l.Rate
 	if l.Use != nil {
 		n, pace = l.Use.Concurrency, l.Use.Rate
@@ -83,12 +83,12 @@ func inForce(l *client.Limit) (atOnce, rate string) {
 	if pace != nil {
 		rate = pace.String()
 	}
-	return orDash(n), rate
+	return numberOrEmpty(n), rate
 }
 
-// runningText is how much of a limit is in use; of a tenant without one, how many of its jobs
+// limitRunningText is how much of a limit is in use; of a tenant without one, how many of its jobs
 // agents have.
-func runningText(u *client.KeyUse) string {
+func limitRunningText(u *client.KeyUse) string {
 	n := u.Running
 	if u.Concurrency == 0 {
 		for _, x := range u.Turns {
@@ -101,14 +101,14 @@ func runningText(u *client.KeyUse) string {
 	return fmt.Sprint(n)
 }
 
-func waitingText(u *client.KeyUse) string {
+func limitWaitingText(u *client.KeyUse) string {
 	if u.More {
 		return fmt.Sprintf("%d+", u.Waiting)
 	}
 	return fmt.Sprint(u.Waiting)
 }
 
-func newLimitSet(a *app) *cobra.Command {
+func newLimitSetCmd(a *app) *cobra.Command {
 	var x client.LimitChange
 	var description string
 	cmd := &cobra.Command{
@@ -121,7 +121,7 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
   orrery limit set 'tenant:*' --concurrency 5
   orrery limit set tenant:acme --concurrency 20 --weight 3
   orrery limit set stripe-api --rate none`,
-		Args: takes(1, 1, "the key of a limit"),
+		Args: argRange(1, 1, "the key of a limit"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("description") {
 				x.Description = &description
@@ -132,7 +132,7 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 			if faults := (&job.Limit{Key: args[0]}).Validate(); len(faults) > 0 {
 				return usagef("the key of the limit %s", faults[0].Detail)
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -141,7 +141,7 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(l)
+				return a.printJSON(l)
 			}
 			a.printf("limit %s: %s\n", l.Key, l.Summary())
 			return nil
@@ -149,19 +149,19 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 	}
 	flags := cmd.Flags()
 	flags.Var(unitsFlag{&x.Concurrency, job.MaxUnits}, "concurrency", "how many units may run at once")
-	flags.Var(paceFlag{&x.Rate}, "rate", "how many units may start per time, such as 100/1m or 100/1m,burst=10")
+	flags.Var(rateLimitFlag{&x.Rate}, "rate", "how many units may start per time, such as 100/1m or 100/1m,burst=10")
 	flags.Var(unitsFlag{&x.Weight, job.MaxWeight}, "weight", "how many turns the tenant of this name has where others have one")
 	flags.StringVar(&description, "description", "", "what it is for")
 	return cmd
 }
 
-func newLimitShow(a *app) *cobra.Command {
+func newLimitShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show KEY",
 		Short: "Show a limit, and what is going on with its key",
-		Args:  takes(1, 1, "the key of a limit"),
+		Args:  argRange(1, 1, "the key of a limit"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -170,7 +170,7 @@ func newLimitShow(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(l)
+				return a.printJSON(l)
 			}
 			return a.showLimit(l, time.Now())
 		},
@@ -182,15 +182,15 @@ func (a *app) showLimit(l *client.Limit, now time.Time) error {
 	if !l.Declared {
 		declared = "nothing for this key; what jobs say counts, or a pattern"
 	}
-	atOnce, rate := inForce(l)
+	atOnce, rate := effectiveLimits(l)
 	var turns []string
 	if u := l.Use; u != nil {
-		running, waiting, next = runningText(u), waitingText(u), orEmpty(u.StartsIn)
+		running, waiting, next = limitRunningText(u), limitWaitingText(u), durationOrEmpty(u.StartsIn)
 		for _, x := range u.Turns {
-			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, count(x.Jobs, "job"), x.Weight))
+			turns = append(turns, fmt.Sprintf("%s: %s with agents, weight %d", x.Queue, pluralize(x.Jobs, "job"), x.Weight))
 		}
 	}
-	return fields(a.out,
+	return printFields(a.out,
 		"limit", l.Key,
 		"what", l.Description,
 		"declared", declared,
@@ -200,23 +200,23 @@ func (a *app) showLimit(l *client.Limit, now time.Time) error {
 		"waiting", waiting,
 		"next starts in", next,
 		"queues", strings.Join(turns, "; "),
-		"changed", moment(l.UpdatedAt, now),
+		"changed", formatTimestamp(l.UpdatedAt, now),
 		"by", l.UpdatedBy,
 	)
 }
 
-func newLimitPause(a *app) *cobra.Command {
+func newLimitPauseCmd(a *app) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "pause KEY...",
 		Short: "Start no jobs that name a key; what runs goes on",
-		Args:  takes(1, -1, "the keys of limits"),
+		Args:  argRange(1, -1, "the keys of limits"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
 				if _, err := c.PauseLimit(ctx, key, reason, time.Time{}); err != nil {
 					return err
 				}
-				a.done("limit %s is paused\n", key)
+				a.printStatus("limit %s is paused\n", key)
 				return nil
 			})
 		},
@@ -225,35 +225,35 @@ func newLimitPause(a *app) *cobra.Command {
 	return cmd
 }
 
-func newLimitResume(a *app) *cobra.Command {
+func newLimitResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume KEY...",
 		Short: "Start jobs that name a key again",
-		Args:  takes(1, -1, "the keys of limits"),
+		Args:  argRange(1, -1, "the keys of limits"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
 				if _, err := c.ResumeLimit(ctx, key); err != nil {
 					return err
 				}
-				a.done("limit %s is resumed\n", key)
+				a.printStatus("limit %s is resumed\n", key)
 				return nil
 			})
 		},
 	}
 }
 
-func newLimitRm(a *app) *cobra.Command {
+func newLimitRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm KEY...",
 		Aliases: []string{"delete"},
 		Short:   "Take back declared limits",
-		Args:    takes(1, -1, "the keys of limits"),
+		Args:    argRange(1, -1, "the keys of limits"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, key string) error {
 				if err := c.DeleteLimit(ctx, key); err != nil {
 					return err
 				}
-				a.done("limit %s is no longer declared\n", key)
+				a.printStatus("limit %s is no longer declared\n", key)
 				return nil
 			})
 		},

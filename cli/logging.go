@@ -13,11 +13,11 @@ type logFlags struct {
 	verbose       bool
 }
 
-func (f *logFlags) declare(cmd *cobra.Command, level string) {
+func (f *logFlags) register(cmd *cobra.Command, level string) {
 	flags := cmd.Flags()
 	f.level, f.format = level, "text"
-	declareWord(cmd, wordFlag{&f.level, "a level", []string{"debug", "info", "warn", "error"}}, "log-level", "least `level` to log: debug, info, warn or error")
-	declareWord(cmd, wordFlag{&f.format, "a format", []string{"text", "json"}}, "log-format", "how to log: text or json")
+	registerEnumFlag(cmd, enumFlag{&f.level, "a level", []string{"debug", "info", "warn", "error"}}, "log-level", "least `level` to log: debug, info, warn or error")
+	registerEnumFlag(cmd, enumFlag{&f.format, "a format", []string{"text", "json"}}, "log-format", "how to log: text or json")
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "log everything, like --log-level debug")
 }
 

@@ -13,8 +13,8 @@ func Main() int {
 	builtin.Main()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, Hangup: new(Hangup)})
-	heed(cancel, a.hangup, a.exit)
+	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, Hangup: new(HangupHandler)})
+	handleSignals(cancel, a.hangup, a.exit)
 	return a.execute(ctx, os.Args[1:])
 }
 
@@ -25,7 +25,7 @@ type Env struct {
 	// Getenv is os.Getenv, or less.
 	Getenv func(string) string
 	// Hangup is what SIGHUP does; nil when it does nothing.
-	Hangup *Hangup
+	Hangup *HangupHandler
 }
 
 // Run runs one command line, without the program's name, and returns the exit
@@ -39,13 +39,13 @@ func newApp(env Env) *app {
 }
 
 func (a *app) execute(ctx context.Context, args []string) int {
-	defer a.flush() // also during a panic
-	defer a.started()
-	root := newRoot(a)
+	defer a.flushOutput() // also during a panic
+	defer a.markStarted()
+	root := newRootCmd(a)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {
-		err = a.unwritten()
+		err = a.outputError()
 	}
-	return report(a.err, err, a.scoped)
+	return reportError(a.err, err, a.rewriteHint)
 }

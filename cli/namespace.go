@@ -8,26 +8,26 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newNamespace(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newNamespaceCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "namespace",
 		Aliases: []string{"namespaces"},
 		Short:   "List, make, show and remove namespaces",
 		Long: `Jobs, queues, schedules and agents belong to a namespace, and nothing reaches from one
 into another. All commands work in the one that --namespace or ORRERY_NAMESPACE names.`,
 	})
-	cmd.AddCommand(newNamespaceLs(a), newNamespaceCreate(a), newNamespaceShow(a), newNamespaceRetention(a), newNamespaceRm(a))
+	cmd.AddCommand(newNamespaceLsCmd(a), newNamespaceCreateCmd(a), newNamespaceShowCmd(a), newNamespaceRetentionCmd(a), newNamespaceRmCmd(a))
 	return cmd
 }
 
-func newNamespaceLs(a *app) *cobra.Command {
+func newNamespaceLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List namespaces and what is in them",
-		Args:    nothing(),
+		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -36,20 +36,20 @@ func newNamespaceLs(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, all)
+				return printJSONLines(a, all)
 			}
 			t := newTable(a.out, "NAMESPACE", "WAITING", "ACTIVE", "ENDED", "SCHEDULES", "AGENTS", "DESCRIPTION")
 			for _, n := range all {
-				waiting, active, ended := sums(&n)
-				t.row(n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description)
+				waiting, active, ended := namespaceJobTotals(&n)
+				t.addRow(n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }
 
-// sums counts the jobs of a namespace.
-func sums(n *client.Namespace) (waiting, active, ended int64) {
+// namespaceJobTotals counts the jobs of a namespace.
+func namespaceJobTotals(n *client.Namespace) (waiting, active, ended int64) {
 	for state, count := range n.Jobs {
 		switch {
 		case state.Terminal():
@@ -63,18 +63,18 @@ func sums(n *client.Namespace) (waiting, active, ended int64) {
 	return waiting, active, ended
 }
 
-func newNamespaceCreate(a *app) *cobra.Command {
+func newNamespaceCreateCmd(a *app) *cobra.Command {
 	var description string
 	cmd := &cobra.Command{
 		Use:     "create NAME",
 		Short:   "Make a namespace, or describe it anew",
 		Example: `  orrery namespace create team-a --description "everything of team A"`,
-		Args:    takes(1, 1, "the name of a namespace"),
+		Args:    argRange(1, 1, "the name of a namespace"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if wrong := job.ValidateNamespace(args[0]); wrong != "" {
 				return usagef("the name of the namespace %s", wrong)
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -83,9 +83,9 @@ func newNamespaceCreate(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return lines(a, []*client.Namespace{n})
+				return printJSONLines(a, []*client.Namespace{n})
 			}
-			a.done("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
+			a.printStatus("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
 			return nil
 		},
 	}
@@ -93,13 +93,13 @@ func newNamespaceCreate(a *app) *cobra.Command {
 	return cmd
 }
 
-func newNamespaceShow(a *app) *cobra.Command {
+func newNamespaceShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a namespace and what is in it",
-		Args:  takes(1, 1, "the name of a namespace"),
+		Args:  argRange(1, 1, "the name of a namespace"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -108,7 +108,7 @@ func newNamespaceShow(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return lines(a, []*client.Namespace{n})
+				return printJSONLines(a, []*client.Namespace{n})
 			}
 			a.printf("namespace %s\n", n.Name)
 			if n.Description != "" {
@@ -119,7 +119,7 @@ func newNamespaceShow(a *app) *cobra.Command {
 				if n.CreatedBy != "" {
 					by = " by " + n.CreatedBy
 				}
-				a.printf("  made %s ago%s\n", age(n.CreatedAt, time.Now()), by)
+				a.printf("  made %s ago%s\n", formatAge(n.CreatedAt, time.Now()), by)
 			}
 			if text := retentionText(n.Retention); text != "" {
 				a.printf("  keeps ended jobs for %s\n", text)
@@ -135,16 +135,16 @@ func newNamespaceShow(a *app) *cobra.Command {
 	}
 }
 
-func newNamespaceRm(a *app) *cobra.Command {
+func newNamespaceRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Remove an empty namespace",
 		Long: `Remove a namespace that holds no jobs, schedules, workflows, types or connected agents. Jobs that
 have ended count until their retention is over.`,
-		Args: takes(1, -1, "the names of namespaces"),
+		Args: argRange(1, -1, "the names of namespaces"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -152,7 +152,7 @@ have ended count until their retention is over.`,
 				if err := c.DeleteNamespace(cmd.Context(), name); err != nil {
 					return err
 				}
-				a.done("namespace %s is gone\n", name)
+				a.printStatus("namespace %s is gone\n", name)
 			}
 			return nil
 		},

@@ -13,10 +13,10 @@ import (
 	"github.com/orrery-io/orrery/server"
 )
 
-// nodeWatchdog is after how long a node that a frozen disk has frozen, too, is killed
+// nodeWatchdogTimeout is after how long a node that a frozen disk has frozen, too, is killed
 // by the kernel. A node on somebody's laptop (`orrery dev`) may be stopped with Ctrl-Z
 // for as long as one likes.
-const nodeWatchdog = 30 * time.Second
+const nodeWatchdogTimeout = 30 * time.Second
 
 // withNode runs a node, and body once the node answers. The node stops after body
 // has returned; when the node fails first, the context of body ends. Interrupted
@@ -30,7 +30,7 @@ func (a *app) withNode(ctx context.Context, cfg server.Config, body func(context
 		_, _ = fmt.Fprintf(a.err, "orrery: %s\n", err)
 		a.exit(exitFailure)
 	}
-	err := a.anew(ctx, func() error { return a.runNode(ctx, cfg, body) })
+	err := a.runWithRestart(ctx, func() error { return a.runNode(ctx, cfg, body) })
 	if failed, ok := errors.AsType[*nodeError](err); ok {
 		return failuref("", "%s", failed)
 	}
@@ -42,17 +42,17 @@ type nodeError struct{ error }
 
 func (e *nodeError) Unwrap() error { return e.error }
 
-// steadyNode is how long a node must have run to be started again by itself: one that
+// minUptimeForRestart is how long a node must have run to be started again by itself: one that
 // fails again and again is somebody's to look at.
-const steadyNode = time.Minute
+const minUptimeForRestart = time.Minute
 
-// anew runs a node, and again when it has ended to get the state of the cluster from the
+// runWithRestart runs a node, and again when it has ended to get the state of the cluster from the
 // leader: at once the first time, then only when it had run for a while.
-func (a *app) anew(ctx context.Context, run func() error) error {
+func (a *app) runWithRestart(ctx context.Context, run func() error) error {
 	for first := true; ; first = false {
 		began := time.Now()
 		err := run()
-		if !errors.Is(err, server.ErrStartAgain) || ctx.Err() != nil || !first && time.Since(began) < steadyNode {
+		if !errors.Is(err, server.ErrStartAgain) || ctx.Err() != nil || !first && time.Since(began) < minUptimeForRestart {
 			return err
 		}
 		a.notef("%s; it does so now\n", err)
@@ -61,7 +61,7 @@ func (a *app) anew(ctx context.Context, run func() error) error {
 
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
 	srv, err := server.New(cfg)
-	a.started()
+	a.markStarted()
 	if errors.Is(err, server.ErrConfig) {
 		return usagef("%s", err)
 	} else if err != nil {
@@ -72,7 +72,7 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	if cfg.Watchdog > 0 { // a service, and nobody's terminal
-		defer a.hangup.Reloads(func() { srv.Reload(nodeCtx) })()
+		defer a.hangup.OnReload(func() { srv.Reload(nodeCtx) })()
 	}
 	ended := make(chan error, 1)
 	go func() {
@@ -83,10 +83,10 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 		fail(err)
 		ended <- err
 	}()
-	if err = a.untilReady(inner, srv, cfg); err == nil {
+	if err = a.waitNodeReady(inner, srv, cfg); err == nil {
 		err = body(inner, srv)
 	} else if cfg.Cluster != "" {
-		err = unlessInterrupted(err) // waiting for others may be ended
+		err = ignoreInterrupt(err) // waiting for others may be ended
 	}
 	stop()
 	if nodeErr := <-ended; nodeErr != nil {
@@ -96,15 +96,15 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	return err
 }
 
-// patienceForNodes is how long a node of a cluster waits before it says so.
-const patienceForNodes = 3 * time.Second
+// peerWaitNoticeDelay is how long a node of a cluster waits before it says so.
+const peerWaitNoticeDelay = 3 * time.Second
 
-// untilReady waits until the node answers. A node of a cluster may wait for others,
+// waitNodeReady waits until the node answers. A node of a cluster may wait for others,
 // so it tells the person who started it.
-func (a *app) untilReady(ctx context.Context, srv *server.Server, cfg server.Config) error {
+func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.Config) error {
 	told := make(<-chan time.Time)
 	if cfg.Cluster != "" {
-		timer := time.NewTimer(patienceForNodes)
+		timer := time.NewTimer(peerWaitNoticeDelay)
 		defer timer.Stop()
 		told = timer.C
 	}
@@ -120,29 +120,29 @@ func (a *app) untilReady(ctx context.Context, srv *server.Server, cfg server.Con
 	}
 }
 
-// untilInterrupted waits for the end of ctx; Ctrl-C is how one ends a node, so it
+// waitForInterrupt waits for the end of ctx; Ctrl-C is how one ends a node, so it
 // is no error.
-func untilInterrupted(ctx context.Context) error {
+func waitForInterrupt(ctx context.Context) error {
 	<-ctx.Done()
-	return unlessInterrupted(context.Cause(ctx))
+	return ignoreInterrupt(context.Cause(ctx))
 }
 
 // runAgent runs an agent until ctx ends, and tells that ending may take a while.
 func (a *app) runAgent(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
-	a.started()
+	a.markStarted()
 	told := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(told)
-		a.notef("stopping; running jobs have %s to finish, Ctrl-C again ends at once\n", took(drain))
+		a.notef("stopping; running jobs have %s to finish, Ctrl-C again ends at once\n", formatElapsed(drain))
 	})
 	err := ag.Run(ctx)
 	if !stop() {
 		<-told
 	}
-	return unlessInterrupted(err)
+	return ignoreInterrupt(err)
 }
 
-func unlessInterrupted(err error) error {
+func ignoreInterrupt(err error) error {
 	if errors.Is(err, errInterrupted) {
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/server"
 )
 
-// TestAnew runs a node that has to begin anew as often as times says, after so long each.
-func TestAnew(t *testing.T) {
+// TestRunWithRestart runs a node that has to begin anew as often as times says, after so long each.
+func TestRunWithRestart(t *testing.T) {
 	again := fmt.Errorf("consensus: %w", server.ErrStartAgain)
 	for _, tt := range []struct {
 		name  string
@@ -30,7 +30,7 @@ func TestAnew(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a := &app{err: new(bytes.Buffer)}
 				starts := 0
-				err := a.anew(t.Context(), func() error {
+				err := a.runWithRestart(t.Context(), func() error {
 					time.Sleep(tt.after)
 					if starts++; starts <= tt.times {
 						return &nodeError{again}

@@ -9,26 +9,26 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newOperation(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newOperationCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "operation",
 		Aliases: []string{"operations", "op"},
 		Short:   "See and stop what is being done to many jobs",
 		Long: `See and stop what is being done to many jobs. Operations are begun with --filter by
 orrery job cancel, retry, set and delete, and orrery dead redrive and purge.`,
 	})
-	cmd.AddCommand(newOperationLs(a), newOperationShow(a), newOperationCancel(a))
+	cmd.AddCommand(newOperationLsCmd(a), newOperationShowCmd(a), newOperationCancelCmd(a))
 	return cmd
 }
 
-func newOperationLs(a *app) *cobra.Command {
+func newOperationLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List operations, newest first",
-		Args:    nothing(),
+		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -37,7 +37,7 @@ func newOperationLs(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, all)
+				return printJSONLines(a, all)
 			case len(all) == 0:
 				a.notef("no operations\n")
 				return nil
@@ -46,35 +46,35 @@ func newOperationLs(a *app) *cobra.Command {
 			t := newTable(a.out, "ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "OF", "AGE", "BY", "FILTER")
 			for i := range all {
 				o := &all[i]
-				t.row(o.ID, o.Action, operationState(o), o.Done, o.Skipped, o.Failed, total(o), age(o.CreatedAt, now), o.CreatedBy, o.Filter)
+				t.addRow(o.ID, o.Action, operationStateText(o), o.Done, o.Skipped, o.Failed, operationTotalText(o), formatAge(o.CreatedAt, now), o.CreatedBy, o.Filter)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }
 
-// operationState is the state, with how far it is while that changes.
-func operationState(o *client.Operation) string {
+// operationStateText is the state, with how far it is while that changes.
+func operationStateText(o *client.Operation) string {
 	if o.State == job.OperationRunning {
 		return progressText(job.Progress{Percent: max(o.Progress, 0.1)})
 	}
 	return o.State.String()
 }
 
-// total is how many jobs an operation was about at its start.
-func total(o *client.Operation) string {
+// operationTotalText is how many jobs an operation was about at its start.
+func operationTotalText(o *client.Operation) string {
 	if o.TotalIsLowerBound {
 		return fmt.Sprintf("%d+", o.Total)
 	}
 	return fmt.Sprint(o.Total)
 }
 
-func newOperationShow(a *app) *cobra.Command {
+func newOperationShowCmd(a *app) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "Show an operation and how far it is",
-		Args:  takes(1, 1, "the id of an operation"),
+		Args:  argRange(1, 1, "the id of an operation"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withOperation(args, func(c *client.Client, id job.ID) error {
 				o, err := c.Operation(cmd.Context(), id, 0)
@@ -82,10 +82,10 @@ func newOperationShow(a *app) *cobra.Command {
 					return err
 				}
 				if wait {
-					return a.follow(cmd.Context(), c, o, "changed")
+					return a.followOperation(cmd.Context(), c, o, "changed")
 				}
 				if a.json {
-					return a.document(o)
+					return a.printJSON(o)
 				}
 				return a.showOperation(o, time.Now())
 			})
@@ -98,23 +98,23 @@ func newOperationShow(a *app) *cobra.Command {
 func (a *app) showOperation(o *client.Operation, now time.Time) error {
 	ended := ""
 	if o.FinishedAt != 0 {
-		ended = age(o.FinishedAt, now) + " ago"
+		ended = formatAge(o.FinishedAt, now) + " ago"
 	}
-	err := fields(
-		a.out, "operation", o.ID, "action", o.Action, "filter", o.Filter, "reason", o.Reason, "state", operationState(o),
-		"jobs", total(o), "done", o.Done, "skipped", o.Skipped, "failed", o.Failed, "begun", age(o.CreatedAt, now)+" ago", "by", o.CreatedBy, "ended", ended, "error", o.Error,
+	err := printFields(
+		a.out, "operation", o.ID, "action", o.Action, "filter", o.Filter, "reason", o.Reason, "state", operationStateText(o),
+		"jobs", operationTotalText(o), "done", o.Done, "skipped", o.Skipped, "failed", o.Failed, "begun", formatAge(o.CreatedAt, now)+" ago", "by", o.CreatedBy, "ended", ended, "error", o.Error,
 	)
 	for _, e := range o.Errors {
-		a.printf("job %d: %s\n", e.Job, printable(e.Message))
+		a.printf("job %d: %s\n", e.Job, sanitize(e.Message))
 	}
 	return err
 }
 
-func newOperationCancel(a *app) *cobra.Command {
+func newOperationCancelCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cancel ID",
 		Short: "Stop an operation; what it has done stays done",
-		Args:  takes(1, 1, "the id of an operation"),
+		Args:  argRange(1, 1, "the id of an operation"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withOperation(args, func(c *client.Client, id job.ID) error {
 				o, err := c.CancelOperation(cmd.Context(), id)
@@ -122,9 +122,9 @@ func newOperationCancel(a *app) *cobra.Command {
 					return err
 				}
 				if a.json {
-					return a.document(o)
+					return a.printJSON(o)
 				}
-				a.printf("operation %d is cancelled, with %s changed\n", o.ID, count(o.Done, "job"))
+				a.printf("operation %d is cancelled, with %s changed\n", o.ID, pluralize(o.Done, "job"))
 				return nil
 			})
 		},
@@ -133,11 +133,11 @@ func newOperationCancel(a *app) *cobra.Command {
 
 // withOperation calls f with the id of an operation.
 func (a *app) withOperation(args []string, f func(*client.Client, job.ID) error) error {
-	ids, err := jobIDs(args)
+	ids, err := parseJobIDs(args)
 	if err != nil {
-		return usagef("%q is not the id of an operation; see `orrery operation ls`", clipText(args[0], 40))
+		return usagef("%q is not the id of an operation; see `orrery operation ls`", truncate(args[0], 40))
 	}
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}

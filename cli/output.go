@@ -28,25 +28,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// document writes one thing as JSON.
-func (a *app) document(v any) error {
+// printJSON writes one thing as JSON.
+func (a *app) printJSON(v any) error {
 	enc := json.NewEncoder(a.out)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }
 
-// line writes one thing of a list as JSON.
-func (a *app) line(v any) error {
+// printJSONLine writes one thing of a list as JSON.
+func (a *app) printJSONLine(v any) error {
 	enc := json.NewEncoder(a.out)
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
 }
 
-// lines writes a whole list as JSON.
-func lines[T any](a *app, items []T) error {
+// printJSONLines writes a whole list as JSON.
+func printJSONLines[T any](a *app, items []T) error {
 	for i := range items {
-		if err := a.line(items[i]); err != nil {
+		if err := a.printJSONLine(items[i]); err != nil {
 			return err
 		}
 	}
@@ -57,7 +57,7 @@ func lines[T any](a *app, items []T) error {
 // what goes on for long asks unwritten itself.
 func (a *app) printf(format string, args ...any) {
 	if _, err := fmt.Fprintf(a.out, format, args...); err != nil {
-		a.lost.CompareAndSwap(nil, &err)
+		a.writeErr.CompareAndSwap(nil, &err)
 	}
 }
 
@@ -68,14 +68,14 @@ type helpWriter struct{ a *app }
 func (w helpWriter) Write(b []byte) (int, error) {
 	n, err := w.a.out.Write(b)
 	if err != nil {
-		w.a.lost.CompareAndSwap(nil, &err)
+		w.a.writeErr.CompareAndSwap(nil, &err)
 	}
 	return n, err
 }
 
-// unwritten is why some of what was asked for didn't reach stdout; nil when all did.
-func (a *app) unwritten() error {
-	if err := a.lost.Load(); err != nil {
+// outputError is why some of what was asked for didn't reach stdout; nil when all did.
+func (a *app) outputError() error {
+	if err := a.writeErr.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -83,13 +83,13 @@ func (a *app) unwritten() error {
 
 // notef writes a remark to stderr.
 func (a *app) notef(format string, args ...any) {
-	fmt.Fprint(a.err, a.scoped(fmt.Sprintf(format, args...)))
+	fmt.Fprint(a.err, a.rewriteHint(fmt.Sprintf(format, args...)))
 }
 
-// scoped has an advice name commands instead of requests, and these work in the namespace of
+// rewriteHint has an advice name commands instead of requests, and these work in the namespace of
 // the flag. One of the environment is there for them as well.
-func (a *app) scoped(text string) string {
-	text = inCommands(text)
+func (a *app) rewriteHint(text string) string {
+	text = rewriteRequestsAsCommands(text)
 	if a.namespace == "" {
 		return text
 	}
@@ -100,8 +100,8 @@ func (a *app) scoped(text string) string {
 	return strings.NewReplacer(pairs...).Replace(text)
 }
 
-// printable replaces control characters but the line end and the tab.
-func printable(s string) string {
+// sanitize replaces control characters but the line end and the tab.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
 			return '·'
@@ -110,8 +110,8 @@ func printable(s string) string {
 	}, strings.ToValidUTF8(s, "·"))
 }
 
-// clipText shortens s to n runes.
-func clipText(s string, n int) string {
+// truncate shortens s to n runes.
+func truncate(s string, n int) string {
 	s = strings.Join(strings.Fields(s), " ")
 	r := []rune(s)
 	if len(r) <= n {
@@ -120,9 +120,9 @@ func clipText(s string, n int) string {
 	return string(r[:n-1]) + "…"
 }
 
-// age is the short form of how long ago t was: 12s, 5m, 3h, 2d; "in 5m" when it is
+// formatAge is the short form of how long ago t was: 12s, 5m, 3h, 2d; "in 5m" when it is
 // still to come; "" when it is unset. A clock that is a little ahead reads as 0s.
-func age(t job.Time, now time.Time) string {
+func formatAge(t job.Time, now time.Time) string {
 	if t == 0 {
 		return ""
 	}
@@ -133,8 +133,8 @@ func age(t job.Time, now time.Time) string {
 	return max(d, 0).Short()
 }
 
-// took is a measured length of time: 12ms, 1.2s, 1m32s.
-func took(d time.Duration) string {
+// formatElapsed is a measured length of time: 12ms, 1.2s, 1m32s.
+func formatElapsed(d time.Duration) string {
 	switch {
 	case d < 0:
 		return "0ms"
@@ -146,8 +146,8 @@ func took(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// pretty indents JSON for people; what is not JSON comes back as it is.
-func pretty(j job.JSON) string {
+// indentJSON indents JSON for people; what is not JSON comes back as it is.
+func indentJSON(j job.JSON) string {
 	var b bytes.Buffer
 	if json.Indent(&b, j, "", "  ") != nil {
 		return string(j)
@@ -155,8 +155,8 @@ func pretty(j job.JSON) string {
 	return b.String()
 }
 
-// byteText is a size for people: 640 kB, 1.2 GB.
-func byteText(n int64) string {
+// formatBytes is a size for people: 640 kB, 1.2 GB.
+func formatBytes(n int64) string {
 	const units = "kMGTPE"
 	if n < 1000 {
 		return fmt.Sprintf("%d B", n)
@@ -173,8 +173,8 @@ func byteText(n int64) string {
 	return fmt.Sprintf("%.*f %cB", digits, f, units[unit])
 }
 
-// count is "1 job", "3 jobs".
-func count[N ~int | ~int64](n N, noun string) string {
+// pluralize is "1 job", "3 jobs".
+func pluralize[N ~int | ~int64](n N, noun string) string {
 	if n == 1 {
 		return fmt.Sprintf("%d %s", n, noun)
 	}

@@ -13,18 +13,18 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// full is a disk on which nothing more fits.
-type full struct{}
+// failingWriter is a disk on which nothing more fits.
+type failingWriter struct{}
 
-func (full) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
+func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
 
-// TestOutput_lost: what was asked for and could not be written is a failure, and ends what
+// TestWriteErrorFailsCommand: what was asked for and could not be written is a failure, and ends what
 // would go on for ever.
-func TestOutput_lost(t *testing.T) {
-	b := setup(t)
-	b.answer("POST /v1/jobs", 201, completed)
-	b.answer("GET /v1/jobs/7", 200, completed)
-	b.answer("GET /v1/jobs", 200, `{"jobs":[`+completed+`]}`)
+func TestWriteErrorFailsCommand(t *testing.T) {
+	b := newFixture(t)
+	b.respond("POST /v1/jobs", 201, completedJobJSON)
+	b.respond("GET /v1/jobs/7", 200, completedJobJSON)
+	b.respond("GET /v1/jobs", 200, `{"jobs":[`+completedJobJSON+`]}`)
 	b.mux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"text\":\"x\"}\n\n")
@@ -39,23 +39,23 @@ func TestOutput_lost(t *testing.T) {
 	})
 	for _, line := range []string{"--help", "help job", "job", "version", "job wait 7", "job show 7", "job ls", "job ls --json", "job logs 7 --follow", "job logs 7 -f --raw", "events --follow --after oldest", "events --follow --json --after oldest"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.in, Out: full{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: b.in, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
 		if code != exitFailure || e.String() != "orrery: no space left on device\n" {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}
 	}
 	// Who doesn't learn that the job was recorded submits it again.
-	b.answer("POST /v1/schedules/s/run", 201, completed)
+	b.respond("POST /v1/schedules/s/run", 201, completedJobJSON)
 	for _, line := range []string{"job submit echo", "job submit echo -q", "job submit echo --json", "job submit echo --wait --json", "schedule run s -q"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.in, Out: full{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: b.in, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
 		if code != exitFailure || !strings.HasPrefix(e.String(), "orrery: job 7 was submitted, but its id could not be written: no space left on device\nhint: don't submit it again") {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}
 	}
 }
 
-func TestAge(t *testing.T) {
+func TestFormatAge(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_000)
 	tests := []struct {
 		ago  time.Duration
@@ -72,29 +72,29 @@ func TestAge(t *testing.T) {
 		{-5 * time.Minute, "in 5m"},
 	}
 	for _, tt := range tests {
-		if got := age(job.TimeOf(now.Add(-tt.ago)), now); got != tt.want {
+		if got := formatAge(job.TimeOf(now.Add(-tt.ago)), now); got != tt.want {
 			t.Errorf("%v ago: %q, want %q", tt.ago, got, tt.want)
 		}
 	}
-	if got := age(job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)), now); got != "in 172745d" {
+	if got := formatAge(job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)), now); got != "in 172745d" {
 		t.Errorf("the year 2500: %q", got)
 	}
-	if got := age(0, now); got != "" {
+	if got := formatAge(0, now); got != "" {
 		t.Errorf("unset: %q", got)
 	}
 }
 
-func TestTook(t *testing.T) {
+func TestFormatElapsed(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		-time.Second: "0ms", 12 * time.Millisecond: "12ms", 1234 * time.Millisecond: "1.2s", 92 * time.Second: "1m32s",
 	} {
-		if got := took(d); got != want {
+		if got := formatElapsed(d); got != want {
 			t.Errorf("%v: %q, want %q", d, got, want)
 		}
 	}
 }
 
-func TestPrintable(t *testing.T) {
+func TestSanitize(t *testing.T) {
 	for in, want := range map[string]string{
 		"plain ä\n\tx":     "plain ä\n\tx",
 		"\x1b[31mred\x07":  "·[31mred·",
@@ -102,7 +102,7 @@ func TestPrintable(t *testing.T) {
 		"\xff":             "·",
 		"evil\u202egnp.js": "evil·gnp.js",
 	} {
-		if got := printable(in); got != want {
+		if got := sanitize(in); got != want {
 			t.Errorf("%q: %q, want %q", in, got, want)
 		}
 	}
@@ -111,9 +111,9 @@ func TestPrintable(t *testing.T) {
 func TestTable(t *testing.T) {
 	var b bytes.Buffer
 	tb := newTable(&b, "ID", "NAME", "NOTE")
-	tb.row(1, "ä", "")
-	tb.row(100, "longer name", "two\nlines\x1b")
-	if err := tb.end(); err != nil {
+	tb.addRow(1, "ä", "")
+	tb.addRow(100, "longer name", "two\nlines\x1b")
+	if err := tb.flush(); err != nil {
 		t.Fatal(err)
 	}
 	want := "ID   NAME         NOTE\n1    ä            -\n100  longer name  two lines·\n"
@@ -122,17 +122,17 @@ func TestTable(t *testing.T) {
 	}
 }
 
-func TestClip(t *testing.T) {
-	if got := clipText("a  b\nc", 10); got != "a b c" {
+func TestTruncate(t *testing.T) {
+	if got := truncate("a  b\nc", 10); got != "a b c" {
 		t.Errorf("%q", got)
 	}
-	if got := clipText("äöüäöü", 4); got != "äöü…" {
+	if got := truncate("äöüäöü", 4); got != "äöü…" {
 		t.Errorf("%q", got)
 	}
-	if got := clipFront("a/b/c.go", 5); got != "…c.go" {
+	if got := truncateLeft("a/b/c.go", 5); got != "…c.go" {
 		t.Errorf("%q", got)
 	}
-	if got := clipBytes("äö", 3); got != "ä" {
+	if got := truncateBytes("äö", 3); got != "ä" {
 		t.Errorf("%q", got)
 	}
 }

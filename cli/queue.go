@@ -12,24 +12,24 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newQueue(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newQueueCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "queue",
 		Aliases: []string{"queues"},
 		Short:   "See, pause, resume and remove queues",
 	})
-	cmd.AddCommand(newQueueLs(a), newQueueShow(a), newQueuePause(a), newQueueResume(a), newQueueRetention(a), newQueueRm(a))
+	cmd.AddCommand(newQueueLsCmd(a), newQueueShowCmd(a), newQueuePauseCmd(a), newQueueResumeCmd(a), newQueueRetentionCmd(a), newQueueRmCmd(a))
 	return cmd
 }
 
-func newQueueLs(a *app) *cobra.Command {
+func newQueueLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List queues and how many jobs are in them",
-		Args:    nothing(),
+		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -38,7 +38,7 @@ func newQueueLs(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, queues)
+				return printJSONLines(a, queues)
 			case len(queues) == 0:
 				a.notef("no queues yet; a queue exists from the first job in it\n")
 				return nil
@@ -56,39 +56,39 @@ func showQueues(a *app, queues []client.Queue, now time.Time) error {
 		if q.Paused {
 			paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 		}
-		t.row(q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched]+n[job.Running], n[job.Completed],
+		t.addRow(q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched]+n[job.Running], n[job.Completed],
 			n[job.Failed]+n[job.TimedOut], n[job.Cancelled]+n[job.Expired],
-			age(q.OldestWaitingAt, now), q.CompletedLastMinute, paused)
+			formatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, paused)
 	}
-	return t.end()
+	return t.flush()
 }
 
-func newQueuePause(a *app) *cobra.Command {
+func newQueuePauseCmd(a *app) *cobra.Command {
 	var f pauseFlags
 	cmd := &cobra.Command{
 		Use:   "pause NAME...",
 		Short: "Stop giving out jobs of a queue; what runs goes on",
 		Example: `  orrery queue pause email --reason "provider is down"
   orrery queue pause email --for 2h`,
-		Args: takes(1, -1, "the names of queues"),
+		Args: argRange(1, -1, "the names of queues"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			until, err := f.end()
+			until, err := f.resumeTime()
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
 			for _, name := range args {
-				before, err := unknownQueue(cmd.Context(), c, name)
+				before, err := unknownQueueText(cmd.Context(), c, name)
 				if err != nil {
 					return err
 				}
 				if err := c.PauseQueueUntil(cmd.Context(), name, f.reason, until); err != nil {
 					return err
 				}
-				a.done("queue %s is paused%s\n", name, untilText(job.TimeOf(until)))
+				a.printStatus("queue %s is paused%s\n", name, untilText(job.TimeOf(until)))
 				if before != "" {
 					a.notef("warning: it is paused for the jobs that may come: %s\n", before)
 				}
@@ -96,35 +96,35 @@ func newQueuePause(a *app) *cobra.Command {
 			return nil
 		},
 	}
-	f.declare(cmd, "queue")
+	f.register(cmd, "queue")
 	return cmd
 }
 
-func newQueueResume(a *app) *cobra.Command {
+func newQueueResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume NAME...",
 		Short: "Give out jobs of a queue again",
-		Args:  takes(1, -1, "the names of queues"),
+		Args:  argRange(1, -1, "the names of queues"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
 			for _, name := range args {
-				if err := missingQueue(cmd.Context(), c, name); err != nil {
+				if err := requireQueue(cmd.Context(), c, name); err != nil {
 					return err
 				}
 				if err := c.ResumeQueue(cmd.Context(), name); err != nil {
 					return err
 				}
-				a.done("queue %s is resumed\n", name)
+				a.printStatus("queue %s is resumed\n", name)
 			}
 			return nil
 		},
 	}
 }
 
-func newQueueRm(a *app) *cobra.Command {
+func newQueueRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
@@ -133,9 +133,9 @@ func newQueueRm(a *app) *cobra.Command {
 completed, were cancelled or expired stay as long as they would have. A pause of the
 queue ends, and the next job makes the queue anew.`,
 		Example: `  orrery queue rm import-2024`,
-		Args:    takes(1, -1, "the names of queues"),
+		Args:    argRange(1, -1, "the names of queues"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -153,14 +153,14 @@ queue ends, and the next job makes the queue anew.`,
 func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) error {
 	err := c.DeleteQueue(ctx, name)
 	if errors.Is(err, job.ErrQueueNotFound) {
-		if err := missingQueue(ctx, c, name); err != nil {
+		if err := requireQueue(ctx, c, name); err != nil {
 			return err
 		}
 	}
 	if err != nil {
 		return err
 	}
-	a.done("queue %s is gone\n", name)
+	a.printStatus("queue %s is gone\n", name)
 	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
 		if err != nil {
 			return fmt.Errorf("the queue is gone; which schedules would make it anew is not known: %w", err)
@@ -170,9 +170,9 @@ func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) er
 	return nil
 }
 
-// unknownQueue says that there is no queue of that name, and which one is near; "" when
+// unknownQueueText says that there is no queue of that name, and which one is near; "" when
 // there is one.
-func unknownQueue(ctx context.Context, c *client.Client, name string) (string, error) {
+func unknownQueueText(ctx context.Context, c *client.Client, name string) (string, error) {
 	_, err := c.Queue(ctx, name, true)
 	if !errors.Is(err, job.ErrQueueNotFound) {
 		return "", err
@@ -188,17 +188,17 @@ func unknownQueue(ctx context.Context, c *client.Client, name string) (string, e
 	return fmt.Sprintf("there is no queue %s%s", name, spelling.DidYouMean(name, known)), nil
 }
 
-// missingQueue is the error of a command about a queue that is not there; nil when it is.
-func missingQueue(ctx context.Context, c *client.Client, name string) error {
-	unknown, err := unknownQueue(ctx, c, name)
+// requireQueue is the error of a command about a queue that is not there; nil when it is.
+func requireQueue(ctx context.Context, c *client.Client, name string) error {
+	unknown, err := unknownQueueText(ctx, c, name)
 	if err != nil || unknown == "" {
 		return err
 	}
 	return failuref("`orrery queue ls` lists those that there are", "%s", unknown)
 }
 
-// done tells a person that something was done; a script knows by the exit code.
-func (a *app) done(format string, args ...any) {
+// printStatus tells a person that something was done; a script knows by the exit code.
+func (a *app) printStatus(format string, args ...any) {
 	if !a.json {
 		a.printf(format, args...)
 	}

@@ -9,19 +9,19 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newQueueShow(a *app) *cobra.Command {
+func newQueueShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a queue with its types of jobs, and whose turn it is",
 		Long: `Show a queue with its types of jobs. When jobs have fairness keys, their tenants are shown
 in the order in which they have their turns.`,
-		Args: takes(1, 1, "the name of a queue"),
+		Args: argRange(1, 1, "the name of a queue"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
-			if err := missingQueue(cmd.Context(), c, args[0]); err != nil {
+			if err := requireQueue(cmd.Context(), c, args[0]); err != nil {
 				return err
 			}
 			q, err := c.Queue(cmd.Context(), args[0], true)
@@ -29,7 +29,7 @@ in the order in which they have their turns.`,
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(q)
+				return a.printJSON(q)
 			}
 			return a.showQueue(q, time.Now())
 		},
@@ -42,16 +42,16 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 		paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 	}
 	if q.OldestWaitingAt != 0 {
-		oldest = "since " + moment(q.OldestWaitingAt, now)
+		oldest = "since " + formatTimestamp(q.OldestWaitingAt, now)
 	}
 	var counts job.StateCounts
 	for state, n := range q.Counts {
 		counts[state] = n
 	}
-	err := fields(a.out,
+	err := printFields(a.out,
 		"queue", q.Name,
 		"paused", paused,
-		"jobs", statesText(&counts),
+		"jobs", stateCountsText(&counts),
 		"oldest waits", oldest,
 		"last minute", fmt.Sprintf("%d completed, %d failed", q.CompletedLastMinute, q.FailedLastMinute),
 		"retention", retentionText(q.Retention),
@@ -61,7 +61,7 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 	}
 	if len(q.Types) > 0 {
 		a.printf("\n")
-		if err := a.showTypes(q.Types, q.MoreTypes, nil, now); err != nil {
+		if err := a.showTypeStats(q.Types, q.MoreTypes, nil, now); err != nil {
 			return err
 		}
 	}
@@ -78,13 +78,13 @@ func (a *app) showQueue(q *client.Queue, now time.Time) error {
 		if x.More {
 			waiting += "+"
 		}
-		t.row(name, x.Weight, x.Running, waiting)
+		t.addRow(name, x.Weight, x.Running, waiting)
 	}
-	if err := t.end(); err != nil {
+	if err := t.flush(); err != nil {
 		return err
 	}
 	if q.MoreTurns > 0 {
-		a.notef("and %s whose turns come later\n", count(q.MoreTurns, "tenant"))
+		a.notef("and %s whose turns come later\n", pluralize(q.MoreTurns, "tenant"))
 	}
 	return nil
 }

@@ -9,10 +9,10 @@ import (
 )
 
 func TestQueue(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/queues", 200, `{"queues":[{"name":"mail","paused":true,"reason":"provider is down","counts":{"pending":3,"running":1,"dispatched":1,"failed":2}}]}`)
-	b.answer("GET /v1/queues/mail", 200, `{"name":"mail"}`)
-	b.answer("POST /v1/queues/mail/pause", 200, `{"name":"mail"}`)
+	b := newFixture(t)
+	b.respond("GET /v1/queues", 200, `{"queues":[{"name":"mail","paused":true,"reason":"provider is down","counts":{"pending":3,"running":1,"dispatched":1,"failed":2}}]}`)
+	b.respond("GET /v1/queues/mail", 200, `{"name":"mail"}`)
+	b.respond("POST /v1/queues/mail/pause", 200, `{"name":"mail"}`)
 	code, out, _ := b.run("queue", "ls")
 	if rows := strings.Split(out, "\n"); code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "mail 0 3 2 0 2 0 - 0 (provider is down)" {
 		t.Errorf("exit code %d\n%s", code, out)
@@ -41,7 +41,7 @@ func TestDeadPurge(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t)
+			b := newFixture(t)
 			b.in = strings.NewReader(tt.in)
 			b.mux.HandleFunc("POST /v1/dead-letters/purge", func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Query().Has("dry_run") {
@@ -61,9 +61,9 @@ func TestDeadPurge(t *testing.T) {
 	}
 }
 
-func TestDeadPurge_nobodyToAsk(t *testing.T) {
-	b := setup(t)
-	b.answer("POST /v1/dead-letters/purge", 200, `{"matched":2,"changed":0}`)
+func TestDeadPurgeWithoutTerminal(t *testing.T) {
+	b := newFixture(t)
+	b.respond("POST /v1/dead-letters/purge", 200, `{"matched":2,"changed":0}`)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -77,8 +77,8 @@ func TestDeadPurge_nobodyToAsk(t *testing.T) {
 }
 
 func TestDeadLs(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/dead-letters", 200, `{"groups":[{"type":"fail","error_kind":"exit","message":"exit code 3","count":12}],"total":12,"jobs":[`+failed+`]}`)
+	b := newFixture(t)
+	b.respond("GET /v1/dead-letters", 200, `{"groups":[{"type":"fail","error_kind":"exit","message":"exit code 3","count":12}],"total":12,"jobs":[`+failedJobJSON+`]}`)
 	code, out, _ := b.run("dead", "ls", "--since", "1h")
 	if code != 0 || !strings.Contains(out, "fail  exit   12 ") || !strings.Contains(out, "\n12 dead letters; the newest:\n") || !strings.Contains(out, "exit: exit code 3") {
 		t.Errorf("exit code %d\n%s", code, out)
@@ -89,8 +89,8 @@ func TestDeadLs(t *testing.T) {
 }
 
 func TestAgents(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/agents", 200, `{"agents":[{"id":"a1","name":"n","status":"ready","slots":4,"queues":["default"],"capabilities":[{"type":"echo"},{"type":"exec"}],`+
+	b := newFixture(t)
+	b.respond("GET /v1/agents", 200, `{"agents":[{"id":"a1","name":"n","status":"ready","slots":4,"queues":["default"],"capabilities":[{"type":"echo"},{"type":"exec"}],`+
 		`"load":{"held":3,"waiting":1,"credit":0,"held_back":{"reason":"lost","failures":3,"window":1}}},{"id":"a2","status":"lost","slots":2}]}`)
 	code, out, _ := b.run("agents")
 	rows := strings.Split(out, "\n")
@@ -100,8 +100,8 @@ func TestAgents(t *testing.T) {
 }
 
 func TestEvents(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/events", 200, "event: job.failed\nid: 4.1\ndata: {\"id\":\"4.1\",\"time\":\"2027-01-31T08:00:00.000Z\",\"type\":\"job.failed\",\"job\":8,\"job_type\":\"fail\","+
+	b := newFixture(t)
+	b.respond("GET /v1/events", 200, "event: job.failed\nid: 4.1\ndata: {\"id\":\"4.1\",\"time\":\"2027-01-31T08:00:00.000Z\",\"type\":\"job.failed\",\"job\":8,\"job_type\":\"fail\","+
 		"\"queue\":\"q\",\"attempt\":1,\"agent\":\"a1\",\"detail\":\"no\"}\n\nevent: end\ndata: {}\n\n")
 	code, out, errs := b.run("events", "--type", "job.failed")
 	if code != 0 || !strings.HasPrefix(out, "4.1 ") || !strings.HasSuffix(out, "job.failed         job 8 fail in q attempt 1 on a1: no\n") {

@@ -4,4 +4,4 @@ package cli
 
 import "errors"
 
-func beginAnew() error { return errors.New("whatever has started the agent must do that here") }
+func reexec() error { return errors.New("whatever has started the agent must do that here") }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// beginAnew puts the program, as it is on disk by now, into the place of this process.
-func beginAnew() error {
+// reexec puts the program, as it is on disk by now, into the place of this process.
+func reexec() error {
 	path, err := exec.LookPath(os.Args[0])
 	if err != nil {
 		if path, err = os.Executable(); err != nil {

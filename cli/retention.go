@@ -14,7 +14,7 @@ before, and counts for jobs that have ended already. "none" says nothing any mor
 The most specific one counts: that of the job, of its type, of its queue, of its
 namespace, of the cluster (orrery settings).`
 
-func newQueueRetention(a *app) *cobra.Command {
+func newQueueRetentionCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "retention NAME KEEP...",
 		Short: "Say how long jobs of a queue are kept after they ended",
@@ -22,13 +22,13 @@ func newQueueRetention(a *app) *cobra.Command {
 		Example: `  orrery queue retention mail completed=1h failed=90d
   orrery queue retention mail 7d
   orrery queue retention mail none`,
-		Args: takes(2, -1, "the name of a queue, and how long"),
+		Args: argRange(2, -1, "the name of a queue, and how long"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keep, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -37,27 +37,27 @@ func newQueueRetention(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(q)
+				return a.printJSON(q)
 			}
-			a.printf("queue %s: %s\n", q.Name, keptText(q.Retention))
+			a.printf("queue %s: %s\n", q.Name, retentionSummary(q.Retention))
 			return nil
 		},
 	}
 }
 
-func newNamespaceRetention(a *app) *cobra.Command {
+func newNamespaceRetentionCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "retention NAME KEEP...",
 		Short:   "Say how long jobs of a namespace are kept after they ended",
 		Long:    retentionHelp,
 		Example: `  orrery namespace retention team-a completed=1h failed=90d`,
-		Args:    takes(2, -1, "the name of a namespace, and how long"),
+		Args:    argRange(2, -1, "the name of a namespace, and how long"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keep, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -66,9 +66,9 @@ func newNamespaceRetention(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(n)
+				return a.printJSON(n)
 			}
-			a.printf("namespace %s: %s\n", n.Name, keptText(n.Retention))
+			a.printf("namespace %s: %s\n", n.Name, retentionSummary(n.Retention))
 			return nil
 		},
 	}
@@ -90,9 +90,9 @@ func parseRetention(args []string) (none client.Retention, err error) {
 		case err != nil:
 			return none, usagef("%s", err)
 		case d == 0:
-			return none, usagef("%q is no time; \"none\" leaves it to what is less specific", clipText(text, 40))
+			return none, usagef("%q is no time; \"none\" leaves it to what is less specific", truncate(text, 40))
 		case !one && len(args) > 1:
-			return none, usagef("%q is for all jobs that ended; it can't stand beside others", clipText(arg, 40))
+			return none, usagef("%q is for all jobs that ended; it can't stand beside others", truncate(arg, 40))
 		case !one:
 			keep = job.Retention{Completed: d, Failed: d, TimedOut: d, Cancelled: d, Expired: d}
 			continue
@@ -124,7 +124,7 @@ func retentionText(r *job.Retention) string {
 	return strings.Join(parts, " ")
 }
 
-func keptText(r *job.Retention) string {
+func retentionSummary(r *job.Retention) string {
 	if text := retentionText(r); text != "" {
 		return "jobs that ended are kept for " + text
 	}

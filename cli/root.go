@@ -22,8 +22,8 @@ type app struct {
 	in       io.Reader
 	out, err io.Writer
 	getenv   func(string) string
-	hangup   *Hangup
-	lost     atomic.Pointer[error] // see printf
+	hangup   *HangupHandler
+	writeErr atomic.Pointer[error] // see printf
 
 	// Both are nil unless the command has called daemonize.
 	daemon     atomic.Pointer[daemonOutput]
@@ -38,7 +38,7 @@ type app struct {
 	json      bool
 }
 
-func newRoot(a *app) *cobra.Command {
+func newRootCmd(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "orrery",
 		Short: "Run jobs on many machines, durably",
@@ -64,11 +64,11 @@ Exit codes:
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	isGroup(root)
+	asGroup(root)
 	root.SetIn(a.in)
 	root.SetOut(helpWriter{a})
 	root.SetErr(a.err)
-	versionFlag(a, root)
+	registerVersionFlag(a, root)
 	root.SetFlagErrorFunc(flagError)
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&a.addrs, "addr", nil, "`address` of a node, several separated by commas (default "+client.DefaultAddr+")")
@@ -82,13 +82,13 @@ Exit codes:
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Run a node or an agent:", []*cobra.Command{newDemo(a), newDev(a), newServer(a), newAgent(a)}},
-		{"Jobs:", []*cobra.Command{newJob(a), newBatch(a), newSchedule(a), newDead(a), newOperation(a)}},
-		{"Workflows:", []*cobra.Command{newWorkflow(a), newRun(a)}},
-		{"What jobs go by:", []*cobra.Command{newQueue(a), newType(a), newLimit(a), newTwin(a)}},
-		{"What is going on:", []*cobra.Command{newTop(a), newStats(a), newAgents(a), newEvents(a)}},
-		{"Agents, without a job:", []*cobra.Command{newCall(a), newExec(a), newCp(a)}},
-		{"The cluster:", []*cobra.Command{newNamespace(a), newSettings(a), newCluster(a), newBackup(a), newRestore(a), newBench(a)}},
+		{"Run a node or an agent:", []*cobra.Command{newDemoCmd(a), newDevCmd(a), newServerCmd(a), newAgentCmd(a)}},
+		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newDeadCmd(a), newOperationCmd(a)}},
+		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a)}},
+		{"What jobs go by:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a)}},
+		{"What is going on:", []*cobra.Command{newTopCmd(a), newStatsCmd(a), newAgentsCmd(a), newEventsCmd(a)}},
+		{"Agents, without a job:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a)}},
+		{"The cluster:", []*cobra.Command{newNamespaceCmd(a), newSettingsCmd(a), newClusterCmd(a), newBackupCmd(a), newRestoreCmd(a), newBenchCmd(a)}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, c := range group.commands {
@@ -96,51 +96,51 @@ Exit codes:
 			root.AddCommand(c)
 		}
 	}
-	root.AddCommand(newVersion(a), newDemoAgent(a))
-	orient(root)
-	a.completions(root)
+	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a))
+	registerSuggestions(root)
+	a.registerCompletions(root)
 	rejectRepeatedFlags(root)
 	return root
 }
 
-// isGroup makes cmd a command that only holds others: alone it shows its help, and
+// asGroup makes cmd a command that only holds others: alone it shows its help, and
 // of a word that it does not know it says which are near.
-func isGroup(cmd *cobra.Command) *cobra.Command {
+func asGroup(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return cmd.Help()
 		}
-		return notCommand(cmd, args[0])
+		return unknownCommandError(cmd, args[0])
 	}
 	return cmd
 }
 
-// takes checks the number of arguments; usage says in words what is wanted.
-func takes(least, most int, usage string) cobra.PositionalArgs {
+// argRange checks the number of arguments; usage says in words what is wanted.
+func argRange(least, most int, usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) >= least && (most < 0 || len(args) <= most) {
 			return nil
 		}
 		e := usagef("`%s` takes %s", cmd.CommandPath(), usage)
 		if len(args) > most && most >= 0 && len(args) > 0 {
-			e.text += fmt.Sprintf(", not also %q", clipText(args[most], 40))
+			e.text += fmt.Sprintf(", not also %q", truncate(args[most], 40))
 		}
 		e.hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
 		return e
 	}
 }
 
-// nothing is the check of commands that take no arguments.
-func nothing() cobra.PositionalArgs { return takes(0, 0, "no arguments") }
+// noArgs is the check of commands that take no arguments.
+func noArgs() cobra.PositionalArgs { return argRange(0, 0, "no arguments") }
 
-// client speaks with the node that flags and environment name.
-func (a *app) client() (*client.Client, error) {
+// newClient speaks with the node that flags and environment name.
+func (a *app) newClient() (*client.Client, error) {
 	token, err := a.token()
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.New(client.Config{Addrs: a.nodes(), Token: token, CAFile: a.authority(), Pins: a.pinned(), Insecure: a.isInsecure(), Namespace: a.within(), UserAgent: "orrery/" + version()})
+	c, err := client.New(client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version()})
 	if err != nil {
 		return nil, usagef("%s", err)
 	}
@@ -149,7 +149,7 @@ func (a *app) client() (*client.Client, error) {
 
 // forEach does something to each of several things that a command names, up to the first error.
 func forEach[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -161,8 +161,8 @@ func forEach[T any](ctx context.Context, a *app, list []T, do func(context.Conte
 	return nil
 }
 
-// nodes are the addresses that flags and environment name.
-func (a *app) nodes() []string {
+// nodeAddrs are the addresses that flags and environment name.
+func (a *app) nodeAddrs() []string {
 	if len(a.addrs) > 0 {
 		return a.addrs
 	}
@@ -172,8 +172,8 @@ func (a *app) nodes() []string {
 	return []string{client.DefaultAddr}
 }
 
-// within is the namespace that flag or environment name, "" for the default one.
-func (a *app) within() string { return cmp.Or(a.namespace, a.getenv("ORRERY_NAMESPACE")) }
+// activeNamespace is the namespace that flag or environment name, "" for the default one.
+func (a *app) activeNamespace() string { return cmp.Or(a.namespace, a.getenv("ORRERY_NAMESPACE")) }
 
 // tokenPath is the file that holds the token, "" when none is named.
 func (a *app) tokenPath() string { return cmp.Or(a.tokenFile, a.getenv("ORRERY_TOKEN_FILE")) }
@@ -202,10 +202,10 @@ func (a *app) nodeToken() (string, error) {
 	return a.token()
 }
 
-// authority, pinned and isInsecure are what flags and environment say of TLS.
-func (a *app) authority() string { return cmp.Or(a.caFile, a.getenv("ORRERY_CA_FILE")) }
+// caFilePath, pinned and isInsecure are what flags and environment say of TLS.
+func (a *app) caFilePath() string { return cmp.Or(a.caFile, a.getenv("ORRERY_CA_FILE")) }
 
-func (a *app) pinned() []string {
+func (a *app) keyPins() []string {
 	if env := a.getenv("ORRERY_PIN"); len(a.pins) == 0 && env != "" {
 		return strings.Split(env, ",")
 	}

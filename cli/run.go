@@ -11,35 +11,35 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newRun(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newRunCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "run",
 		Aliases: []string{"runs"},
 		Short:   "Follow and steer runs of workflows",
 		Long:    "A run is one execution of a workflow; `orrery workflow run NAME` begins one.",
 	})
-	cmd.AddCommand(newRunLs(a), newRunShow(a), newRunWatch(a), newRunExplain(a), newRunItems(a))
-	cmd.AddCommand(a.runActions()...)
+	cmd.AddCommand(newRunLsCmd(a), newRunShowCmd(a), newRunWatchCmd(a), newRunExplainCmd(a), newRunItemsCmd(a))
+	cmd.AddCommand(a.runActionCmds()...)
 	return cmd
 }
 
-// oneRun returns the run that is an argument, and whom to ask about it.
-func (a *app) oneRun(arg string) (id job.ID, c *client.Client, err error) {
+// runIDAndClient returns the run that is an argument, and whom to ask about it.
+func (a *app) runIDAndClient(arg string) (id job.ID, c *client.Client, err error) {
 	if (idFlag{&id}).Set(arg) != nil {
-		return 0, nil, usagef("%q is not the id of a run; ids are whole numbers, see `orrery run ls`", clipText(arg, 40))
+		return 0, nil, usagef("%q is not the id of a run; ids are whole numbers, see `orrery run ls`", truncate(arg, 40))
 	}
-	c, err = a.client()
+	c, err = a.newClient()
 	return id, c, err
 }
 
-func newRunLs(a *app) *cobra.Command {
+func newRunLsCmd(a *app) *cobra.Command {
 	opts := client.RunListOptions{Linearizable: true}
 	cmd := &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List runs, newest first",
 		Example: `  orrery run ls --workflow deploy-app --state running,paused`,
-		Args:    nothing(),
+		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.Limit < 0 {
 				return usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
@@ -50,14 +50,14 @@ func newRunLs(a *app) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&opts.Workflow, "workflow", "", "only those of this `workflow`")
 	flags.Var(statesFlag[job.RunState, *job.RunState]{&opts.States}, "state", "only in these `states`")
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(wordsFor(job.RunStates), cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.RunStates), cobra.ShellCompDirectiveNoFileComp))
 	flags.Var(idFlag{&opts.Parent}, "parent", "only those that this run has begun, by its `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "only with all of these `tags`")
 	flags.IntVar(&opts.Limit, "limit", 20, "how many at most; 0 shows all")
 	return cmd
 }
 
-func wordsFor[S fmt.Stringer](states []S) []string {
+func stateNames[S fmt.Stringer](states []S) []string {
 	words := make([]string, len(states))
 	for i, s := range states {
 		words[i] = s.String()
@@ -66,7 +66,7 @@ func wordsFor[S fmt.Stringer](states []S) []string {
 }
 
 func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 			break
 		}
 		if a.json {
-			if err := a.line(r); err != nil {
+			if err := a.printJSONLine(r); err != nil {
 				return err
 			}
 			continue
@@ -99,18 +99,18 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 			why = r.Error.Message
 		}
 		if r.EndedAt != 0 {
-			long = took(r.EndedAt.Sub(r.CreatedAt).Duration())
+			long = formatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration())
 		}
-		t.row(r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), age(r.CreatedAt, now), long, why)
+		t.addRow(r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), formatAge(r.CreatedAt, now), long, why)
 	}
 	switch {
 	case a.json:
 		return nil
 	case n == 0:
-		a.notef("no runs%s\n", suchAs(cmd))
+		a.notef("no runs%s\n", filteredSuffix(cmd))
 		return nil
 	}
-	if err := t.end(); err != nil {
+	if err := t.flush(); err != nil {
 		return err
 	}
 	if limit > 0 && n > limit {
@@ -119,13 +119,13 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 	return nil
 }
 
-func newRunShow(a *app) *cobra.Command {
+func newRunShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "Show a run with its steps, and why it has not ended",
-		Args:  takes(1, 1, "the id of a run"),
+		Args:  argRange(1, 1, "the id of a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.oneRun(args[0])
+			id, c, err := a.runIDAndClient(args[0])
 			if err != nil {
 				return err
 			}
@@ -134,7 +134,7 @@ func newRunShow(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(r)
+				return a.printJSON(r)
 			}
 			var why []string
 			if !r.State.Ended() {
@@ -153,9 +153,9 @@ func (a *app) showRun(r *client.Run, why []string, now time.Time) error {
 		cause = strings.TrimSpace(r.Cause.Kind + " " + r.Cause.Name + " " + r.Cause.ID)
 	}
 	if r.Error != nil {
-		reason = strings.TrimPrefix(strings.TrimSuffix(reason, "; ")+"; ", "; ") + errorText(r.Error)
+		reason = strings.TrimPrefix(strings.TrimSuffix(reason, "; ")+"; ", "; ") + runErrorText(r.Error)
 	}
-	if err := fields(a.out,
+	if err := printFields(a.out,
 		"run", r.ID,
 		"workflow", fmt.Sprintf("%s, version %d", r.Workflow, r.Version),
 		"state", r.State,
@@ -163,22 +163,22 @@ func (a *app) showRun(r *client.Run, why []string, now time.Time) error {
 		"waits", strings.Join(why, "\n"),
 		"begun by", cause,
 		"key", r.Key,
-		"created", moment(r.CreatedAt, now),
-		"ended", moment(r.EndedAt, now),
-		"times out", moment(r.Deadline, now),
-		"paused", moment(r.PausedAt, now),
+		"created", formatTimestamp(r.CreatedAt, now),
+		"ended", formatTimestamp(r.EndedAt, now),
+		"times out", formatTimestamp(r.Deadline, now),
+		"paused", formatTimestamp(r.PausedAt, now),
 		"tags", strings.Join(r.Tags, ", "),
 	); err != nil {
 		return err
 	}
-	a.block("steps", strings.TrimSuffix(drawGraph(r.Graph, r, now), "\n"))
-	a.block("input", string(r.RunSpec.Input))
-	a.block("output", string(r.Output))
-	return a.unwritten()
+	a.printSection("steps", strings.TrimSuffix(drawGraph(r.Graph, r, now), "\n"))
+	a.printSection("input", string(r.RunSpec.Input))
+	a.printSection("output", string(r.Output))
+	return a.outputError()
 }
 
-// errorText says which step failed, and why.
-func errorText(e *job.RunError) string {
+// runErrorText says which step failed, and why.
+func runErrorText(e *job.RunError) string {
 	switch {
 	case e.Step == "":
 		return e.Message
@@ -188,15 +188,15 @@ func errorText(e *job.RunError) string {
 	return fmt.Sprintf("step %s: %s", e.Step, e.Message)
 }
 
-func newRunItems(a *app) *cobra.Command {
+func newRunItemsCmd(a *app) *cobra.Command {
 	var states []job.RunStepState
 	cmd := &cobra.Command{
 		Use:     "items ID STEP",
 		Short:   "List the items of a step that does something for many",
 		Example: `  orrery run items 42 install --state failed`,
-		Args:    takes(2, 2, "the id of a run, and a step"),
+		Args:    argRange(2, 2, "the id of a run, and a step"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.oneRun(args[0])
+			id, c, err := a.runIDAndClient(args[0])
 			if err != nil {
 				return err
 			}
@@ -206,7 +206,7 @@ func newRunItems(a *app) *cobra.Command {
 					return err
 				}
 				if a.json {
-					if err := a.line(x); err != nil {
+					if err := a.printJSONLine(x); err != nil {
 						return err
 					}
 					continue
@@ -215,12 +215,12 @@ func newRunItems(a *app) *cobra.Command {
 				if x.Error != nil {
 					why = x.Error.Message
 				}
-				t.row(x.Item, x.State, orDash(int(x.Job)), orDash(int(x.Child)), why)
+				t.addRow(x.Item, x.State, numberOrEmpty(int(x.Job)), numberOrEmpty(int(x.Child)), why)
 			}
 			if a.json {
 				return nil
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 	cmd.Flags().Var(statesFlag[job.RunStepState, *job.RunStepState]{&states}, "state", "only in these `states`")
@@ -234,27 +234,27 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 		return err
 	}
 	if a.json {
-		if err := a.document(r); err != nil {
+		if err := a.printJSON(r); err != nil {
 			return err
 		}
 	}
-	return a.endedRun(r)
+	return a.reportRunOutcome(r)
 }
 
-// endedRun says how a run has ended; the error is for a bad end.
-func (a *app) endedRun(r *client.Run) error {
+// reportRunOutcome says how a run has ended; the error is for a bad end.
+func (a *app) reportRunOutcome(r *client.Run) error {
 	if r.State == job.RunCompleted {
 		if !a.json {
-			a.notef("run %d completed after %s\n", r.ID, took(r.EndedAt.Sub(r.CreatedAt).Duration()))
+			a.notef("run %d completed after %s\n", r.ID, formatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration()))
 			if len(r.Output) > 0 && string(r.Output) != "null" {
 				a.printf("%s\n", r.Output)
 			}
 		}
-		return a.unwritten()
+		return a.outputError()
 	}
-	e := &exitError{code: exitJob, text: fmt.Sprintf("run %d %s", r.ID, strings.ReplaceAll(r.State.String(), "_", " "))}
+	e := &exitError{code: exitJobFailed, text: fmt.Sprintf("run %d %s", r.ID, strings.ReplaceAll(r.State.String(), "_", " "))}
 	if r.Error != nil {
-		e.text += ": " + errorText(r.Error)
+		e.text += ": " + runErrorText(r.Error)
 	}
 	e.hint = fmt.Sprintf("`orrery run retry %d` goes on where it failed", r.ID)
 	return e

@@ -6,14 +6,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newRunExplain(a *app) *cobra.Command {
+func newRunExplainCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "explain ID",
 		Short:   "Say why a run has not ended, and what can be done",
 		Example: `  orrery run explain 42`,
-		Args:    takes(1, 1, "the id of a run"),
+		Args:    argRange(1, 1, "the id of a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.oneRun(args[0])
+			id, c, err := a.runIDAndClient(args[0])
 			if err != nil {
 				return err
 			}
@@ -22,10 +22,10 @@ func newRunExplain(a *app) *cobra.Command {
 				return err
 			}
 			if a.json {
-				return a.document(reasons)
+				return a.printJSON(reasons)
 			}
-			a.printf("%s\n", a.scoped(strings.Join(reasons, "\n")))
-			return a.unwritten()
+			a.printf("%s\n", a.rewriteHint(strings.Join(reasons, "\n")))
+			return a.outputError()
 		},
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// runInput puts together what a run is begun with. A value that is given as a word is what the
+// buildRunInput puts together what a run is begun with. A value that is given as a word is what the
 // definition declares: a number, true or false, or text.
-func (a *app) runInput(cmd *cobra.Command, c *client.Client, workflow, text string, values map[string]string) (any, error) {
+func (a *app) buildRunInput(cmd *cobra.Command, c *client.Client, workflow, text string, values map[string]string) (any, error) {
 	if text == "" && len(values) == 0 {
 		return nil, nil //nolint:nilnil // the definition has its defaults
 	}

@@ -12,15 +12,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newRunWatch(a *app) *cobra.Command {
+func newRunWatchCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "watch ID",
 		Short: "Follow a run until it ends",
 		Long: `Follow a run until it ends: on a terminal as a drawing of its steps, anywhere else as a line for
 each change. The exit code is 0 when the run completed, and 3 when it ended in any other way.`,
-		Args: takes(1, 1, "the id of a run"),
+		Args: argRange(1, 1, "the id of a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.oneRun(args[0])
+			id, c, err := a.runIDAndClient(args[0])
 			if err != nil {
 				return err
 			}
@@ -50,7 +50,7 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 	// was there.
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	show := a.runScreen()
+	show := a.newRunRenderer()
 	for {
 		r, err := c.Run(ctx, id)
 		if err != nil {
@@ -60,7 +60,7 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 			return err
 		}
 		if r.State.Ended() {
-			return a.endedRun(r)
+			return a.reportRunOutcome(r)
 		}
 		select {
 		case <-ctx.Done():
@@ -74,14 +74,14 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 	}
 }
 
-// runScreen returns what shows a run each time that it has changed.
-func (a *app) runScreen() func(r *client.Run) error {
+// newRunRenderer returns what shows a run each time that it has changed.
+func (a *app) newRunRenderer() func(r *client.Run) error {
 	if a.json {
 		last := uint64(0)
 		return func(r *client.Run) error {
-			if sum := checksum(r); sum != last {
+			if sum := runFingerprint(r); sum != last {
 				last = sum
-				return a.line(r)
+				return a.printJSONLine(r)
 			}
 			return nil
 		}
@@ -114,7 +114,7 @@ func (a *app) runScreen() func(r *client.Run) error {
 		high = 0
 		for line := range strings.Lines(text) {
 			b.WriteString("\x1b[K")
-			b.WriteString(cutText(strings.TrimSuffix(line, "\n"), width))
+			b.WriteString(truncateToWidth(strings.TrimSuffix(line, "\n"), width))
 			b.WriteByte('\n')
 			high++
 		}
@@ -124,8 +124,8 @@ func (a *app) runScreen() func(r *client.Run) error {
 	}
 }
 
-// checksum tells two answers about a run apart.
-func checksum(r *client.Run) (sum uint64) {
+// runFingerprint tells two answers about a run apart.
+func runFingerprint(r *client.Run) (sum uint64) {
 	sum = uint64(r.State)
 	for i := range r.Steps {
 		s := &r.Steps[i]

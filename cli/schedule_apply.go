@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// maxDefinitions bounds the file of `schedule apply`, in bytes.
-const maxDefinitions = 16 << 20
+// maxDefinitionFileSize bounds the file of `schedule apply`, in bytes.
+const maxDefinitionFileSize = 16 << 20
 
 // readDefinitions reads the schedules or types in all files; what names which. A name may be defined
 // only once.
@@ -23,11 +23,11 @@ func (a *app) readDefinitions(files []string, what string) ([]namedDefinition, e
 		if file != "-" {
 			source = "@" + file
 		}
-		text, err := a.readInput(source, maxDefinitions)
+		text, err := a.readInput(source, maxDefinitionFileSize)
 		if err != nil {
 			return nil, err
 		}
-		list, err := definitions(text, what)
+		list, err := parseDefinitions(text, what)
 		if err != nil {
 			if len(files) > 1 {
 				return nil, usagef("%s: %s", file, err)
@@ -45,7 +45,7 @@ func (a *app) readDefinitions(files []string, what string) ([]namedDefinition, e
 	return all, nil
 }
 
-func newScheduleApply(a *app) *cobra.Command {
+func newScheduleApplyCmd(a *app) *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
@@ -56,19 +56,19 @@ What is there already as the file says is left alone. When one of them is refuse
 none is changed. Dates, versions and long numbers stay as they are written.`,
 		Example: `  orrery schedule apply -f schedules.yaml
   generate | orrery schedule apply -f -`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list, err := a.readDefinitions(files, "schedule")
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
 			// A bad one is found before any is changed.
 			for _, d := range list {
-				if _, err := c.PreviewScheduleBody(cmd.Context(), d.preview()); err != nil {
+				if _, err := c.PreviewScheduleBody(cmd.Context(), d.previewBody()); err != nil {
 					return fmt.Errorf("schedule %s, so nothing was changed: %w", d.name, err)
 				}
 			}
@@ -81,13 +81,13 @@ none is changed. Dates, versions and long numbers stay as they are written.`,
 					return fmt.Errorf("schedule %s: %w", d.name, err)
 				}
 				if a.json {
-					if err := a.line(s); err != nil {
+					if err := a.printJSONLine(s); err != nil {
 						return err
 					}
 					continue
 				}
 				a.printf("schedule %s is set: %s\n", s.Name, s.Summary)
-				a.warn(s.Warnings)
+				a.printWarnings(s.Warnings)
 			}
 			return nil
 		},

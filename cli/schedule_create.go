@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newScheduleCreate(a *app) *cobra.Command {
+func newScheduleCreateCmd(a *app) *cobra.Command {
 	var d client.ScheduleDefinition
 	var f scheduleFlags
 	var replace, keep, dryRun bool
@@ -30,15 +30,15 @@ command for the exec handler, as in "orrery job submit exec".`,
   orrery schedule create month-end '0 18 L * *' --type invoice --payload @invoice.json --exclude 12-31
   orrery schedule create reminder --at 2027-01-31T08:00:00Z --type notify
   orrery schedule create nightly '0 3 * * *' --type report.build --dry-run`,
-		Args: atLeastName("a name, and when it fires"),
+		Args: requireNameArg("a name, and when it fires"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if replace && keep {
 				return usagef("give --replace or --if-not-exists, not both")
 			}
-			if err := notZero(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
+			if err := rejectZeroFlags(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
-			if err := f.fill(a, cmd, &d, args); err != nil {
+			if err := f.fillDefinition(a, cmd, &d, args); err != nil {
 				return err
 			}
 			if workflow != "" {
@@ -66,7 +66,7 @@ command for the exec handler, as in "orrery job submit exec".`,
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	f.declare(cmd, &d)
+	f.register(cmd, &d)
 	flags := cmd.Flags()
 	flags.StringVar(&workflow, "workflow", "", "begin a run of this `workflow` with each tick, instead of a job")
 	flags.StringVar(&input, "input", "", "the input of these runs, as `JSON`")
@@ -76,112 +76,112 @@ command for the exec handler, as in "orrery job submit exec".`,
 	return cmd
 }
 
-// atLeastName checks that there is an argument before the dash.
-func atLeastName(usage string) cobra.PositionalArgs {
+// requireNameArg checks that there is an argument before the dash.
+func requireNameArg(usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 			args = args[:dash]
 		}
-		return takes(1, -1, usage)(cmd, args)
+		return argRange(1, -1, usage)(cmd, args)
 	}
 }
 
 func (a *app) createSchedule(ctx context.Context, name string, d client.ScheduleDefinition, replace, keep bool) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
 	s, err := c.PutSchedule(ctx, name, d, client.Precondition{Absent: !replace})
 	switch {
-	case isThere(err) && keep:
+	case isAlreadyExists(err) && keep:
 		if s, err = c.Schedule(ctx, name); err != nil {
 			return err
 		}
 		if a.json {
-			return a.document(s)
+			return a.printJSON(s)
 		}
 		a.printf("schedule %s is there already and stays as it is: %s\n", name, s.Summary)
 		return nil
-	case isThere(err):
+	case isAlreadyExists(err):
 		return failuref("--replace gives it this definition, --if-not-exists leaves it as it is; `orrery schedule edit` changes parts of it",
 			"schedule %s is there already", name)
 	case err != nil:
-		return faulty(err, d.Expressions, d.Exclude)
+		return annotateCronError(err, d.Expressions, d.Exclude)
 	}
-	return a.scheduleSet(ctx, c, s, "is set")
+	return a.reportScheduleSaved(ctx, c, s, "is set")
 }
 
-// soon is how many planned times are shown along with a change.
-const soon = 3
+// upcomingTicksShown is how many planned times are shown along with a change.
+const upcomingTicksShown = 3
 
-// scheduleSet tells what has become of a schedule: when it fires, and what to know.
-func (a *app) scheduleSet(ctx context.Context, c *client.Client, s *client.Schedule, what string) error {
+// reportScheduleSaved tells what has become of a schedule: when it fires, and what to know.
+func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *client.Schedule, what string) error {
 	if a.json {
-		return a.document(s)
+		return a.printJSON(s)
 	}
 	a.printf("schedule %s %s: %s\n", s.Name, what, s.Summary)
-	next, err := c.NextTicks(ctx, s.Name, soon, time.Time{})
+	next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
 	if err != nil {
 		return err
 	}
-	a.warn(s.Warnings)
+	a.printWarnings(s.Warnings)
 	if next.Paused {
 		a.printf("it is paused%s; `orrery schedule resume %s` has it go on\n", untilText(next.PausedUntil), s.Name)
 	}
-	return a.plannedTimes("next", next.Next, time.Now())
+	return a.showPlannedTimes("next", next.Next, time.Now())
 }
 
 func (a *app) previewSchedule(ctx context.Context, name string, d client.ScheduleDefinition) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
 	p, err := c.PreviewSchedule(ctx, d, client.PreviewOptions{Name: name})
 	switch {
 	case err != nil:
-		return faulty(err, d.Expressions, d.Exclude)
+		return annotateCronError(err, d.Expressions, d.Exclude)
 	case a.json:
-		return a.document(p)
+		return a.printJSON(p)
 	}
 	a.printf("schedule %s would fire %s\n", name, p.Summary)
-	a.warn(p.Warnings)
-	return a.plannedTimes("next", p.Next, time.Now())
+	a.printWarnings(p.Warnings)
+	return a.showPlannedTimes("next", p.Next, time.Now())
 }
 
-// warn shows what one should know.
-func (a *app) warn(warnings []string) {
+// printWarnings shows what one should know.
+func (a *app) printWarnings(warnings []string) {
 	for _, w := range warnings {
-		a.printf("warning: %s\n", printable(w))
+		a.printf("warning: %s\n", sanitize(w))
 	}
 }
 
-// plannedTimes shows planned times under a head.
-func (a *app) plannedTimes(head string, list []client.PlannedTime, now time.Time) error {
+// showPlannedTimes shows planned times under a head.
+func (a *app) showPlannedTimes(head string, list []client.PlannedTime, now time.Time) error {
 	if len(list) == 0 {
 		return nil
 	}
 	a.printf("\n%s\n", head)
 	t := newTable(a.out)
 	for _, p := range list {
-		cells := []any{localText(p), ahead(p.FiresAt, now)}
+		cells := []any{plannedTimeText(p), formatTimeUntil(p.FiresAt, now)}
 		if p.FiresAt != p.PlannedAt {
-			cells = append(cells, "with a jitter of "+took(p.FiresAt.Sub(p.PlannedAt).Duration()))
+			cells = append(cells, "with a jitter of "+formatElapsed(p.FiresAt.Sub(p.PlannedAt).Duration()))
 		}
-		t.row(cells...)
+		t.addRow(cells...)
 	}
-	return t.end()
+	return t.flush()
 }
 
-// ahead is when something is to come: "in 5m", or "now".
-func ahead(t job.Time, now time.Time) string {
+// formatTimeUntil is when something is to come: "in 5m", or "now".
+func formatTimeUntil(t job.Time, now time.Time) string {
 	if t != 0 && t.Time().Before(now.Add(2*time.Second)) {
 		return "now"
 	}
-	return age(t, now)
+	return formatAge(t, now)
 }
 
-// localText is a planned time on a clock of the schedule's zone.
-func localText(p client.PlannedTime) string {
+// plannedTimeText is a planned time on a clock of the schedule's zone.
+func plannedTimeText(p client.PlannedTime) string {
 	local, err := time.Parse(time.RFC3339, p.Local)
 	if err != nil {
 		return p.PlannedAt.String()

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newScheduleEdit(a *app) *cobra.Command {
+func newScheduleEditCmd(a *app) *cobra.Command {
 	var d client.ScheduleDefinition
 	var f scheduleFlags
 	cmd := &cobra.Command{
@@ -19,12 +19,12 @@ counting from now on.`,
 		Example: `  orrery schedule edit nightly '30 3 * * *'
   orrery schedule edit nightly --overlap skip --description 'with the new importer'
   orrery schedule edit nightly --jitter 0s`,
-		Args: atLeastName("a name, and what to change"),
+		Args: requireNameArg("a name, and what to change"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.fill(a, cmd, &d, args); err != nil {
+			if err := f.fillDefinition(a, cmd, &d, args); err != nil {
 				return err
 			}
-			patch, err := f.patch(cmd, &d)
+			patch, err := f.mergePatch(cmd, &d)
 			if err != nil {
 				return err
 			}
@@ -33,17 +33,17 @@ counting from now on.`,
 				e.hint = fmt.Sprintf("`orrery schedule show %s` says how it is", args[0])
 				return e
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
 			s, err := c.PatchSchedule(cmd.Context(), args[0], patch, client.Precondition{})
 			if err != nil {
-				return faulty(err, d.Expressions, d.Exclude)
+				return annotateCronError(err, d.Expressions, d.Exclude)
 			}
-			return a.scheduleSet(cmd.Context(), c, s, "is set")
+			return a.reportScheduleSaved(cmd.Context(), c, s, "is set")
 		},
 	}
-	f.declare(cmd, &d)
+	f.register(cmd, &d)
 	return cmd
 }

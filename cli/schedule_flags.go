@@ -19,8 +19,8 @@ type scheduleFlags struct {
 	every, at []string
 }
 
-// fieldsOf names the field of a definition, or inside of it, that each flag sets.
-func fieldsOf() map[string]string {
+// scheduleFieldsByFlag names the field of a definition, or inside of it, that each flag sets.
+func scheduleFieldsByFlag() map[string]string {
 	fields := map[string]string{
 		"every": "expressions", "at": "expressions", "catch-up": "catch_up.policy", "catch-up-window": "catch_up.window", "catch-up-max": "catch_up.max",
 		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
@@ -34,7 +34,7 @@ func fieldsOf() map[string]string {
 	return fields
 }
 
-func (f *scheduleFlags) declare(cmd *cobra.Command, d *client.ScheduleDefinition) {
+func (f *scheduleFlags) register(cmd *cobra.Command, d *client.ScheduleDefinition) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.every, "every", nil, "fire whenever this `duration` has passed")
 	flags.StringArrayVar(&f.at, "at", nil, "fire once at this `time`, or so long from now")
@@ -46,20 +46,20 @@ func (f *scheduleFlags) declare(cmd *cobra.Command, d *client.ScheduleDefinition
 	flags.Var(textFlag{&d.CatchUp.Policy}, "catch-up", "ticks that could not fire in time: `last`, none or all (default \"last\")")
 	flags.Var(durationFlag{&d.CatchUp.Window}, "catch-up-window", "`duration` that a tick may be late and still fire (default 24h)")
 	flags.IntVar(&d.CatchUp.Max, "catch-up-max", 0, "how many fire at once with --catch-up all (default 100)")
-	within(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUp, strconv.Itoa)
+	restrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUp, strconv.Itoa)
 	flags.Var(textFlag{&d.Overlap}, "overlap", "while its jobs have not ended: `allow`, skip, queue_one or cancel_running (default \"allow\")")
 	flags.StringVar(&d.Agent, "agent", "", "`id` of an agent that keeps the schedule on its disk, and executes it also without a connection")
 	flags.StringVar(&d.Description, "description", "", "`text` for people")
 	flags.StringVar(&d.Template.Type, "type", "", "`type` of the jobs (with a command after --: exec)")
-	f.jobFlags.declare(cmd, &d.Template, true)
+	f.jobFlags.register(cmd, &d.Template, true)
 	for name, words := range map[string][]string{"catch-up": {"last", "none", "all"}, "overlap": {"allow", "skip", "queue_one", "cancel_running"}} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	}
 }
 
-// fill completes a definition by what the flags alone cannot set. Args are the name,
+// fillDefinition completes a definition by what the flags alone cannot set. Args are the name,
 // the expressions, and a command behind the dash.
-func (f *scheduleFlags) fill(a *app, cmd *cobra.Command, d *client.ScheduleDefinition, args []string) error {
+func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *client.ScheduleDefinition, args []string) error {
 	dash := cmd.ArgsLenAtDash()
 	words := args
 	if dash >= 0 {
@@ -78,17 +78,17 @@ func (f *scheduleFlags) fill(a *app, cmd *cobra.Command, d *client.ScheduleDefin
 		}
 		d.Expressions = append(d.Expressions, "@at "+text)
 	}
-	if n := len(d.Expressions); n > 1 && looksSplit(d.Expressions) {
+	if n := len(d.Expressions); n > 1 && looksUnquoted(d.Expressions) {
 		e := usagef("the expression has come in %d parts", n)
 		e.hint = fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " "))
 		return e
 	}
-	return f.jobFlags.fill(a, cmd, &d.Template, args)
+	return f.jobFlags.fillPayload(a, cmd, &d.Template, args)
 }
 
-// looksSplit reports whether the shell has taken one expression for many: none of the
+// looksUnquoted reports whether the shell has taken one expression for many: none of the
 // parts has a blank in it.
-func looksSplit(parts []string) bool {
+func looksUnquoted(parts []string) bool {
 	for _, p := range parts {
 		if strings.ContainsAny(p, " @") {
 			return false
@@ -97,9 +97,9 @@ func looksSplit(parts []string) bool {
 	return true
 }
 
-// patch makes a merge patch of those fields of a definition whose flags were given, and
+// mergePatch makes a merge patch of those fields of a definition whose flags were given, and
 // of the expressions when there are any. A field that is empty then is taken away.
-func (f *scheduleFlags) patch(cmd *cobra.Command, d *client.ScheduleDefinition) (map[string]any, error) {
+func (f *scheduleFlags) mergePatch(cmd *cobra.Command, d *client.ScheduleDefinition) (map[string]any, error) {
 	text, err := json.Marshal(d)
 	if err != nil {
 		return nil, fmt.Errorf("encode the definition: %w", err)
@@ -123,7 +123,7 @@ func (f *scheduleFlags) patch(cmd *cobra.Command, d *client.ScheduleDefinition) 
 		}
 		to[outer] = from[outer] // nil takes it away
 	}
-	for name, place := range fieldsOf() {
+	for name, place := range scheduleFieldsByFlag() {
 		if cmd.Flags().Changed(name) {
 			set(place)
 		}

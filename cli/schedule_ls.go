@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newScheduleLs(a *app) *cobra.Command {
+func newScheduleLsCmd(a *app) *cobra.Command {
 	var opts client.ScheduleOptions
 	cmd := &cobra.Command{
 		Use:     "ls",
@@ -18,9 +18,9 @@ func newScheduleLs(a *app) *cobra.Command {
 		Example: `  orrery schedule ls
   orrery schedule ls --state paused
   orrery schedule ls --text report --json | jq -r .name`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -31,24 +31,24 @@ func newScheduleLs(a *app) *cobra.Command {
 					return err
 				}
 				if n++; a.json {
-					if err := a.line(s); err != nil {
+					if err := a.printJSONLine(s); err != nil {
 						return err
 					}
 					continue
 				}
-				t.row(s.Name, whenText(s), s.Timezone, ahead(s.NextAt, now), age(s.LastTick, now), s.Open, scheduleNote(s, now))
+				t.addRow(s.Name, scheduleSummaryText(s), s.Timezone, formatTimeUntil(s.NextAt, now), formatAge(s.LastTick, now), s.Open, scheduleNote(s, now))
 			}
 			switch {
 			case a.json:
 				return nil
-			case n == 0 && suchAs(cmd) == "":
+			case n == 0 && filteredSuffix(cmd) == "":
 				a.notef("no schedules yet; `orrery schedule create` makes one\n")
 				return nil
 			case n == 0:
-				a.notef("no schedules%s\n", suchAs(cmd))
+				a.notef("no schedules%s\n", filteredSuffix(cmd))
 				return nil
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 	opts.PageSize = 500
@@ -64,14 +64,16 @@ func newScheduleLs(a *app) *cobra.Command {
 	return cmd
 }
 
-// whenText is the summary without the zone, which has a column of its own.
-func whenText(s *client.Schedule) string { return strings.TrimSuffix(s.Summary, ", "+s.Timezone) }
+// scheduleSummaryText is the summary without the zone, which has a column of its own.
+func scheduleSummaryText(s *client.Schedule) string {
+	return strings.TrimSuffix(s.Summary, ", "+s.Timezone)
+}
 
 // scheduleNote is the state, and why it is that.
 func scheduleNote(s *client.Schedule, now time.Time) string {
 	text := s.State
 	if s.PausedUntil != 0 {
-		text += ", goes on " + ahead(s.PausedUntil, now)
+		text += ", goes on " + formatTimeUntil(s.PausedUntil, now)
 	}
 	if s.PauseReason != "" {
 		text += " (" + s.PauseReason + ")"

@@ -10,17 +10,17 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// recent is how many entries of the history are shown with a schedule.
-const recent = 5
+// recentTicksShown is how many entries of the history are shown with a schedule.
+const recentTicksShown = 5
 
-func newScheduleShow(a *app) *cobra.Command {
+func newScheduleShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show NAME",
 		Short:   "Show a schedule, when it fires, and what it did",
 		Example: `  orrery schedule show nightly`,
-		Args:    takes(1, 1, "the name of a schedule"),
+		Args:    argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -30,14 +30,14 @@ func newScheduleShow(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(s)
+				return a.printJSON(s)
 			}
-			next, err := c.NextTicks(ctx, s.Name, soon, time.Time{})
+			next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
 			if err != nil {
 				return err
 			}
 			var ticks []*client.Tick
-			for t, err := range c.Ticks(ctx, s.Name, client.TickOptions{Limit: recent, Linearizable: true}) {
+			for t, err := range c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTicksShown, Linearizable: true}) {
 				if err != nil {
 					return err
 				}
@@ -51,64 +51,64 @@ func newScheduleShow(a *app) *cobra.Command {
 func (a *app) showSchedule(s *client.Schedule, next *client.NextTicks, ticks []*client.Tick) error {
 	now := time.Now()
 	t := &s.Template
-	err := fields(a.out,
+	err := printFields(a.out,
 		"schedule", s.Name,
 		"what", s.Description,
 		"when", s.Summary,
-		"state", stateOfSchedule(s, now),
+		"state", scheduleStateText(s, now),
 		"expressions", strings.Join(s.Expressions, "  |  "),
 		"timezone", s.Timezone,
-		"start", moment(s.Start, now),
-		"end", moment(s.End, now),
+		"start", formatTimestamp(s.Start, now),
+		"end", formatTimestamp(s.End, now),
 		"exclude", strings.Join(s.Exclude, ", "),
-		"jitter", orEmpty(s.Jitter),
+		"jitter", durationOrEmpty(s.Jitter),
 		"catch up", catchUpText(s.CatchUp),
 		"overlap", s.Overlap,
 		"local to", s.Agent,
 		"job", templateText(t),
 		"workflow", s.Workflow,
 		"input", string(s.Input),
-		"delay", orEmpty(t.Delay),
-		"timeout", orEmpty(t.Timeout),
-		"expires in", orEmpty(t.ExpiresIn),
-		"retention", orEmpty(t.Retention),
+		"delay", durationOrEmpty(t.Delay),
+		"timeout", durationOrEmpty(t.Timeout),
+		"expires in", durationOrEmpty(t.ExpiresIn),
+		"retention", durationOrEmpty(t.Retention),
 		"tags", strings.Join(t.Tags, ", "),
-		"metadata", labelText(t.Metadata),
-		"ticks", countsText(s.Ticks),
-		"waiting", moment(s.Queued, now),
-		"open", openText(s),
-		"last", lastText(s, now),
-		"changed", moment(s.UpdatedAt, now),
+		"metadata", labelsText(t.Metadata),
+		"ticks", tickCountsText(s.Ticks),
+		"waiting", formatTimestamp(s.Queued, now),
+		"open", openJobsText(s),
+		"last", lastTickText(s, now),
+		"changed", formatTimestamp(s.UpdatedAt, now),
 		"revision", s.Rev,
 	)
 	if err != nil {
 		return err
 	}
-	a.block("payload", payloadText(&job.Job{Spec: &t.Spec}))
+	a.printSection("payload", payloadText(&job.Job{Spec: &t.Spec}))
 	if len(s.Warnings) > 0 {
 		a.printf("\n")
-		a.warn(s.Warnings)
+		a.printWarnings(s.Warnings)
 	}
 	head := "next"
 	if next.Paused && next.PausedUntil == 0 {
 		head = "next, if it were resumed"
 	}
-	if err := a.plannedTimes(head, next.Next, now); err != nil || len(ticks) == 0 {
+	if err := a.showPlannedTimes(head, next.Next, now); err != nil || len(ticks) == 0 {
 		return err
 	}
 	a.printf("\nhistory\n")
 	return a.showTicks(ticks)
 }
 
-func stateOfSchedule(s *client.Schedule, now time.Time) string {
+func scheduleStateText(s *client.Schedule, now time.Time) string {
 	switch {
 	case s.Paused:
-		text := "paused for " + age(s.PausedAt, now)
+		text := "paused for " + formatAge(s.PausedAt, now)
 		if s.PausedBy != "" {
 			text += " by " + s.PausedBy
 		}
 		if s.PausedUntil != 0 {
-			text += ", until " + moment(s.PausedUntil, now)
+			text += ", until " + formatTimestamp(s.PausedUntil, now)
 		}
 		if s.PauseReason != "" {
 			text += ": " + s.PauseReason
@@ -131,7 +131,7 @@ func catchUpText(c job.CatchUp) string {
 	return text
 }
 
-func countsText(c job.TickCounts) string {
+func tickCountsText(c job.TickCounts) string {
 	parts := []string{fmt.Sprintf("%d fired", c.Fired)}
 	for _, x := range []struct {
 		n    int64
@@ -144,7 +144,7 @@ func countsText(c job.TickCounts) string {
 	return strings.Join(parts, ", ")
 }
 
-func openText(s *client.Schedule) string {
+func openJobsText(s *client.Schedule) string {
 	if s.Open == 0 {
 		return ""
 	}
@@ -153,21 +153,21 @@ func openText(s *client.Schedule) string {
 	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-most):] {
 		ids = append(ids, id.String())
 	}
-	text := fmt.Sprintf("%s: %s", count(s.Open, "job"), strings.Join(ids, ", "))
+	text := fmt.Sprintf("%s: %s", pluralize(s.Open, "job"), strings.Join(ids, ", "))
 	if n := s.Open - int64(len(ids)); n > 0 {
 		text += fmt.Sprintf(" and %d more", n)
 	}
 	return text
 }
 
-func lastText(s *client.Schedule, now time.Time) string {
+func lastTickText(s *client.Schedule, now time.Time) string {
 	switch {
 	case s.LastTick == 0 && s.LastJob == 0:
 		return ""
 	case s.LastTick == 0:
 		return "job " + s.LastJob.String()
 	}
-	return fmt.Sprintf("%s, newest job %d", moment(s.LastTick, now), s.LastJob)
+	return fmt.Sprintf("%s, newest job %d", formatTimestamp(s.LastTick, now), s.LastJob)
 }
 
 // templateText says what job a tick makes, "" for none.

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	nightly = `{"id":3,"name":"nightly","description":"for the board","expressions":["0 3 * * *","@every 7d"],"timezone":"Europe/Berlin","overlap":"queue_one","jitter":"5m","exclude":["12-24"],` +
+	nightlyScheduleJSON = `{"id":3,"name":"nightly","description":"for the board","expressions":["0 3 * * *","@every 7d"],"timezone":"Europe/Berlin","overlap":"queue_one","jitter":"5m","exclude":["12-24"],` +
 		`"catch_up":{"policy":"all","window":"2h","max":5},"template":{"type":"report","queue":"slow","payload":{"a":1},"priority":4,"max_attempts":5,"delay":"10s","tags":["x"]},"revision":17,` +
 		`"updated_at":"2027-01-30T08:00:00.000Z","ticks":{"fired":4,"missed":2,"skipped":1,"paused":0},"open":7,"open_jobs":[4,5,6,7,8,9],"last_tick":"2027-01-31T02:00:00.000Z","last_job":9,` +
 		`"queued":"2027-02-01T02:00:00.000Z","state":"active","next_at":"2999-02-02T02:00:00.000Z","summary":"at 03:00 every day, Europe/Berlin","warnings":["watch\u001b out"]}`
-	paused = `{"name":"old","expressions":["@daily"],"timezone":"UTC","template":{"type":"x","queue":"q"},"paused":true,"pause_reason":"too loud","paused_by":"ci","paused_at":"2027-01-30T08:00:00.000Z",` +
+	pausedScheduleJSON = `{"name":"old","expressions":["@daily"],"timezone":"UTC","template":{"type":"x","queue":"q"},"paused":true,"pause_reason":"too loud","paused_by":"ci","paused_at":"2027-01-30T08:00:00.000Z",` +
 		`"ticks":{"fired":0},"open":0,"state":"paused","summary":"at 00:00 every day"}`
-	planned = `{"next":[{"planned_at":"2999-03-28T01:00:00.000Z","fires_at":"2999-03-28T01:01:30.000Z","local":"2999-03-28T03:00:00+02:00","zone":"CEST"}]}`
+	plannedTimesJSON = `{"next":[{"planned_at":"2999-03-28T01:00:00.000Z","fires_at":"2999-03-28T01:01:30.000Z","local":"2999-03-28T03:00:00+02:00","zone":"CEST"}]}`
 )
 
 func TestScheduleCreate(t *testing.T) {
@@ -42,9 +42,9 @@ func TestScheduleCreate(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t)
-			b.answer("PUT /v1/schedules/{name}", 201, nightly)
-			b.answer("GET /v1/schedules/{name}/next", 200, planned)
+			b := newFixture(t)
+			b.respond("PUT /v1/schedules/{name}", 201, nightlyScheduleJSON)
+			b.respond("GET /v1/schedules/{name}/next", 200, plannedTimesJSON)
 			code, out, errs := b.run(append([]string{"schedule", "create"}, tt.args...)...)
 			if code != 0 || errs != "" {
 				t.Fatalf("exit code %d\n%s", code, errs)
@@ -77,7 +77,7 @@ func TestScheduleCreate_usage(t *testing.T) {
 		"replaced and kept":     {[]string{"s", "@daily", "--type", "x", "--replace", "--if-not-exists"}, "not both"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := setup(t)
+			b := newFixture(t)
 			code, out, errs := b.run(append([]string{"schedule", "create"}, tt.args...)...)
 			if code != exitUsage || out != "" || !strings.Contains(errs, tt.want) || len(b.calls) != 0 {
 				t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -87,7 +87,7 @@ func TestScheduleCreate_usage(t *testing.T) {
 	for _, args := range [][]string{
 		{"backfill", "s"}, {"pause"}, {"pause", "s", "--for", "1h", "--until", "2h"}, {"next", "s", "-n", "0"}, {"ticks", "s", "--limit", "-1"}, {"apply"}, {"edit", "s"}, {"show"}, {"rm"}, {"run"},
 	} {
-		b := setup(t)
+		b := newFixture(t)
 		if code, _, errs := b.run(append([]string{"schedule"}, args...)...); code != exitUsage || len(b.calls) != 0 {
 			t.Errorf("%v: exit code %d\n%s", args, code, errs)
 		}
@@ -95,9 +95,9 @@ func TestScheduleCreate_usage(t *testing.T) {
 }
 
 func TestScheduleCreate_exists(t *testing.T) {
-	b := setup(t)
-	b.answer("PUT /v1/schedules/s", 412, `{"code":"precondition_failed","detail":"schedule s is there already"}`)
-	b.answer("GET /v1/schedules/s", 200, nightly)
+	b := newFixture(t)
+	b.respond("PUT /v1/schedules/s", 412, `{"code":"precondition_failed","detail":"schedule s is there already"}`)
+	b.respond("GET /v1/schedules/s", 200, nightlyScheduleJSON)
 	code, out, errs := b.run("schedule", "create", "s", "@daily", "--type", "x")
 	if code != exitFailure || out != "" || !strings.HasPrefix(errs, "orrery: schedule s is there already\nhint: --replace gives it this definition") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -108,17 +108,17 @@ func TestScheduleCreate_exists(t *testing.T) {
 	}
 }
 
-func TestScheduleFaults(t *testing.T) {
-	b := setup(t)
-	b.answer("PUT /v1/schedules/s", 400, `{"code":"invalid_schedule","detail":"things are wrong","errors":[{"pointer":"/expressions/1","detail":"at position 4: ü is no hour","position":4},`+
+func TestScheduleExpressionErrors(t *testing.T) {
+	b := newFixture(t)
+	b.respond("PUT /v1/schedules/s", 400, `{"code":"invalid_schedule","detail":"things are wrong","errors":[{"pointer":"/expressions/1","detail":"at position 4: ü is no hour","position":4},`+
 		`{"pointer":"/timezone","detail":"\"x\" is no time zone"},{"pointer":"/exclude/0","detail":"at position 1: no day","position":1}]}`)
 	code, out, errs := b.run("schedule", "create", "s", "@daily", "0 ü\u001b ä * *", "--exclude", "32-24", "--type", "x")
 	want := "orrery: it is not clear when it fires:\n  timezone: \"x\" is no time zone\n  0 ü· ä * *\n     ^ ü is no hour\n  32-24\n  ^ no day\nhint: nothing was changed"
 	if code != exitFailure || out != "" || !strings.HasPrefix(errs, want) {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
-	b = setup(t)
-	b.answer("PUT /v1/schedules/s", 400, `{"code":"invalid_value","detail":"one thing in the request is wrong","errors":[{"pointer":"/jitter","detail":"is 25h"}]}`)
+	b = newFixture(t)
+	b.respond("PUT /v1/schedules/s", 400, `{"code":"invalid_value","detail":"one thing in the request is wrong","errors":[{"pointer":"/jitter","detail":"is 25h"}]}`)
 	if _, _, errs := b.run("schedule", "create", "s", "@daily", "--type", "x", "--jitter", "25h"); !strings.HasPrefix(errs, "orrery: one thing in the request is wrong: jitter is 25h\n") {
 		t.Errorf("%s", errs)
 	}
@@ -138,9 +138,9 @@ func TestScheduleEdit(t *testing.T) {
 		"inside of others": {[]string{"--catch-up-max", "7", "--catch-up-window", "1h"}, `{"catch_up":{"max":7,"window":"1h"}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := setup(t)
-			b.answer("PATCH /v1/schedules/s", 200, nightly)
-			b.answer("GET /v1/schedules/{name}/next", 200, planned)
+			b := newFixture(t)
+			b.respond("PATCH /v1/schedules/s", 200, nightlyScheduleJSON)
+			b.respond("GET /v1/schedules/{name}/next", 200, plannedTimesJSON)
 			code, _, errs := b.run(append([]string{"schedule", "edit", "s"}, tt.args...)...)
 			if code != 0 || b.calls[0] != "PATCH /v1/schedules/s "+tt.want {
 				t.Errorf("exit code %d\n%s\nsent %s, want %s", code, errs, b.calls[0], tt.want)
@@ -152,8 +152,8 @@ func TestScheduleEdit(t *testing.T) {
 // TestScheduleFlags: every flag that says what a schedule is belongs to a field.
 func TestScheduleFlags(t *testing.T) {
 	cmd, d := &cobra.Command{}, client.ScheduleDefinition{}
-	new(scheduleFlags).declare(cmd, &d)
-	fields := fieldsOf()
+	new(scheduleFlags).register(cmd, &d)
+	fields := scheduleFieldsByFlag()
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if fields[f.Name] == "" {
 			t.Errorf("--%s sets no field", f.Name)
@@ -166,8 +166,8 @@ func TestScheduleFlags(t *testing.T) {
 }
 
 func TestScheduleLs(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/schedules", 200, `{"schedules":[`+nightly+`,`+paused+`]}`)
+	b := newFixture(t)
+	b.respond("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`,`+pausedScheduleJSON+`]}`)
 	code, out, _ := b.run("schedule", "ls", "--state", "active,paused", "--text", "x")
 	rows := strings.Split(out, "\n")
 	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7     active") {
@@ -182,13 +182,13 @@ func TestScheduleLs(t *testing.T) {
 }
 
 func TestScheduleShow(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/schedules/nightly", 200, nightly)
-	b.answer("GET /v1/schedules/old", 200, paused)
-	b.answer("GET /v1/schedules/nightly/next", 200, planned)
-	b.answer("GET /v1/schedules/old/next", 200, `{"paused":true,`+planned[1:])
-	b.answer("GET /v1/schedules/old/ticks", 200, `{"ticks":[]}`)
-	b.answer("GET /v1/schedules/nightly/ticks", 200, `{"ticks":[{"seq":3,"planned_at":"2027-01-31T02:00:00.000Z","count":1,"action":"caught_up","late":"1m30s","job":9},`+
+	b := newFixture(t)
+	b.respond("GET /v1/schedules/nightly", 200, nightlyScheduleJSON)
+	b.respond("GET /v1/schedules/old", 200, pausedScheduleJSON)
+	b.respond("GET /v1/schedules/nightly/next", 200, plannedTimesJSON)
+	b.respond("GET /v1/schedules/old/next", 200, `{"paused":true,`+plannedTimesJSON[1:])
+	b.respond("GET /v1/schedules/old/ticks", 200, `{"ticks":[]}`)
+	b.respond("GET /v1/schedules/nightly/ticks", 200, `{"ticks":[{"seq":3,"planned_at":"2027-01-31T02:00:00.000Z","count":1,"action":"caught_up","late":"1m30s","job":9},`+
 		`{"seq":2,"planned_at":"2027-01-29T02:00:00.000Z","through":"2027-01-30T02:00:00.000Z","count":2,"at_least":true,"action":"missed","reason":"too late"}]}`)
 	code, out, _ := b.run("schedule", "show", "nightly")
 	for _, want := range []string{
@@ -211,10 +211,10 @@ func TestScheduleShow(t *testing.T) {
 }
 
 func TestScheduleChanges(t *testing.T) {
-	b := setup(t)
-	b.answer("POST /v1/schedules/{name}/pause", 200, paused)
-	b.answer("POST /v1/schedules/{name}/resume", 200, nightly)
-	b.answer("DELETE /v1/schedules/{name}", 204, "")
+	b := newFixture(t)
+	b.respond("POST /v1/schedules/{name}/pause", 200, pausedScheduleJSON)
+	b.respond("POST /v1/schedules/{name}/resume", 200, nightlyScheduleJSON)
+	b.respond("DELETE /v1/schedules/{name}", 204, "")
 	for _, tt := range []struct {
 		args []string
 		out  string
@@ -225,7 +225,7 @@ func TestScheduleChanges(t *testing.T) {
 		{[]string{"rm", "a", "b"}, "schedule a is gone\nschedule b is gone\n", "DELETE /v1/schedules/a|DELETE /v1/schedules/b"},
 		{[]string{"rm", "a", "--json"}, "", "DELETE /v1/schedules/a"},
 	} {
-		b.forget()
+		b.resetRequests()
 		code, out, errs := b.run(append([]string{"schedule"}, tt.args...)...)
 		if code != 0 || out != tt.out || strings.Join(b.calls, "|") != tt.sent {
 			t.Errorf("%v: exit code %d\n%s%s\nsent %s", tt.args, code, out, errs, strings.Join(b.calls, "|"))
@@ -251,9 +251,9 @@ func TestScheduleBackfill(t *testing.T) {
 		"only counted":        {[]string{"--dry-run"}, "", 0, "2 jobs would be made, for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := setup(t)
+			b := newFixture(t)
 			b.in = strings.NewReader(tt.in)
-			b.answer("POST /v1/schedules/s/backfill", 200, `{"count":2,"first":"2027-01-01T00:00:00.000Z","last":"2027-01-02T00:00:00.000Z","jobs":[7,8]}`)
+			b.respond("POST /v1/schedules/s/backfill", 200, `{"count":2,"first":"2027-01-01T00:00:00.000Z","last":"2027-01-02T00:00:00.000Z","jobs":[7,8]}`)
 			code, out, errs := b.run(append([]string{"schedule", "backfill", "s", "--from", from, "--to", "2027-01-03T00:00:00Z"}, tt.args...)...)
 			if code != tt.code || out != tt.out || len(b.calls) != tt.n {
 				t.Errorf("exit code %d\n%s%s%q", code, out, errs, b.calls)
@@ -263,18 +263,18 @@ func TestScheduleBackfill(t *testing.T) {
 			}
 		})
 	}
-	b := setup(t)
-	b.answer("POST /v1/schedules/s/backfill", 200, `{"count":0,"jobs":[]}`)
+	b := newFixture(t)
+	b.respond("POST /v1/schedules/s/backfill", 200, `{"count":0,"jobs":[]}`)
 	if code, out, _ := b.run("schedule", "backfill", "s", "--from", from); code != 0 || out != "0 jobs would be made: nothing was planned then\n" || len(b.calls) != 1 {
 		t.Errorf("exit code %d\n%s%q", code, out, b.calls)
 	}
 }
 
 func TestScheduleCompletion(t *testing.T) {
-	b := setup(t)
-	b.answer("GET /v1/schedules", 200, `{"schedules":[`+nightly+`]}`)
+	b := newFixture(t)
+	b.respond("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`]}`)
 	for _, args := range []string{"schedule show n", "schedule pause other n", "job ls --schedule n", "schedule edit n"} {
-		b.forget()
+		b.resetRequests()
 		code, out, _ := b.run(append([]string{"__complete"}, strings.Fields(args)...)...)
 		if code != 0 || !strings.HasPrefix(out, "nightly\tat 03:00 every day") || !strings.HasPrefix(b.calls[0], "GET /v1/schedules?limit=200&prefix=n") {
 			t.Errorf("%s: exit code %d\n%s%q", args, code, out, b.calls)

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newScheduleNext(a *app) *cobra.Command {
+func newScheduleNextCmd(a *app) *cobra.Command {
 	var n int
 	var from time.Time
 	cmd := &cobra.Command{
@@ -18,12 +18,12 @@ func newScheduleNext(a *app) *cobra.Command {
 		Short: "Show when a schedule fires next",
 		Example: `  orrery schedule next nightly
   orrery schedule next nightly -n 5 --from 2027-03-26T00:00:00Z`,
-		Args: takes(1, 1, "the name of a schedule"),
+		Args: argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if n < 1 {
 				return usagef("-n is %d; it must be 1 or more", n)
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -32,7 +32,7 @@ func newScheduleNext(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, next.Next)
+				return printJSONLines(a, next.Next)
 			case next.Paused:
 				a.notef("schedule %s is paused%s\n", args[0], untilText(next.PausedUntil))
 			}
@@ -43,9 +43,9 @@ func newScheduleNext(a *app) *cobra.Command {
 			now := time.Now()
 			t := newTable(a.out, "PLANNED", "FIRES", "UTC")
 			for _, p := range next.Next {
-				t.row(localText(p), ahead(p.FiresAt, now), p.FiresAt)
+				t.addRow(plannedTimeText(p), formatTimeUntil(p.FiresAt, now), p.FiresAt)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 	cmd.Flags().IntVarP(&n, "count", "n", 10, "how many")
@@ -53,7 +53,7 @@ func newScheduleNext(a *app) *cobra.Command {
 	return cmd
 }
 
-func newScheduleTicks(a *app) *cobra.Command {
+func newScheduleTicksCmd(a *app) *cobra.Command {
 	opts := client.TickOptions{PageSize: 500, Linearizable: true}
 	cmd := &cobra.Command{
 		Use:     "ticks NAME",
@@ -61,12 +61,12 @@ func newScheduleTicks(a *app) *cobra.Command {
 		Short:   "Show what the ticks of a schedule did and why, newest first",
 		Example: `  orrery schedule ticks nightly
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
-		Args: takes(1, 1, "the name of a schedule"),
+		Args: argRange(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if opts.Limit < 0 {
 				return usagef("--limit is %d; it must be 0 (all) or more", opts.Limit)
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -79,7 +79,7 @@ func newScheduleTicks(a *app) *cobra.Command {
 			}
 			switch {
 			case a.json:
-				return lines(a, ticks)
+				return printJSONLines(a, ticks)
 			case len(ticks) == 0:
 				a.notef("schedule %s has no history yet\n", args[0])
 				return nil
@@ -102,7 +102,7 @@ func (a *app) showTicks(ticks []*client.Tick) error {
 			}
 		}
 		if x.Action == job.TickFired || x.Action == job.TickCaughtUp {
-			late = took(x.Late.Duration())
+			late = formatElapsed(x.Late.Duration())
 		}
 		if x.Job != 0 {
 			id = x.Job.String()
@@ -113,7 +113,7 @@ func (a *app) showTicks(ticks []*client.Tick) error {
 		if x.Through != 0 {
 			why = strings.TrimSuffix("up to "+x.Through.String()+": "+why, ": ")
 		}
-		t.row(x.Planned, did, late, id, why)
+		t.addRow(x.Planned, did, late, id, why)
 	}
-	return t.end()
+	return t.flush()
 }

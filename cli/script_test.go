@@ -69,7 +69,7 @@ func TestScripts(t *testing.T) {
 			"certificate": cmdCertificate,
 		},
 		Setup: func(env *testscript.Env) error {
-			env.Values[processes{}] = map[string]*process{}
+			env.Values[processesKey{}] = map[string]*process{}
 			env.Setenv("TMPDIR", filepath.Join(env.WorkDir, ".tmp"))
 			return nil
 		},
@@ -79,23 +79,23 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// processes is the key of what a script has started.
-type processes struct{}
+// processesKey is the key of what a script has started.
+type processesKey struct{}
 
 type process struct {
 	cmd    *exec.Cmd
 	output string // file with everything it printed
 	lines  chan string
-	ended  chan struct{}
+	exited chan struct{}
 }
 
-func started(ts *testscript.TestScript) map[string]*process {
-	all, _ := ts.Value(processes{}).(map[string]*process)
+func scriptProcesses(ts *testscript.TestScript) map[string]*process {
+	all, _ := ts.Value(processesKey{}).(map[string]*process)
 	return all
 }
 
-// command makes a process with the folder and the environment of the script.
-func command(ts *testscript.TestScript, args []string) *exec.Cmd {
+// scriptCommand makes a process with the folder and the environment of the script.
+func scriptCommand(ts *testscript.TestScript, args []string) *exec.Cmd {
 	path, err := exec.LookPath(args[0])
 	ts.Check(err)
 	cmd := exec.Command(path, args[1:]...)
@@ -111,7 +111,7 @@ func cmdStart(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: start NAME LINE PROGRAM [ARGS...]")
 	}
 	name, line := args[0], args[1]
-	p := &process{cmd: command(ts, args[2:]), output: ts.MkAbs(name + ".out"), ended: make(chan struct{})}
+	p := &process{cmd: scriptCommand(ts, args[2:]), output: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
 	file, err := os.Create(p.output)
 	ts.Check(err)
 	r, w, err := os.Pipe()
@@ -121,7 +121,7 @@ func cmdStart(ts *testscript.TestScript, neg bool, args []string) {
 	_ = w.Close()
 	p.lines = make(chan string, 1000)
 	go func() {
-		defer close(p.ended)
+		defer close(p.exited)
 		defer file.Close()
 		defer close(p.lines)
 		s := bufio.NewScanner(io.TeeReader(r, file))
@@ -133,10 +133,10 @@ func cmdStart(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		_ = p.cmd.Wait()
 	}()
-	started(ts)[name] = p
+	scriptProcesses(ts)[name] = p
 	ts.Defer(func() {
 		_ = p.cmd.Process.Kill()
-		<-p.ended
+		<-p.exited
 	})
 	text := p.expect(ts, line)
 	for before, name := range map[string]string{"http://": "ORRERY_ADDR", "https://": "ORRERY_ADDR", "cluster port ": "CLUSTER"} {
@@ -169,20 +169,20 @@ func cmdSignal(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
 		ts.Fatalf("usage: signal NAME SIGNAL LINE")
 	}
-	p, sig := named(ts, args[0]), signalOf(ts, args[1])
+	p, sig := processByName(ts, args[0]), parseSignal(ts, args[1])
 	ts.Check(p.cmd.Process.Signal(sig))
 	p.expect(ts, args[2])
 }
 
-func named(ts *testscript.TestScript, name string) *process {
-	p := started(ts)[name]
+func processByName(ts *testscript.TestScript, name string) *process {
+	p := scriptProcesses(ts)[name]
 	if p == nil {
 		ts.Fatalf("nothing is called %s", name)
 	}
 	return p
 }
 
-func signalOf(ts *testscript.TestScript, name string) syscall.Signal {
+func parseSignal(ts *testscript.TestScript, name string) syscall.Signal {
 	sig, ok := map[string]syscall.Signal{"INT": syscall.SIGINT, "TERM": syscall.SIGTERM, "HUP": syscall.SIGHUP, "KILL": syscall.SIGKILL}[name]
 	if !ok {
 		ts.Fatalf("%s is not INT, TERM, HUP or KILL", name)
@@ -194,7 +194,7 @@ func cmdHalt(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || len(args) > 3 {
 		ts.Fatalf("usage: halt NAME SIGNAL [CODE]")
 	}
-	p, sig := named(ts, args[0]), signalOf(ts, args[1])
+	p, sig := processByName(ts, args[0]), parseSignal(ts, args[1])
 	want := "0"
 	if sig == syscall.SIGKILL {
 		want = "-1"
@@ -210,9 +210,9 @@ func cmdEnds(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: ends NAME CODE")
 	}
-	p := named(ts, args[0])
+	p := processByName(ts, args[0])
 	select {
-	case <-p.ended:
+	case <-p.exited:
 	case <-time.After(time.Minute):
 		ts.Fatalf("%s did not end within a minute:\n%s", args[0], ts.ReadFile(p.output))
 	}
@@ -248,7 +248,7 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		out, err := command(ts, args[1:]).CombinedOutput()
+		out, err := scriptCommand(ts, args[1:]).CombinedOutput()
 		if strings.Contains(string(out), args[0]) != neg && (err == nil || !neg) {
 			_, _ = ts.Stdout().Write(out)
 			return

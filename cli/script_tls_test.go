@@ -22,9 +22,9 @@ func cmdCertificate(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: certificate NAME")
 	}
 	authority := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	ca, caKey := sign(ts, authority, authority, nil)
+	ca, caKey := signCertificate(ts, authority, authority, nil)
 	node := &x509.Certificate{DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
-	cert, key := sign(ts, node, ca, caKey)
+	cert, key := signCertificate(ts, node, ca, caKey)
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	ts.Check(err)
 	for name, block := range map[string]*pem.Block{
@@ -34,9 +34,9 @@ func cmdCertificate(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// sign makes a certificate with a key of its own; without a key of the authority's it
+// signCertificate makes a certificate with a key of its own; without a key of the authority's it
 // signs itself.
-func sign(ts *testscript.TestScript, c, by *x509.Certificate, with *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey) {
+func signCertificate(ts *testscript.TestScript, c, by *x509.Certificate, with *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	ts.Check(err)
 	if with == nil {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	defaultData = "orrery-data"
-	// leastSnapshotThreshold is below what is of use, and cuts the log all the time.
-	leastSnapshotThreshold = 32 << 10
-	// mostFounders is more than a cluster can use: each write waits for half of them.
-	mostFounders = 25
+	defaultDataDir = "orrery-data"
+	// minSnapshotThreshold is below what is of use, and cuts the log all the time.
+	minSnapshotThreshold = 32 << 10
+	// maxBootstrapExpect is more than a cluster can use: each write waits for half of them.
+	maxBootstrapExpect = 25
 )
 
-func newServer(a *app) *cobra.Command {
+func newServerCmd(a *app) *cobra.Command {
 	var cfg server.Config
 	var logs logFlags
 	var file string
@@ -56,12 +56,12 @@ the key. A flag goes before the environment, and that before the file.`,
     --tls-cert cert.pem --tls-key key.pem --cluster :7701 --cluster-key-file cluster.key \
     --bootstrap-expect 3 --join 10.0.0.1:7701,10.0.0.2:7701,10.0.0.3:7701
   orrery server --config /etc/orrery/server.yaml`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.settings(cmd, file); err != nil {
+			if err := a.loadServerConfig(cmd, file); err != nil {
 				return err
 			}
-			if err := checkCluster(cmd, &cfg); err != nil {
+			if err := checkClusterFlags(cmd, &cfg); err != nil {
 				return err
 			}
 			cfg.Log = a.daemonize(cmd.Context(), &logs)
@@ -70,7 +70,7 @@ the key. A flag goes before the environment, and that before the file.`,
 				return err
 			}
 			cfg.TokenFile, cfg.Insecure = a.tokenPath(), a.isInsecure()
-			cfg.Version, cfg.Watchdog = version(), nodeWatchdog
+			cfg.Version, cfg.Watchdog = version(), nodeWatchdogTimeout
 			if cfg.MetricNames == 0 {
 				cfg.MetricNames = -1 // zero is the default there
 			}
@@ -80,21 +80,21 @@ the key. A flag goes before the environment, and that before the file.`,
 					port = ", cluster port " + addr
 				}
 				a.printf("node ready at %s%s, data in %s\n", localURL(s), port, cfg.Data)
-				return untilInterrupted(ctx)
+				return waitForInterrupt(ctx)
 			})
 		},
 	}
-	nodeFlags(cmd, &cfg)
-	serverFlags(cmd, &cfg)
+	registerNodeFlags(cmd, &cfg)
+	registerServerFlags(cmd, &cfg)
 	cmd.Flags().StringVar(&file, "config", "", "YAML `file` with settings, by the names of the flags")
 	_ = cmd.MarkFlagFilename("config", "yaml", "yml")
 	_ = cmd.MarkFlagFilename("cluster-key-file")
-	logs.declare(cmd, "info")
+	logs.register(cmd, "info")
 	return cmd
 }
 
-// serverFlags declares what `orrery dev` has no use for.
-func serverFlags(cmd *cobra.Command, cfg *server.Config) {
+// registerServerFlags declares what `orrery dev` has no use for.
+func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.Cluster, "cluster", "", "`address` for the other nodes, TCP and UDP, such as :7701; without it the node is alone")
 	flags.StringVar(&cfg.Advertise, "advertise", "", "`address` at which other nodes reach --cluster (default: that, or the host's private address)")
@@ -107,32 +107,32 @@ func serverFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.Var(sizeFlag{&cfg.DiskReserve, 8 << 20}, "disk-reserve", "disk space reserved for work already accepted, a `size` such as 2GB; new work is rejected when less than this plus the size of the database is available (default: a quarter of the disk, at most 512MiB)")
 	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections, lowered to fit the limit on open files (default: what a sixteenth of --memory holds, 256 to 65536)")
 	flags.IntVar(&cfg.MetricNames, "metric-names", 100, "how many queues, and how many types of jobs, have series of their own in /metrics; the others are summed as _other, and 0 sums all")
-	flags.Var(sizeFlag{&cfg.SnapshotThreshold, leastSnapshotThreshold}, "snapshot-threshold", "`size` of the log at which it is cut (default 64MiB)")
-	flags.Var(offFlag{&cfg.BackupEvery, time.Minute}, "backup-every", "time between two backups into the data folder, or off (default 1d)")
+	flags.Var(sizeFlag{&cfg.SnapshotThreshold, minSnapshotThreshold}, "snapshot-threshold", "`size` of the log at which it is cut (default 64MiB)")
+	flags.Var(durationOrOffFlag{&cfg.BackupEvery, time.Minute}, "backup-every", "time between two backups into the data folder, or off (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "how many of those backups are kept")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the certificate for --http, PEM, with those up to its authority; read again when it changes")
 	flags.StringVar(&cfg.WebhookSecrets, "webhook-secrets", "", "`file` with what webhooks are signed with, NAME=SECRET on each line")
 	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "`addresses` that steps of workflows may send requests to although they are not public, as in 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&cfg.TLSKey, "tls-key", "", "`file` with the key of --tls-cert, PEM")
-	within(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, mostFounders, strconv.Itoa)
-	within(cmd, "election-timeout", &cfg.ElectionTimeout, 50*time.Millisecond, time.Minute, durationText)
-	within(cmd, "max-connections", &cfg.MaxConnections, 16, 1_000_000, strconv.Itoa)
-	within(cmd, "metric-names", &cfg.MetricNames, 0, 100_000, strconv.Itoa)
-	within(cmd, "backup-keep", &cfg.BackupKeep, 1, 1000, strconv.Itoa)
+	restrictRange(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, maxBootstrapExpect, strconv.Itoa)
+	restrictRange(cmd, "election-timeout", &cfg.ElectionTimeout, 50*time.Millisecond, time.Minute, durationText)
+	restrictRange(cmd, "max-connections", &cfg.MaxConnections, 16, 1_000_000, strconv.Itoa)
+	restrictRange(cmd, "metric-names", &cfg.MetricNames, 0, 100_000, strconv.Itoa)
+	restrictRange(cmd, "backup-keep", &cfg.BackupKeep, 1, 1000, strconv.Itoa)
 }
 
-// settings fills in the flags that were not given, from the environment and the
+// loadServerConfig fills in the flags that were not given, from the environment and the
 // file.
-func (a *app) settings(cmd *cobra.Command, file string) error {
+func (a *app) loadServerConfig(cmd *cobra.Command, file string) error {
 	if file == "" {
 		file = a.getenv(config.EnvName("config"))
 	}
 	err := config.Fill(cmd.Flags(), config.Source{
 		File: file, Getenv: a.getenv, Nearest: spelling.Nearest,
-		Except: []string{"help", "config", "addr", "json", "ca-file", "pin"},
+		ExcludedFlags: []string{"help", "config", "addr", "json", "ca-file", "pin"},
 	})
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		return usagef("%s%s", strings.TrimSuffix(err.Error(), invalid.Error()), valueText(invalid))
+		return usagef("%s%s", strings.TrimSuffix(err.Error(), invalid.Error()), invalidValueText(invalid))
 	}
 	if err != nil {
 		return usagef("%s", err)
@@ -140,9 +140,9 @@ func (a *app) settings(cmd *cobra.Command, file string) error {
 	return nil
 }
 
-// checkCluster refuses flags that mean nothing without --cluster: who gives them
+// checkClusterFlags refuses flags that mean nothing without --cluster: who gives them
 // expects a cluster.
-func checkCluster(cmd *cobra.Command, cfg *server.Config) error {
+func checkClusterFlags(cmd *cobra.Command, cfg *server.Config) error {
 	if cfg.Cluster != "" {
 		return nil
 	}
@@ -156,9 +156,9 @@ func checkCluster(cmd *cobra.Command, cfg *server.Config) error {
 	return nil
 }
 
-// nodeFlags declares what every command has that runs a node of one's own.
-func nodeFlags(cmd *cobra.Command, cfg *server.Config) {
-	cmd.Flags().StringVar(&cfg.Data, "data", defaultData, "`folder` for everything that the node stores")
+// registerNodeFlags declares what every command has that runs a node of one's own.
+func registerNodeFlags(cmd *cobra.Command, cfg *server.Config) {
+	cmd.Flags().StringVar(&cfg.Data, "data", defaultDataDir, "`folder` for everything that the node stores")
 	cmd.Flags().StringVar(&cfg.HTTP, "http", "127.0.0.1:7700", "`address` to listen on; port 0 takes a free one")
 	cmd.Flags().StringVar(&cfg.Profile, "profile", "", "loopback `address` at which /debug/pprof answers, such as 127.0.0.1:6060")
 	_ = cmd.MarkFlagDirname("data")

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newSettings(a *app) *cobra.Command {
+func newSettingsCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "settings",
 		Short: "See and change the settings of the cluster",
@@ -20,13 +20,13 @@ belongs to one node is a flag of ` + "`orrery server`" + `.`,
   orrery settings set retention_completed=7d cancel_grace=30s
   orrery settings reset cancel_grace`,
 	}
-	isGroup(cmd)
+	asGroup(cmd)
 	unknown := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return unknown(cmd, args)
 		}
-		c, err := a.client()
+		c, err := a.newClient()
 		if err != nil {
 			return err
 		}
@@ -36,28 +36,28 @@ belongs to one node is a flag of ` + "`orrery server`" + `.`,
 		}
 		return showSettings(a, s)
 	}
-	cmd.AddCommand(newSettingsSet(a), newSettingsReset(a), newSettingsLimits(a))
+	cmd.AddCommand(newSettingsSetCmd(a), newSettingsResetCmd(a), newSettingsLimitsCmd(a))
 	return cmd
 }
 
 func showSettings(a *app, s *client.Settings) error {
 	if a.json {
-		return a.document(s)
+		return a.printJSON(s)
 	}
 	t := newTable(a.out, "SETTING", "VALUE", "DEFAULT", "MEANING")
 	for _, x := range s.Settings {
-		t.row(x.Name, x.Value, x.Default, x.Description)
+		t.addRow(x.Name, x.Value, x.Default, x.Description)
 	}
-	return t.end()
+	return t.flush()
 }
 
-func newSettingsLimits(a *app) *cobra.Command {
+func newSettingsLimitsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "limits",
 		Short: "See the limits that nobody can change",
-		Args:  nothing(),
+		Args:  noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -66,23 +66,23 @@ func newSettingsLimits(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, all)
+				return printJSONLines(a, all)
 			}
 			t := newTable(a.out, "LIMIT", "VALUE", "MEANING")
 			for _, x := range all {
-				t.row(x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description)
+				t.addRow(x.Name, (&job.Setting{Unit: x.Unit}).Format(x.Value), x.Description)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }
 
-func newSettingsSet(a *app) *cobra.Command {
+func newSettingsSetCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "set NAME=VALUE...",
 		Short:   "Change settings, all of them or none",
 		Example: `  orrery settings set retention_completed=7d event_feed_size=256MiB`,
-		Args:    takes(1, -1, "settings with their values, such as retention_completed=7d"),
+		Args:    argRange(1, -1, "settings with their values, such as retention_completed=7d"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			var names []string
 			for _, x := range job.AllSettings() {
@@ -95,10 +95,10 @@ func newSettingsSet(a *app) *cobra.Command {
 			for _, arg := range args {
 				name, value, ok := strings.Cut(arg, "=")
 				if !ok {
-					return usagef("%q is not NAME=VALUE", clipText(arg, 40))
+					return usagef("%q is not NAME=VALUE", truncate(arg, 40))
 				}
 				if _, twice := change.Values[name]; twice {
-					return usagef("%s is there twice", clipText(name, 40))
+					return usagef("%s is there twice", truncate(name, 40))
 				}
 				change.Values[name] = value
 			}
@@ -107,12 +107,12 @@ func newSettingsSet(a *app) *cobra.Command {
 	}
 }
 
-func newSettingsReset(a *app) *cobra.Command {
+func newSettingsResetCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "reset NAME...",
 		Short:   "Return settings to their defaults",
 		Example: `  orrery settings reset retention_completed`,
-		Args:    takes(1, -1, "the names of settings"),
+		Args:    argRange(1, -1, "the names of settings"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return job.SettingNames(), cobra.ShellCompDirectiveNoFileComp
 		},
@@ -125,7 +125,7 @@ func newSettingsReset(a *app) *cobra.Command {
 // changeSettings makes a change, and tells what the named settings are now. Whether the
 // values may be is for the node to say; it may know settings that this program doesn't.
 func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) error {
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) er
 	case err != nil:
 		return err
 	case a.json:
-		return a.document(s)
+		return a.printJSON(s)
 	}
 	named := func(name string) bool {
 		_, set := change.Values[name]

@@ -6,10 +6,10 @@ import (
 )
 
 func TestSettings(t *testing.T) {
-	b := setup(t)
+	b := newFixture(t)
 	const all = `{"revision":3,"settings":[{"name":"cancel_grace","value":"30s","default":"10s","set":true,"description":"How long."},{"name":"max_lost","value":"5","default":"5","description":"How many."}]}`
-	b.answer("GET /v1/settings", 200, all)
-	b.answer("PATCH /v1/settings", 200, all)
+	b.respond("GET /v1/settings", 200, all)
+	b.respond("PATCH /v1/settings", 200, all)
 	code, out, _ := b.run("settings")
 	if rows := strings.Split(out, "\n"); code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "cancel_grace 30s 10s How long." {
 		t.Errorf("exit code %d\n%s", code, out)

@@ -8,32 +8,32 @@ import (
 	"syscall"
 )
 
-// Hangup is what SIGHUP means. To a command that goes on for long it means to read again
+// HangupHandler is what SIGHUP means. To a command that goes on for long it means to read again
 // what can be read again, once it has said how; to any other one, that its terminal is
 // gone, which is as good as Ctrl-C. Its methods may be called by any goroutine, and a nil
 // Hangup is one that nothing comes to.
-type Hangup struct {
+type HangupHandler struct {
 	mu     sync.Mutex
 	reload func()
 }
 
-// Reloads makes SIGHUP call f from now on, until the function that it returns is called.
-func (h *Hangup) Reloads(f func()) (end func()) {
+// OnReload makes SIGHUP call f from now on, until the function that it returns is called.
+func (h *HangupHandler) OnReload(f func()) (end func()) {
 	if h == nil {
 		return func() {}
 	}
-	h.set(f)
-	return func() { h.set(nil) }
+	h.setReload(f)
+	return func() { h.setReload(nil) }
 }
 
-func (h *Hangup) set(f func()) {
+func (h *HangupHandler) setReload(f func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.reload = f
 }
 
-// come does what SIGHUP means, and reports false when it means the end.
-func (h *Hangup) come() bool {
+// tryReload does what SIGHUP means, and reports false when it means the end.
+func (h *HangupHandler) tryReload() bool {
 	h.mu.Lock()
 	f := h.reload
 	h.mu.Unlock()
@@ -44,9 +44,9 @@ func (h *Hangup) come() bool {
 	return true
 }
 
-// heed installs the signal handlers. The first SIGINT or SIGTERM cancels the command, and the
+// handleSignals installs the signal handlers. The first SIGINT or SIGTERM cancels the command, and the
 // second calls exit. SIGQUIT keeps Go's default behavior: a stack dump and exit code 2.
-func heed(cancel context.CancelCauseFunc, hangup *Hangup, exit func(code int)) {
+func handleSignals(cancel context.CancelCauseFunc, hangup *HangupHandler, exit func(code int)) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	hups := make(chan os.Signal, 1)
@@ -57,7 +57,7 @@ func heed(cancel context.CancelCauseFunc, hangup *Hangup, exit func(code int)) {
 	go func() { // a reload reads files, so it must not delay the other signals
 		defer stop()
 		for range hups {
-			if stopping.Err() != nil || !hangup.come() {
+			if stopping.Err() != nil || !hangup.tryReload() {
 				return
 			}
 		}

@@ -10,13 +10,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newStats(a *app) *cobra.Command {
+func newStatsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "stats",
 		Short: "Show by type how much waits, how long, and how much gets done",
-		Args:  nothing(),
+		Args:  noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -25,7 +25,7 @@ func newStats(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(s)
+				return a.printJSON(s)
 			}
 			return a.showStats(s, time.Now())
 		},
@@ -34,28 +34,28 @@ func newStats(a *app) *cobra.Command {
 
 func (a *app) showStats(s *client.Stats, now time.Time) error {
 	all := client.TypeStats{Type: "(all)", Counts: s.Counts, Flow: s.Flow}
-	return a.showTypes(s.Types, s.MoreTypes, &all, now)
+	return a.showTypeStats(s.Types, s.MoreTypes, &all, now)
 }
 
-// showTypes shows how types of jobs stand, with their sum unless all is nil.
-func (a *app) showTypes(types []client.TypeStats, more int, all *client.TypeStats, now time.Time) error {
+// showTypeStats shows how types of jobs stand, with their sum unless all is nil.
+func (a *app) showTypeStats(types []client.TypeStats, more int, all *client.TypeStats, now time.Time) error {
 	if all != nil {
 		types = append(slices.Clip(types), *all)
 	}
-	if err := typesTable(a.out, types, now).end(); err != nil {
+	if err := typeStatsTable(a.out, types, now).flush(); err != nil {
 		return err
 	}
 	if more > 0 {
-		a.notef("and %s with less to do\n", count(more, "type"))
+		a.notef("and %s with less to do\n", pluralize(more, "type"))
 	}
 	return nil
 }
 
-func typesTable(w io.Writer, types []client.TypeStats, now time.Time) *table {
+func typeStatsTable(w io.Writer, types []client.TypeStats, now time.Time) *table {
 	t := newTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
 	for _, x := range types {
 		n := x.Counts
-		t.row(x.Type, n[job.Scheduled], n[job.Pending], age(x.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
+		t.addRow(x.Type, n[job.Scheduled], n[job.Pending], formatAge(x.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
 			x.CompletedLastMinute, x.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
 	}
 	return t

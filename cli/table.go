@@ -18,9 +18,9 @@ type table struct {
 	w io.Writer
 	// width is that of the terminal in cells; 0 means that nothing is cut.
 	width int
-	// spare are heads of columns that are left out before any is cut, the first one first.
-	spare []string
-	rows  [][]string
+	// optionalColumns are heads of columns that are left out before any is cut, the first one first.
+	optionalColumns []string
+	rows            [][]string
 }
 
 func newTable(w io.Writer, head ...string) *table {
@@ -31,10 +31,10 @@ func newTable(w io.Writer, head ...string) *table {
 	return t
 }
 
-func (t *table) row(cells ...any) {
+func (t *table) addRow(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, c := range cells {
-		text := strings.Join(strings.Fields(printable(fmt.Sprint(c))), " ")
+		text := strings.Join(strings.Fields(sanitize(fmt.Sprint(c))), " ")
 		if text == "" {
 			text = "-"
 		}
@@ -43,13 +43,13 @@ func (t *table) row(cells ...any) {
 	t.rows = append(t.rows, texts)
 }
 
-// gap is between two columns, in cells.
-const gap = 2
+// columnGap is between two columns, in cells.
+const columnGap = 2
 
-func (t *table) end() error {
-	columns := t.columns()
-	for _, head := range t.spare {
-		if excess(columns, t.width) <= 0 {
+func (t *table) flush() error {
+	columns := t.columnWidths()
+	for _, head := range t.optionalColumns {
+		if overflowWidth(columns, t.width) <= 0 {
 			break
 		}
 		i := slices.Index(t.rows[0], head)
@@ -58,14 +58,14 @@ func (t *table) end() error {
 		}
 		columns = slices.Delete(columns, i, i+1)
 	}
-	fit(columns, t.width)
+	shrinkColumns(columns, t.width)
 	var b strings.Builder
 	for _, row := range t.rows {
 		for i, text := range row {
-			text = cutText(text, columns[i])
+			text = truncateToWidth(text, columns[i])
 			b.WriteString(text)
 			if i < len(row)-1 {
-				b.WriteString(strings.Repeat(" ", columns[i]-uniseg.StringWidth(text)+gap))
+				b.WriteString(strings.Repeat(" ", columns[i]-uniseg.StringWidth(text)+columnGap))
 			}
 		}
 		b.WriteByte('\n')
@@ -75,8 +75,8 @@ func (t *table) end() error {
 	return err
 }
 
-// columns are the widths that the texts need, in cells.
-func (t *table) columns() []int {
+// columnWidths are the widths that the texts need, in cells.
+func (t *table) columnWidths() []int {
 	var columns []int
 	for _, row := range t.rows {
 		for i, text := range row {
@@ -89,34 +89,34 @@ func (t *table) columns() []int {
 	return columns
 }
 
-// excess is by how many cells a row is longer than a line; a width of 0 holds any.
-func excess(columns []int, width int) int {
+// overflowWidth is by how many cells a row is longer than a line; a width of 0 holds any.
+func overflowWidth(columns []int, width int) int {
 	if width == 0 {
 		return 0
 	}
-	n := gap*(len(columns)-1) - width
+	n := columnGap*(len(columns)-1) - width
 	for _, column := range columns {
 		n += column
 	}
 	return n
 }
 
-// leastColumn is the width to which a column is cut at most, in cells.
-const leastColumn = 8
+// minColumnWidth is the width to which a column is cut at most, in cells.
+const minColumnWidth = 8
 
-// fit makes the widest columns but the first narrower until all of them fit, or are narrow.
-func fit(columns []int, width int) {
+// shrinkColumns makes the widest columns but the first narrower until all of them fit, or are narrow.
+func shrinkColumns(columns []int, width int) {
 	if len(columns) < 2 {
 		return
 	}
 	for others := columns[1:]; ; {
-		over := excess(columns, width)
+		over := overflowWidth(columns, width)
 		widest := slices.Max(others)
-		if over <= 0 || widest <= leastColumn {
+		if over <= 0 || widest <= minColumnWidth {
 			return
 		}
 		// Down to the next one in width, so that the widest two end alike.
-		next := leastColumn
+		next := minColumnWidth
 		for _, n := range others {
 			if n < widest {
 				next = max(next, n)
@@ -127,8 +127,8 @@ func fit(columns []int, width int) {
 	}
 }
 
-// cutText shortens a text to so many cells of a terminal, with an ellipsis.
-func cutText(s string, cells int) string {
+// truncateToWidth shortens a text to so many cells of a terminal, with an ellipsis.
+func truncateToWidth(s string, cells int) string {
 	if uniseg.StringWidth(s) <= cells {
 		return s
 	}
@@ -158,15 +158,15 @@ func terminalWidth(w io.Writer) int {
 	return int(size.Col)
 }
 
-// fields writes "name  value" pairs, aligned, and nothing of them cut; empty values are
+// printFields writes "name  value" pairs, aligned, and nothing of them cut; empty values are
 // left out.
-func fields(w io.Writer, pairs ...any) error {
+func printFields(w io.Writer, pairs ...any) error {
 	t := newTable(w)
 	t.width = 0
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if text := fmt.Sprint(pairs[i+1]); text != "" {
-			t.row(pairs[i], text)
+			t.addRow(pairs[i], text)
 		}
 	}
-	return t.end()
+	return t.flush()
 }

@@ -34,9 +34,9 @@ func TestTableFitsTheTerminal(t *testing.T) {
 			var b bytes.Buffer
 			table := newTable(&b, "ID", "TYPE", "NOTE")
 			table.width = tt.width
-			table.row(1, "email.send", long)
-			table.row(100, "日本語", "e\u0301")
-			if err := table.end(); err != nil {
+			table.addRow(1, "email.send", long)
+			table.addRow(100, "日本語", "e\u0301")
+			if err := table.flush(); err != nil {
 				t.Fatal(err)
 			}
 			if got := strings.ReplaceAll(b.String(), "e\u0301", "é"); got != tt.want {
@@ -61,7 +61,7 @@ func TestMembersTable_narrow(t *testing.T) {
 		var b bytes.Buffer
 		table := membersTable(&b, members, time.Now())
 		table.width = width
-		if err := table.end(); err != nil {
+		if err := table.flush(); err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(b.String()) {
@@ -75,7 +75,7 @@ func TestMembersTable_narrow(t *testing.T) {
 	}
 }
 
-func TestCutText(t *testing.T) {
+func TestTruncateToWidth(t *testing.T) {
 	for _, tt := range []struct {
 		text  string
 		cells int
@@ -87,7 +87,7 @@ func TestCutText(t *testing.T) {
 		{"日本語", 4, "日…"},
 		{"👩‍👩‍👧‍👦abc", 3, "👩‍👩‍👧‍👦…"},
 	} {
-		if got := cutText(tt.text, tt.cells); got != tt.want {
+		if got := truncateToWidth(tt.text, tt.cells); got != tt.want {
 			t.Errorf("%q in %d cells: %q, want %q", tt.text, tt.cells, got, tt.want)
 		}
 	}

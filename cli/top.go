@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// topSilence is how long a node may say nothing before another connection is tried. One that lives sends
+// topIdleTimeout is how long a node may say nothing before another connection is tried. One that lives sends
 // something every five seconds.
-const topSilence = 12 * time.Second
+const topIdleTimeout = 12 * time.Second
 
-func newTop(a *app) *cobra.Command {
+func newTopCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top",
 		Short: "Watch rates, backlog, agents and nodes in the terminal",
@@ -23,25 +23,25 @@ func newTop(a *app) *cobra.Command {
 the last hour, and the jobs by type. Without a terminal, or with --json, it is written once.
 
 Keys: s sorts the types by another column; arrows, j, k, PgUp and PgDn scroll; q quits.`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
-			data, err := readTop(cmd.Context(), c)
+			data, err := fetchTopSnapshot(cmd.Context(), c)
 			if err != nil {
 				return err
 			}
-			v := &topView{topData: data, scoped: a.scoped}
+			v := &topView{topSnapshot: data, rewriteHint: a.rewriteHint}
 			switch {
 			case a.json:
-				return a.document(data)
+				return a.printJSON(data)
 			case !isTerminal(a.out):
-				for _, line := range append(v.summary(0, mostAttention), v.types(0)...) {
+				for _, line := range append(v.summaryLines(0, maxAttentionItems), v.typeLines(0)...) {
 					a.printf("%s\n", line.text)
 				}
-				return a.unwritten()
+				return a.outputError()
 			}
 			screen, err := tcell.NewScreen()
 			if err == nil {
@@ -56,15 +56,15 @@ Keys: s sorts the types by another column; arrows, j, k, PgUp and PgDn scroll; q
 	}
 }
 
-// topData is one reading of all that is shown.
-type topData struct {
+// topSnapshot is one reading of all that is shown.
+type topSnapshot struct {
 	At       time.Time        `json:"at"`
 	Overview *client.Overview `json:"overview"`
 	Stats    *client.Stats    `json:"stats"`
 	Cluster  *client.Cluster  `json:"cluster"`
 }
 
-func readTop(ctx context.Context, c *client.Client) (d topData, err error) {
+func fetchTopSnapshot(ctx context.Context, c *client.Client) (d topSnapshot, err error) {
 	d.At = time.Now()
 	if d.Overview, err = c.Overview(ctx); err != nil {
 		return d, err
@@ -78,20 +78,20 @@ func readTop(ctx context.Context, c *client.Client) (d topData, err error) {
 
 // topUpdate is a new reading, or why there is none.
 type topUpdate struct {
-	data topData
+	data topSnapshot
 	err  error
 }
 
-// followTop sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
-func followTop(ctx context.Context, c *client.Client, updates chan<- topUpdate) {
+// streamTopUpdates sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
+func streamTopUpdates(ctx context.Context, c *client.Client, updates chan<- topUpdate) {
 	for ctx.Err() == nil {
 		connection, cancel := context.WithCancelCause(ctx)
-		silence := time.AfterFunc(topSilence, func() { cancel(fmt.Errorf("no answer for %s", topSilence)) })
+		silence := time.AfterFunc(topIdleTimeout, func() { cancel(fmt.Errorf("no answer for %s", topIdleTimeout)) })
 		for _, err := range c.Changes(connection, time.Second) {
-			silence.Reset(topSilence)
+			silence.Reset(topIdleTimeout)
 			u := topUpdate{err: err}
 			if err == nil {
-				u.data, u.err = readTop(connection, c)
+				u.data, u.err = fetchTopSnapshot(connection, c)
 			}
 			select {
 			case updates <- u:
@@ -114,13 +114,13 @@ func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	updates := make(chan topUpdate) // the sender waits for the screen
-	following.Go(func() { followTop(ctx, c, updates) })
+	following.Go(func() { streamTopUpdates(ctx, c, updates) })
 	tick := time.NewTicker(time.Second) // what is shown grows older
 	defer tick.Stop()
 	for {
 		width, height := screen.Size()
 		screen.Clear()
-		for y, line := range v.page(width, height, time.Now()) {
+		for y, line := range v.render(width, height, time.Now()) {
 			screen.PutStrStyled(0, y, line.text, line.style)
 		}
 		screen.Show()
@@ -130,7 +130,7 @@ func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client
 		case <-tick.C:
 		case u := <-updates:
 			if v.err = u.err; u.err == nil {
-				v.topData = u.data
+				v.topSnapshot = u.data
 			}
 		case event := <-screen.EventQ():
 			switch e := event.(type) {
@@ -139,7 +139,7 @@ func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client
 			case *tcell.EventError:
 				return fmt.Errorf("read the terminal: %w", e)
 			case *tcell.EventKey:
-				if v.press(e) {
+				if v.handleKey(e) {
 					return nil
 				}
 			}
@@ -147,21 +147,21 @@ func (v *topView) run(ctx context.Context, screen tcell.Screen, c *client.Client
 	}
 }
 
-// press acts on a key, and reports whether it quits.
-func (v *topView) press(e *tcell.EventKey) bool {
+// handleKey acts on a key, and reports whether it quits.
+func (v *topView) handleKey(e *tcell.EventKey) bool {
 	switch key, text := e.Key(), e.Str(); {
 	case text == "q", key == tcell.KeyEscape, key == tcell.KeyCtrlC:
 		return true
 	case text == "s":
-		v.order, v.first = (v.order+1)%len(topOrders), 0
+		v.sortIndex, v.scrollOffset = (v.sortIndex+1)%len(topSortOrders), 0
 	case text == "j", key == tcell.KeyDown:
-		v.first++
+		v.scrollOffset++
 	case text == "k", key == tcell.KeyUp:
-		v.first--
+		v.scrollOffset--
 	case key == tcell.KeyPgDn:
-		v.first += v.shown
+		v.scrollOffset += v.visibleRows
 	case key == tcell.KeyPgUp:
-		v.first -= v.shown
+		v.scrollOffset -= v.visibleRows
 	}
 	return false
 }

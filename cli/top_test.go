@@ -17,27 +17,27 @@ import (
 )
 
 // setupTop returns a node with three types of jobs, and a view of it. The node has one more agent at each reading.
-func setupTop(t *testing.T) (*bundle, *client.Client, *topView) {
+func setupTop(t *testing.T) (*fixture, *client.Client, *topView) {
 	t.Helper()
-	b := setup(t)
+	b := newFixture(t)
 	var agents atomic.Int32
 	b.mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = fmt.Fprintf(w, `{"agents":{"ready":%d,"slots":8},"attention":[{"kind":"dead_letters","count":2}],
 			"minutes":[{},{"completed":1},{"completed":1200,"failed":2,"started":9,"longest_wait":"250ms"}]}`, agents.Add(1))
 	})
-	b.answer("GET /v1/stats", http.StatusOK, `{"counts":{"pending":7,"running":3},"completed_last_minute":1200,"types":[
+	b.respond("GET /v1/stats", http.StatusOK, `{"counts":{"pending":7,"running":3},"completed_last_minute":1200,"types":[
 		{"type":"mail","counts":{"running":3}},{"type":"report","counts":{"pending":5}},{"type":"scan","counts":{"pending":2}}]}`)
-	b.answer("GET /v1/cluster", http.StatusOK, `{"leader":"n1","servers":[{},{},{}],"members":[{"id":"n1","state":"ready"},{"id":"n2","state":"silent"}]}`)
+	b.respond("GET /v1/cluster", http.StatusOK, `{"leader":"n1","servers":[{},{},{}],"members":[{"id":"n1","state":"ready"},{"id":"n2","state":"silent"}]}`)
 	c, err := client.New(client.Config{Addr: b.url})
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := readTop(t.Context(), c)
+	data, err := fetchTopSnapshot(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b, c, &topView{topData: data, scoped: strings.Clone}
+	return b, c, &topView{topSnapshot: data, rewriteHint: strings.Clone}
 }
 
 func TestTopWithoutTerminal(t *testing.T) {
@@ -66,7 +66,7 @@ func TestTopFitsAnyScreen(t *testing.T) {
 	_, _, v := setupTop(t)
 	for width := 1; width < 90; width += 4 {
 		for height := range 18 {
-			page := v.page(width, height, v.At)
+			page := v.render(width, height, v.At)
 			for _, line := range page {
 				if len(page) != height || uniseg.StringWidth(line.text) > width {
 					t.Fatalf("%d×%d has %d lines, and %q", width, height, len(page), line.text)
@@ -79,30 +79,30 @@ func TestTopFitsAnyScreen(t *testing.T) {
 func TestTopKeys(t *testing.T) {
 	_, _, v := setupTop(t)
 	for i, tt := range []struct{ key, want string }{{"k", "report"}, {"j", "scan"}, {"j", "mail"}, {"j", "mail"}, {"k", "scan"}, {"s", "mail"}} {
-		v.press(tcell.NewEventKey(tcell.KeyRune, tt.key, tcell.ModNone))
-		if got := v.page(80, 13, v.At)[11].text; !strings.HasPrefix(got, tt.want) {
+		v.handleKey(tcell.NewEventKey(tcell.KeyRune, tt.key, tcell.ModNone))
+		if got := v.render(80, 13, v.At)[11].text; !strings.HasPrefix(got, tt.want) {
 			t.Errorf("after key %d, %s, the one row is %q, want %s", i, tt.key, got, tt.want)
 		}
 	}
 }
 
-// watchedScreen hands over the text of each frame.
-type watchedScreen struct {
+// recordingScreen hands over the text of each frame.
+type recordingScreen struct {
 	tcell.Screen
-	shown func(text string)
+	frames func(text string)
 }
 
-func (s watchedScreen) Show() {
+func (s recordingScreen) Show() {
 	var text strings.Builder
 	width, height := s.Size()
 	for i := range width * height {
 		cell, _, _ := s.Get(i%width, i/width)
 		text.WriteString(cell)
 	}
-	s.shown(text.String())
+	s.frames(text.String())
 }
 
-func TestTopOutlastsAnOutage(t *testing.T) {
+func TestTopReconnectsAfterOutage(t *testing.T) {
 	b, c, v := setupTop(t)
 	var back atomic.Bool
 	b.mux.HandleFunc("GET /v1/changes", func(w http.ResponseWriter, r *http.Request) {
@@ -126,7 +126,7 @@ func TestTopOutlastsAnOutage(t *testing.T) {
 	defer screen.Fini()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	err = v.run(ctx, watchedScreen{screen, func(text string) {
+	err = v.run(ctx, recordingScreen{screen, func(text string) {
 		switch old := strings.Contains(text, "old, reconnecting"); {
 		case old && strings.Contains(text, "1 ready"):
 			back.Store(true)

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// mostAttention is how many things that need a person a node names.
-	mostAttention = 100
-	// topStale is the age from which a reading is marked as old.
-	topStale = 7 * time.Second
+	// maxAttentionItems is how many things that need a person a node names.
+	maxAttentionItems = 100
+	// topStaleAfter is the age from which a reading is marked as old.
+	topStaleAfter = 7 * time.Second
 )
 
 // topView lays out a reading as lines of text.
 type topView struct {
-	topData
+	topSnapshot
 	// err is why there is no newer reading.
 	err error
-	// scoped adds the namespace to the commands in a text.
-	scoped func(string) string
-	// order is an index of topOrders. Of the types, shown are on the screen, from first on.
-	order, first, shown int
+	// rewriteHint adds the namespace to the commands in a text.
+	rewriteHint func(string) string
+	// sortIndex is an index of topSortOrders. Of the types, shown are on the screen, from first on.
+	sortIndex, scrollOffset, visibleRows int
 }
 
 type topLine struct {
@@ -36,8 +36,8 @@ type topLine struct {
 	style tcell.Style
 }
 
-// topOrders are the ways to sort types, the largest first.
-var topOrders = []struct {
+// topSortOrders are the ways to sort types, the largest first.
+var topSortOrders = []struct {
 	name string
 	of   func(client.TypeStats) int64
 }{
@@ -47,50 +47,50 @@ var topOrders = []struct {
 	{"failed", func(t client.TypeStats) int64 { return t.FailedLastMinute }},
 }
 
-// page returns the lines of a screen, and keeps the scrolling within the types that there are.
-func (v *topView) page(width, height int, now time.Time) []topLine {
+// render returns the lines of a screen, and keeps the scrolling within the types that there are.
+func (v *topView) render(width, height int, now time.Time) []topLine {
 	if height < 1 {
 		return nil
 	}
-	table := v.types(width)
-	all := append(v.summary(width, height/5), table[0])
+	table := v.typeLines(width)
+	all := append(v.summaryLines(width, height/5), table[0])
 	rows := table[1:]
-	v.shown = min(max(height-1-len(all), 0), len(rows))
-	v.first = min(max(v.first, 0), len(rows)-v.shown)
+	v.visibleRows = min(max(height-1-len(all), 0), len(rows))
+	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleRows)
 	page := make([]topLine, height)
-	copy(page, append(all, rows[v.first:v.first+v.shown]...))
-	page[height-1] = v.status(now)
+	copy(page, append(all, rows[v.scrollOffset:v.scrollOffset+v.visibleRows]...))
+	page[height-1] = v.statusLine(now)
 	for i := range page {
-		page[i].text = cutText(page[i].text, width)
+		page[i].text = truncateToWidth(page[i].text, width)
 	}
 	return page
 }
 
-// status is the last line: the keys, or how old the reading is.
-func (v *topView) status(now time.Time) topLine {
-	if v.err != nil || now.Sub(v.At) > topStale {
-		text := fmt.Sprintf("this is %s old, reconnecting", age(job.TimeOf(v.At), now))
+// statusLine is the last line: the keys, or how old the reading is.
+func (v *topView) statusLine(now time.Time) topLine {
+	if v.err != nil || now.Sub(v.At) > topStaleAfter {
+		text := fmt.Sprintf("this is %s old, reconnecting", formatAge(job.TimeOf(v.At), now))
 		if v.err != nil {
-			text += ": " + strings.Join(strings.Fields(printable(v.err.Error())), " ")
+			text += ": " + strings.Join(strings.Fields(sanitize(v.err.Error())), " ")
 		}
 		return topLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		topOrders[v.order].name, v.shown, count(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
+		topSortOrders[v.sortIndex].name, v.visibleRows, pluralize(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
 	return topLine{text, tcell.StyleDefault.Dim(true)}
 }
 
-// summary is all above the types, with up to most things that need a person. A width of 0 holds anything.
-func (v *topView) summary(width, most int) (all []topLine) {
+// summaryLines is all above the types, with up to most things that need a person. A width of 0 holds anything.
+func (v *topView) summaryLines(width, most int) (all []topLine) {
 	add := func(c color.Color, format string, args ...any) {
-		all = append(all, topLine{printable(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
+		all = append(all, topLine{sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
 	}
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, look := nodesText(v.Cluster)
 	add(look, "nodes      %s", nodes)
-	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, count(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
+	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, pluralize(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
-		thousands(jobs[job.Dispatched]+jobs[job.Running]), thousands(jobs[job.Pending]), thousands(jobs[job.Scheduled]))
+		formatThousands(jobs[job.Dispatched]+jobs[job.Running]), formatThousands(jobs[job.Pending]), formatThousands(jobs[job.Scheduled]))
 	all = append(all, topLine{})
 
 	const beside = 26 // cells for the name and the figure
@@ -106,9 +106,9 @@ func (v *topView) summary(width, most int) (all []topLine) {
 			wait = m.LongestWait
 		}
 	}
-	add(color.Green, "completed  %-14s %s", thousands(v.Stats.CompletedLastMinute)+"/min", sparkline(done))
-	add(color.Red, "failed     %-14s %s", thousands(v.Stats.FailedLastMinute)+"/min", sparkline(failed))
-	add(color.Teal, "max wait   %-14s %s", took(wait.Duration()), sparkline(waits))
+	add(color.Green, "completed  %-14s %s", formatThousands(v.Stats.CompletedLastMinute)+"/min", sparkline(done))
+	add(color.Red, "failed     %-14s %s", formatThousands(v.Stats.FailedLastMinute)+"/min", sparkline(failed))
+	add(color.Teal, "max wait   %-14s %s", formatElapsed(wait.Duration()), sparkline(waits))
 	all = append(all, topLine{})
 
 	for i, x := range v.Overview.Attention {
@@ -116,7 +116,7 @@ func (v *topView) summary(width, most int) (all []topLine) {
 			add(color.Olive, "! and %d more", len(v.Overview.Attention)-i)
 			break
 		}
-		add(color.Olive, "! %s", v.scoped(attentionText(x)))
+		add(color.Olive, "! %s", v.rewriteHint(attentionText(x)))
 	}
 	if len(v.Overview.Attention) > 0 {
 		all = append(all, topLine{})
@@ -124,16 +124,16 @@ func (v *topView) summary(width, most int) (all []topLine) {
 	return all
 }
 
-// types is the table of types, with its head.
-func (v *topView) types(width int) (all []topLine) {
-	of := topOrders[v.order].of
+// typeLines is the table of types, with its head.
+func (v *topView) typeLines(width int) (all []topLine) {
+	of := topSortOrders[v.sortIndex].of
 	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b client.TypeStats) int {
 		return cmp.Or(cmp.Compare(of(b), of(a)), cmp.Compare(a.Type, b.Type))
 	})
 	var text strings.Builder
-	t := typesTable(&text, sorted, v.At)
-	t.width, t.spare = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
-	_ = t.end() // a Builder takes everything
+	t := typeStatsTable(&text, sorted, v.At)
+	t.width, t.optionalColumns = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
+	_ = t.flush() // a Builder takes everything
 	for line := range strings.Lines(text.String()) {
 		all = append(all, topLine{text: strings.TrimSuffix(line, "\n")})
 	}
@@ -156,12 +156,12 @@ func nodesText(c *client.Cluster) (string, color.Color) {
 }
 
 func attentionText(x client.Attention) string {
-	jobs := count(x.Count, "job")
+	jobs := pluralize(x.Count, "job")
 	switch x.Kind {
 	case "agents_away":
-		return count(x.Count, "agent") + " vanished: `orrery agents`"
+		return pluralize(x.Count, "agent") + " vanished: `orrery agents`"
 	case "approvals":
-		return count(x.Count, "run") + " waiting for approval: `orrery run ls`"
+		return pluralize(x.Count, "run") + " waiting for approval: `orrery run ls`"
 	case "certificate":
 		return "the TLS certificate of the node expires soon, or has expired"
 	case "dead_letters":

@@ -14,23 +14,23 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newTwin(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newTwinCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "twin",
 		Aliases: []string{"twins"},
 		Short:   "Say what agents should be, and see what they say they are",
 		Long: `Each agent has a twin: the state that is desired, and the one that it reports. A change
 reaches the agent at once, or when it comes back.`,
 	})
-	cmd.AddCommand(newTwinLs(a), newTwinShow(a), newTwinSet(a), newTwinDiff(a), newTwinRm(a))
+	cmd.AddCommand(newTwinLsCmd(a), newTwinShowCmd(a), newTwinSetCmd(a), newTwinDiffCmd(a), newTwinRmCmd(a))
 	return cmd
 }
 
-func newTwinLs(a *app) *cobra.Command {
+func newTwinLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List twins, and whether the agents are as desired", Args: nothing(),
+		Use: "ls", Aliases: []string{"list"}, Short: "List twins, and whether the agents are as desired", Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -39,7 +39,7 @@ func newTwinLs(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return lines(a, twins)
+				return printJSONLines(a, twins)
 			case len(twins) == 0:
 				a.notef("no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one\n")
 				return nil
@@ -51,18 +51,18 @@ func newTwinLs(a *app) *cobra.Command {
 				if x.Differs {
 					as = "no"
 				}
-				t.row(x.Agent, as, orDash(x.Desired), orDash(x.Reported), orDash(x.Seen), age(x.Changed, now), x.Error)
+				t.addRow(x.Agent, as, numberOrEmpty(x.Desired), numberOrEmpty(x.Reported), numberOrEmpty(x.Seen), formatAge(x.Changed, now), x.Error)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }
 
-func newTwinShow(a *app) *cobra.Command {
+func newTwinShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "show AGENT", Short: "Show what an agent should be, and what it says it is", Args: takes(1, 1, "the id of an agent"),
+		Use: "show AGENT", Short: "Show what an agent should be, and what it says it is", Args: argRange(1, 1, "the id of an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -77,14 +77,14 @@ func newTwinShow(a *app) *cobra.Command {
 
 func (a *app) showTwin(t *client.Twin) error {
 	if a.json {
-		return a.document(t)
+		return a.printJSON(t)
 	}
 	now := time.Now()
 	version := func(s *job.TwinState) string {
 		if s.Version == 0 {
 			return "none"
 		}
-		text := fmt.Sprintf("version %d, %s", s.Version, moment(s.UpdatedAt, now))
+		text := fmt.Sprintf("version %d, %s", s.Version, formatTimestamp(s.UpdatedAt, now))
 		if s.UpdatedBy != "" {
 			text += " by " + s.UpdatedBy
 		}
@@ -98,14 +98,14 @@ func (a *app) showTwin(t *client.Twin) error {
 	if t.SeenVersion != 0 {
 		seen = fmt.Sprintf("version %d", t.SeenVersion)
 	}
-	err := fields(a.out, "agent", t.Agent, "as desired", as, "desired", version(&t.Desired), "seen", seen, "reported", version(&t.Reported), "error", t.Error)
-	a.block("desired", pretty(t.Desired.State))
-	a.block("reported", pretty(t.Reported.State))
-	a.block("differs", pretty(t.Difference))
+	err := printFields(a.out, "agent", t.Agent, "as desired", as, "desired", version(&t.Desired), "seen", seen, "reported", version(&t.Reported), "error", t.Error)
+	a.printSection("desired", indentJSON(t.Desired.State))
+	a.printSection("reported", indentJSON(t.Reported.State))
+	a.printSection("differs", indentJSON(t.Difference))
 	return err
 }
 
-func newTwinSet(a *app) *cobra.Command {
+func newTwinSetCmd(a *app) *cobra.Command {
 	var replace, dry bool
 	var selector string
 	var when client.Precondition
@@ -119,7 +119,7 @@ object can be given instead of fields, or - to read one from standard input.`,
   orrery twin set pump-7 mode=null
   orrery twin set pump-7 --replace '{"mode":"day"}'
   orrery twin set --select group=pumps fan.speed=3`,
-		Args: takes(1, -1, "the id of an agent, and what to change"),
+		Args: argRange(1, -1, "the id of an agent, and what to change"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if selector != "" {
 				if replace || when.Revision != 0 {
@@ -130,11 +130,11 @@ object can be given instead of fields, or - to read one from standard input.`,
 			if len(args) < 2 {
 				return usagef("name an agent, or choose some with --select, and say what to change")
 			}
-			patch, err := a.twinPatch(args[1:])
+			patch, err := a.parseTwinPatch(args[1:])
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -147,7 +147,7 @@ object can be given instead of fields, or - to read one from standard input.`,
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(t)
+				return a.printJSON(t)
 			}
 			a.printf("agent %s: version %d is desired\n", t.Agent, t.Desired.Version)
 			return nil
@@ -155,30 +155,30 @@ object can be given instead of fields, or - to read one from standard input.`,
 	}
 	cmd.Flags().BoolVar(&replace, "replace", false, "what is given is all that is desired")
 	cmd.Flags().Uint64Var(&when.Revision, "if-version", 0, "only when the desired state has this `version`")
-	cmd.Flags().StringVar(&selector, "select", "", selectHelp)
+	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --select, only show which agents it would be")
 	return cmd
 }
 
 // setTwins changes what all agents should be that a selector takes.
 func (a *app) setTwins(ctx context.Context, selector string, dry bool, args []string) error {
-	patch, err := a.twinPatch(args)
+	patch, err := a.parseTwinPatch(args)
 	if err != nil {
 		return err
 	}
-	c, err := a.client()
+	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
 	s := c.AgentsBy(selector)
 	s.DryRun = dry
-	return a.instructMany(ctx, s, func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+	return a.applyToSelectedAgents(ctx, s, func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
 		return s.PatchDesired(ctx, patch)
 	})
 }
 
-// twinPatch reads a merge patch: an object, - for one on standard input, or fields.
-func (a *app) twinPatch(args []string) (job.JSON, error) {
+// parseTwinPatch reads a merge patch: an object, - for one on standard input, or fields.
+func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 	text := job.JSON(args[0])
 	if len(args) == 1 && args[0] == "-" {
 		var err error
@@ -190,9 +190,9 @@ func (a *app) twinPatch(args []string) (job.JSON, error) {
 		for _, arg := range args {
 			name, value, ok := strings.Cut(arg, "=")
 			if !ok || name == "" {
-				return nil, usagef("%q is not FIELD=VALUE", clipText(arg, 40))
+				return nil, usagef("%q is not FIELD=VALUE", truncate(arg, 40))
 			}
-			if err := setField(fields, strings.Split(name, "."), value); err != nil {
+			if err := setNestedField(fields, strings.Split(name, "."), value); err != nil {
 				return nil, err
 			}
 		}
@@ -207,8 +207,8 @@ func (a *app) twinPatch(args []string) (job.JSON, error) {
 	return text, nil
 }
 
-// setField puts a value into an object, at a path.
-func setField(in map[string]any, path []string, value string) error {
+// setNestedField puts a value into an object, at a path.
+func setNestedField(in map[string]any, path []string, value string) error {
 	for _, name := range path[:len(path)-1] {
 		next, ok := in[name].(map[string]any)
 		if !ok && in[name] != nil {
@@ -231,11 +231,11 @@ func setField(in map[string]any, path []string, value string) error {
 	return nil
 }
 
-func newTwinDiff(a *app) *cobra.Command {
+func newTwinDiffCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "diff AGENT", Short: "Show where an agent is not as desired", Args: takes(1, 1, "the id of an agent"),
+		Use: "diff AGENT", Short: "Show where an agent is not as desired", Args: argRange(1, 1, "the id of an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -244,23 +244,23 @@ func newTwinDiff(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(t.Difference)
+				return a.printJSON(t.Difference)
 			case t.Difference == nil:
 				a.notef("agent %s is as desired\n", t.Agent)
 				return nil
 			}
 			table := newTable(a.out, "FIELD", "REPORTED", "DESIRED")
-			differences(table, "", t.Reported.State, t.Difference)
-			return table.end()
+			addTwinDiffRows(table, "", t.Reported.State, t.Difference)
+			return table.flush()
 		},
 	}
 }
 
-// differences has a line for each value that is not reported as it is desired.
-func differences(t *table, at string, reported, desired job.JSON) {
+// addTwinDiffRows has a line for each value that is not reported as it is desired.
+func addTwinDiffRows(t *table, at string, reported, desired job.JSON) {
 	var is, want map[string]job.JSON
 	if json.Unmarshal(desired, &want) != nil || len(want) == 0 {
-		t.row(at, string(reported), string(desired))
+		t.addRow(at, string(reported), string(desired))
 		return
 	}
 	_ = json.Unmarshal(reported, &is) // what is no object has no fields
@@ -270,20 +270,20 @@ func differences(t *table, at string, reported, desired job.JSON) {
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		differences(t, strings.TrimPrefix(at+"."+name, "."), is[name], want[name])
+		addTwinDiffRows(t, strings.TrimPrefix(at+"."+name, "."), is[name], want[name])
 	}
 }
 
-func newTwinRm(a *app) *cobra.Command {
+func newTwinRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm AGENT...", Aliases: []string{"delete"}, Short: "Forget what agents should be, and what they said they are",
-		Args: takes(1, -1, "the ids of agents"),
+		Args: argRange(1, -1, "the ids of agents"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, agent string) error {
 				if err := c.DeleteTwin(ctx, agent); err != nil {
 					return err
 				}
-				a.done("agent %s has no twin any more\n", agent)
+				a.printStatus("agent %s has no twin any more\n", agent)
 				return nil
 			})
 		},

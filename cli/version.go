@@ -25,8 +25,8 @@ func version() string {
 	return info.Main.Version
 }
 
-// revision is the commit that the program was built from, "" when unknown.
-func revision() (rev string, modified bool) {
+// vcsRevision is the commit that the program was built from, "" when unknown.
+func vcsRevision() (rev string, modified bool) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return "", false
@@ -47,10 +47,10 @@ func versionLine() string {
 	return fmt.Sprintf("orrery %s, %s, %s/%s\n", version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// versionFlag adds --version to the root. Cobra's own one with words of ours is a text
+// registerVersionFlag adds --version to the root. Cobra's own one with words of ours is a text
 // template, and a program that can execute one keeps every exported method of every
 // type that it has: 4 MB of them.
-func versionFlag(a *app, root *cobra.Command) {
+func registerVersionFlag(a *app, root *cobra.Command) {
 	show := root.Flags().Bool("version", false, "show the version of this program")
 	otherwise := root.RunE
 	root.RunE = func(cmd *cobra.Command, args []string) error {
@@ -62,13 +62,13 @@ func versionFlag(a *app, root *cobra.Command) {
 	}
 }
 
-func newVersion(a *app) *cobra.Command {
+func newVersionCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Show the version of this program",
-		Args:  nothing(),
+		Args:  noArgs(),
 		RunE: func(*cobra.Command, []string) error {
-			rev, modified := revision()
+			rev, modified := vcsRevision()
 			v := struct {
 				Version  string `json:"version"`
 				Revision string `json:"revision,omitempty"`
@@ -77,7 +77,7 @@ func newVersion(a *app) *cobra.Command {
 				Platform string `json:"platform"`
 			}{version(), rev, modified, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
 			if a.json {
-				return a.document(v)
+				return a.printJSON(v)
 			}
 			a.printf("%s", versionLine())
 			return nil

@@ -16,8 +16,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func newWorkflow(a *app) *cobra.Command {
-	cmd := isGroup(&cobra.Command{
+func newWorkflowCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
 		Use:     "workflow",
 		Aliases: []string{"workflows", "wf"},
 		Short:   "Set, check and run workflows",
@@ -26,7 +26,7 @@ side by side, or for many items, with conditions, approvals and ways back. A run
 execution of it, see "orrery run".`,
 	})
 	cmd.AddCommand(
-		newWorkflowApply(a), newWorkflowLs(a), newWorkflowShow(a), newWorkflowValidate(a), newWorkflowGraph(a), newWorkflowRun(a), newWorkflowTest(a), newWorkflowVersions(a), newWorkflowDiff(a), newWorkflowRm(a),
+		newWorkflowApplyCmd(a), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a), newWorkflowRmCmd(a),
 	)
 	return cmd
 }
@@ -43,7 +43,7 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 		info, err := os.Stat(path)
 		if path != "-" && err == nil && info.IsDir() {
 			inside, err := filepath.Glob(filepath.Join(path, "*.y*ml"))
-			inside = slices.DeleteFunc(inside, func(name string) bool { return strings.HasSuffix(name, casesEnding) })
+			inside = slices.DeleteFunc(inside, func(name string) bool { return strings.HasSuffix(name, testFileSuffix) })
 			if err != nil || len(inside) == 0 {
 				return nil, usagef("the folder %s has no .yaml files", path)
 			}
@@ -63,7 +63,7 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 			return nil, err
 		}
 		f := workflowFile{path: path, source: source}
-		if f.name = declaredName(source); f.name == "" && path != "-" {
+		if f.name = declaredWorkflowName(source); f.name == "" && path != "-" {
 			f.name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 		}
 		list = append(list, f)
@@ -71,8 +71,8 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 	return list, nil
 }
 
-// declaredName returns the name in a definition, or "" if there is none. The server reports errors.
-func declaredName(source []byte) string {
+// declaredWorkflowName returns the name in a definition, or "" if there is none. The server reports errors.
+func declaredWorkflowName(source []byte) string {
 	docs, _ := yamldoc.Read(source, yamldoc.DefaultLimits())
 	if len(docs) == 0 || docs[0].Content[0].Kind != yaml.MappingNode {
 		return ""
@@ -96,10 +96,10 @@ func (a *app) checkWorkflow(cmd *cobra.Command, c *client.Client, f *workflowFil
 		fmt.Fprintf(&b, "%s:%d:%d: %s\n", f.path, p.Line, p.Column, p.Message)
 	}
 	a.notef("%s", b.String())
-	return check, failuref("", "%s has %s", f.path, count(int64(len(check.Problems)), "problem"))
+	return check, failuref("", "%s has %s", f.path, pluralize(int64(len(check.Problems)), "problem"))
 }
 
-func newWorkflowApply(a *app) *cobra.Command {
+func newWorkflowApplyCmd(a *app) *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
@@ -109,7 +109,7 @@ version of its workflow; one that is there as the file has it is left alone. Whe
 wrong, none is set.`,
 		Example: `  orrery workflow apply -f deploy.yaml
   orrery workflow apply -f workflows/`,
-		Args: nothing(),
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(files) == 0 {
 				return usagef("which file? Give -f FILE, a folder, or -f - for stdin")
@@ -118,7 +118,7 @@ wrong, none is set.`,
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -137,7 +137,7 @@ wrong, none is set.`,
 				case err != nil:
 					return fmt.Errorf("workflow %s: %w", f.name, err)
 				case a.json:
-					if err := a.line(w); err != nil {
+					if err := a.printJSONLine(w); err != nil {
 						return err
 					}
 				case before != nil && before.Version == w.Version:
@@ -154,24 +154,24 @@ wrong, none is set.`,
 	return cmd
 }
 
-func newWorkflowValidate(a *app) *cobra.Command {
+func newWorkflowValidateCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "validate FILE...",
 		Short: "Say what is wrong with definitions, without setting them",
-		Args:  takes(1, -1, "files with definitions, or - for stdin"),
+		Args:  argRange(1, -1, "files with definitions, or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list, err := a.readWorkflows(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
 			for i := range list {
 				check, err := a.checkWorkflow(cmd, c, &list[i])
 				if check != nil && a.json {
-					if err := a.line(check); err != nil {
+					if err := a.printJSONLine(check); err != nil {
 						return err
 					}
 				}
@@ -179,7 +179,7 @@ func newWorkflowValidate(a *app) *cobra.Command {
 					return err
 				}
 				if !a.json {
-					a.printf("%s is good: %s\n", list[i].path, count(int64(len(check.Steps)), "step"))
+					a.printf("%s is good: %s\n", list[i].path, pluralize(int64(len(check.Steps)), "step"))
 				}
 			}
 			return nil
@@ -187,14 +187,14 @@ func newWorkflowValidate(a *app) *cobra.Command {
 	}
 }
 
-func newWorkflowLs(a *app) *cobra.Command {
+func newWorkflowLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List workflows",
-		Args:    nothing(),
+		Args:    noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -206,12 +206,12 @@ func newWorkflowLs(a *app) *cobra.Command {
 				}
 				n++
 				if a.json {
-					if err := a.line(w); err != nil {
+					if err := a.printJSONLine(w); err != nil {
 						return err
 					}
 					continue
 				}
-				t.row(w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed]+w.Runs[job.RunTimedOut], age(w.UpdatedAt, now), w.Description)
+				t.addRow(w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed]+w.Runs[job.RunTimedOut], formatAge(w.UpdatedAt, now), w.Description)
 			}
 			if a.json {
 				return nil
@@ -220,25 +220,25 @@ func newWorkflowLs(a *app) *cobra.Command {
 				a.notef("no workflows; `orrery workflow apply -f FILE` sets one\n")
 				return nil
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }
 
-// versionOfFlag has a command take the version of a definition.
-func versionOfFlag(cmd *cobra.Command) *int {
+// registerWorkflowVersionFlag has a command take the version of a definition.
+func registerWorkflowVersionFlag(cmd *cobra.Command) *int {
 	return cmd.Flags().Int("version", 0, "an older `version` of the definition (default the newest)")
 }
 
-func newWorkflowShow(a *app) *cobra.Command {
+func newWorkflowShowCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show the definition of a workflow",
-		Args:  takes(1, 1, "the name of a workflow"),
+		Args:  argRange(1, 1, "the name of a workflow"),
 	}
-	version := versionOfFlag(cmd)
+	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := a.client()
+		c, err := a.newClient()
 		if err != nil {
 			return err
 		}
@@ -247,23 +247,23 @@ func newWorkflowShow(a *app) *cobra.Command {
 		case err != nil:
 			return err
 		case a.json:
-			return a.document(w)
+			return a.printJSON(w)
 		}
 		a.printf("%s", strings.TrimSuffix(w.Source, "\n")+"\n")
-		return a.unwritten()
+		return a.outputError()
 	}
 	return cmd
 }
 
-func newWorkflowGraph(a *app) *cobra.Command {
+func newWorkflowGraphCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "graph NAME|FILE",
 		Short: "Draw the steps of a workflow",
-		Args:  takes(1, 1, "the name of a workflow, or a file with a definition"),
+		Args:  argRange(1, 1, "the name of a workflow, or a file with a definition"),
 	}
-	version := versionOfFlag(cmd)
+	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := a.client()
+		c, err := a.newClient()
 		if err != nil {
 			return err
 		}
@@ -286,21 +286,21 @@ func newWorkflowGraph(a *app) *cobra.Command {
 			steps = w.Steps
 		}
 		if a.json {
-			return a.document(steps)
+			return a.printJSON(steps)
 		}
 		a.printf("%s", drawGraph(steps, nil, time.Now()))
-		return a.unwritten()
+		return a.outputError()
 	}
 	return cmd
 }
 
-func newWorkflowVersions(a *app) *cobra.Command {
+func newWorkflowVersionsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "versions NAME",
 		Short: "List the definitions that a workflow has had",
-		Args:  takes(1, 1, "the name of a workflow"),
+		Args:  argRange(1, 1, "the name of a workflow"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -309,26 +309,26 @@ func newWorkflowVersions(a *app) *cobra.Command {
 			case err != nil:
 				return err
 			case a.json:
-				return a.document(list)
+				return a.printJSON(list)
 			}
 			now := time.Now()
 			t := newTable(a.out, "VERSION", "SET", "BY")
 			for _, v := range list {
-				t.row(v.Version, age(v.CreatedAt, now), v.CreatedBy)
+				t.addRow(v.Version, formatAge(v.CreatedAt, now), v.CreatedBy)
 			}
-			return t.end()
+			return t.flush()
 		},
 	}
 }
 
-func newWorkflowRm(a *app) *cobra.Command {
+func newWorkflowRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Remove workflows with all their versions",
-		Args:    takes(1, -1, "names of workflows"),
+		Args:    argRange(1, -1, "names of workflows"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
@@ -336,14 +336,14 @@ func newWorkflowRm(a *app) *cobra.Command {
 				if err := c.DeleteWorkflow(cmd.Context(), name, client.Precondition{}); err != nil {
 					return err
 				}
-				a.done("workflow %s is removed\n", name)
+				a.printStatus("workflow %s is removed\n", name)
 			}
 			return nil
 		},
 	}
 }
 
-func newWorkflowRun(a *app) *cobra.Command {
+func newWorkflowRunCmd(a *app) *cobra.Command {
 	var opts client.RunOptions
 	var input string
 	var values map[string]string
@@ -353,13 +353,13 @@ func newWorkflowRun(a *app) *cobra.Command {
 		Short: "Begin a run of a workflow",
 		Example: `  orrery workflow run deploy-app --set version=1.4.2 --watch
   orrery workflow run report --input '{"month":"2026-11"}' --wait`,
-		Args: takes(1, 1, "the name of a workflow"),
+		Args: argRange(1, 1, "the name of a workflow"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			if err != nil {
 				return err
 			}
-			given, err := a.runInput(cmd, c, args[0], input, values)
+			given, err := a.buildRunInput(cmd, c, args[0], input, values)
 			if err != nil {
 				return err
 			}
@@ -376,7 +376,7 @@ func newWorkflowRun(a *app) *cobra.Command {
 			case wait:
 				return a.waitRun(cmd.Context(), c, r.ID)
 			case a.json:
-				return a.document(r)
+				return a.printJSON(r)
 			case quiet:
 				a.printf("%d\n", r.ID)
 				return nil
@@ -387,7 +387,7 @@ func newWorkflowRun(a *app) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&input, "input", "", "the input as `JSON`, @FILE, or - for stdin")
-	flags.Var(pairsFlag{&values}, "set", "one value of the input, `name=value`; may be repeated")
+	flags.Var(keyValueFlag{&values}, "set", "one value of the input, `name=value`; may be repeated")
 	flags.IntVar(&opts.Version, "version", 0, "an older `version` of the definition (default the newest)")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "`tags` to find it by")
 	flags.StringVar(&opts.Key, "key", "", "idempotency `key`: a second run with it is the first one")
@@ -405,12 +405,12 @@ func (a *app) planRun(cmd *cobra.Command, c *client.Client, name string, input a
 		return err
 	}
 	if a.json {
-		return lines(a, steps)
+		return printJSONLines(a, steps)
 	}
 	for _, s := range steps {
 		items := ""
 		if s.Items > 0 {
-			items = fmt.Sprintf("for %s", count(s.Items, "item"))
+			items = fmt.Sprintf("for %s", pluralize(s.Items, "item"))
 		}
 		a.printf("%-6s %-24s %s\n", s.Will, s.ID, s.Reason+items)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newWorkflowDiff(a *app) *cobra.Command {
+func newWorkflowDiffCmd(a *app) *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "diff NAME [FROM [TO]]",
@@ -22,14 +22,14 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 		Example: `  orrery workflow diff deploy-app
   orrery workflow diff deploy-app 2 5
   orrery workflow diff -f workflows/`,
-		Args: takes(0, 3, "the name of a workflow, and versions"),
+		Args: argRange(0, 3, "the name of a workflow, and versions"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.newClient()
 			switch {
 			case err != nil:
 				return err
 			case len(files) > 0 && len(args) == 0:
-				return a.diffFiles(cmd, c, files)
+				return a.diffWorkflowFiles(cmd, c, files)
 			case len(files) > 0 || len(args) == 0:
 				return usagef("give the name of a workflow, or files with -f")
 			}
@@ -44,7 +44,7 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 				return err
 			}
 			if versions[0] == 0 {
-				if versions[0], err = versionBefore(cmd.Context(), c, next); err != nil {
+				if versions[0], err = previousVersion(cmd.Context(), c, next); err != nil {
 					return err
 				}
 			}
@@ -62,8 +62,8 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 	return cmd
 }
 
-// diffFiles shows what files would change.
-func (a *app) diffFiles(cmd *cobra.Command, c *client.Client, files []string) error {
+// diffWorkflowFiles shows what files would change.
+func (a *app) diffWorkflowFiles(cmd *cobra.Command, c *client.Client, files []string) error {
 	list, err := a.readWorkflows(files)
 	if err != nil {
 		return err
@@ -89,9 +89,9 @@ func (a *app) printDiff(from, old, to, next string) {
 	a.notef("%s and %s are the same\n", from, to)
 }
 
-// versionBefore returns the version that precedes w's, or w's own if it is the first. The numbers
+// previousVersion returns the version that precedes w's, or w's own if it is the first. The numbers
 // skip ahead after a restore.
-func versionBefore(ctx context.Context, c *client.Client, w *client.Workflow) (int, error) {
+func previousVersion(ctx context.Context, c *client.Client, w *client.Workflow) (int, error) {
 	const listed = 100 // the server lists only this many, newest first
 	list, err := c.WorkflowVersions(ctx, w.Name)
 	if err != nil {

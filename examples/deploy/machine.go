@@ -13,11 +13,11 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// Install is the payload of the jobs.
-type Install struct{ Version string }
+// InstallArgs is the payload of the jobs.
+type InstallArgs struct{ Version string }
 
-// State is what a machine says of its app.
-type State struct {
+// AppState is what a machine says of its app.
+type AppState struct {
 	// Version is "" when nothing is installed.
 	Version string
 	Healthy bool
@@ -29,14 +29,14 @@ type State struct {
 // force.
 type machine struct{ artifacts, root string }
 
-func (m machine) handle(a *agent.Agent) {
+func (m machine) registerHandlers(a *agent.Agent) {
 	agent.Handle(a, "app.install", m.install)
 	agent.Handle(a, "app.state", m.state)
 }
 
 // install may be executed again, after a crash at any line: a release appears with one rename,
 // and so does the link.
-func (m machine) install(_ context.Context, j *agent.Job[Install]) (any, error) {
+func (m machine) install(_ context.Context, j *agent.Job[InstallArgs]) (any, error) {
 	version := j.Args.Version
 	if !fs.ValidPath(version) || strings.Contains(version, "/") || version == "." {
 		return nil, agent.Permanent(fmt.Errorf("%q is no version", version))
@@ -61,14 +61,14 @@ func (m machine) install(_ context.Context, j *agent.Job[Install]) (any, error) 
 }
 
 // state answers calls: it asks the app that is in force.
-func (m machine) state(ctx context.Context, _ *agent.Job[any]) (State, error) {
+func (m machine) state(ctx context.Context, _ *agent.Job[any]) (AppState, error) {
 	release, err := os.Readlink(filepath.Join(m.root, "current"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return State{}, nil
+		return AppState{}, nil
 	}
 	if err != nil {
-		return State{}, err
+		return AppState{}, err
 	}
 	out, err := exec.CommandContext(ctx, filepath.Join(m.root, release, "app"), "check").CombinedOutput()
-	return State{Version: filepath.Base(release), Healthy: err == nil, Output: strings.TrimSpace(string(out))}, nil
+	return AppState{Version: filepath.Base(release), Healthy: err == nil, Output: strings.TrimSpace(string(out))}, nil
 }

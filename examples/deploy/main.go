@@ -56,7 +56,7 @@ func run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		m.handle(a)
+		m.registerHandlers(a)
 		return a.Run(ctx)
 	case len(args) > 0 && args[0] == "roll":
 		selector := flags.String("select", "env=test", "the `machines`, by label")
@@ -65,7 +65,7 @@ func run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		return roll(ctx, c, *selector, flags.Arg(0), os.Stdout)
+		return rollOut(ctx, c, *selector, flags.Arg(0), os.Stdout)
 	}
 	return errors.New("usage: deploy machine --id NAME … | deploy roll --select LABEL=VALUE VERSION")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/server/servertest"
 )
 
-// TestRoll rolls out three versions of a small app, of which the last does not work.
-func TestRoll(t *testing.T) {
+// TestRollOut rolls out three versions of a small app, of which the last does not work.
+func TestRollOut(t *testing.T) {
 	artifacts := t.TempDir()
 	for version, script := range map[string]string{
 		"1.0": "#!/bin/sh\necho fine",
@@ -28,7 +28,7 @@ func TestRoll(t *testing.T) {
 	node := servertest.Start(t)
 	for id, env := range map[string]string{"web-1": "prod", "web-2": "prod", "web-3": "test"} {
 		m := machine{artifacts: artifacts, root: t.TempDir()}
-		node.AgentWith(agent.Config{ID: id, Labels: map[string]string{"env": env}}, m.handle)
+		node.AgentWith(agent.Config{ID: id, Labels: map[string]string{"env": env}}, m.registerHandlers)
 	}
 	for _, step := range []struct{ version, says, err string }{
 		{"1.0", "web-1 has 1.0\nweb-2 has 1.0\n", ""},
@@ -38,13 +38,13 @@ func TestRoll(t *testing.T) {
 		{"../etc", "web-1 goes back to 1.1\n", "is no version"},
 	} {
 		var out strings.Builder
-		err := roll(t.Context(), node.Client, "env=prod", step.version, &out)
+		err := rollOut(t.Context(), node.Client, "env=prod", step.version, &out)
 		if out.String() != step.says || (err == nil) != (step.err == "") || err != nil && !strings.Contains(err.Error(), step.err) {
 			t.Errorf("%s: %q, %v", step.version, out.String(), err)
 		}
 	}
 	for selector, want := range map[string]string{"env=prod": "1.1", "env=test": ""} {
-		all, err := states(t.Context(), node.Client, selector)
+		all, err := fetchAppStates(t.Context(), node.Client, selector)
 		if err != nil {
 			t.Fatal(err)
 		}

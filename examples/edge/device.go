@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// Measure is the payload of the jobs. Their result are the samples.
-type Measure struct {
+// MeasureArgs is the payload of the jobs. Their result are the samples.
+type MeasureArgs struct {
 	Samples int
 	Every   time.Duration
 }
@@ -22,8 +22,8 @@ type Measure struct {
 // device has one sensor.
 type device struct {
 	read func(ctx context.Context) (float64, error)
-	// patience is how long a checkpoint may take before measuring goes on without it.
-	patience time.Duration
+	// checkpointTimeout is how long a checkpoint may take before measuring goes on without it.
+	checkpointTimeout time.Duration
 }
 
 // deviceConfig is an agent with a queue of its own: nobody else can measure there.
@@ -31,15 +31,15 @@ func deviceConfig(id string, addrs ...string) agent.Config {
 	return agent.Config{ID: id, Addrs: addrs, Queues: []string{"device/" + id}, Slots: 1}
 }
 
-// submit has the device measure, now or when it is back.
-func submit(ctx context.Context, c *client.Client, id string, m Measure) (*job.Job, error) {
+// submitMeasurement has the device measure, now or when it is back.
+func submitMeasurement(ctx context.Context, c *client.Client, id string, m MeasureArgs) (*job.Job, error) {
 	return client.Submit(ctx, c, "measure", m, func(s *client.Submission) {
 		s.Queue, s.Lease = "device/"+id, time.Hour
 	})
 }
 
-// schedule has the device measure by its own clock, whether or not it can reach a node.
-func schedule(ctx context.Context, c *client.Client, id, when string, m Measure) error {
+// scheduleMeasurement has the device measure by its own clock, whether or not it can reach a node.
+func scheduleMeasurement(ctx context.Context, c *client.Client, id, when string, m MeasureArgs) error {
 	payload, err := json.Marshal(m)
 	if err != nil {
 		return err
@@ -51,9 +51,9 @@ func schedule(ctx context.Context, c *client.Client, id, when string, m Measure)
 	return err
 }
 
-func (d device) handle(a *agent.Agent) { agent.Handle(a, "measure", d.measure) }
+func (d device) registerHandlers(a *agent.Agent) { agent.Handle(a, "measure", d.measure) }
 
-func (d device) measure(ctx context.Context, j *agent.Job[Measure]) ([]float64, error) {
+func (d device) measure(ctx context.Context, j *agent.Job[MeasureArgs]) ([]float64, error) {
 	var samples []float64
 	if len(j.LastCheckpoint) > 0 { // of a device that was switched off
 		if err := json.Unmarshal(j.LastCheckpoint, &samples); err != nil {
@@ -74,20 +74,20 @@ func (d device) measure(ctx context.Context, j *agent.Job[Measure]) ([]float64, 
 			return nil, err
 		}
 		samples = append(samples, v)
-		d.save(ctx, j, samples)
+		d.saveCheckpoint(ctx, j, samples)
 		j.Step(len(samples), j.Args.Samples, "")
 	}
 	return samples, nil
 }
 
-// save stores the samples if a node answers soon. Without a connection measuring goes on: the next
+// saveCheckpoint stores the samples if a node answers soon. Without a connection measuring goes on: the next
 // checkpoint has these samples, too.
-func (d device) save(ctx context.Context, j *agent.Job[Measure], samples []float64) {
+func (d device) saveCheckpoint(ctx context.Context, j *agent.Job[MeasureArgs], samples []float64) {
 	data, err := json.Marshal(samples)
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.patience)
+	ctx, cancel := context.WithTimeout(ctx, d.checkpointTimeout)
 	defer cancel()
 	_ = j.Checkpoint(ctx, data)
 }

@@ -37,13 +37,13 @@ func TestMain(m *testing.M) {
 			os.Exit(1) // the test is gone
 		}
 		return v, nil
-	}}.handle(a)
+	}}.registerHandlers(a)
 	panic(a.Run(context.Background()))
 }
 
-// switchOn starts a device whose sensor gives some values, and then hangs. It returns a function
+// startDevice starts a device whose sensor gives some values, and then hangs. It returns a function
 // that waits for the next tick to begin, and one that kills the device.
-func switchOn(t *testing.T, node, folder, values string) (begun func() string, kill func()) {
+func startDevice(t *testing.T, node, folder, values string) (begun func() string, kill func()) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env, cmd.Stderr = append(os.Environ(), "EDGE_NODE="+node, "EDGE_FOLDER="+folder), t.Output()
@@ -64,27 +64,27 @@ func switchOn(t *testing.T, node, folder, values string) (begun func() string, k
 	}, kill
 }
 
-// TestKilledInTheDark kills a device twice in the middle of a tick, and has it begin once without
+// TestKilledWhileOffline kills a device twice in the middle of a tick, and has it begin once without
 // a network. Each tick becomes one job, with all its attempts.
-func TestKilledInTheDark(t *testing.T) {
+func TestKilledWhileOffline(t *testing.T) {
 	node, folder := servertest.Start(t), t.TempDir()
-	if err := schedule(t.Context(), node.Client, "buoy", "@every 1s", Measure{Samples: 1}); err != nil {
+	if err := scheduleMeasurement(t.Context(), node.Client, "buoy", "@every 1s", MeasureArgs{Samples: 1}); err != nil {
 		t.Fatal(err)
 	}
-	begun, kill := switchOn(t, node.URL, folder, "")
+	begun, kill := startDevice(t, node.URL, folder, "")
 	first := begun()
 	kill()
 
-	dark := newCable(t, node.URL)
-	dark.cut()
-	begun, kill = switchOn(t, dark.url(), folder, "1\n2\n")
+	dark := newTCPProxy(t, node.URL)
+	dark.disconnect()
+	begun, kill = startDevice(t, dark.url(), folder, "1\n2\n")
 	again, second, third := begun(), begun(), begun()
 	kill()
 	if again != first {
 		t.Fatalf("it has gone on with %s, not with %s", again, first)
 	}
 
-	switchOn(t, node.URL, folder, "3\n")
+	startDevice(t, node.URL, folder, "3\n")
 	want := []string{first + " [1] lost 1", second + " [2] lost 0", third + " [3] lost 1"}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

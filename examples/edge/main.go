@@ -58,10 +58,10 @@ func run(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
-		device{read: fileSensor(*sensor), patience: time.Second}.handle(a)
+		device{read: fileSensor(*sensor), checkpointTimeout: time.Second}.registerHandlers(a)
 		return a.Run(ctx)
 	case len(args) > 0 && args[0] == "measure":
-		var m Measure
+		var m MeasureArgs
 		flags.IntVar(&m.Samples, "samples", 10, "`how many` to take")
 		flags.DurationVar(&m.Every, "every", time.Second, "`time` between two")
 		when := flags.String("schedule", "", "measure at these `times`, instead of now")
@@ -71,9 +71,9 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 		if *when != "" {
-			return schedule(ctx, c, *id, *when, m)
+			return scheduleMeasurement(ctx, c, *id, *when, m)
 		}
-		j, err := submit(ctx, c, *id, m)
+		j, err := submitMeasurement(ctx, c, *id, m)
 		if err != nil {
 			return err
 		}

@@ -12,10 +12,10 @@ import (
 	"github.com/orrery-io/orrery/server/servertest"
 )
 
-// sensor gives what the test says, when it says it.
-type sensor chan float64
+// fakeSensor gives what the test says, when it says it.
+type fakeSensor chan float64
 
-func (s sensor) read(ctx context.Context) (float64, error) {
+func (s fakeSensor) read(ctx context.Context) (float64, error) {
 	select {
 	case v := <-s:
 		return v, nil
@@ -28,23 +28,23 @@ func (s sensor) read(ctx context.Context) (float64, error) {
 // the network is back, as the result of the first attempt.
 func TestOffline(t *testing.T) {
 	node := servertest.Start(t)
-	cable := newCable(t, node.URL)
+	cable := newTCPProxy(t, node.URL)
 	offline := make(chan struct{}, 10)
 	cfg := deviceConfig("buoy", cable.url())
 	cfg.Hooks.Disconnected = func(string, error) { offline <- struct{}{} }
-	s := make(sensor)
-	node.AgentWith(cfg, device{read: s.read, patience: time.Millisecond}.handle)
+	s := make(fakeSensor)
+	node.AgentWith(cfg, device{read: s.read, checkpointTimeout: time.Millisecond}.registerHandlers)
 
-	j, err := submit(t.Context(), node.Client, "buoy", Measure{Samples: 3})
+	j, err := submitMeasurement(t.Context(), node.Client, "buoy", MeasureArgs{Samples: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s <- 1
-	cable.cut()
+	cable.disconnect()
 	<-offline
 	s <- 2
 	s <- 3
-	cable.mend()
+	cable.reconnect()
 	got, err := client.Wait[[]float64](t.Context(), node.Client, j.ID)
 	if err != nil || !slices.Equal(got, []float64{1, 2, 3}) {
 		t.Errorf("got %v, %v", got, err)
@@ -54,12 +54,12 @@ func TestOffline(t *testing.T) {
 	}
 }
 
-// TestSwitchedOff ends a device while it measures. It goes on with what it had stored.
-func TestSwitchedOff(t *testing.T) {
+// TestResumesFromCheckpoint ends a device while it measures. It goes on with what it had stored.
+func TestResumesFromCheckpoint(t *testing.T) {
 	node := servertest.Start(t)
-	s := make(sensor)
-	first := node.AgentWith(deviceConfig("buoy", node.URL), device{read: s.read, patience: time.Minute}.handle)
-	j, err := submit(t.Context(), node.Client, "buoy", Measure{Samples: 4})
+	s := make(fakeSensor)
+	first := node.AgentWith(deviceConfig("buoy", node.URL), device{read: s.read, checkpointTimeout: time.Minute}.registerHandlers)
+	j, err := submitMeasurement(t.Context(), node.Client, "buoy", MeasureArgs{Samples: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestSwitchedOff(t *testing.T) {
 	if err := os.WriteFile(file, []byte("21.5 degrees\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	node.AgentWith(deviceConfig("buoy", node.URL), device{read: fileSensor(file), patience: time.Minute}.handle)
+	node.AgentWith(deviceConfig("buoy", node.URL), device{read: fileSensor(file), checkpointTimeout: time.Minute}.registerHandlers)
 	got, err := client.Wait[[]float64](t.Context(), node.Client, j.ID)
 	if err != nil || len(got) != 4 || got[0] != 1 || got[3] != 21.5 {
 		t.Errorf("got %v, %v", got, err)

@@ -49,15 +49,15 @@ func run(ctx context.Context) error {
 	agentCtx, stopAgent := context.WithCancel(ctx)
 	go func() { ended <- node.Run(nodeCtx) }()
 	go func() { ended <- a.Run(agentCtx) }()
-	err = use(ctx, node.URL())
+	err = submitAndWait(ctx, node.URL())
 	stopAgent()
 	first := <-ended
 	stopNode()
 	return errors.Join(err, first, <-ended)
 }
 
-// use is what the rest of the application would do.
-func use(ctx context.Context, url string) error {
+// submitAndWait is what the rest of the application would do.
+func submitAndWait(ctx context.Context, url string) error {
 	c, err := client.New(client.Config{Addr: url})
 	if err != nil {
 		return err

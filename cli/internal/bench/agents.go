@@ -13,30 +13,30 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// agents are those of a measurement. They run in this process, so that one clock
+// agentPool are those of a measurement. They run in this process, so that one clock
 // measures both ends of a job.
-type agents struct {
-	run *run
+type agentPool struct {
+	run *benchmark
 	// connected counts agents that a node has taken, lost the connections that ended
 	// before they should have.
 	connected, lost atomic.Int64
-	leaving         atomic.Bool
+	closing         atomic.Bool
 	mu              sync.Mutex
-	why             error // of the first that was lost
+	firstErr        error // of the first that was lost
 
-	end  context.CancelFunc
-	all  sync.WaitGroup
-	http *http.Client
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	http   *http.Client
 }
 
-// agentsConfig says which agents to connect.
-type agentsConfig struct {
+// agentPoolConfig says which agents to connect.
+type agentPoolConfig struct {
 	agents, slots int
 	queue         string
-	// name begins the ids of the agents.
-	name string
-	// atOnce is how many connect at the same time.
-	atOnce int
+	// idPrefix begins the ids of the agents.
+	idPrefix string
+	// concurrency is how many connect at the same time.
+	concurrency int
 }
 
 // connectTimeout bounds the time in which no further agent gets connected.
@@ -44,9 +44,9 @@ const connectTimeout = 30 * time.Second
 
 // connectAgents connects agents, to the nodes in turn, and returns when all are connected.
 // After an error none is.
-func (r *run) connectAgents(ctx context.Context, cfg agentsConfig) (*agents, error) {
+func (r *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*agentPool, error) {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	w := &agents{run: r, end: end, http: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: r.secure}}}
+	w := &agentPool{run: r, cancel: end, http: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: r.tlsConfig}}}
 	err := w.connect(ctx, life, cfg)
 	if err != nil {
 		w.disconnect()
@@ -55,9 +55,9 @@ func (r *run) connectAgents(ctx context.Context, cfg agentsConfig) (*agents, err
 	return w, nil
 }
 
-func (w *agents) connect(ctx, life context.Context, cfg agentsConfig) error {
+func (w *agentPool) connect(ctx, life context.Context, cfg agentPoolConfig) error {
 	failed := make(chan error, cfg.agents)
-	room := make(chan struct{}, cfg.atOnce)
+	room := make(chan struct{}, cfg.concurrency)
 	progress := time.NewTimer(connectTimeout)
 	defer progress.Stop()
 	wait := func(c chan<- struct{}) error {
@@ -77,20 +77,20 @@ func (w *agents) connect(ctx, life context.Context, cfg agentsConfig) error {
 		if err := wait(room); err != nil {
 			return err
 		}
-		a, err := w.agent(i, cfg, sync.OnceFunc(func() {
+		a, err := w.newAgent(i, cfg, sync.OnceFunc(func() {
 			w.connected.Add(1)
 			<-room
 		}))
 		if err != nil {
 			return err
 		}
-		w.all.Go(func() {
+		w.wg.Go(func() {
 			if err := a.Run(life); err != nil {
 				failed <- err
 			}
 		})
 	}
-	for range cfg.atOnce { // until all have left room
+	for range cfg.concurrency { // until all have left room
 		if err := wait(room); err != nil {
 			return err
 		}
@@ -98,26 +98,26 @@ func (w *agents) connect(ctx, life context.Context, cfg agentsConfig) error {
 	return nil
 }
 
-func (w *agents) agent(i int, cfg agentsConfig, connected func()) (*agent.Agent, error) {
+func (w *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*agent.Agent, error) {
 	r := w.run
 	a, err := agent.New(agent.Config{
-		Addrs: []string{r.targets[i%len(r.targets)].base}, Token: r.cfg.Token, Insecure: r.cfg.Insecure,
-		ID: fmt.Sprintf("%s-%05d", cfg.name, i+1), Name: fmt.Sprintf("%s-%05d", cfg.name, i+1), Group: cfg.queue,
+		Addrs: []string{r.targets[i%len(r.targets)].baseURL}, Token: r.cfg.Token, Insecure: r.cfg.Insecure,
+		ID: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Name: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Group: cfg.queue,
 		Queues: []string{cfg.queue}, Slots: cfg.slots, DrainTimeout: 5 * time.Second, HTTP: w.http, Log: r.cfg.Log,
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
-			Disconnected: func(_ string, err error) { w.disconnected(err) },
+			Disconnected: func(_ string, err error) { w.onDisconnect(err) },
 			Recorded: func(j *agent.RawJob, accepted bool) {
 				if !accepted {
 					r.counters.notAccepted.Add(1)
 					return
 				}
 				r.counters.recorded.Add(1)
-				r.ended(i, j)
+				r.onJobRecorded(i, j)
 			},
 			Dropped: func(j *agent.RawJob) {
-				r.counters.untold.Add(1)
-				r.ended(i, j)
+				r.counters.dropped.Add(1)
+				r.onJobRecorded(i, j)
 			},
 		},
 	})
@@ -125,99 +125,99 @@ func (w *agents) agent(i int, cfg agentsConfig, connected func()) (*agent.Agent,
 		return nil, err
 	}
 	agent.Handle(a, JobType, func(_ context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
-		r.startedOne(i, j.RawJob)
+		r.onJobStart(i, j.RawJob)
 		return nil, nil
 	})
 	return a, nil
 }
 
-// disconnected counts a connection that ended.
-func (w *agents) disconnected(err error) {
-	if w.leaving.Load() {
+// onDisconnect counts a connection that ended.
+func (w *agentPool) onDisconnect(err error) {
+	if w.closing.Load() {
 		return
 	}
 	w.lost.Add(1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.why == nil {
-		w.why = err
+	if w.firstErr == nil {
+		w.firstErr = err
 	}
 }
 
 // err is why connections were lost; nil when none was.
-func (w *agents) err() error {
+func (w *agentPool) err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.why == nil {
+	if w.firstErr == nil {
 		return nil
 	}
-	return fmt.Errorf("%d connections of agents were lost: %w", w.lost.Load(), w.why)
+	return fmt.Errorf("%d connections of agents were lost: %w", w.lost.Load(), w.firstErr)
 }
 
 // disconnect ends all agents, and waits until they have left.
-func (w *agents) disconnect() {
-	w.leaving.Store(true)
-	w.end()
-	w.all.Wait()
+func (w *agentPool) disconnect() {
+	w.closing.Store(true)
+	w.cancel()
+	w.wg.Wait()
 	w.http.CloseIdleConnections()
 }
 
-// startedOne is called by the handler of each job.
-func (r *run) startedOne(i int, j *agent.RawJob) {
+// onJobStart is called by the handler of each job.
+func (r *benchmark) onJobStart(i int, j *agent.RawJob) {
 	now := r.now()
 	c := r.counters
 	c.started.Add(1)
 	c.firstStart.CompareAndSwap(0, int64(now))
 	if j.Attempt > 1 {
-		c.again.Add(1)
+		c.repeated.Add(1)
 		return
 	}
-	if due, ok := stampOf(j.Payload); ok && r.span.has(due) {
-		r.start.add(i, now-due)
+	if due, ok := parseTimestamp(j.Payload); ok && r.interval.contains(due) {
+		r.startLatency.add(i, now-due)
 	}
 }
 
-// ended is called when the cluster has recorded a result, as far as the agent can know.
-func (r *run) ended(i int, j *agent.RawJob) {
+// onJobRecorded is called when the cluster has recorded a result, as far as the agent can know.
+func (r *benchmark) onJobRecorded(i int, j *agent.RawJob) {
 	now := r.now()
 	c := r.counters
 	c.lastRecorded.Store(int64(now))
-	if r.span.has(now) {
-		c.inRecorded.Add(1)
+	if r.interval.contains(now) {
+		c.measuredRecorded.Add(1)
 	}
-	if due, ok := stampOf(j.Payload); ok && r.span.has(due) {
-		r.recorded.add(i, now-due)
+	if due, ok := parseTimestamp(j.Payload); ok && r.interval.contains(due) {
+		r.resultLatency.add(i, now-due)
 	}
-	r.window.leave(1)
+	r.inflight.release(1)
 }
 
-// errStuck means that jobs are not executed although somebody could.
-var errStuck = errors.New("the cluster has jobs of this measurement that are not executed")
+// errStalled means that jobs are not executed although somebody could.
+var errStalled = errors.New("the cluster has jobs of this measurement that are not executed")
 
-// stuckAfter is for how long nothing may be recorded.
-const stuckAfter = 30 * time.Second
+// stallTimeout is for how long nothing may be recorded.
+const stallTimeout = 30 * time.Second
 
-// finish waits until everything that was acknowledged is recorded. When agents were not
+// waitForResults waits until everything that was acknowledged is recorded. When agents were not
 // told of every result, the cluster is asked.
-func (r *run) finish(ctx context.Context) error {
+func (r *benchmark) waitForResults(ctx context.Context) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	last, since := int64(-1), time.Now()
 	for {
-		done, want := r.done(), r.counters.acked.Load()
+		done, want := r.finishedJobs(), r.counters.acked.Load()
 		if done >= want {
-			if r.counters.untold.Load() == 0 {
+			if r.counters.dropped.Load() == 0 {
 				return nil
 			}
-			if left, _, err := r.left(ctx); err != nil || left == 0 {
+			if left, _, err := r.unfinishedJobs(ctx); err != nil || left == 0 {
 				return err
 			}
 		}
 		switch {
 		case done != last:
 			last, since = done, time.Now()
-		case time.Since(since) > stuckAfter:
-			return fmt.Errorf("%w: %d of %d are recorded, and none in the last %s", errStuck, done, want, stuckAfter)
+		case time.Since(since) > stallTimeout:
+			return fmt.Errorf("%w: %d of %d are recorded, and none in the last %s", errStalled, done, want, stallTimeout)
 		}
 		select {
 		case <-ctx.Done():
@@ -227,5 +227,7 @@ func (r *run) finish(ctx context.Context) error {
 	}
 }
 
-// done is how many results are recorded, as far as is known here.
-func (r *run) done() int64 { return r.counters.recorded.Load() + r.counters.untold.Load() }
+// finishedJobs is how many results are recorded, as far as is known here.
+func (r *benchmark) finishedJobs() int64 {
+	return r.counters.recorded.Load() + r.counters.dropped.Load()
+}

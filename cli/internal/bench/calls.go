@@ -10,23 +10,23 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// callAgents measures round trips: an agent's handler, or those of all agents, answer over HTTP, and
+// measureCalls measures round trips: an agent's handler, or those of all agents, answer over HTTP, and
 // nothing is recorded.
-func (r *run) callAgents(ctx context.Context) error {
+func (r *benchmark) measureCalls(ctx context.Context) error {
 	if err := r.connectAll(ctx); err != nil {
 		return err
 	}
-	for range r.cfg.Shared {
+	for range r.cfg.SharedConnections {
 		line := r.api.NewCallConn()
 		defer line.Close()
-		r.lines = append(r.lines, line)
+		r.callConns = append(r.callConns, line)
 	}
-	r.begin("calling agents", r.loadTime(), r.counters.acked.Load)
-	return r.load(ctx)
+	r.setStage("calling agents", r.loadDuration(), r.counters.acked.Load)
+	return r.generateLoad(ctx)
 }
 
-// ask has an agent answer over a connection that the callers share.
-func (s *sender) ask(ctx context.Context, t ticket) error {
+// callShared has an agent answer over a connection that the callers share.
+func (s *sender) callShared(ctx context.Context, t ticket) error {
 	r := s.run
 	s.sent++
 	payload := make(json.RawMessage, r.cfg.Payload)
@@ -34,38 +34,38 @@ func (s *sender) ask(ctx context.Context, t ticket) error {
 		payload[i] = 'x'
 	}
 	payload[0], payload[len(payload)-1] = '"', '"'
-	putDigits(payload[1:1+stampDigits], uint64(max(t.due, 0)))
-	answer, err := r.lines[s.number%len(r.lines)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queue, agentDigits, s.next()), JobType, payload, 0)
+	putDigits(payload[1:1+timestampDigits], uint64(max(t.due, 0)))
+	answer, err := r.callConns[s.index%len(r.callConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queue, agentDigits, s.nextAgent()), JobType, payload, 0)
 	r.counters.requests.Add(1)
 	switch {
 	case ctx.Err() != nil:
 		return nil //nolint:nilerr // the time is over
 	case err != nil:
-		r.counters.trouble(kindOf(err), err.Error())
-		s.failed(t, true)
+		r.counters.recordError(networkErrorKind(err), err.Error())
+		s.recordFailure(t, true)
 		return nil
 	case answer.Outcome != job.Completed.String():
 		return fmt.Errorf("agent %s has answered: %s, %+v", answer.Agent, answer.Outcome, answer.Error)
 	}
-	return s.acked(t, reply{}, r.now())
+	return s.recordAck(t, response{}, r.now())
 }
 
-// next is the number of the agent whose turn it is.
-func (s *sender) next() uint64 {
-	return (s.sent*uint64(s.run.cfg.Connections)+uint64(s.number))%uint64(s.run.cfg.Agents) + 1
+// nextAgent is the number of the agent whose turn it is.
+func (s *sender) nextAgent() uint64 {
+	return (s.sent*uint64(s.run.cfg.Connections)+uint64(s.index))%uint64(s.run.cfg.Agents) + 1
 }
 
 // agentDigits is the length of the part of an agent's id that says which one it is.
 const agentDigits = 5
 
-// newCallForm renders a request that calls an agent, or all of them. agent is where the digits of
+// newCallTemplate renders a request that calls an agent, or all of them. agent is where the digits of
 // its id are, 0 for all.
-func newCallForm(c formConfig, all bool) (f *form, agent int) {
-	payload := make([]byte, c.payload-2-stampDigits)
+func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int) {
+	payload := make([]byte, c.payload-2-timestampDigits)
 	for i := range payload {
 		payload[i] = 'x'
 	}
-	body := `"` + zeroStamp + string(payload) + `"`
+	body := `"` + zeroTimestamp + string(payload) + `"`
 	var head bytes.Buffer
 	fmt.Fprintf(&head, "POST %s/v1/", c.path)
 	if all {
@@ -80,26 +80,26 @@ func newCallForm(c formConfig, all bool) (f *form, agent int) {
 		fmt.Fprintf(&head, "Authorization: Bearer %s\r\n", c.token)
 	}
 	head.WriteString("\r\n")
-	f = &form{body: head.Len(), stamps: []int{head.Len() + 1}}
+	f = &requestTemplate{bodyOffset: head.Len(), timestampOffsets: []int{head.Len() + 1}}
 	f.raw = append(head.Bytes(), body...)
 	return f, agent
 }
 
 // fillCall writes which agent is called, each in its turn, and when the call is due.
 func (s *sender) fillCall(t ticket) {
-	if s.agent > 0 {
-		putDigits(s.form.raw[s.agent:s.agent+agentDigits], s.next())
+	if s.agentOffset > 0 {
+		putDigits(s.template.raw[s.agentOffset:s.agentOffset+agentDigits], s.nextAgent())
 	}
-	putDigits(s.form.raw[s.form.stamps[0]:s.form.stamps[0]+stampDigits], uint64(max(t.due, 0)))
+	putDigits(s.template.raw[s.template.timestampOffsets[0]:s.template.timestampOffsets[0]+timestampDigits], uint64(max(t.due, 0)))
 }
 
-// answered checks the answer of a call to all agents.
-func (s *sender) answered(rep reply) error {
+// checkCallResponse checks the answer of a call to all agents.
+func (s *sender) checkCallResponse(rep response) error {
 	if rep.status != http.StatusOK {
-		return fmt.Errorf("%s answered %d", s.conn.to.base, rep.status)
+		return fmt.Errorf("%s answered %d", s.conn.target.baseURL, rep.status)
 	}
 	want := fmt.Appendf(nil, `"ended":"answered","asked":%d}`, s.run.cfg.Agents)
-	if s.run.cfg.All && !bytes.Contains(rep.body, want) {
+	if s.run.cfg.AllAgents && !bytes.Contains(rep.body, want) {
 		return fmt.Errorf("not all of %d agents have answered: …%s", s.run.cfg.Agents, rep.body[max(0, len(rep.body)-300):])
 	}
 	return nil

@@ -10,9 +10,9 @@ func TestCalls(t *testing.T) {
 	c := startNode(t)
 	for name, cfg := range map[string]Config{
 		"one by one": {Agents: 5, Connections: 3},
-		"all":        {Agents: 20, All: true},
+		"all":        {Agents: 20, AllAgents: true},
 		"at a rate":  {Agents: 2, Rate: 100},
-		"shared":     {Agents: 5, Connections: 8, Shared: 2},
+		"shared":     {Agents: 5, Connections: 8, SharedConnections: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg.Mode, cfg.Addrs, cfg.Duration, cfg.Warmup = Calls, c.Addrs(), 200*time.Millisecond, -1
@@ -25,7 +25,7 @@ func TestCalls(t *testing.T) {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
 			answers := rep.Jobs
-			if cfg.All {
+			if cfg.AllAgents {
 				answers *= int64(cfg.Agents)
 			}
 			if len(rep.Latency) != 2 || rep.Latency[0].Count == 0 || rep.Latency[1].Count < answers || len(rep.Errors) > 0 {

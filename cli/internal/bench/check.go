@@ -10,37 +10,37 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// check compares what was counted here with what the cluster has. When everything
+// verifyCounts compares what was counted here with what the cluster has. When everything
 // went its way, every job has to be completed too.
-func (r *run) check(ctx context.Context, rep *Report, complete bool) error {
+func (r *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool) error {
 	c := &rep.Check
 	n := r.counters
-	c.Acked, c.Unknown, c.Refused = n.acked.Load(), n.unknown.Load(), n.refused.Load()
-	c.Recorded, c.NotAccepted, c.Repeated, c.Untold = n.recorded.Load(), n.notAccepted.Load(), n.again.Load(), n.untold.Load()
-	if !r.cfg.records() || c.Acked+c.Unknown == 0 {
-		c.Agrees = true
+	c.Acked, c.Unknown, c.Rejected = n.acked.Load(), n.unknown.Load(), n.rejected.Load()
+	c.Recorded, c.NotAccepted, c.Repeated, c.Dropped = n.recorded.Load(), n.notAccepted.Load(), n.repeated.Load(), n.dropped.Load()
+	if !r.cfg.createsJobs() || c.Acked+c.Unknown == 0 {
+		c.Consistent = true
 		return nil
 	}
-	r.begin("comparing the counts", 0, func() int64 { return 0 })
+	r.setStage("comparing the counts", 0, func() int64 { return 0 })
 	var err error
-	if c.Server, c.Deleted, err = r.count(ctx); err != nil {
+	if c.ServerCounts, c.Deleted, err = r.countJobs(ctx); err != nil {
 		c.Problem = "the cluster could not be asked: " + err.Error()
 		return fmt.Errorf("%w: %s", ErrMismatch, c.Problem)
 	}
-	if c.Problem = c.compare(complete && r.cfg.executes()); c.Problem != "" {
+	if c.Problem = c.mismatch(complete && r.cfg.executesJobs()); c.Problem != "" {
 		return fmt.Errorf("%w: %s", ErrMismatch, c.Problem)
 	}
-	c.Agrees = true
+	c.Consistent = true
 	return nil
 }
 
-// compare says in a sentence what doesn't fit, or "".
-func (c *Check) compare(complete bool) string {
+// mismatch says in a sentence what doesn't fit, or "".
+func (c *CountCheck) mismatch(complete bool) string {
 	total := c.Deleted
-	for _, n := range c.Server {
+	for _, n := range c.ServerCounts {
 		total += n
 	}
-	switch done := c.Server[job.Completed] + c.Deleted; {
+	switch done := c.ServerCounts[job.Completed] + c.Deleted; {
 	case total < c.Acked:
 		return fmt.Sprintf("it acknowledged %d jobs and has %d", c.Acked, total)
 	case total > c.Acked+c.Unknown:
@@ -49,79 +49,79 @@ func (c *Check) compare(complete bool) string {
 		return fmt.Sprintf("it told the agents of %d recorded results, and has %d completed jobs", c.Recorded, done)
 	case complete && done != total:
 		return fmt.Sprintf("it has %d jobs, of which only %d are completed", total, done)
-	case complete && c.Recorded+c.Untold < done:
-		return fmt.Sprintf("it has %d completed jobs, and told the agents of %d recorded results, and %d to forget", done, c.Recorded, c.Untold)
+	case complete && c.Recorded+c.Dropped < done:
+		return fmt.Sprintf("it has %d completed jobs, and told the agents of %d recorded results, and %d to forget", done, c.Recorded, c.Dropped)
 	}
 	return ""
 }
 
-// count asks for the jobs of the queue by state, and how many were deleted since the
+// countJobs asks for the jobs of the queue by state, and how many were deleted since the
 // beginning. Deleted jobs are not counted by queue, so they are looked at only when
 // some of this queue can be among them.
-func (r *run) count(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
-	for began := time.Now(); time.Since(began) < sweepTime; {
-		before := r.deleted(ctx)
+func (r *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
+	for began := time.Now(); time.Since(began) < retentionSweepTimeout; {
+		before := r.deletedJobs(ctx)
 		q, err := r.api.Queue(ctx, r.queue, true)
 		if err != nil {
 			return nil, 0, err
 		}
-		deleted = r.deleted(ctx)
+		deleted = r.deletedJobs(ctx)
 		if r.cfg.Retention == 0 || r.now() < r.cfg.Retention {
 			return q.Counts, 0, nil
 		}
 		if before == deleted {
-			return q.Counts, deleted - r.before.deleted, nil
+			return q.Counts, deleted - r.initialState.deleted, nil
 		}
-		if !pauseFor(ctx, settleTime) {
+		if !sleepContext(ctx, pollInterval) {
 			return nil, 0, context.Cause(ctx)
 		}
 	}
-	return nil, 0, fmt.Errorf("it has deleted jobs for %s without a pause, so they can't be counted", sweepTime)
+	return nil, 0, fmt.Errorf("it has deleted jobs for %s without a pause, so they can't be counted", retentionSweepTimeout)
 }
 
-// sweepTime is for how long the cluster may be busy deleting what has been kept for
+// retentionSweepTimeout is for how long the cluster may be busy deleting what has been kept for
 // long enough, before it pauses.
-const sweepTime = 3 * time.Minute
+const retentionSweepTimeout = 3 * time.Minute
 
-// deleted is how many jobs were deleted at the end of their retention, on all nodes.
-func (r *run) deleted(ctx context.Context) (n int64) {
-	for _, s := range r.watch.look(ctx, r.now) {
+// deletedJobs is how many jobs were deleted at the end of their retention, on all nodes.
+func (r *benchmark) deletedJobs(ctx context.Context) (n int64) {
+	for _, s := range r.sampler.sampleAll(ctx, r.now) {
 		n += s.Deleted
 	}
 	return n
 }
 
-// cleaners are the agents that execute what is left.
+// cleanupAgents are the agents that execute what is left.
 const (
-	cleaners     = 4
-	cleanerSlots = 1000
+	cleanupAgents = 4
+	cleanupSlots  = 1000
 )
 
-// clean executes what is left in the queue, and lets the agents go. There is nothing
+// cleanup executes what is left in the queue, and lets the agents go. There is nothing
 // faster to get rid of many jobs, and it leaves them in order: completed, and deleted
 // at the end of their retention.
-func (r *run) clean(ctx context.Context) error {
+func (r *benchmark) cleanup(ctx context.Context) error {
 	defer func() {
 		if r.agents != nil {
-			r.begin("disconnecting agents", 0, r.agents.connected.Load)
+			r.setStage("disconnecting agents", 0, r.agents.connected.Load)
 			r.agents.disconnect()
 		}
 	}()
-	if r.cfg.Keep || !r.cfg.records() {
+	if r.cfg.KeepJobs || !r.cfg.createsJobs() {
 		return nil
 	}
-	left, paused, err := r.left(ctx)
+	left, paused, err := r.unfinishedJobs(ctx)
 	if err != nil || left == 0 {
 		return err
 	}
-	r.begin("executing what is left", 0, r.done)
+	r.setStage("executing what is left", 0, r.finishedJobs)
 	if paused {
 		if err := r.api.ResumeQueue(ctx, r.queue); err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
 	if r.agents == nil {
-		r.agents, err = r.connectAgents(ctx, agentsConfig{agents: cleaners, slots: cleanerSlots, queue: r.queue, name: r.queue + "-clean", atOnce: cleaners})
+		r.agents, err = r.connectAgents(ctx, agentPoolConfig{agents: cleanupAgents, slots: cleanupSlots, queue: r.queue, idPrefix: r.queue + "-clean", concurrency: cleanupAgents})
 		if err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
@@ -131,18 +131,18 @@ func (r *run) clean(ctx context.Context) error {
 		if left < last {
 			last, since = left, time.Now()
 		}
-		if time.Since(since) > stuckAfter || !pauseFor(ctx, settleTime) {
+		if time.Since(since) > stallTimeout || !sleepContext(ctx, pollInterval) {
 			return fmt.Errorf("clean up: %d jobs are left in the queue %s", left, r.queue)
 		}
-		if left, _, err = r.left(ctx); err != nil {
+		if left, _, err = r.unfinishedJobs(ctx); err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
 	return nil
 }
 
-// left is how many jobs of the queue have not ended.
-func (r *run) left(ctx context.Context) (n int64, paused bool, err error) {
+// unfinishedJobs is how many jobs of the queue have not ended.
+func (r *benchmark) unfinishedJobs(ctx context.Context) (n int64, paused bool, err error) {
 	q, err := r.api.Queue(ctx, r.queue, true)
 	if errors.Is(err, job.ErrQueueNotFound) {
 		return 0, false, nil
@@ -158,47 +158,47 @@ func (r *run) left(ctx context.Context) (n int64, paused bool, err error) {
 	return n, q.Paused, nil
 }
 
-// survey is how the cluster stands apart from the measurement.
-type survey struct {
+// clusterState is how the cluster stands apart from the measurement.
+type clusterState struct {
 	servers int
 	version string
 	queues  map[string]map[job.State]int64
 	deleted int64
 }
 
-// look asks how the cluster stands.
-func (r *run) look(ctx context.Context) (survey, error) {
+// fetchClusterState asks how the cluster stands.
+func (r *benchmark) fetchClusterState(ctx context.Context) (clusterState, error) {
 	cl, err := r.api.Cluster(ctx)
 	if err != nil {
-		return survey{}, err
+		return clusterState{}, err
 	}
 	queues, err := r.api.Queues(ctx)
 	if err != nil {
-		return survey{}, err
+		return clusterState{}, err
 	}
-	s := survey{servers: max(len(cl.Servers), 1), version: cl.Version, queues: map[string]map[job.State]int64{}}
+	s := clusterState{servers: max(len(cl.Servers), 1), version: cl.Version, queues: map[string]map[job.State]int64{}}
 	for _, q := range queues {
 		s.queues[q.Name] = maps.Clone(q.Counts)
 	}
-	for _, x := range r.watch.look(ctx, r.now) {
+	for _, x := range r.sampler.sampleAll(ctx, r.now) {
 		s.deleted += x.Deleted
 	}
-	if err := r.watch.err(); err != nil {
-		return survey{}, fmt.Errorf("look at the metrics: %w", err)
+	if err := r.sampler.err(); err != nil {
+		return clusterState{}, fmt.Errorf("look at the metrics: %w", err)
 	}
 	return s, nil
 }
 
-// compare returns sentences about what else the cluster had to do.
-func (s survey) compare(after survey, own string) (notes []string) {
+// interferenceNotes returns sentences about what else the cluster had to do.
+func (s clusterState) interferenceNotes(after clusterState, own string) (notes []string) {
 	var active, moved int64
 	for name, was := range s.queues {
 		active += was[job.Dispatched] + was[job.Running]
-		moved += movement(was, after.queues[name])
+		moved += countTransitions(was, after.queues[name])
 	}
 	for name, is := range after.queues {
 		if _, known := s.queues[name]; !known && name != own {
-			moved += movement(nil, is)
+			moved += countTransitions(nil, is)
 		}
 	}
 	if active > 0 {
@@ -210,9 +210,9 @@ func (s survey) compare(after survey, own string) (notes []string) {
 	return notes
 }
 
-// movement is how many jobs at least came into states that they were not in. Ended
+// countTransitions is how many jobs at least came into states that they were not in. Ended
 // ones that are gone were only forgotten.
-func movement(was, is map[job.State]int64) (n int64) {
+func countTransitions(was, is map[job.State]int64) (n int64) {
 	for state, count := range is {
 		n += max(count-was[state], 0)
 	}

@@ -16,29 +16,29 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func TestCompare(t *testing.T) {
+func TestCountCheckMismatch(t *testing.T) {
 	type counts = map[job.State]int64
 	for _, tt := range []struct {
 		name     string
-		check    Check
+		check    CountCheck
 		complete bool
 		want     string // part of the problem
 	}{
-		{"all are there", Check{Acked: 3, Server: counts{job.Pending: 3}}, false, ""},
-		{"one is missing", Check{Acked: 3, Server: counts{job.Pending: 2}}, false, "acknowledged 3 jobs and has 2"},
-		{"one is too much", Check{Acked: 3, Server: counts{job.Pending: 4}}, false, "has 4 jobs, and acknowledged 3"},
-		{"one more without an answer", Check{Acked: 3, Unknown: 1, Server: counts{job.Pending: 4}}, false, ""},
-		{"deleted ones count", Check{Acked: 3, Recorded: 3, Deleted: 2, Server: counts{job.Completed: 1}}, true, ""},
-		{"all are completed", Check{Acked: 3, Recorded: 3, Server: counts{job.Completed: 3}}, true, ""},
-		{"one is not", Check{Acked: 3, Recorded: 2, Server: counts{job.Completed: 2, job.Running: 1}}, true, "only 2 are completed"},
-		{"one is not, and need not be", Check{Acked: 3, Recorded: 2, Server: counts{job.Completed: 2, job.Running: 1}}, false, ""},
-		{"a result that nobody has", Check{Acked: 3, Recorded: 3, Server: counts{job.Completed: 2, job.Failed: 1}}, false, "3 recorded results, and has 2"},
-		{"a result of which the agent was told to forget it", Check{Acked: 3, Recorded: 2, Untold: 1, Server: counts{job.Completed: 3}}, true, ""},
-		{"a job that was executed again", Check{Acked: 3, Recorded: 3, Untold: 1, Repeated: 1, Server: counts{job.Completed: 3}}, true, ""},
-		{"a result of which nobody was told", Check{Acked: 3, Recorded: 2, Server: counts{job.Completed: 3}}, true, "told the agents of 2"},
+		{"all are there", CountCheck{Acked: 3, ServerCounts: counts{job.Pending: 3}}, false, ""},
+		{"one is missing", CountCheck{Acked: 3, ServerCounts: counts{job.Pending: 2}}, false, "acknowledged 3 jobs and has 2"},
+		{"one is too much", CountCheck{Acked: 3, ServerCounts: counts{job.Pending: 4}}, false, "has 4 jobs, and acknowledged 3"},
+		{"one more without an answer", CountCheck{Acked: 3, Unknown: 1, ServerCounts: counts{job.Pending: 4}}, false, ""},
+		{"deleted ones count", CountCheck{Acked: 3, Recorded: 3, Deleted: 2, ServerCounts: counts{job.Completed: 1}}, true, ""},
+		{"all are completed", CountCheck{Acked: 3, Recorded: 3, ServerCounts: counts{job.Completed: 3}}, true, ""},
+		{"one is not", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 2, job.Running: 1}}, true, "only 2 are completed"},
+		{"one is not, and need not be", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 2, job.Running: 1}}, false, ""},
+		{"a result that nobody has", CountCheck{Acked: 3, Recorded: 3, ServerCounts: counts{job.Completed: 2, job.Failed: 1}}, false, "3 recorded results, and has 2"},
+		{"a result of which the agent was told to forget it", CountCheck{Acked: 3, Recorded: 2, Dropped: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
+		{"a job that was executed again", CountCheck{Acked: 3, Recorded: 3, Dropped: 1, Repeated: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
+		{"a result of which nobody was told", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 3}}, true, "told the agents of 2"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := tt.check.compare(tt.complete)
+			got := tt.check.mismatch(tt.complete)
 			if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
@@ -46,10 +46,10 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// scripted is a node that takes every job, and says whatever the test wants of them.
-type scripted struct {
-	counts map[job.State]int64
-	took   atomic.Int64
+// scriptedNode is a node that takes every job, and says whatever the test wants of them.
+type scriptedNode struct {
+	counts   map[job.State]int64
+	accepted atomic.Int64
 	// deleted are the deleted jobs that the metrics tell of, one time after the other;
 	// the last for ever.
 	deleted []int
@@ -57,7 +57,7 @@ type scripted struct {
 	tokens  atomic.Int64 // requests without the token
 }
 
-func (n *scripted) start(t *testing.T) string {
+func (n *scriptedNode) start(t *testing.T) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	text := func(s string) http.HandlerFunc {
@@ -69,7 +69,7 @@ func (n *scripted) start(t *testing.T) string {
 		_ = json.NewEncoder(w).Encode(map[string]any{"name": r.PathValue("name"), "counts": n.counts})
 	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, exposition)
+		fmt.Fprint(w, sampleMetrics)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if len(n.deleted) > 0 {
@@ -78,7 +78,7 @@ func (n *scripted) start(t *testing.T) string {
 		}
 	})
 	mux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, _ *http.Request) {
-		n.took.Add(1)
+		n.accepted.Add(1)
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprint(w, `{"id":1}`)
 	})
@@ -92,7 +92,7 @@ func (n *scripted) start(t *testing.T) string {
 	return srv.URL
 }
 
-const exposition = `# HELP process_cpu_seconds_total x
+const sampleMetrics = `# HELP process_cpu_seconds_total x
 # TYPE process_cpu_seconds_total counter
 process_cpu_seconds_total 12.5
 # TYPE process_resident_memory_bytes gauge
@@ -110,24 +110,24 @@ orrery_cluster_log_write_seconds_sum 1
 orrery_cluster_log_write_seconds_count 1
 `
 
-// TestMismatch measures a node that has lost a job it acknowledged. The figures come,
+// TestLostJobIsReported measures a node that has lost a job it acknowledged. The figures come,
 // and an error with them.
-func TestMismatch(t *testing.T) {
-	n := &scripted{counts: map[job.State]int64{job.Completed: 9}}
+func TestLostJobIsReported(t *testing.T) {
+	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 9}}
 	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: []string{n.start(t)}, Token: "secret", Jobs: 10, Connections: 2})
 	if !errors.Is(err, ErrMismatch) || !strings.Contains(err.Error(), "acknowledged 10 jobs and has 9") {
 		t.Errorf("the error is %v", err)
 	}
-	if rep == nil || rep.Check.Agrees || rep.Check.Problem == "" || rep.Jobs != 10 || n.took.Load() != 10 {
-		t.Errorf("the node took %d jobs; report %+v", n.took.Load(), rep)
+	if rep == nil || rep.Check.Consistent || rep.Check.Problem == "" || rep.Jobs != 10 || n.accepted.Load() != 10 {
+		t.Errorf("the node took %d jobs; report %+v", n.accepted.Load(), rep)
 	}
 	if n.tokens.Load() != 0 {
 		t.Errorf("%d requests came without the token", n.tokens.Load())
 	}
 }
 
-func TestNotes(t *testing.T) {
-	n := &scripted{counts: map[job.State]int64{job.Completed: 10}}
+func TestReportNotes(t *testing.T) {
+	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 10}}
 	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: []string{n.start(t)}, Token: "secret", Jobs: 10, Connections: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -142,34 +142,34 @@ func TestNotes(t *testing.T) {
 	}
 }
 
-// TestDeleted counts while the cluster deletes jobs at the end of their retention: it
+// TestCountsDuringRetentionSweep counts while the cluster deletes jobs at the end of their retention: it
 // has to wait until the two counts are of one moment.
-func TestDeleted(t *testing.T) {
-	n := &scripted{counts: map[job.State]int64{job.Completed: 6}, deleted: []int{6, 7, 9}}
+func TestCountsDuringRetentionSweep(t *testing.T) {
+	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 6}, deleted: []int{6, 7, 9}}
 	to, err := newTarget(n.start(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := newRun(Config{Mode: Submit, Addrs: []string{to.base}, Token: "secret", Retention: time.Nanosecond})
+	r, err := newBenchmark(Config{Mode: Submit, Addrs: []string{to.baseURL}, Token: "secret", Retention: time.Nanosecond})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.before.deleted = 5
+	r.initialState.deleted = 5
 	r.counters.acked.Store(10)
 	rep := r.report()
-	if err := r.check(t.Context(), rep, true); err != nil || rep.Check.Deleted != 4 || !rep.Check.Agrees {
+	if err := r.verifyCounts(t.Context(), rep, true); err != nil || rep.Check.Deleted != 4 || !rep.Check.Consistent {
 		t.Errorf("%+v, %v", rep.Check, err)
 	}
 }
 
 func TestScrape(t *testing.T) {
-	to, err := newTarget((&scripted{}).start(t))
+	to, err := newTarget((&scriptedNode{}).start(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWatcher([]target{to}, "secret")
-	got := w.look(t.Context(), func() time.Duration { return 3 * time.Second })[0]
-	want := sampled{3 * time.Second, Sample{CPU: 12.5, RSS: 50331648, Log: 4096, leader: true, messages: 7}}
+	w := newMetricsSampler([]target{to}, "secret")
+	got := w.sampleAll(t.Context(), func() time.Duration { return 3 * time.Second })[0]
+	want := timedSample{3 * time.Second, Sample{CPU: 12.5, RSS: 50331648, Log: 4096, leader: true, messages: 7}}
 	if got != want || w.err() != nil {
 		t.Errorf("got %+v\nwant %+v; trouble %v", got, want, w.err())
 	}
@@ -181,16 +181,16 @@ func TestScrapeFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWatcher([]target{to}, "")
-	w.nodes[0].mark(sampled{time.Second, Sample{CPU: 1}}, true)
-	w.nodes[0].mark(w.look(t.Context(), func() time.Duration { return 1 })[0], true)
+	w := newMetricsSampler([]target{to}, "")
+	w.nodes[0].setBoundary(timedSample{time.Second, Sample{CPU: 1}}, true)
+	w.nodes[0].setBoundary(w.sampleAll(t.Context(), func() time.Duration { return 1 })[0], true)
 	if w.err() == nil || !strings.Contains(w.err().Error(), "404") || w.nodes[0].begin.CPU != 1 {
 		t.Errorf("trouble %v, mark %+v", w.err(), w.nodes[0].begin)
 	}
 	srv.Close()
 }
 
-func TestSurvey(t *testing.T) {
+func TestInterferenceNotes(t *testing.T) {
 	type queues = map[string]map[job.State]int64
 	for _, tt := range []struct {
 		name          string
@@ -204,7 +204,7 @@ func TestSurvey(t *testing.T) {
 		{"a new queue", queues{}, queues{"b": {job.Pending: 7}}, []string{"at least 7 jobs"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := survey{queues: tt.before}.compare(survey{queues: tt.after}, "own")
+			got := clusterState{queues: tt.before}.interferenceNotes(clusterState{queues: tt.after}, "own")
 			if len(got) != len(tt.want) {
 				t.Fatalf("notes %q", got)
 			}

@@ -65,20 +65,20 @@ type Config struct {
 	Jobs int64
 	// Agents is how many connect, Slots how many jobs each runs at once.
 	Agents, Slots int
-	// All has each call answered by all agents instead of one.
-	All bool
-	// Shared is how many connections the callers share, each with a call on a line (client.CallLine);
+	// AllAgents has each call answered by all agents instead of one.
+	AllAgents bool
+	// SharedConnections is how many connections the callers share, each with a call on a line (client.CallLine);
 	// zero has each caller send requests of its own.
-	Shared int
+	SharedConnections int
 	// InFlight bounds, in a closed loop, how many jobs may be submitted and not
 	// recorded. Less than zero means no bound.
 	InFlight int
 	// Retention is how long the cluster keeps a job after it has ended; zero means
 	// until the measurement is surely over.
 	Retention time.Duration
-	// Keep leaves what was made, as it is: waiting jobs wait on, and ended ones are
+	// KeepJobs leaves what was made, as it is: waiting jobs wait on, and ended ones are
 	// kept as long as the cluster keeps them, unless Retention says otherwise.
-	Keep bool
+	KeepJobs bool
 
 	// Progress, when set, is called about once per second.
 	Progress func(Progress)
@@ -88,7 +88,7 @@ type Config struct {
 
 // Bounds of a configuration.
 const (
-	leastPayload   = stampDigits + 2 // the quotes
+	minPayload     = timestampDigits + 2 // the quotes
 	maxConnections = 10_000
 	maxAgents      = 1_000_000
 	maxRate        = 10_000_000
@@ -122,11 +122,11 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	between("the number of connections", c.Connections, 1, maxConnections)
 	between("the size of a batch", c.Batch, 1, job.MaxBatch)
-	between("the size of the payload", c.Payload, leastPayload, job.MaxPayload)
+	between("the size of the payload", c.Payload, minPayload, job.MaxPayload)
 	between("the number of agents", c.Agents, 0, maxAgents)
 	between("the number of slots", c.Slots, 1, 10_000)
-	if c.Batch*c.Payload > maxRequest {
-		bad("a batch of %d jobs with %d bytes each is larger than a request may be; the limit is %d bytes", c.Batch, c.Payload, maxRequest)
+	if c.Batch*c.Payload > maxRequestBytes {
+		bad("a batch of %d jobs with %d bytes each is larger than a request may be; the limit is %d bytes", c.Batch, c.Payload, maxRequestBytes)
 	}
 	if c.Rate < 0 || c.Rate > maxRate {
 		bad("the rate is %g; it must be at most %d jobs per second", c.Rate, maxRate)
@@ -149,8 +149,8 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// maxRequest leaves room for what surrounds the payloads. Nodes take 64 MiB.
-const maxRequest = 32 << 20
+// maxRequestBytes leaves room for what surrounds the payloads. Nodes take 64 MiB.
+const maxRequestBytes = 32 << 20
 
 // Defaults returns the configuration with the defaults of its mode filled in.
 func (c Config) Defaults() Config {
@@ -168,7 +168,7 @@ func (c Config) Defaults() Config {
 		}
 	case Calls:
 		d.Agents, d.Slots = 100, 1
-		if c.All {
+		if c.AllAgents {
 			d.Connections = 1
 		}
 	case IdleAgents:
@@ -189,7 +189,7 @@ func (c Config) Defaults() Config {
 	if c.Rate > 0 {
 		c.InFlight = -1
 	}
-	if c.Retention == 0 && !c.Keep {
+	if c.Retention == 0 && !c.KeepJobs {
 		c.Retention = 2*(c.Warmup+c.Duration) + time.Minute
 		if c.Jobs > 0 {
 			c.Retention = 10 * time.Minute
@@ -198,8 +198,8 @@ func (c Config) Defaults() Config {
 	return c
 }
 
-// executes reports whether agents execute jobs.
-func (c Config) executes() bool { return c.records() && c.Mode != Submit }
+// executesJobs reports whether agents execute jobs.
+func (c Config) executesJobs() bool { return c.createsJobs() && c.Mode != Submit }
 
-// records reports whether jobs are made.
-func (c Config) records() bool { return c.Mode != Calls && c.Mode != IdleAgents }
+// createsJobs reports whether jobs are made.
+func (c Config) createsJobs() bool { return c.Mode != Calls && c.Mode != IdleAgents }

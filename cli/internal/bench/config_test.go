@@ -49,15 +49,15 @@ func TestRetentionDefault(t *testing.T) {
 	if c.Retention < 2*time.Hour {
 		t.Errorf("jobs of an hour are kept for %s", c.Retention)
 	}
-	if c := (Config{Mode: Submit, Keep: true}).Defaults(); c.Retention != 0 {
+	if c := (Config{Mode: Submit, KeepJobs: true}).Defaults(); c.Retention != 0 {
 		t.Errorf("jobs that shall be kept are deleted after %s", c.Retention)
 	}
 }
 
-// TestForm reads a rendered request as a node does.
-func TestForm(t *testing.T) {
-	f := newForm(formConfig{
-		host: "node:7700", path: "/prefix", token: "secret", prefix: "bench-x-3", queue: "bench-x",
+// TestRequestTemplate reads a rendered request as a node does.
+func TestRequestTemplate(t *testing.T) {
+	f := newRequestTemplate(templateConfig{
+		host: "node:7700", path: "/prefix", token: "secret", idPrefix: "bench-x-3", queue: "bench-x",
 		retention: 90 * time.Second, jobs: 3, payload: 100, batch: true,
 	})
 	for _, due := range []time.Duration{0, 1, 20 * time.Second, 100 * 24 * time.Hour} {
@@ -78,7 +78,7 @@ func TestForm(t *testing.T) {
 			t.Fatalf("%d jobs, %v: %s", len(jobs), err, body)
 		}
 		for _, j := range jobs {
-			at, ok := stampOf(j.Payload)
+			at, ok := parseTimestamp(j.Payload)
 			if !ok || at != due || len(j.Payload) != 100 || j.Type != JobType || j.Queue != "bench-x" || j.Retention != "1m30s" {
 				t.Errorf("job %+v; its time is %s, want %s", j, at, due)
 			}
@@ -92,27 +92,27 @@ func TestForm(t *testing.T) {
 	}
 }
 
-func TestStampOfOthers(t *testing.T) {
+func TestParseTimestampRejectsForeignPayloads(t *testing.T) {
 	for _, payload := range []string{"", `""`, `"000000000000001`, `"00000000000000x1"`, `{"a":"0000000000000001"}`} {
-		if at, ok := stampOf([]byte(payload)); ok {
+		if at, ok := parseTimestamp([]byte(payload)); ok {
 			t.Errorf("%s has the time %s", payload, at)
 		}
 	}
 }
 
-func TestSpan(t *testing.T) {
-	var s span
-	if s.has(0) {
+func TestTimeRange(t *testing.T) {
+	var s timeRange
+	if s.contains(0) {
 		t.Error("a time that has not begun has a moment")
 	}
 	s.set(10, 20)
-	s.cut(30)
+	s.endAt(30)
 	for at, want := range map[time.Duration]bool{9: false, 10: true, 19: true, 20: false} {
-		if s.has(at) != want {
-			t.Errorf("%d: %v", at, s.has(at))
+		if s.contains(at) != want {
+			t.Errorf("%d: %v", at, s.contains(at))
 		}
 	}
-	if s.cut(5); s.length() != 0 {
+	if s.endAt(5); s.length() != 0 {
 		t.Errorf("cut before it began, it is %d long", s.length())
 	}
 }

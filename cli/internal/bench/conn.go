@@ -16,9 +16,9 @@ import (
 
 // target is one node.
 type target struct {
-	// base is scheme://host:port[/prefix].
-	base string
-	url  *url.URL
+	// baseURL is scheme://host:port[/prefix].
+	baseURL string
+	url     *url.URL
 }
 
 func newTarget(base string) (target, error) {
@@ -26,7 +26,7 @@ func newTarget(base string) (target, error) {
 	if err != nil {
 		return target{}, fmt.Errorf("%q is not the address of a node: %w", base, err)
 	}
-	return target{base: base, url: u}, nil
+	return target{baseURL: base, url: u}, nil
 }
 
 // port is where the node listens.
@@ -43,34 +43,34 @@ func (t target) port() string {
 // conn is one HTTP/1.1 connection. One goroutine uses it: it writes a request and
 // reads the answer itself, without the goroutines and channels of an http.Transport.
 type conn struct {
-	to   target
-	dial func(context.Context, target) (net.Conn, error)
-	nc   net.Conn
-	r    *bufio.Reader
-	body []byte
+	target target
+	dial   func(context.Context, target) (net.Conn, error)
+	nc     net.Conn
+	r      *bufio.Reader
+	body   []byte
 }
 
-// reply is the answer to a request. Body is valid until the next one.
-type reply struct {
+// response is the answer to a request. Body is valid until the next one.
+type response struct {
 	status     int
 	retryAfter time.Duration
 	body       []byte
 }
 
 const (
-	dialTimeout   = 5 * time.Second
-	answerTimeout = 30 * time.Second
+	dialTimeout     = 5 * time.Second
+	responseTimeout = 30 * time.Second
 )
 
 // do sends a request and reads the answer. After an error the connection is closed,
 // and the next request opens another.
-func (c *conn) do(ctx context.Context, raw []byte) (reply, error) {
+func (c *conn) do(ctx context.Context, raw []byte) (response, error) {
 	if c.nc == nil {
 		if err := c.open(ctx); err != nil {
-			return reply{}, err
+			return response{}, err
 		}
 	}
-	rep, keep, err := c.exchange(raw)
+	rep, keep, err := c.roundTrip(raw)
 	if err != nil || !keep {
 		c.close()
 	}
@@ -80,7 +80,7 @@ func (c *conn) do(ctx context.Context, raw []byte) (reply, error) {
 func (c *conn) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	nc, err := c.dial(ctx, c.to)
+	nc, err := c.dial(ctx, c.target)
 	if err != nil {
 		return &dialError{err}
 	}
@@ -110,22 +110,22 @@ type dialError struct{ error }
 
 func (e *dialError) Unwrap() error { return e.error }
 
-func (c *conn) exchange(raw []byte) (rep reply, keep bool, err error) {
-	if err := c.nc.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
-		return reply{}, false, err
+func (c *conn) roundTrip(raw []byte) (rep response, keep bool, err error) {
+	if err := c.nc.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
+		return response{}, false, err
 	}
 	if _, err := c.nc.Write(raw); err != nil {
-		return reply{}, false, err
+		return response{}, false, err
 	}
 	resp, err := http.ReadResponse(c.r, nil)
 	if err != nil {
-		return reply{}, false, err
+		return response{}, false, err
 	}
 	defer resp.Body.Close()
 	if c.body, err = readAll(c.body[:0], resp.Body); err != nil {
-		return reply{}, false, err
+		return response{}, false, err
 	}
-	rep = reply{status: resp.StatusCode, body: c.body}
+	rep = response{status: resp.StatusCode, body: c.body}
 	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s >= 0 {
 		rep.retryAfter = min(time.Duration(s)*time.Second, time.Minute)
 	}

@@ -11,45 +11,45 @@ import (
 // counters is everything that a measurement counts. Fields that begin with "in"
 // count only what fell into the measured time.
 type counters struct {
-	requests, acked, refused, unknown atomic.Int64
-	inRequests, inAcked, inRecorded   atomic.Int64
+	requests, acked, rejected, unknown                atomic.Int64
+	measuredRequests, measuredAcked, measuredRecorded atomic.Int64
 	// started counts calls of the handler, again those that were not a job's first.
-	started, again atomic.Int64
+	started, repeated atomic.Int64
 	// recorded results are those that an agent was told to be; untold those that it was
 	// told to forget, which is the same unless the job is executed again.
-	recorded, notAccepted  atomic.Int64
-	untold                 atomic.Int64
-	late, unsent, throttle atomic.Int64
+	recorded, notAccepted   atomic.Int64
+	dropped                 atomic.Int64
+	late, unsent, throttled atomic.Int64
 	// firstStart and lastRecorded are times since the measurement's clock began.
 	firstStart, lastRecorded atomic.Int64
 
 	mu     sync.Mutex
-	errors map[string]Trouble
+	errors map[string]ErrorCount
 }
 
-// Trouble is one kind of failure.
-type Trouble struct {
+// ErrorCount is one kind of failure.
+type ErrorCount struct {
 	Count int64 `json:"count"`
 	// Example is the text of the first one.
 	Example string `json:"example,omitempty"`
 }
 
-func newCounters() *counters { return &counters{errors: map[string]Trouble{}} }
+func newCounters() *counters { return &counters{errors: map[string]ErrorCount{}} }
 
-// trouble counts a try that failed.
-func (c *counters) trouble(kind string, example string) {
+// recordError counts a try that failed.
+func (c *counters) recordError(kind string, example string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.errors[kind]
 	t.Count++
 	if t.Example == "" {
-		t.Example = clip(example, 200)
+		t.Example = truncate(example, 200)
 	}
 	c.errors[kind] = t
 }
 
-// troubles is a copy of what failed so far, and how much in all.
-func (c *counters) troubles() (kinds map[string]Trouble, total int64) {
+// errorCounts is a copy of what failed so far, and how much in all.
+func (c *counters) errorCounts() (kinds map[string]ErrorCount, total int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.errors {
@@ -58,31 +58,31 @@ func (c *counters) troubles() (kinds map[string]Trouble, total int64) {
 	return maps.Clone(c.errors), total
 }
 
-// span is the measured time, in nanoseconds since the clock of the measurement
+// timeRange is the measured time, in nanoseconds since the clock of the measurement
 // began. Both ends are zero until it has begun.
-type span struct{ begin, end atomic.Int64 }
+type timeRange struct{ begin, end atomic.Int64 }
 
 // set makes [begin, end) the measured time.
-func (s *span) set(begin, end time.Duration) {
+func (s *timeRange) set(begin, end time.Duration) {
 	s.end.Store(int64(end))
 	s.begin.Store(int64(begin))
 }
 
-// cut ends it at t, when that is earlier.
-func (s *span) cut(t time.Duration) {
+// endAt ends it at t, when that is earlier.
+func (s *timeRange) endAt(t time.Duration) {
 	if int64(t) < s.end.Load() {
 		s.end.Store(max(int64(t), s.begin.Load()))
 	}
 }
 
-func (s *span) has(t time.Duration) bool {
+func (s *timeRange) contains(t time.Duration) bool {
 	return int64(t) < s.end.Load() && int64(t) >= s.begin.Load()
 }
 
-func (s *span) length() time.Duration { return time.Duration(s.end.Load() - s.begin.Load()) }
+func (s *timeRange) length() time.Duration { return time.Duration(s.end.Load() - s.begin.Load()) }
 
-// clip shortens a text to n bytes or a little more.
-func clip(s string, n int) string {
+// truncate shortens a text to n bytes or a little more.
+func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}

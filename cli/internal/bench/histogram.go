@@ -10,31 +10,31 @@ import (
 // Bounds of what a histogram holds, and its precision: three digits of every
 // value. What is longer is counted as the longest.
 const (
-	shortest = time.Microsecond
-	longest  = time.Hour
-	digits   = 3
+	minLatency        = time.Microsecond
+	maxLatency        = time.Hour
+	significantDigits = 3
 )
 
-// latencies gathers one kind of latency from many goroutines.
-type latencies struct {
+// latencyHistogram gathers one kind of latency from many goroutines.
+type latencyHistogram struct {
 	name   string
-	shards []shard
+	shards []histogramShard
 }
 
-type shard struct {
+type histogramShard struct {
 	mu sync.Mutex
 	h  *hdrhistogram.Histogram
 	_  [40]byte // a cache line for each
 }
 
 func newHistogram() *hdrhistogram.Histogram {
-	return hdrhistogram.New(int64(shortest), int64(longest), digits)
+	return hdrhistogram.New(int64(minLatency), int64(maxLatency), significantDigits)
 }
 
-// newLatencies has several shards, so that those who record seldom wait for each
+// newLatencyHistogram has several shards, so that those who record seldom wait for each
 // other.
-func newLatencies(name string) *latencies {
-	l := &latencies{name: name, shards: make([]shard, 8)}
+func newLatencyHistogram(name string) *latencyHistogram {
+	l := &latencyHistogram{name: name, shards: make([]histogramShard, 8)}
 	for i := range l.shards {
 		l.shards[i].h = newHistogram()
 	}
@@ -42,18 +42,18 @@ func newLatencies(name string) *latencies {
 }
 
 // add records a latency. Goroutines that pass different numbers seldom meet.
-func (l *latencies) add(i int, d time.Duration) { l.addN(i, d, 1) }
+func (l *latencyHistogram) add(i int, d time.Duration) { l.addN(i, d, 1) }
 
-func (l *latencies) addN(i int, d time.Duration, n int64) {
+func (l *latencyHistogram) addN(i int, d time.Duration, n int64) {
 	s := &l.shards[i%len(l.shards)]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// It cannot be out of range.
-	_ = s.h.RecordValues(int64(min(max(d, 0), longest)), n)
+	_ = s.h.RecordValues(int64(min(max(d, 0), maxLatency)), n)
 }
 
 // merged is everything recorded so far.
-func (l *latencies) merged() *hdrhistogram.Histogram {
+func (l *latencyHistogram) merged() *hdrhistogram.Histogram {
 	all := newHistogram()
 	for i := range l.shards {
 		s := &l.shards[i]
@@ -78,7 +78,7 @@ type Percentiles struct {
 	Max   float64 `json:"max_ms"`
 }
 
-func (l *latencies) summary() Percentiles {
+func (l *latencyHistogram) summary() Percentiles {
 	h := l.merged()
 	ms := func(ns float64) float64 { return ns / float64(time.Millisecond) }
 	at := func(q float64) float64 { return ms(float64(h.ValueAtQuantile(q))) }

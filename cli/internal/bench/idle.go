@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// idleAgents connects agents and holds them.
-func (r *run) idleAgents(ctx context.Context) error {
+// measureIdleAgents connects agents and holds them.
+func (r *benchmark) measureIdleAgents(ctx context.Context) error {
 	begin := r.now()
-	r.span.set(begin, begin+forever)
-	r.mark(ctx, true)
-	idle := &Idle{Agents: r.cfg.Agents}
-	all, err := r.connectAgents(ctx, agentsConfig{
-		agents: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, name: r.queue, atOnce: r.cfg.Connections,
+	r.interval.set(begin, begin+unboundedDuration)
+	r.sampleBoundary(ctx, true)
+	idle := &IdleAgentCost{Agents: r.cfg.Agents}
+	all, err := r.connectAgents(ctx, agentPoolConfig{
+		agents: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, idPrefix: r.queue, concurrency: r.cfg.Connections,
 	})
 	if err != nil {
 		return err
@@ -23,16 +23,16 @@ func (r *run) idleAgents(ctx context.Context) error {
 	r.agents = all
 	idle.ConnectSeconds = (r.now() - begin).Seconds()
 	idle.ConnectRate = float64(r.cfg.Agents) / max(idle.ConnectSeconds, 1e-9)
-	r.begin("holding the agents", r.cfg.Duration, all.connected.Load)
-	connected := r.watch.look(ctx, r.now)
+	r.setStage("holding the agents", r.cfg.Duration, all.connected.Load)
+	connected := r.sampler.sampleAll(ctx, r.now)
 	held := r.now()
-	pauseFor(ctx, r.cfg.Duration)
-	r.span.cut(r.now())
-	r.mark(ctx, false)
+	sleepContext(ctx, r.cfg.Duration)
+	r.interval.endAt(r.now())
+	r.sampleBoundary(ctx, false)
 	seconds := (r.now() - held).Seconds()
 	var grown, heap, fds, goroutines int64
 	var cpu float64
-	for i, n := range r.watch.nodes {
+	for i, n := range r.sampler.nodes {
 		idle.Sessions += n.end.Sessions
 		idle.Messages += n.end.messages - connected[i].messages
 		cpu += n.end.CPU - connected[i].CPU
@@ -57,39 +57,39 @@ func (r *run) idleAgents(ctx context.Context) error {
 	return nil
 }
 
-// spareFiles is what a process needs besides connections.
-const spareFiles = 64
+// reservedFDs is what a process needs besides connections.
+const reservedFDs = 64
 
-// enoughFiles says before anything is done whether as many connections can be open
+// checkFileLimits says before anything is done whether as many connections can be open
 // as are wanted: here, on each node, and between two addresses.
-func (r *run) enoughFiles() error {
-	want := r.cfg.Connections + spareFiles
+func (r *benchmark) checkFileLimits() error {
+	want := r.cfg.Connections + reservedFDs
 	if r.cfg.Mode != Submit {
 		want += r.cfg.Agents
 	}
-	if most := openFiles(); most > 0 && uint64(want) > most {
+	if most := maxOpenFiles(); most > 0 && uint64(want) > most {
 		return fmt.Errorf("%d connections need more open files than this process may have, which is %d; raise the limit (`ulimit -n %d`, as root or in limits.conf), or use fewer",
-			want-spareFiles, most, want)
+			want-reservedFDs, most, want)
 	}
 	each := (want + len(r.targets) - 1) / len(r.targets)
-	if ports := localPorts(); ports > 0 && each > ports {
+	if ports := ephemeralPortCount(); ports > 0 && each > ports {
 		return fmt.Errorf("%d connections to one address need more ports than this machine has for them, which is %d; name more nodes, or widen net.ipv4.ip_local_port_range", each, ports)
 	}
-	for _, n := range r.watch.nodes {
+	for _, n := range r.sampler.nodes {
 		n.mu.Lock()
-		s := n.taken[len(n.taken)-1]
+		s := n.samples[len(n.samples)-1]
 		n.mu.Unlock()
 		if s.maxFDs > 0 && int64(each) > s.maxFDs-s.FDs {
 			return fmt.Errorf("%s may open %d files and has %d open, too few for %d connections more; raise the limit of that process (LimitNOFILE= of systemd, `ulimit -n`), or use fewer",
-				n.to.base, s.maxFDs, s.FDs, each)
+				n.target.baseURL, s.maxFDs, s.FDs, each)
 		}
 	}
 	return nil
 }
 
-// localPorts is how many connections this machine can have to one address; zero when
+// ephemeralPortCount is how many connections this machine can have to one address; zero when
 // that is not known.
-func localPorts() int {
+func ephemeralPortCount() int {
 	b, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if err != nil {
 		return 0
@@ -101,5 +101,5 @@ func localPorts() int {
 	return high - low + 1
 }
 
-// settleTime is for how long a change may take to be seen.
-const settleTime = 100 * time.Millisecond
+// pollInterval is for how long a change may take to be seen.
+const pollInterval = 100 * time.Millisecond

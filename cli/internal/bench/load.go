@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// load submits until the measured time is over, cfg.Jobs are submitted, or ctx
+// generateLoad submits until the measured time is over, cfg.Jobs are submitted, or ctx
 // ends. What is on its way then is waited for. The error is why the cluster can't
 // be loaded.
-func (r *run) load(ctx context.Context) error {
+func (r *benchmark) generateLoad(ctx context.Context) error {
 	inner, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	begin := r.now()
 	end := begin + r.cfg.Warmup + r.cfg.Duration
-	r.span.set(begin+r.cfg.Warmup, end)
+	r.interval.set(begin+r.cfg.Warmup, end)
 	if r.cfg.Jobs > 0 && r.cfg.Rate == 0 {
-		end = begin + forever
-		r.span.set(begin, end)
+		end = begin + unboundedDuration
+		r.interval.set(begin, end)
 	}
 	// Nobody waits longer for a cluster that records nothing.
 	limited, cancel := context.WithTimeout(inner, end-begin)
 	defer cancel()
-	defer r.window.shutWith(limited)()
+	defer r.inflight.closeWhenDone(limited)()
 	next := r.closedLoop(inner, end)
 	var pacing sync.WaitGroup
 	if r.cfg.Rate > 0 {
@@ -33,12 +33,12 @@ func (r *run) load(ctx context.Context) error {
 	}
 	var all, marking sync.WaitGroup
 	marking.Go(func() {
-		if pauseFor(inner, time.Duration(r.span.begin.Load())-r.now()) {
-			r.mark(inner, true)
+		if sleepContext(inner, time.Duration(r.interval.begin.Load())-r.now()) {
+			r.sampleBoundary(inner, true)
 		}
 	})
 	for i := range r.cfg.Connections {
-		s := &sender{run: r, number: i, at: i % len(r.targets), conn: conn{dial: r.dial}}
+		s := &sender{run: r, index: i, targetIndex: i % len(r.targets), conn: conn{dial: r.dial}}
 		all.Go(func() {
 			defer s.conn.close()
 			for inner.Err() == nil {
@@ -47,8 +47,8 @@ func (r *run) load(ctx context.Context) error {
 					return
 				}
 				send := s.send
-				if len(r.lines) > 0 {
-					send = s.ask
+				if len(r.callConns) > 0 {
+					send = s.callShared
 				}
 				if err := send(inner, t); err != nil {
 					fail(err)
@@ -62,7 +62,7 @@ func (r *run) load(ctx context.Context) error {
 	pacing.Wait()
 	marking.Wait()
 	if !r.endsWithResults() || err != nil {
-		r.endSpan(ctx, r.now())
+		r.endMeasurement(ctx, r.now())
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -72,30 +72,30 @@ func (r *run) load(ctx context.Context) error {
 
 // endsWithResults reports whether the measured time goes on until the last result is
 // recorded.
-func (r *run) endsWithResults() bool {
-	return r.cfg.executes() && r.cfg.Jobs > 0 && r.cfg.Rate == 0
+func (r *benchmark) endsWithResults() bool {
+	return r.cfg.executesJobs() && r.cfg.Jobs > 0 && r.cfg.Rate == 0
 }
 
-// endSpan ends the measured time at t, or where it ended before.
-func (r *run) endSpan(ctx context.Context, t time.Duration) {
-	r.span.cut(t)
-	r.mark(ctx, false)
+// endMeasurement ends the measured time at t, or where it ended before.
+func (r *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
+	r.interval.endAt(t)
+	r.sampleBoundary(ctx, false)
 }
 
-// forever is longer than any measurement.
-const forever = 10000 * time.Hour
+// unboundedDuration is longer than any measurement.
+const unboundedDuration = 10000 * time.Hour
 
 // closedLoop gives out a ticket whenever it is asked, and there is room.
-func (r *run) closedLoop(ctx context.Context, end time.Duration) func() (ticket, bool) {
+func (r *benchmark) closedLoop(ctx context.Context, end time.Duration) func() (ticket, bool) {
 	var left atomic.Int64
-	left.Store(forever.Nanoseconds())
+	left.Store(unboundedDuration.Nanoseconds())
 	if r.cfg.Jobs > 0 {
 		left.Store(r.cfg.Jobs)
 	}
 	batch := int64(r.cfg.Batch)
 	return func() (ticket, bool) {
 		n := int(min(batch, left.Add(-batch)+batch))
-		if n <= 0 || !r.window.enter(n) || ctx.Err() != nil {
+		if n <= 0 || !r.inflight.acquire(n) || ctx.Err() != nil {
 			return ticket{}, false
 		}
 		now := r.now()
@@ -107,7 +107,7 @@ func (r *run) closedLoop(ctx context.Context, end time.Duration) func() (ticket,
 // is over are not sent. They count with the time that they have waited, which is less
 // than they would have taken; to leave them out would make a cluster that can't
 // follow look better than it is.
-func (r *run) openLoop(p *pacer, end time.Duration) func() (ticket, bool) {
+func (r *benchmark) openLoop(p *pacer, end time.Duration) func() (ticket, bool) {
 	var sent atomic.Int64
 	c := r.counters
 	return func() (ticket, bool) {
@@ -116,15 +116,15 @@ func (r *run) openLoop(p *pacer, end time.Duration) func() (ticket, bool) {
 				return t, false
 			}
 			now := r.now()
-			if now-t.due > lateAfter && r.span.has(t.due) {
+			if now-t.due > lateThreshold && r.interval.contains(t.due) {
 				c.late.Add(1)
 			}
-			if now < end || now-t.due <= lateAfter {
+			if now < end || now-t.due <= lateThreshold {
 				return t, true
 			}
-			if r.span.has(t.due) {
+			if r.interval.contains(t.due) {
 				c.unsent.Add(1)
-				r.request.add(0, now-t.due)
+				r.requestLatency.add(0, now-t.due)
 			}
 		}
 		return ticket{}, false

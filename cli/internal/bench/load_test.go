@@ -17,41 +17,41 @@ import (
 
 // fakeNode answers submissions inside a bubble of synctest, where time is exact.
 type fakeNode struct {
-	// answer says what becomes of the n-th request, counted from 1, after how long.
-	answer func(n int) (status int, head, body string, after time.Duration)
+	// respond says what becomes of the n-th request, counted from 1, after how long.
+	respond func(n int) (status int, head, body string, after time.Duration)
 
-	mu   sync.Mutex
-	seen []seen
+	mu       sync.Mutex
+	requests []receivedRequest
 }
 
-// seen is a request as it came.
-type seen struct {
+// receivedRequest is a request as it came.
+type receivedRequest struct {
 	at   time.Duration
 	path string
 	id   string
 	jobs int
 }
 
-const created = `{"id":1}`
+const createdJobJSON = `{"id":1}`
 
 // load puts load on the node, and returns the measurement. Its clock is at zero
 // when it begins.
-func (f *fakeNode) load(t *testing.T, ctx context.Context, cfg Config) (*run, error) {
+func (f *fakeNode) load(t *testing.T, ctx context.Context, cfg Config) (*benchmark, error) {
 	t.Helper()
 	cfg.Addrs = []string{"http://node"}
-	r, err := newRun(cfg)
+	r, err := newBenchmark(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var serving sync.WaitGroup
-	r.watch = newWatcher(nil, "")
+	r.sampler = newMetricsSampler(nil, "")
 	r.sleep = time.Sleep
 	r.dial = func(context.Context, target) (net.Conn, error) {
 		ours, theirs := net.Pipe()
 		serving.Go(func() { f.serve(theirs, r.now) })
 		return ours, nil
 	}
-	err = r.load(ctx)
+	err = r.generateLoad(ctx)
 	serving.Wait()
 	return r, err
 }
@@ -69,12 +69,12 @@ func (f *fakeNode) serve(c net.Conn, now func() time.Duration) {
 			return
 		}
 		f.mu.Lock()
-		f.seen = append(f.seen, seen{now(), req.URL.Path, req.Header.Get("Orrery-Request-Id"), strings.Count(string(body), JobType)})
-		n := len(f.seen)
+		f.requests = append(f.requests, receivedRequest{now(), req.URL.Path, req.Header.Get("Orrery-Request-Id"), strings.Count(string(body), JobType)})
+		n := len(f.requests)
 		f.mu.Unlock()
-		status, head, text, after := http.StatusCreated, "", created, time.Duration(0)
-		if f.answer != nil {
-			status, head, text, after = f.answer(n)
+		status, head, text, after := http.StatusCreated, "", createdJobJSON, time.Duration(0)
+		if f.respond != nil {
+			status, head, text, after = f.respond(n)
 		}
 		time.Sleep(after)
 		if status == 0 {
@@ -86,13 +86,13 @@ func (f *fakeNode) serve(c net.Conn, now func() time.Duration) {
 	}
 }
 
-// stalls makes a node answer at once, but for one stall.
-func stalls(nth int, d time.Duration) func(int) (int, string, string, time.Duration) {
+// stallOnce makes a node answer at once, but for one stall.
+func stallOnce(nth int, d time.Duration) func(int) (int, string, string, time.Duration) {
 	return func(n int) (int, string, string, time.Duration) {
 		if n == nth {
-			return http.StatusCreated, "", created, d
+			return http.StatusCreated, "", createdJobJSON, d
 		}
-		return http.StatusCreated, "", created, time.Millisecond
+		return http.StatusCreated, "", createdJobJSON, time.Millisecond
 	}
 }
 
@@ -101,7 +101,7 @@ func stalls(nth int, d time.Duration) func(int) (int, string, string, time.Durat
 // closed loop only one has, and hides the rest.
 func TestOpenLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{answer: stalls(200, time.Second)}
+		f := &fakeNode{respond: stallOnce(200, time.Second)}
 		r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Rate: 200, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
@@ -109,14 +109,14 @@ func TestOpenLoop(t *testing.T) {
 		// 199 requests took 1 ms. One was due at 995 ms, and was answered at 1995. Those
 		// due at 1000 ms, 1005 ms... waited for it; as many are sent in the 5 ms that are
 		// left, and those of the last 10 ms, which are not late.
-		l := r.request.summary()
-		if l.Count != 400 || l.P50 != millisOf(time.Millisecond) && l.P50 < 1 || !near(l.Max, 1000) {
+		l := r.requestLatency.summary()
+		if l.Count != 400 || l.P50 != millisOf(time.Millisecond) && l.P50 < 1 || !approxEqual(l.Max, 1000) {
 			t.Errorf("latencies %+v", l)
 		}
-		if !near(l.P90, 800) || !near(l.P99, 980) {
+		if !approxEqual(l.P90, 800) || !approxEqual(l.P99, 980) {
 			t.Errorf("P90 is %.1f ms, want about 800; P99 is %.1f, want about 980", l.P90, l.P99)
 		}
-		sent := int64(len(f.seen))
+		sent := int64(len(f.requests))
 		if late := r.counters.late.Load(); late < 190 || late > 200 {
 			t.Errorf("%d requests are late", late)
 		}
@@ -128,55 +128,55 @@ func TestOpenLoop(t *testing.T) {
 
 func TestClosedLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{answer: stalls(200, time.Second)}
+		f := &fakeNode{respond: stallOnce(200, time.Second)}
 		r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := r.request.summary()
-		if !near(l.P99, 1) || !near(l.Max, 1000) {
+		l := r.requestLatency.summary()
+		if !approxEqual(l.P99, 1) || !approxEqual(l.Max, 1000) {
 			t.Errorf("latencies %+v", l)
 		}
-		if n := int64(len(f.seen)); r.counters.acked.Load() != n || l.Count != n || n < 1000 {
+		if n := int64(len(f.requests)); r.counters.acked.Load() != n || l.Count != n || n < 1000 {
 			t.Errorf("%d requests, %d acknowledged, %d latencies", n, r.counters.acked.Load(), l.Count)
 		}
 	})
 }
 
-// TestPace takes the times at which requests arrive: an open loop has a plan, and
+// TestPacerDoesNotDrift takes the times at which requests arrive: an open loop has a plan, and
 // doesn't drift from it.
-func TestPace(t *testing.T) {
+func TestPacerDoesNotDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{answer: stalls(0, 0)}
+		f := &fakeNode{respond: stallOnce(0, 0)}
 		_, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, Batch: 3, Duration: time.Second, Warmup: time.Second})
 		if err == nil || !strings.Contains(err.Error(), "answered for") {
 			t.Fatalf("an answer that isn't one to a batch: %v", err)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{answer: func(int) (int, string, string, time.Duration) {
+		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusOK, "", `{"items":[],"accepted":2,"refused":1}`, time.Millisecond
 		}}
 		r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, Batch: 3, Duration: time.Second, Warmup: time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, s := range f.seen {
+		for i, s := range f.requests {
 			if want := time.Duration(i) * 10 * time.Millisecond; s.at != want || s.jobs != 3 || s.path != "/v1/jobs/batch" {
 				t.Fatalf("request %d of %d jobs came to %s at %s, want %s", i, s.jobs, s.path, s.at, want)
 			}
 		}
 		c := r.counters
-		if len(f.seen) != 200 || c.acked.Load() != 400 || c.inAcked.Load() != 200 || c.refused.Load() != 200 || r.request.summary().Count != 100 {
+		if len(f.requests) != 200 || c.acked.Load() != 400 || c.measuredAcked.Load() != 200 || c.rejected.Load() != 200 || r.requestLatency.summary().Count != 100 {
 			t.Errorf("%d requests, %d jobs acknowledged, %d of them after the warm-up, %d refused, %d latencies",
-				len(f.seen), c.acked.Load(), c.inAcked.Load(), c.refused.Load(), r.request.summary().Count)
+				len(f.requests), c.acked.Load(), c.measuredAcked.Load(), c.rejected.Load(), r.requestLatency.summary().Count)
 		}
 	})
 }
 
-// TestTries has the node fail once, each time in another way, and looks at what comes
+// TestRetries has the node fail once, each time in another way, and looks at what comes
 // of it and when the second try comes.
-func TestTries(t *testing.T) {
+func TestRetries(t *testing.T) {
 	const problem = `{"code":"overloaded","detail":"slower"}`
 	for _, tt := range []struct {
 		name   string
@@ -188,33 +188,33 @@ func TestTries(t *testing.T) {
 	}{
 		{"too many requests are sent again when the node says", 429, "Retry-After: 2\r\n", "429 overloaded", 2 * time.Second, 3 * time.Second},
 		{"too many requests without a time", 429, "", "429 overloaded", 100 * time.Millisecond, 150 * time.Millisecond},
-		{"no leader", 503, "", "503 overloaded", retryPause, retryPause},
-		{"an unknown outcome", 504, "", "504 overloaded", retryPause, retryPause},
-		{"a lost connection", 0, "", "connection lost", retryPause, retryPause},
+		{"no leader", 503, "", "503 overloaded", retryDelay, retryDelay},
+		{"an unknown outcome", 504, "", "504 overloaded", retryDelay, retryDelay},
+		{"a lost connection", 0, "", "connection lost", retryDelay, retryDelay},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &fakeNode{answer: func(n int) (int, string, string, time.Duration) {
+				f := &fakeNode{respond: func(n int) (int, string, string, time.Duration) {
 					if n == 1 {
 						return tt.status, tt.head, problem, 0
 					}
-					return http.StatusCreated, "", created, 0
+					return http.StatusCreated, "", createdJobJSON, 0
 				}}
 				r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
-				if err != nil || len(f.seen) != 2 {
-					t.Fatalf("%d requests, %v", len(f.seen), err)
+				if err != nil || len(f.requests) != 2 {
+					t.Fatalf("%d requests, %v", len(f.requests), err)
 				}
-				if f.seen[0].id != f.seen[1].id || f.seen[0].id == "" {
-					t.Errorf("the tries have the ids %q and %q", f.seen[0].id, f.seen[1].id)
+				if f.requests[0].id != f.requests[1].id || f.requests[0].id == "" {
+					t.Errorf("the tries have the ids %q and %q", f.requests[0].id, f.requests[1].id)
 				}
-				if at := f.seen[1].at; at < tt.from || at > tt.to {
+				if at := f.requests[1].at; at < tt.from || at > tt.to {
 					t.Errorf("the second try came after %s", at)
 				}
-				kinds, total := r.counters.troubles()
-				if total != 1 || kinds[tt.kind].Count != 1 || (r.counters.throttle.Load() == 1) != (tt.status == 429) {
+				kinds, total := r.counters.errorCounts()
+				if total != 1 || kinds[tt.kind].Count != 1 || (r.counters.throttled.Load() == 1) != (tt.status == 429) {
 					t.Errorf("counted %v", kinds)
 				}
-				if l := r.request.summary(); l.Count != 1 || !near(l.Max, millisOf(f.seen[1].at)) {
+				if l := r.requestLatency.summary(); l.Count != 1 || !approxEqual(l.Max, millisOf(f.requests[1].at)) {
 					t.Errorf("the latency does not count from the first try: %+v", l)
 				}
 			})
@@ -222,45 +222,45 @@ func TestTries(t *testing.T) {
 	}
 }
 
-// TestGivenUp never gets an answer: what became of the jobs is not known, and that is
+// TestUnansweredJobsCountAsUnknown never gets an answer: what became of the jobs is not known, and that is
 // what must be said.
-func TestGivenUp(t *testing.T) {
+func TestUnansweredJobsCountAsUnknown(t *testing.T) {
 	for _, tt := range []struct {
 		status           int
 		unknown, refused int64
 	}{{0, 1, 0}, {504, 1, 0}, {503, 0, 1}, {429, 0, 1}} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fakeNode{answer: func(int) (int, string, string, time.Duration) { return tt.status, "", "{}", 0 }}
+			f := &fakeNode{respond: func(int) (int, string, string, time.Duration) { return tt.status, "", "{}", 0 }}
 			r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
 			c := r.counters
-			if err != nil || c.acked.Load() != 0 || c.unknown.Load() != tt.unknown || c.refused.Load() != tt.refused {
-				t.Errorf("status %d: %d unknown, %d refused, %d acknowledged, %v", tt.status, c.unknown.Load(), c.refused.Load(), c.acked.Load(), err)
+			if err != nil || c.acked.Load() != 0 || c.unknown.Load() != tt.unknown || c.rejected.Load() != tt.refused {
+				t.Errorf("status %d: %d unknown, %d refused, %d acknowledged, %v", tt.status, c.unknown.Load(), c.rejected.Load(), c.acked.Load(), err)
 			}
-			if last := f.seen[len(f.seen)-1].at; last > giveUpAfter || last < giveUpAfter/2 {
+			if last := f.requests[len(f.requests)-1].at; last > retryDeadline || last < retryDeadline/2 {
 				t.Errorf("status %d: the last try came after %s", tt.status, last)
 			}
 		})
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestRejectedJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeNode{answer: func(int) (int, string, string, time.Duration) {
+		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusUnauthorized, "", `{"detail":"no token"}`, 0
 		}}
 		_, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 3, Duration: time.Hour})
-		if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "no token") {
+		if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "no token") {
 			t.Errorf("the error is %v", err)
 		}
 	})
 }
 
-// TestLoadEnds cancels loads that wait: for the next time, for a node that is
+// TestLoadStopsOnCancel cancels loads that wait: for the next time, for a node that is
 // overloaded, for room. What is on its way is waited for.
-func TestLoadEnds(t *testing.T) {
+func TestLoadStopsOnCancel(t *testing.T) {
 	why := errors.New("Ctrl-C")
 	slow := func(int) (int, string, string, time.Duration) {
-		return http.StatusCreated, "", created, 500 * time.Millisecond
+		return http.StatusCreated, "", createdJobJSON, 500 * time.Millisecond
 	}
 	for _, tt := range []struct {
 		name   string
@@ -279,7 +279,7 @@ func TestLoadEnds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancelCause(t.Context())
 				time.AfterFunc(4750*time.Millisecond, func() { cancel(why) })
-				f := &fakeNode{answer: tt.answer}
+				f := &fakeNode{respond: tt.answer}
 				r, err := f.load(t, ctx, tt.cfg)
 				if !errors.Is(err, why) {
 					t.Errorf("the error is %v", err)
@@ -292,26 +292,26 @@ func TestLoadEnds(t *testing.T) {
 	}
 }
 
-// TestWindow lets jobs in only as others are recorded.
-func TestWindow(t *testing.T) {
+// TestInflightLimiter lets jobs in only as others are recorded.
+func TestInflightLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWindow(3)
-		if !w.enter(2) {
+		w := newInflightLimiter(3)
+		if !w.acquire(2) {
 			t.Fatal("no room in an empty window")
 		}
 		in := make(chan bool, 1)
-		go func() { in <- w.enter(2) }()
+		go func() { in <- w.acquire(2) }()
 		synctest.Wait()
 		if len(in) != 0 {
 			t.Fatal("four jobs are in a window for three")
 		}
-		w.leave(1)
+		w.release(1)
 		if !<-in {
 			t.Fatal("refused")
 		}
-		go func() { in <- w.enter(3) }()
+		go func() { in <- w.acquire(3) }()
 		ctx, cancel := context.WithCancel(t.Context())
-		defer w.shutWith(ctx)()
+		defer w.closeWhenDone(ctx)()
 		cancel()
 		if <-in {
 			t.Error("let in after the end")
@@ -321,9 +321,9 @@ func TestWindow(t *testing.T) {
 
 func millisOf(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// near reports whether two numbers of milliseconds are equal but for 2%, or 3 ms, of
+// approxEqual reports whether two numbers of milliseconds are equal but for 2%, or 3 ms, of
 // which a histogram takes the smallest part.
-func near(got, want float64) bool {
+func approxEqual(got, want float64) bool {
 	d := got - want
 	return d <= max(want*0.02, 3) && -d <= max(want*0.02, 3)
 }

@@ -41,8 +41,8 @@ func startNode(t *testing.T) *client.Client {
 	return c
 }
 
-// queueOf is the queue of a measurement as the node has it.
-func queueOf(t *testing.T, c *client.Client, name string) *client.Queue {
+// fetchQueue is the queue of a measurement as the node has it.
+func fetchQueue(t *testing.T, c *client.Client, name string) *client.Queue {
 	t.Helper()
 	q, err := c.Queue(t.Context(), name, true)
 	if err != nil {
@@ -86,10 +86,10 @@ func TestModes(t *testing.T) {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
 			k := rep.Check
-			if !k.Agrees || k.Acked == 0 || tt.jobs > 0 && k.Acked != tt.jobs || k.Unknown+k.Refused != 0 {
+			if !k.Consistent || k.Acked == 0 || tt.jobs > 0 && k.Acked != tt.jobs || k.Unknown+k.Rejected != 0 {
 				t.Errorf("counted %+v", k)
 			}
-			q := queueOf(t, c, rep.Queue)
+			q := fetchQueue(t, c, rep.Queue)
 			if q.Counts[job.Completed] != k.Acked || len(q.Counts) != 1 || q.Paused {
 				t.Errorf("the node has %v of %d acknowledged jobs, paused %v", q.Counts, k.Acked, q.Paused)
 			}
@@ -111,7 +111,7 @@ func TestModes(t *testing.T) {
 				}
 			}
 			n := rep.Nodes[0]
-			if n.CPUs <= 0 || n.After.RSS == 0 || n.After.Database == 0 || n.After.WAL == 0 || n.After.Log == 0 || n.After.Goroutines == 0 || !n.Leader || math.IsNaN(rep.Bench) {
+			if n.CPUs <= 0 || n.After.RSS == 0 || n.After.Database == 0 || n.After.WAL == 0 || n.After.Log == 0 || n.After.Goroutines == 0 || !n.Leader || math.IsNaN(rep.BenchCPUs) {
 				t.Errorf("node %+v", n)
 			}
 		})
@@ -155,11 +155,11 @@ func TestInterrupt(t *testing.T) {
 			if mode == Process {
 				cfg.Jobs = 10_000_000
 			}
-			r, err := newRun(cfg)
+			r, err := newBenchmark(cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r.before, err = r.look(ctx); err != nil {
+			if r.initialState, err = r.fetchClusterState(ctx); err != nil {
 				t.Fatal(err)
 			}
 			go func() {
@@ -175,28 +175,28 @@ func TestInterrupt(t *testing.T) {
 			if (rep == nil) != (mode == Process) {
 				t.Errorf("report %+v", rep)
 			}
-			if rep != nil && (!rep.Interrupted || !rep.Check.Agrees || rep.Check.Acked < 100) {
+			if rep != nil && (!rep.Interrupted || !rep.Check.Consistent || rep.Check.Acked < 100) {
 				t.Errorf("report %+v", rep)
 			}
-			if q := queueOf(t, c, r.queue); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != r.counters.acked.Load() {
+			if q := fetchQueue(t, c, r.queue); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != r.counters.acked.Load() {
 				t.Errorf("left behind: %v, paused %v, of %d jobs", q.Counts, q.Paused, r.counters.acked.Load())
 			}
 		})
 	}
 }
 
-func TestKeep(t *testing.T) {
+func TestKeepJobs(t *testing.T) {
 	c := startNode(t)
-	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: c.Addrs(), Jobs: 50, Batch: 10, Keep: true})
+	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: c.Addrs(), Jobs: 50, Batch: 10, KeepJobs: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if q := queueOf(t, c, rep.Queue); q.Counts[job.Pending] != 50 {
+	if q := fetchQueue(t, c, rep.Queue); q.Counts[job.Pending] != 50 {
 		t.Errorf("the node has %v", q.Counts)
 	}
 }
 
-func TestNoNode(t *testing.T) {
+func TestUnreachableNode(t *testing.T) {
 	_, err := Run(t.Context(), Config{Mode: Submit, Addrs: []string{"127.0.0.1:1"}})
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.Code != client.CodeUnreachable {

@@ -9,11 +9,11 @@ import (
 // Report is what a measurement gave. Times are in the unit that the name of a field
 // says.
 type Report struct {
-	Mode    Mode      `json:"mode"`
-	Began   time.Time `json:"began"`
-	Queue   string    `json:"queue"`
-	Nodes   []Node    `json:"nodes"`
-	Servers int       `json:"servers"`
+	Mode      Mode        `json:"mode"`
+	StartTime time.Time   `json:"began"`
+	Queue     string      `json:"queue"`
+	Nodes     []NodeUsage `json:"nodes"`
+	Servers   int         `json:"servers"`
 	// Version is that of the node that answered.
 	Version string `json:"version"`
 	// OpenLoop says which kind of loop it was.
@@ -42,20 +42,20 @@ type Report struct {
 
 	// Throttled counts answers 429, which were honoured. Errors counts everything that
 	// went wrong, by kind, those included; each was tried again.
-	Throttled int64              `json:"throttled"`
-	Errors    map[string]Trouble `json:"errors"`
+	Throttled int64                 `json:"throttled"`
+	Errors    map[string]ErrorCount `json:"errors"`
 
-	// Bench is what this process used itself, in processors.
-	Bench float64 `json:"bench_cpus"`
-	Check Check   `json:"check"`
-	Idle  *Idle   `json:"idle_agents,omitempty"`
+	// BenchCPUs is what this process used itself, in processors.
+	BenchCPUs float64        `json:"bench_cpus"`
+	Check     CountCheck     `json:"check"`
+	Idle      *IdleAgentCost `json:"idle_agents,omitempty"`
 	// Notes are sentences about what makes the figures doubtful.
 	Notes       []string `json:"notes,omitempty"`
 	Interrupted bool     `json:"interrupted,omitempty"`
 }
 
-// Node is what a node used.
-type Node struct {
+// NodeUsage is what a node used.
+type NodeUsage struct {
 	Addr   string `json:"addr"`
 	Leader bool   `json:"leader"`
 	// CPUs is how many processors it kept busy in the measured time.
@@ -69,12 +69,12 @@ type Node struct {
 	Samples []Sample `json:"samples,omitempty"`
 }
 
-// Check compares what was counted here with what the cluster has.
-type Check struct {
+// CountCheck compares what was counted here with what the cluster has.
+type CountCheck struct {
 	// Acked jobs were acknowledged; Unknown may have been recorded without an answer.
-	Acked   int64 `json:"acked"`
-	Unknown int64 `json:"unknown"`
-	Refused int64 `json:"refused"`
+	Acked    int64 `json:"acked"`
+	Unknown  int64 `json:"unknown"`
+	Rejected int64 `json:"refused"`
 	// Recorded are results that the agents were told to be recorded, NotAccepted those
 	// that came too late, Repeated handlers that were called for a job once more. Untold
 	// are results that the agents were told to forget, because the cluster has them: the
@@ -82,18 +82,18 @@ type Check struct {
 	Recorded    int64 `json:"recorded"`
 	NotAccepted int64 `json:"not_accepted"`
 	Repeated    int64 `json:"repeated"`
-	Untold      int64 `json:"untold"`
-	// Server is what the queue holds, by state; Deleted how many jobs the cluster
+	Dropped     int64 `json:"untold"`
+	// ServerCounts is what the queue holds, by state; Deleted how many jobs the cluster
 	// deleted meanwhile at the end of their retention.
-	Server  map[job.State]int64 `json:"server"`
-	Deleted int64               `json:"deleted"`
-	// Agrees is true when the two fit; Problem says what doesn't.
-	Agrees  bool   `json:"agrees"`
-	Problem string `json:"problem,omitempty"`
+	ServerCounts map[job.State]int64 `json:"server"`
+	Deleted      int64               `json:"deleted"`
+	// Consistent is true when the two fit; Problem says what doesn't.
+	Consistent bool   `json:"agrees"`
+	Problem    string `json:"problem,omitempty"`
 }
 
-// Idle is what idle agents cost.
-type Idle struct {
+// IdleAgentCost is what idle agents cost.
+type IdleAgentCost struct {
 	Agents int `json:"agents"`
 	// ConnectSeconds is how long it took until all were connected.
 	ConnectSeconds float64 `json:"connect_s"`
@@ -123,8 +123,8 @@ type Progress struct {
 	// Stage says in a few words what is going on.
 	Stage   string
 	Elapsed time.Duration
-	// Of is how long the stage takes; zero when that is not known.
-	Of time.Duration
+	// Duration is how long the stage takes; zero when that is not known.
+	Duration time.Duration
 	// Done is how many jobs, or agents, Rate how many per second in the last second.
 	Done int64
 	Rate float64
@@ -136,42 +136,42 @@ type Progress struct {
 }
 
 // report is what has been measured so far.
-func (r *run) report() *Report {
+func (r *benchmark) report() *Report {
 	c, cfg := r.counters, r.cfg
 	rep := &Report{
-		Mode: cfg.Mode, Began: r.begun, Queue: r.queue, Version: r.before.version, Servers: r.before.servers,
+		Mode: cfg.Mode, StartTime: r.startTime, Queue: r.queue, Version: r.initialState.version, Servers: r.initialState.servers,
 		OpenLoop: cfg.Rate > 0, TargetRate: cfg.Rate, Connections: cfg.Connections, Batch: cfg.Batch, Payload: cfg.Payload,
 		Agents: cfg.Agents, Slots: cfg.Slots, InFlight: max(cfg.InFlight, 0), Warmup: cfg.Warmup.Seconds(),
-		Seconds: r.span.length().Seconds(), Requests: c.inRequests.Load(),
-		Late: c.late.Load(), Unsent: c.unsent.Load(), Throttled: c.throttle.Load(), Idle: r.idle,
+		Seconds: r.interval.length().Seconds(), Requests: c.measuredRequests.Load(),
+		Late: c.late.Load(), Unsent: c.unsent.Load(), Throttled: c.throttled.Load(), Idle: r.idle,
 	}
-	rep.Errors, _ = c.troubles()
+	rep.Errors, _ = c.errorCounts()
 	switch cfg.Mode {
 	case Submit:
-		rep.Jobs = c.inAcked.Load()
-		rep.Latency = []Percentiles{r.request.summary()}
+		rep.Jobs = c.measuredAcked.Load()
+		rep.Latency = []Percentiles{r.requestLatency.summary()}
 	case Process:
-		rep.Jobs = c.inRecorded.Load()
+		rep.Jobs = c.measuredRecorded.Load()
 	case EndToEnd, Latency:
-		rep.Jobs = c.inRecorded.Load()
-		rep.Latency = []Percentiles{r.request.summary(), r.start.summary(), r.recorded.summary()}
+		rep.Jobs = c.measuredRecorded.Load()
+		rep.Latency = []Percentiles{r.requestLatency.summary(), r.startLatency.summary(), r.resultLatency.summary()}
 	case Calls:
-		rep.Jobs = c.inAcked.Load()
-		rep.Latency = []Percentiles{r.request.summary(), r.start.summary()}
+		rep.Jobs = c.measuredAcked.Load()
+		rep.Latency = []Percentiles{r.requestLatency.summary(), r.startLatency.summary()}
 	case IdleAgents:
 	}
 	rep.Rate = float64(rep.Jobs) / max(rep.Seconds, 1e-9)
-	begin := time.Duration(r.span.begin.Load())
-	for _, n := range r.watch.nodes {
+	begin := time.Duration(r.interval.begin.Load())
+	for _, n := range r.sampler.nodes {
 		rep.Nodes = append(rep.Nodes, n.report(begin))
 	}
-	if n := r.watch.nodes[0]; n.end.at > n.begin.at {
-		rep.Bench = (r.cpuEnd - r.cpuBegin).Seconds() / (n.end.at - n.begin.at).Seconds()
+	if n := r.sampler.nodes[0]; n.end.at > n.begin.at {
+		rep.BenchCPUs = (r.cpuEnd - r.cpuBegin).Seconds() / (n.end.at - n.begin.at).Seconds()
 	}
 	if named := len(r.targets); named < rep.Servers {
-		rep.Notes = append(rep.Notes, hostsNoted(named, rep.Servers))
+		rep.Notes = append(rep.Notes, unlistedNodesNote(named, rep.Servers))
 	}
-	if err := r.watch.err(); err != nil {
+	if err := r.sampler.err(); err != nil {
 		rep.Notes = append(rep.Notes, "the metrics of a node could not always be read: "+err.Error())
 	}
 	if r.agents != nil {
@@ -183,18 +183,18 @@ func (r *run) report() *Report {
 }
 
 // report is what the node used. Times count from begin.
-func (n *watched) report(begin time.Duration) Node {
+func (n *nodeSamples) report(begin time.Duration) NodeUsage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	since := func(s sampled) Sample {
+	since := func(s timedSample) Sample {
 		s.At = (s.at - begin).Seconds()
 		return s.Sample
 	}
-	x := Node{Addr: n.to.base, Leader: n.end.leader, Before: since(n.begin), After: since(n.end)}
+	x := NodeUsage{Addr: n.target.baseURL, Leader: n.end.leader, Before: since(n.begin), After: since(n.end)}
 	if d := n.end.at - n.begin.at; d > 0 {
 		x.CPUs = (n.end.CPU - n.begin.CPU) / d.Seconds()
 	}
-	for _, s := range n.taken {
+	for _, s := range n.samples {
 		x.MaxRSS = max(x.MaxRSS, s.RSS)
 		x.Samples = append(x.Samples, since(s))
 	}

@@ -13,28 +13,28 @@ import (
 // JobType is the type of every job of a measurement.
 const JobType = "bench.noop"
 
-// stampDigits is the length of the time in a payload.
-const stampDigits = 16
+// timestampDigits is the length of the time in a payload.
+const timestampDigits = 16
 
-// form is a request that submits jobs, rendered once. Before it is sent again only
+// requestTemplate is a request that submits jobs, rendered once. Before it is sent again only
 // the digits change: those of the request's id, and the time in each payload.
-type form struct {
+type requestTemplate struct {
 	raw []byte
-	// body is where the body begins, id where the digits of the id are, stamps where
+	// bodyOffset is where the body begins, id where the digits of the id are, stamps where
 	// those of the times are.
-	body   int
-	id     int
-	stamps []int
+	bodyOffset       int
+	idOffset         int
+	timestampOffsets []int
 }
 
 // idDigits is the length of the part of a request's id that changes.
 const idDigits = 16
 
-// formConfig is what a form is rendered from.
-type formConfig struct {
+// templateConfig is what a form is rendered from.
+type templateConfig struct {
 	host, path, token string
-	// prefix begins the ids of requests.
-	prefix    string
+	// idPrefix begins the ids of requests.
+	idPrefix  string
 	queue     string
 	retention time.Duration
 	jobs      int
@@ -42,8 +42,8 @@ type formConfig struct {
 	batch     bool
 }
 
-func newForm(c formConfig) *form {
-	item := c.item()
+func newRequestTemplate(c templateConfig) *requestTemplate {
+	item := c.encodeJob()
 	var body bytes.Buffer
 	var stamps []int
 	if c.batch {
@@ -53,7 +53,7 @@ func newForm(c formConfig) *form {
 		if i > 0 {
 			body.WriteByte(',')
 		}
-		stamps = append(stamps, body.Len()+bytes.Index(item, []byte(zeroStamp)))
+		stamps = append(stamps, body.Len()+bytes.Index(item, []byte(zeroTimestamp)))
 		body.Write(item)
 	}
 	path := c.path + "/v1/jobs"
@@ -67,22 +67,22 @@ func newForm(c formConfig) *form {
 	if c.token != "" {
 		fmt.Fprintf(&head, "Authorization: Bearer %s\r\n", c.token)
 	}
-	fmt.Fprintf(&head, "Orrery-Request-Id: %s-", c.prefix)
-	f := &form{id: head.Len()}
-	head.WriteString(zeroStamp + "\r\n\r\n")
-	f.body = head.Len()
+	fmt.Fprintf(&head, "Orrery-Request-Id: %s-", c.idPrefix)
+	f := &requestTemplate{idOffset: head.Len()}
+	head.WriteString(zeroTimestamp + "\r\n\r\n")
+	f.bodyOffset = head.Len()
 	for _, at := range stamps {
-		f.stamps = append(f.stamps, f.body+at)
+		f.timestampOffsets = append(f.timestampOffsets, f.bodyOffset+at)
 	}
 	f.raw = append(head.Bytes(), body.Bytes()...)
 	return f
 }
 
-const zeroStamp = "0000000000000000"
+const zeroTimestamp = "0000000000000000"
 
-// item is one job. Its payload is a string that begins with the time.
-func (c formConfig) item() []byte {
-	payload := make([]byte, c.payload-2-stampDigits)
+// encodeJob is one job. Its payload is a string that begins with the time.
+func (c templateConfig) encodeJob() []byte {
+	payload := make([]byte, c.payload-2-timestampDigits)
 	for i := range payload {
 		payload[i] = 'x'
 	}
@@ -91,7 +91,7 @@ func (c formConfig) item() []byte {
 		Queue     string       `json:"queue"`
 		Payload   string       `json:"payload"`
 		Retention job.Duration `json:"retention,omitempty"`
-	}{JobType, c.queue, zeroStamp + string(payload), job.DurationOf(c.retention)}
+	}{JobType, c.queue, zeroTimestamp + string(payload), job.DurationOf(c.retention)}
 	b, err := json.Marshal(s)
 	if err != nil {
 		panic(err) // strings and numbers can be encoded
@@ -100,15 +100,15 @@ func (c formConfig) item() []byte {
 }
 
 // fill writes the id of the request, and the time at which its jobs are due.
-func (f *form) fill(id uint64, due time.Duration) {
-	putDigits(f.raw[f.id:f.id+idDigits], id)
-	if len(f.stamps) == 0 {
+func (f *requestTemplate) fill(id uint64, due time.Duration) {
+	putDigits(f.raw[f.idOffset:f.idOffset+idDigits], id)
+	if len(f.timestampOffsets) == 0 {
 		return
 	}
-	first := f.raw[f.stamps[0] : f.stamps[0]+stampDigits]
+	first := f.raw[f.timestampOffsets[0] : f.timestampOffsets[0]+timestampDigits]
 	putDigits(first, uint64(max(due, 0)))
-	for _, at := range f.stamps[1:] {
-		copy(f.raw[at:at+stampDigits], first)
+	for _, at := range f.timestampOffsets[1:] {
+		copy(f.raw[at:at+timestampDigits], first)
 	}
 }
 
@@ -120,11 +120,11 @@ func putDigits(b []byte, n uint64) {
 	}
 }
 
-// stampOf reads the time from a payload; false when it isn't one of ours.
-func stampOf(payload []byte) (time.Duration, bool) {
-	if len(payload) < 1+stampDigits {
+// parseTimestamp reads the time from a payload; false when it isn't one of ours.
+func parseTimestamp(payload []byte) (time.Duration, bool) {
+	if len(payload) < 1+timestampDigits {
 		return 0, false
 	}
-	n, err := strconv.ParseInt(string(payload[1:1+stampDigits]), 10, 64)
+	n, err := strconv.ParseInt(string(payload[1:1+timestampDigits]), 10, 64)
 	return time.Duration(n), err == nil
 }

@@ -13,33 +13,33 @@ import (
 
 // sender submits jobs over one connection.
 type sender struct {
-	run *run
-	// number is that of the connection, from 0.
-	number  int
-	at      int // the target in use
-	conn    conn
-	form    *form
-	formFor ticketShape
-	agent   int // where the form of a call names it; 0 for all
-	sent    uint64
+	run *benchmark
+	// index is that of the connection, from 0.
+	index       int
+	targetIndex int // the target in use
+	conn        conn
+	template    *requestTemplate
+	templateKey templateKey
+	agentOffset int // where the form of a call names it; 0 for all
+	sent        uint64
 }
 
-// ticketShape is what a form is rendered for.
-type ticketShape struct{ target, jobs int }
+// templateKey is what a form is rendered for.
+type templateKey struct{ target, jobs int }
 
 const (
-	// giveUpAfter is for how long one request is sent again.
-	giveUpAfter = 30 * time.Second
-	// leastThrottle and mostThrottle bound what a node may ask for with a 429.
-	leastThrottle, mostThrottle = 100 * time.Millisecond, 10 * time.Second
-	// retryPause is the pause after a failure that may pass.
-	retryPause = 200 * time.Millisecond
-	// lateAfter is how long after its time a request of an open loop counts as late.
-	lateAfter = 10 * time.Millisecond
+	// retryDeadline is for how long one request is sent again.
+	retryDeadline = 30 * time.Second
+	// minThrottleDelay and maxThrottleDelay bound what a node may ask for with a 429.
+	minThrottleDelay, maxThrottleDelay = 100 * time.Millisecond, 10 * time.Second
+	// retryDelay is the pause after a failure that may pass.
+	retryDelay = 200 * time.Millisecond
+	// lateThreshold is how long after its time a request of an open loop counts as late.
+	lateThreshold = 10 * time.Millisecond
 )
 
-// errRefused means that the cluster will never take such a request.
-var errRefused = errors.New("the cluster refuses the jobs")
+// errRejected means that the cluster will never take such a request.
+var errRejected = errors.New("the cluster refuses the jobs")
 
 // send submits jobs that were due at a time, and sees to it that it is known what
 // became of them, as far as that is possible. The error ends the measurement.
@@ -51,40 +51,40 @@ func (s *sender) send(ctx context.Context, t ticket) error {
 	unclear := false
 	for {
 		s.prepare(t)
-		rep, err := s.conn.do(context.WithoutCancel(ctx), s.form.raw)
+		rep, err := s.conn.do(context.WithoutCancel(ctx), s.template.raw)
 		c.requests.Add(1)
 		now := s.run.now()
 		var pause time.Duration
 		switch {
 		case err == nil && s.run.cfg.Mode == Calls && rep.status < http.StatusInternalServerError:
-			if err := s.answered(rep); err != nil {
+			if err := s.checkCallResponse(rep); err != nil {
 				return err
 			}
-			return s.acked(t, rep, now)
+			return s.recordAck(t, rep, now)
 		case err == nil && (rep.status == http.StatusCreated || rep.status == http.StatusOK):
-			return s.acked(t, rep, now)
+			return s.recordAck(t, rep, now)
 		case err == nil && rep.status == http.StatusTooManyRequests:
-			c.throttle.Add(1)
-			c.trouble("429 "+problemCode(rep.body), string(rep.body))
-			pause = min(max(rep.retryAfter, leastThrottle), mostThrottle)
+			c.throttled.Add(1)
+			c.recordError("429 "+problemCode(rep.body), string(rep.body))
+			pause = min(max(rep.retryAfter, minThrottleDelay), maxThrottleDelay)
 			pause += rand.N(pause / 2) // not all at once
 		case err == nil && rep.status < http.StatusInternalServerError:
-			return fmt.Errorf("%w: %s answered %d: %s", errRefused, s.conn.to.base, rep.status, clip(string(rep.body), 500))
+			return fmt.Errorf("%w: %s answered %d: %s", errRejected, s.conn.target.baseURL, rep.status, truncate(string(rep.body), 500))
 		case err == nil:
 			unclear = unclear || rep.status != http.StatusServiceUnavailable
-			c.trouble(fmt.Sprintf("%d %s", rep.status, problemCode(rep.body)), string(rep.body))
-			pause = retryPause
-			s.turn()
+			c.recordError(fmt.Sprintf("%d %s", rep.status, problemCode(rep.body)), string(rep.body))
+			pause = retryDelay
+			s.nextTarget()
 		default:
 			if _, dialing := errors.AsType[*dialError](err); !dialing {
 				unclear = true
 			}
-			c.trouble(kindOf(err), err.Error())
-			pause = retryPause
-			s.turn()
+			c.recordError(networkErrorKind(err), err.Error())
+			pause = retryDelay
+			s.nextTarget()
 		}
-		if time.Since(began)+pause > giveUpAfter || !pauseFor(ctx, pause) {
-			s.failed(t, unclear)
+		if time.Since(began)+pause > retryDeadline || !sleepContext(ctx, pause) {
+			s.recordFailure(t, unclear)
 			return nil
 		}
 	}
@@ -93,71 +93,71 @@ func (s *sender) send(ctx context.Context, t ticket) error {
 // prepare makes the request ready. The same id in every try makes it happen once.
 func (s *sender) prepare(t ticket) {
 	r := s.run
-	shape := ticketShape{s.at, t.jobs}
-	if s.form == nil || s.formFor != shape {
-		to := r.targets[s.at]
-		s.formFor = shape
-		c := formConfig{
+	shape := templateKey{s.targetIndex, t.jobs}
+	if s.template == nil || s.templateKey != shape {
+		to := r.targets[s.targetIndex]
+		s.templateKey = shape
+		c := templateConfig{
 			host: to.url.Host, path: to.url.EscapedPath(), token: r.cfg.Token,
-			prefix: fmt.Sprintf("%s-%d", r.queue, s.number), queue: r.queue, retention: r.cfg.Retention,
+			idPrefix: fmt.Sprintf("%s-%d", r.queue, s.index), queue: r.queue, retention: r.cfg.Retention,
 			jobs: t.jobs, payload: r.cfg.Payload, batch: r.cfg.Batch > 1,
 		}
 		if r.cfg.Mode == Calls {
-			s.form, s.agent = newCallForm(c, r.cfg.All)
+			s.template, s.agentOffset = newCallTemplate(c, r.cfg.AllAgents)
 		} else {
-			s.form = newForm(c)
+			s.template = newRequestTemplate(c)
 		}
 	}
-	if s.conn.to.base != r.targets[s.at].base {
+	if s.conn.target.baseURL != r.targets[s.targetIndex].baseURL {
 		s.conn.close()
-		s.conn.to = r.targets[s.at]
+		s.conn.target = r.targets[s.targetIndex]
 	}
 	if r.cfg.Mode == Calls {
 		s.fillCall(t)
 		return
 	}
-	s.form.fill(s.sent, t.due)
+	s.template.fill(s.sent, t.due)
 }
 
-// turn goes to the next node.
-func (s *sender) turn() { s.at = (s.at + 1) % len(s.run.targets) }
+// nextTarget goes to the next node.
+func (s *sender) nextTarget() { s.targetIndex = (s.targetIndex + 1) % len(s.run.targets) }
 
-// acked counts an answer that the jobs are recorded.
-func (s *sender) acked(t ticket, rep reply, now time.Duration) error {
+// recordAck counts an answer that the jobs are recorded.
+func (s *sender) recordAck(t ticket, rep response, now time.Duration) error {
 	accepted := t.jobs
 	if s.run.cfg.Batch > 1 {
 		var answer struct{ Accepted, Refused int }
 		if err := json.Unmarshal(rep.body, &answer); err != nil || answer.Accepted+answer.Refused != t.jobs {
-			return fmt.Errorf("%s answered for %d of %d jobs: %s", s.conn.to.base, answer.Accepted+answer.Refused, t.jobs, clip(string(rep.body), 200))
+			return fmt.Errorf("%s answered for %d of %d jobs: %s", s.conn.target.baseURL, answer.Accepted+answer.Refused, t.jobs, truncate(string(rep.body), 200))
 		}
 		accepted = answer.Accepted
 	}
 	r, c := s.run, s.run.counters
 	c.acked.Add(int64(accepted))
 	if refused := t.jobs - accepted; refused > 0 {
-		c.refused.Add(int64(refused))
-		c.trouble("refused in a batch", string(rep.body))
-		r.window.leave(refused)
+		c.rejected.Add(int64(refused))
+		c.recordError("refused in a batch", string(rep.body))
+		r.inflight.release(refused)
 	}
-	if r.span.has(now) {
-		c.inAcked.Add(int64(accepted))
-		c.inRequests.Add(1)
+	if r.interval.contains(now) {
+		c.measuredAcked.Add(int64(accepted))
+		c.measuredRequests.Add(1)
 	}
-	if r.span.has(t.due) {
-		r.request.add(s.number, now-t.due)
+	if r.interval.contains(t.due) {
+		r.requestLatency.add(s.index, now-t.due)
 	}
 	return nil
 }
 
-// failed counts jobs of which it is not known, or known that they are not recorded.
-func (s *sender) failed(t ticket, unclear bool) {
+// recordFailure counts jobs of which it is not known, or known that they are not recorded.
+func (s *sender) recordFailure(t ticket, unclear bool) {
 	n := int64(t.jobs)
 	if unclear {
 		s.run.counters.unknown.Add(n)
 	} else {
-		s.run.counters.refused.Add(n)
+		s.run.counters.rejected.Add(n)
 	}
-	s.run.window.leave(t.jobs)
+	s.run.inflight.release(t.jobs)
 }
 
 // problemCode is the word for programs in an answer that is not a success.
@@ -167,8 +167,8 @@ func problemCode(body []byte) string {
 	return p.Code
 }
 
-// kindOf names a failure below HTTP.
-func kindOf(err error) string {
+// networkErrorKind names a failure below HTTP.
+func networkErrorKind(err error) string {
 	if _, ok := errors.AsType[*dialError](err); ok {
 		return "no connection"
 	}
@@ -178,8 +178,8 @@ func kindOf(err error) string {
 	return "connection lost"
 }
 
-// pauseFor waits; false means that ctx ended first.
-func pauseFor(ctx context.Context, d time.Duration) bool {
+// sleepContext waits; false means that ctx ended first.
+func sleepContext(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -6,4 +6,4 @@ import "time"
 
 func cpuTime() time.Duration { return 0 }
 
-func openFiles() uint64 { return 0 }
+func maxOpenFiles() uint64 { return 0 }

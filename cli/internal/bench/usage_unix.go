@@ -17,9 +17,9 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// openFiles is how many descriptors this process may have open; zero when that is
+// maxOpenFiles is how many descriptors this process may have open; zero when that is
 // not known. The Go runtime has raised it as far as this user may.
-func openFiles() uint64 {
+func maxOpenFiles() uint64 {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &l) != nil {
 		return 0

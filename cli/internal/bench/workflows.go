@@ -29,8 +29,8 @@ type WorkflowConfig struct {
 	Runs, Batch, Connections, InFlight int
 	// Agents connect with Slots each (2 and 500).
 	Agents, Slots int
-	// Alone is how many runs are measured one after the other while nothing else is to do (200).
-	Alone int
+	// LatencyRuns is how many runs are measured one after the other while nothing else is to do (200).
+	LatencyRuns int
 }
 
 // WorkflowReport is what was measured.
@@ -50,10 +50,10 @@ func Workflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, er
 	for _, x := range []struct {
 		to *int
 		or int
-	}{{&cfg.Steps, 3}, {&cfg.Runs, 20_000}, {&cfg.Batch, 100}, {&cfg.Connections, 16}, {&cfg.InFlight, 2500}, {&cfg.Agents, 2}, {&cfg.Slots, 500}, {&cfg.Alone, 200}} {
+	}{{&cfg.Steps, 3}, {&cfg.Runs, 20_000}, {&cfg.Batch, 100}, {&cfg.Connections, 16}, {&cfg.InFlight, 2500}, {&cfg.Agents, 2}, {&cfg.Slots, 500}, {&cfg.LatencyRuns, 200}} {
 		*x.to = cmp.Or(*x.to, x.or)
 	}
-	w := &workflows{cfg: cfg, name: "bench-" + strings.ToLower(rand.Text()[:8])}
+	w := &workflowBenchmark{cfg: cfg, name: "bench-" + strings.ToLower(rand.Text()[:8])}
 	if w.api, err = client.New(cfg.Client); err != nil {
 		return nil, err
 	}
@@ -63,12 +63,12 @@ func Workflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, er
 	}
 	life, end := context.WithCancel(ctx)
 	defer end()
-	if err := w.connect(life); err != nil {
+	if err := w.connectAgents(life); err != nil {
 		return nil, err
 	}
 	rep = &WorkflowReport{Steps: cfg.Steps, Runs: cfg.Runs}
-	if rep.P50, rep.P99, err = w.alone(ctx); err == nil {
-		rep.Rate, err = w.many(ctx)
+	if rep.P50, rep.P99, err = w.measureLatency(ctx); err == nil {
+		rep.Rate, err = w.measureThroughput(ctx)
 	}
 	if tidy := w.api.DeleteWorkflow(context.WithoutCancel(ctx), w.name, client.Precondition{}); err == nil {
 		err = tidy
@@ -76,14 +76,14 @@ func Workflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, er
 	return rep, err
 }
 
-type workflows struct {
+type workflowBenchmark struct {
 	cfg  WorkflowConfig
 	name string
 	api  *client.Client
 }
 
-// connect has agents do the jobs until ctx ends, and returns when the first run has ended.
-func (w *workflows) connect(ctx context.Context) error {
+// connectAgents has agents do the jobs until ctx ends, and returns when the first run has ended.
+func (w *workflowBenchmark) connectAgents(ctx context.Context) error {
 	for i := range w.cfg.Agents {
 		cfg := w.cfg.Agent
 		cfg.ID, cfg.Slots, cfg.Queues = fmt.Sprintf("%s-%d", w.name, i), w.cfg.Slots, []string{w.name}
@@ -95,11 +95,11 @@ func (w *workflows) connect(ctx context.Context) error {
 		agent.Handle(a, w.name, func(context.Context, *agent.Job[any]) (any, error) { return nil, nil }) //nolint:nilnil // a no-op
 		go func() { _ = a.Run(ctx) }()
 	}
-	return w.one(ctx)
+	return w.runOnce(ctx)
 }
 
-// one runs the workflow once.
-func (w *workflows) one(ctx context.Context) error {
+// runOnce runs the workflow once.
+func (w *workflowBenchmark) runOnce(ctx context.Context) error {
 	r, err := w.api.StartRun(ctx, w.name, nil, client.RunOptions{})
 	if err == nil {
 		r, err = w.api.WaitRun(ctx, r.ID)
@@ -110,15 +110,15 @@ func (w *workflows) one(ctx context.Context) error {
 	return err
 }
 
-// alone returns how long one run takes while there are no others, in milliseconds.
-func (w *workflows) alone(ctx context.Context) (p50, p99 float64, err error) {
-	list := make([]float64, w.cfg.Alone)
+// measureLatency returns how long one run takes while there are no others, in milliseconds.
+func (w *workflowBenchmark) measureLatency(ctx context.Context) (p50, p99 float64, err error) {
+	list := make([]float64, w.cfg.LatencyRuns)
 	for i := range list {
-		if !pauseFor(ctx, 20*time.Millisecond) {
+		if !sleepContext(ctx, 20*time.Millisecond) {
 			return 0, 0, context.Cause(ctx)
 		}
 		began := time.Now()
-		if err := w.one(ctx); err != nil {
+		if err := w.runOnce(ctx); err != nil {
 			return 0, 0, err
 		}
 		list[i] = time.Since(began).Seconds() * 1000
@@ -127,8 +127,8 @@ func (w *workflows) alone(ctx context.Context) (p50, p99 float64, err error) {
 	return list[len(list)/2], list[len(list)*99/100], nil
 }
 
-// many returns how many runs end in a second.
-func (w *workflows) many(ctx context.Context) (rate float64, err error) {
+// measureThroughput returns how many runs end in a second.
+func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64, err error) {
 	ended := func() (int64, error) {
 		x, err := w.api.Workflow(ctx, w.name, 0)
 		if err != nil {
@@ -154,7 +154,7 @@ func (w *workflows) many(ctx context.Context) (rate float64, err error) {
 				if n <= 0 {
 					return
 				}
-				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && pauseFor(ctx, 5*time.Millisecond) {
+				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && sleepContext(ctx, 5*time.Millisecond) {
 				}
 				if _, err := w.api.StartRuns(ctx, w.name, make([]client.RunStart, n)); err != nil {
 					fail(err)
@@ -164,7 +164,7 @@ func (w *workflows) many(ctx context.Context) (rate float64, err error) {
 	}
 	defer all.Wait()
 	for done.Load() < want {
-		if !pauseFor(ctx, 10*time.Millisecond) {
+		if !sleepContext(ctx, 10*time.Millisecond) {
 			return 0, context.Cause(ctx)
 		}
 		n, err := ended()

@@ -15,8 +15,8 @@ type Source struct {
 	// Getenv looks into the environment; nil means that there is none. An empty
 	// variable is one that is not set.
 	Getenv func(string) string
-	// Except are names of flags that are no settings.
-	Except []string
+	// ExcludedFlags are names of flags that are no settings.
+	ExcludedFlags []string
 	// Nearest returns which of the known names was probably meant, "" for none; nil
 	// never knows.
 	Nearest func(name string, known []string) string
@@ -34,14 +34,14 @@ func EnvName(flag string) string {
 func Fill(flags *pflag.FlagSet, src Source) error {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) {
-		if !slices.Contains(src.Except, f.Name) {
+		if !slices.Contains(src.ExcludedFlags, f.Name) {
 			names = append(names, f.Name)
 		}
 	})
 	var file map[string]setting
 	if src.File != "" {
 		var err error
-		if file, err = read(src.File, names, src.Nearest); err != nil {
+		if file, err = readFile(src.File, names, src.Nearest); err != nil {
 			return err
 		}
 	}
@@ -53,7 +53,7 @@ func Fill(flags *pflag.FlagSet, src Source) error {
 		if src.Getenv != nil {
 			if text := src.Getenv(EnvName(name)); text != "" {
 				if err := flags.Set(name, text); err != nil {
-					return fmt.Errorf("%s=%s in the environment: %w", EnvName(name), clip(text), err)
+					return fmt.Errorf("%s=%s in the environment: %w", EnvName(name), truncate(text), err)
 				}
 				continue
 			}
@@ -67,8 +67,8 @@ func Fill(flags *pflag.FlagSet, src Source) error {
 	return nil
 }
 
-// clip shortens what a person wrote so that it can stand in a message.
-func clip(s string) string {
+// truncate shortens what a person wrote so that it can stand in a message.
+func truncate(s string) string {
 	const most = 40
 	if r := []rune(s); len(r) > most {
 		return string(r[:most-1]) + "…"

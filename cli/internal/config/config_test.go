@@ -23,7 +23,7 @@ type settings struct {
 	help    bool
 }
 
-func flags() (*pflag.FlagSet, *settings) {
+func newTestFlags() (*pflag.FlagSet, *settings) {
 	s := new(settings)
 	f := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	f.StringVar(&s.data, "data", "default", "")
@@ -38,11 +38,11 @@ func flags() (*pflag.FlagSet, *settings) {
 // fill parses a command line and fills in the rest.
 func fill(t *testing.T, args []string, env map[string]string, file string) (*settings, *pflag.FlagSet, error) {
 	t.Helper()
-	f, s := flags()
+	f, s := newTestFlags()
 	if err := f.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	src := config.Source{Getenv: func(k string) string { return env[k] }, Except: []string{"help"}, Nearest: spelling.Nearest}
+	src := config.Source{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, Nearest: spelling.Nearest}
 	if file != "" {
 		src.File = filepath.Join(t.TempDir(), "orrery.yaml")
 		if err := os.WriteFile(src.File, []byte(file), 0o600); err != nil {
@@ -115,12 +115,12 @@ func TestFill_files(t *testing.T) {
 	}
 }
 
-func TestFill_says_where(t *testing.T) {
+func TestFillErrorsNameTheSource(t *testing.T) {
 	_, _, err := fill(t, nil, map[string]string{"ORRERY_BOOTSTRAP_EXPECT": "three"}, "")
 	if err == nil || !strings.HasPrefix(err.Error(), "ORRERY_BOOTSTRAP_EXPECT=three in the environment: ") {
 		t.Error(err)
 	}
-	f, _ := flags()
+	f, _ := newTestFlags()
 	if err := config.Fill(f, config.Source{File: "no/such.yaml"}); err == nil || !strings.Contains(err.Error(), "no/such.yaml") {
 		t.Error(err)
 	}
@@ -137,7 +137,7 @@ func FuzzFill(f *testing.F) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		set, _ := flags()
+		set, _ := newTestFlags()
 		_ = config.Fill(set, config.Source{File: path, Nearest: spelling.Nearest})
 	})
 }

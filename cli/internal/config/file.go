@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
-// maxFile bounds a file, in bytes.
-const maxFile = 1 << 20
+// maxFileSize bounds a file, in bytes.
+const maxFileSize = 1 << 20
 
 // setting is one entry of a file.
 type setting struct {
@@ -23,36 +23,36 @@ type setting struct {
 	// values are the elements of a list, or the one value. A setting without a value
 	// is not in the file.
 	values []string
-	list   bool
+	isList bool
 }
 
 // assign sets the flag.
 func (s setting) assign(flags *pflag.FlagSet, f *pflag.Flag) error {
 	list, takesMany := f.Value.(pflag.SliceValue)
 	switch {
-	case takesMany && s.list:
+	case takesMany && s.isList:
 		f.Changed = true
 		return list.Replace(s.values)
-	case s.list:
+	case s.isList:
 		return errors.New("takes one value, not a list")
 	}
 	return flags.Set(f.Name, s.values[0])
 }
 
-// read reads a file: one YAML document, a mapping of names to values or lists of
+// readFile reads a file: one YAML document, a mapping of names to values or lists of
 // values.
-func read(path string, names []string, nearest func(string, []string) string) (map[string]setting, error) {
+func readFile(path string, names []string, nearest func(string, []string) string) (map[string]setting, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxFile+1))
+	text, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("configuration: %w", err)
-	case len(text) > maxFile:
-		return nil, fmt.Errorf("%s: the file is longer than %d bytes, the limit", path, maxFile)
+	case len(text) > maxFileSize:
+		return nil, fmt.Errorf("%s: the file is longer than %d bytes, the limit", path, maxFileSize)
 	}
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
 	switch {
@@ -73,15 +73,15 @@ func read(path string, names []string, nearest func(string, []string) string) (m
 	all := map[string]setting{}
 	for i := 0; i+1 < len(top.Content); i += 2 {
 		key, value := top.Content[i], top.Content[i+1]
-		if err := add(all, key, value, names, nearest); err != nil {
+		if err := addSetting(all, key, value, names, nearest); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", path, key.Line, err)
 		}
 	}
 	return all, nil
 }
 
-// add takes over one entry.
-func add(all map[string]setting, key, value *yaml.Node, names []string, nearest func(string, []string) string) error {
+// addSetting takes over one entry.
+func addSetting(all map[string]setting, key, value *yaml.Node, names []string, nearest func(string, []string) string) error {
 	name := key.Value
 	if key.Kind != yaml.ScalarNode || !slices.Contains(names, name) {
 		near := ""
@@ -89,9 +89,9 @@ func add(all map[string]setting, key, value *yaml.Node, names []string, nearest 
 			near = nearest(name, names)
 		}
 		if near != "" {
-			return fmt.Errorf("%q is not a setting; did you mean %s?", clip(name), near)
+			return fmt.Errorf("%q is not a setting; did you mean %s?", truncate(name), near)
 		}
-		return fmt.Errorf("%q is not a setting; they are %s", clip(name), strings.Join(names, ", "))
+		return fmt.Errorf("%q is not a setting; they are %s", truncate(name), strings.Join(names, ", "))
 	}
 	if before, twice := all[name]; twice {
 		return fmt.Errorf("%s is there twice, first in line %d", name, before.line)
@@ -107,7 +107,7 @@ func add(all map[string]setting, key, value *yaml.Node, names []string, nearest 
 		}
 		s.values = []string{value.Value}
 	case yaml.SequenceNode:
-		s.list = true
+		s.isList = true
 		for _, v := range value.Content {
 			if v.Kind != yaml.ScalarNode || v.Tag == "!!null" {
 				return fmt.Errorf("%s has an entry that is no plain value", name)

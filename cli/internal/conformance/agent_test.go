@@ -16,12 +16,12 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// asAgent makes the test's own program the agent that is checked: json, msgpack, or the name of a
+// agentKindEnv makes the test's own program the agent that is checked: json, msgpack, or the name of a
 // mutant.
-const asAgent = "ORRERY_CONFORMANCE_AGENT"
+const agentKindEnv = "ORRERY_CONFORMANCE_AGENT"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asAgent) != "" {
+	if os.Getenv(agentKindEnv) != "" {
 		if err := runAgent(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -40,13 +40,13 @@ func runAgent() error {
 		return err
 	}
 	cfg := agent.Config{Addrs: strings.Split(os.Getenv("ORRERY_ADDR"), ","), ID: os.Getenv("ORRERY_AGENT_ID"), Slots: slots, Format: wire.JSON}
-	kind := os.Getenv(asAgent)
+	kind := os.Getenv(agentKindEnv)
 	if kind == "msgpack" {
 		cfg.Format = wire.Msgpack
 	}
 	m := mutants[kind]
 	if m != nil {
-		if err := m.between(&cfg); err != nil {
+		if err := m.installProxy(&cfg); err != nil {
 			return err
 		}
 	}
@@ -55,7 +55,7 @@ func runAgent() error {
 		if err != nil {
 			return err
 		}
-		handle(a)
+		registerHandlers(a)
 		err = a.Run(ctx)
 		if m == nil || !m.insists || ctx.Err() != nil {
 			return err
@@ -63,7 +63,7 @@ func runAgent() error {
 	}
 }
 
-func handle(a *agent.Agent) {
+func registerHandlers(a *agent.Agent) {
 	agent.Handle(a, "conformance.echo", func(_ context.Context, j *agent.Job[json.RawMessage]) (json.RawMessage, error) {
 		return j.Args, nil
 	})

@@ -18,27 +18,27 @@ type Case struct {
 
 // step is a line of a case, with the lines that continue it.
 type step struct {
-	line int
-	mark string
-	text string
+	line   int
+	marker string
+	text   string
 }
 
 //go:embed cases/*.txt
-var files embed.FS
+var caseFiles embed.FS
 
 // Cases returns all cases, in the order of their names.
 func Cases() ([]Case, error) {
-	entries, err := files.ReadDir("cases")
+	entries, err := caseFiles.ReadDir("cases")
 	if err != nil {
 		return nil, err
 	}
 	all := make([]Case, 0, len(entries))
 	for _, e := range entries {
-		b, err := files.ReadFile(path.Join("cases", e.Name()))
+		b, err := caseFiles.ReadFile(path.Join("cases", e.Name()))
 		if err != nil {
 			return nil, err
 		}
-		c, err := parse(strings.TrimSuffix(e.Name(), ".txt"), string(b))
+		c, err := parseCase(strings.TrimSuffix(e.Name(), ".txt"), string(b))
 		if err != nil {
 			return nil, err
 		}
@@ -47,8 +47,8 @@ func Cases() ([]Case, error) {
 	return all, nil
 }
 
-// parse reads a case. The comment at its beginning is its rule.
-func parse(name, text string) (Case, error) {
+// parseCase reads a case. The comment at its beginning is its rule.
+func parseCase(name, text string) (Case, error) {
 	c := Case{Name: name}
 	var rule []string
 	for i, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
@@ -72,19 +72,19 @@ func parse(name, text string) (Case, error) {
 		return c, fmt.Errorf("case %s: it has no rule or no steps", name)
 	}
 	for _, s := range c.steps {
-		if err := s.check(); err != nil {
+		if err := s.validate(); err != nil {
 			return c, fmt.Errorf("case %s, line %d: %w", name, s.line, err)
 		}
 	}
 	return c, nil
 }
 
-// check finds mistakes of the script before an agent is blamed for them.
-func (s step) check() error {
-	if s.mark == "--" {
-		_, _, err := findEvent(s.text)
+// validate finds mistakes of the script before an agent is blamed for them.
+func (s step) validate() error {
+	if s.marker == "--" {
+		_, _, err := findDirective(s.text)
 		return err
 	}
-	_, err := readScript(s.text)
+	_, err := parseScriptMessages(s.text)
 	return err
 }

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// program returns the command that runs the test's own program as an agent.
-func program(t *testing.T, kind string) []string {
+// agentCommand returns the command that runs the test's own program as an agent.
+func agentCommand(t *testing.T, kind string) []string {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return []string{"env", asAgent + "=" + kind, self}
+	return []string{"env", agentKindEnv + "=" + kind, self}
 }
 
 func allCases(t *testing.T) []Case {
@@ -35,25 +35,25 @@ func TestGoAgent(t *testing.T) {
 		some := []string{"calls-credit", "checkpoints", "connection-lost", "job", "log", "newer-fence", "results-are-kept", "sigterm"}
 		cases = slices.DeleteFunc(cases, func(c Case) bool { return !slices.Contains(some, c.Name) })
 	}
-	passes(t, "json", cases)
-	passes(t, "msgpack", slices.DeleteFunc(cases, func(c Case) bool { return c.Name != "messagepack" && c.Name != "log" }))
+	requireAllPass(t, "json", cases)
+	requireAllPass(t, "msgpack", slices.DeleteFunc(cases, func(c Case) bool { return c.Name != "messagepack" && c.Name != "log" }))
 }
 
-func passes(t *testing.T, kind string, cases []Case) {
+func requireAllPass(t *testing.T, kind string, cases []Case) {
 	t.Helper()
-	if err := Run(t.Context(), Config{Command: program(t, kind), Parallel: 24, Report: func(r Result) { passed(t, r) }}, cases); err != nil {
+	if err := Run(t.Context(), Config{Command: agentCommand(t, kind), Parallel: 24, Report: func(r Result) { requirePass(t, r) }}, cases); err != nil {
 		t.Error(err)
 	}
 }
 
-func passed(t *testing.T, r Result) {
+func requirePass(t *testing.T, r Result) {
 	t.Helper()
 	if !r.Passed {
-		t.Errorf("%s: %s: %v\n%s\n%s", r.Case, r.Rule, r.Fault, strings.Join(r.Transcript, "\n"), r.Output)
+		t.Errorf("%s: %s: %v\n%s\n%s", r.Case, r.Rule, r.Violation, strings.Join(r.Transcript, "\n"), r.Output)
 	}
 }
 
-func TestJudgePauses(t *testing.T) {
+func TestCheckBackoff(t *testing.T) {
 	tests := []struct {
 		name   string
 		pauses []time.Duration
@@ -70,7 +70,7 @@ func TestJudgePauses(t *testing.T) {
 			for i := range tt.pauses {
 				tt.pauses[i] *= time.Millisecond
 			}
-			if err := judgePauses(tt.pauses); (err == nil) != tt.fine {
+			if err := checkBackoff(tt.pauses); (err == nil) != tt.fine {
 				t.Errorf("got %v", err)
 			}
 		})

@@ -22,10 +22,10 @@ type message struct {
 	wire wire.Message
 }
 
-func (m message) String() string { return show(map[string]any{m.kind: m.body}) }
+func (m message) String() string { return formatJSON(map[string]any{m.kind: m.body}) }
 
-// show writes JSON for a person, shortened.
-func show(v any) string {
+// formatJSON writes JSON for a person, shortened.
+func formatJSON(v any) string {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -40,7 +40,7 @@ func show(v any) string {
 	return text
 }
 
-func decode(b []byte) (any, error) {
+func decodeJSON(b []byte) (any, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
 	var v any
@@ -53,94 +53,94 @@ func decode(b []byte) (any, error) {
 	return v, nil
 }
 
-// repeated stands in a script for a long text: "900000 × a".
-var repeated = regexp.MustCompile(`^(\d+) × (.+)$`)
+// repeatPattern stands in a script for a long text: "900000 × a".
+var repeatPattern = regexp.MustCompile(`^(\d+) × (.+)$`)
 
-func expand(v any) any {
+func expandRepeats(v any) any {
 	switch v := v.(type) {
 	case string:
-		if m := repeated.FindStringSubmatch(v); m != nil {
+		if m := repeatPattern.FindStringSubmatch(v); m != nil {
 			n, _ := strconv.Atoi(m[1])
 			return strings.Repeat(m[2], n)
 		}
 	case map[string]any:
 		for k := range v {
-			v[k] = expand(v[k])
+			v[k] = expandRepeats(v[k])
 		}
 	case []any:
 		for i := range v {
-			v[i] = expand(v[i])
+			v[i] = expandRepeats(v[i])
 		}
 	}
 	return v
 }
 
-// scripted is a message of a script.
-type scripted struct {
+// scriptMessage is a message of a script.
+type scriptMessage struct {
 	kind string
 	body map[string]any
 }
 
-func (s scripted) String() string { return show(map[string]any{s.kind: s.body}) }
+func (s scriptMessage) String() string { return formatJSON(map[string]any{s.kind: s.body}) }
 
-// readScript reads one message, or an array of them, which is sent as one frame.
-func readScript(text string) ([]scripted, error) {
-	v, err := decode([]byte(text))
+// parseScriptMessages reads one message, or an array of them, which is sent as one frame.
+func parseScriptMessages(text string) ([]scriptMessage, error) {
+	v, err := decodeJSON([]byte(text))
 	if err != nil {
 		return nil, err
 	}
-	list, ok := expand(v).([]any)
+	list, ok := expandRepeats(v).([]any)
 	if !ok {
 		list = []any{v}
 	}
-	all := make([]scripted, 0, len(list))
+	all := make([]scriptMessage, 0, len(list))
 	for _, item := range list {
 		object, _ := item.(map[string]any)
 		if len(object) != 1 {
-			return nil, fmt.Errorf("%s is no message", show(item))
+			return nil, fmt.Errorf("%s is no message", formatJSON(item))
 		}
 		for kind, body := range object {
 			fields, ok := body.(map[string]any)
 			if !ok {
-				return nil, fmt.Errorf("%s is no message", show(item))
+				return nil, fmt.Errorf("%s is no message", formatJSON(item))
 			}
-			all = append(all, scripted{kind, fields})
+			all = append(all, scriptMessage{kind, fields})
 		}
 	}
 	return all, nil
 }
 
-// anything in a script stands for any value that is not empty.
-const anything = "*"
+// wildcard in a script stands for any value that is not empty.
+const wildcard = "*"
 
-// lists are the fields whose order says nothing.
-var lists = []string{"held", "outbox", "capabilities"}
+// unorderedFields are the fields whose order says nothing.
+var unorderedFields = []string{"held", "outbox", "capabilities"}
 
-// matches reports whether got has everything that the pattern has. What is empty in the
+// matchObject reports whether got has everything that the pattern has. What is empty in the
 // pattern may be absent: the protocol means the same by both.
-func matches(pattern, got map[string]any) bool {
+func matchObject(pattern, got map[string]any) bool {
 	for field := range pattern {
-		if !match(field, pattern[field], got[field]) {
+		if !matchValue(field, pattern[field], got[field]) {
 			return false
 		}
 	}
 	return true
 }
 
-func match(field string, pattern, got any) bool {
-	if pattern == anything {
-		return !empty(got)
+func matchValue(field string, pattern, got any) bool {
+	if pattern == wildcard {
+		return !isEmptyValue(got)
 	}
-	if empty(pattern) {
-		return empty(got)
+	if isEmptyValue(pattern) {
+		return isEmptyValue(got)
 	}
 	if field == "result" || field == "data" {
-		return same(pattern, got)
+		return equalJSON(pattern, got)
 	}
 	switch p := pattern.(type) {
 	case map[string]any:
 		g, ok := got.(map[string]any)
-		return ok && matches(p, g)
+		return ok && matchObject(p, g)
 	case []any:
 		g, ok := got.([]any)
 		switch {
@@ -150,24 +150,24 @@ func match(field string, pattern, got any) bool {
 			return matchSet(p, g)
 		case len(g) != len(p):
 			return false
-		case slices.Contains(lists, field):
+		case slices.Contains(unorderedFields, field):
 			return matchSet(p, g)
 		}
 		for i := range p {
-			if !match("", p[i], g[i]) {
+			if !matchValue("", p[i], g[i]) {
 				return false
 			}
 		}
 		return true
 	case json.Number:
 		g, ok := got.(json.Number)
-		return ok && sameNumber(p, g)
+		return ok && equalNumber(p, g)
 	}
 	return pattern == got
 }
 
-// same reports whether two values of a user are equal: nothing is left out of them.
-func same(a, b any) bool {
+// equalJSON reports whether two values of a user are equal: nothing is left out of them.
+func equalJSON(a, b any) bool {
 	switch a := a.(type) {
 	case map[string]any:
 		b, ok := b.(map[string]any)
@@ -176,17 +176,17 @@ func same(a, b any) bool {
 		}
 		for k := range a {
 			v, there := b[k]
-			if !there || !same(a[k], v) {
+			if !there || !equalJSON(a[k], v) {
 				return false
 			}
 		}
 		return true
 	case []any:
 		b, ok := b.([]any)
-		return ok && slices.EqualFunc(a, b, same)
+		return ok && slices.EqualFunc(a, b, equalJSON)
 	case json.Number:
 		b, ok := b.(json.Number)
-		return ok && sameNumber(a, b)
+		return ok && equalNumber(a, b)
 	}
 	return a == b
 }
@@ -196,7 +196,7 @@ func matchSet(pattern, got []any) bool {
 next:
 	for _, p := range pattern {
 		for i, g := range got {
-			if !used[i] && match("", p, g) {
+			if !used[i] && matchValue("", p, g) {
 				used[i] = true
 				continue next
 			}
@@ -206,8 +206,8 @@ next:
 	return true
 }
 
-// sameNumber compares digits, because those of a fence don't fit into a float.
-func sameNumber(a, b json.Number) bool {
+// equalNumber compares digits, because those of a fence don't fit into a float.
+func equalNumber(a, b json.Number) bool {
 	if a == b {
 		return true
 	}
@@ -219,7 +219,7 @@ func sameNumber(a, b json.Number) bool {
 	return errX == nil && errY == nil && x == y
 }
 
-func empty(v any) bool {
+func isEmptyValue(v any) bool {
 	switch v := v.(type) {
 	case nil:
 		return true
@@ -238,8 +238,8 @@ func empty(v any) bool {
 	return false
 }
 
-// about is what a message belongs to: an attempt, a call, or the agent itself.
-func about(body map[string]any) string {
+// messageSubject is what a message belongs to: an attempt, a call, or the agent itself.
+func messageSubject(body map[string]any) string {
 	switch {
 	case body["job"] != nil:
 		return fmt.Sprintf("job %v fence %v", body["job"], body["fence"])

@@ -22,38 +22,38 @@ import (
 
 // mutant is an agent with a fault: the good one, behind a proxy that changes what it says or hears.
 type mutant struct {
-	// caught is the case that must find it.
-	caught string
+	// caughtBy is the case that must find it.
+	caughtBy string
 	// insists has the agent begin anew when a node has refused it for good.
 	insists bool
-	// up changes what the agent sends, down what it is sent. They return what goes on; back is sent
+	// mutateUpstream changes what the agent sends, down what it is sent. They return what goes on; back is sent
 	// the other way.
-	up, down func(p *proxy, m wire.Message) (on, back []wire.Message)
+	mutateUpstream, mutateDownstream func(p *proxyState, m wire.Message) (on, back []wire.Message)
 	// more slots than the agent says that it has.
 	slots int
 }
 
-// proxy is what a mutant remembers of what went through.
-type proxy struct {
+// proxyState is what a mutant remembers of what went through.
+type proxyState struct {
 	mu     sync.Mutex
 	seen   map[wire.Held]int
 	acks   map[wire.Held]wire.Message
 	number uint64
 }
 
-func on(m ...wire.Message) (on, back []wire.Message) { return m, nil }
+func forward(m ...wire.Message) (on, back []wire.Message) { return m, nil }
 
 var mutants = map[string]*mutant{
 	"none": {}, // the good agent behind the proxy
-	"forgets results": {caught: "results-are-kept", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+	"forgets results": {caughtBy: "results-are-kept", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
 			if p.seen[wire.Held{Job: r.Job, Fence: r.Fence}]++; p.seen[wire.Held{Job: r.Job, Fence: r.Fence}] > 1 {
 				return nil, nil
 			}
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"acknowledges after execution": {caught: "ack-before-execution", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+	"acknowledges after execution": {caughtBy: "ack-before-execution", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
 			p.acks[wire.Held{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
@@ -61,87 +61,87 @@ var mutants = map[string]*mutant{
 		case m.Start != nil:
 			return nil, nil
 		case m.Result != nil:
-			return on(p.acks[wire.Held{Job: m.Result.Job, Fence: m.Result.Fence}], m)
+			return forward(p.acks[wire.Held{Job: m.Result.Job, Fence: m.Result.Fence}], m)
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"executes before it acknowledges": {caught: "progress", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+	"executes before it acknowledges": {caughtBy: "progress", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
 			p.acks[wire.Held{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Progress != nil:
-			return on(m, p.acks[wire.Held{Job: m.Progress.Job, Fence: m.Progress.Fence}])
+			return forward(m, p.acks[wire.Held{Job: m.Progress.Job, Fence: m.Progress.Fence}])
 		}
-		return on(m)
+		return forward(m)
 	}},
 	"has no lease": {
-		caught: "lease-without-answers",
-		up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+		caughtBy: "lease-without-answers",
+		mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 			if m.Heartbeat != nil { // it believes that the leader has answered
 				return []wire.Message{m}, []wire.Message{{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}}}
 			}
-			return on(m)
+			return forward(m)
 		},
 	},
-	"leaves out what waits": {caught: "slots", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"leaves out what waits": {caughtBy: "slots", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Held = slices.DeleteFunc(m.Heartbeat.Held, func(h wire.Held) bool { return h.Waiting })
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"leaves out its outbox": {caught: "lists", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"leaves out its outbox": {caughtBy: "lists", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Outbox = nil
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"does not tell what it has seen": {caught: "hello", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"does not tell what it has seen": {caughtBy: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Seen = 0
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"tells a number too early": {caught: "lists", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+	"tells a number too early": {caughtBy: "lists", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Seen = max(m.Heartbeat.Seen, p.number)
 			m.Heartbeat.Held, m.Heartbeat.Outbox = nil, nil
 		}
-		return on(m)
-	}, down: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+		return forward(m)
+	}, mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Dispatch != nil {
 			p.number = m.Dispatch.Number
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"speaks before the welcome": {caught: "hello", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"speaks before the welcome": {caughtBy: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Hello != nil {
-			return on(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, Seen: 1}})
+			return forward(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, Seen: 1}})
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"runs more than it has slots": {caught: "slots", slots: 1, up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"runs more than it has slots": {caughtBy: "slots", slots: 1, mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Hello != nil {
 			m.Hello.Slots--
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"reports what was taken from it": {caught: "cancel-with-drop", down: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"reports what was taken from it": {caughtBy: "cancel-with-drop", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if c := m.Cancel; c != nil && c.Drop {
 			return []wire.Message{m}, []wire.Message{{Result: &wire.Result{Job: c.Job, Fence: c.Fence, Outcome: "failed"}}}
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"acknowledges an older attempt": {caught: "older-fence", down: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+	"acknowledges an older attempt": {caughtBy: "older-fence", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
 			if p.number > uint64(d.Fence) {
 				return nil, []wire.Message{{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}}
 			}
 			p.number = uint64(d.Fence)
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"executes a second dispatch": {caught: "dispatch-twice", down: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+	"executes a second dispatch": {caughtBy: "dispatch-twice", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
 			id := wire.Held{Job: d.Job, Fence: d.Fence}
 			if p.seen[id]++; p.seen[id] == 2 {
@@ -151,64 +151,64 @@ var mutants = map[string]*mutant{
 				}
 			}
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"leaves a gap in the log": {caught: "log", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"leaves a gap in the log": {caughtBy: "log", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Log != nil {
 			for i := range m.Log.Lines {
 				m.Log.Lines[i].Seq *= 2
 			}
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"keeps no lines": {caught: "log", up: func(p *proxy, m wire.Message) (_, _ []wire.Message) {
+	"keeps no lines": {caughtBy: "log", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if l := m.Log; l != nil {
 			id := wire.Held{Job: l.Job, Fence: l.Fence}
 			if p.seen[id]++; p.seen[id] > 1 {
 				return nil, nil
 			}
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"counts with floats": {caught: "large-numbers", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"counts with floats": {caughtBy: "large-numbers", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Ack != nil {
 			m.Ack.Job = job.ID(float64(m.Ack.Job))
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"knows no credit": {caught: "calls-credit", down: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"knows no credit": {caughtBy: "calls-credit", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Call != nil {
 			m.Call.Credit = 1 << 30
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"leaves without a word": {caught: "sigterm", up: func(_ *proxy, m wire.Message) (_, _ []wire.Message) {
+	"leaves without a word": {caughtBy: "sigterm", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Bye != nil {
 			return nil, nil
 		}
-		return on(m)
+		return forward(m)
 	}},
-	"insists after a fatal error":  {caught: "fatal-error", insists: true},
-	"ends when it hears news":      {caught: "unknown-is-skipped"},
-	"writes a field that is wrong": {caught: "job"},
+	"insists after a fatal error":  {caughtBy: "fatal-error", insists: true},
+	"ends when it hears news":      {caughtBy: "unknown-is-skipped"},
+	"writes a field that is wrong": {caughtBy: "job"},
 }
 
-// between puts the proxy before each node of the configuration.
-func (m *mutant) between(cfg *agent.Config) error {
+// installProxy puts the proxy before each node of the configuration.
+func (m *mutant) installProxy(cfg *agent.Config) error {
 	cfg.Slots += m.slots
-	p := &proxy{seen: map[wire.Held]int{}, acks: map[wire.Held]wire.Message{}}
+	p := &proxyState{seen: map[wire.Held]int{}, acks: map[wire.Held]wire.Message{}}
 	for i, addr := range cfg.Addrs {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return err
 		}
 		cfg.Addrs[i] = "http://" + listener.Addr().String()
-		go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { m.pass(w, r, p, addr) })) //nolint:gosec // a test
+		go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { m.serveProxy(w, r, p, addr) })) //nolint:gosec // a test
 	}
 	return nil
 }
 
-func (m *mutant) pass(w http.ResponseWriter, r *http.Request, p *proxy, addr string) {
+func (m *mutant) serveProxy(w http.ResponseWriter, r *http.Request, p *proxyState, addr string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	protocols := []string{wire.SubprotocolJSON}
@@ -227,13 +227,13 @@ func (m *mutant) pass(w http.ResponseWriter, r *http.Request, p *proxy, addr str
 	ag.SetReadLimit(wire.MaxFrame)
 	go func() {
 		defer cancel()
-		m.pump(ctx, p, ag, node, m.up)
+		m.pump(ctx, p, ag, node, m.mutateUpstream)
 	}()
-	m.pump(ctx, p, node, ag, m.down)
+	m.pump(ctx, p, node, ag, m.mutateDownstream)
 }
 
 // pump passes frames on, as change has them, until a connection ends.
-func (m *mutant) pump(ctx context.Context, p *proxy, from, to *websocket.Conn, change func(*proxy, wire.Message) (_, _ []wire.Message)) {
+func (m *mutant) pump(ctx context.Context, p *proxyState, from, to *websocket.Conn, change func(*proxyState, wire.Message) (_, _ []wire.Message)) {
 	for {
 		_, frame, err := from.Read(ctx)
 		if err != nil {
@@ -299,7 +299,7 @@ func TestMutants(t *testing.T) {
 		playing.Go(func() {
 			free <- struct{}{}
 			defer func() { <-free }()
-			err := Run(t.Context(), Config{Command: program(t, name), Patience: patience, Report: func(r Result) {
+			err := Run(t.Context(), Config{Command: agentCommand(t, name), StepTimeout: patience, Report: func(r Result) {
 				mu.Lock()
 				defer mu.Unlock()
 				found[name+": "+c.Name] = r
@@ -311,7 +311,7 @@ func TestMutants(t *testing.T) {
 	}
 	for name, m := range mutants {
 		for _, c := range cases {
-			if c.Name == m.caught {
+			if c.Name == m.caughtBy {
 				play(name, c, 2*time.Second)
 				play("none", c, 0)
 			}
@@ -320,14 +320,14 @@ func TestMutants(t *testing.T) {
 	playing.Wait()
 	for name, m := range mutants {
 		t.Run(name, func(t *testing.T) {
-			r, played := found[name+": "+m.caught]
-			if r.Fault == nil && m.caught != "" {
-				t.Errorf("%s (%t) lets it pass", m.caught, played)
+			r, played := found[name+": "+m.caughtBy]
+			if r.Violation == nil && m.caughtBy != "" {
+				t.Errorf("%s (%t) lets it pass", m.caughtBy, played)
 			}
-			t.Log(r.Fault)
+			t.Log(r.Violation)
 			// The proxy alone must not be what is found.
-			if m.caught != "" {
-				passed(t, found["none: "+m.caught])
+			if m.caughtBy != "" {
+				requirePass(t, found["none: "+m.caughtBy])
 			}
 		})
 	}

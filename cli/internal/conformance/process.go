@@ -15,16 +15,16 @@ import (
 // process is the agent's program.
 type process struct {
 	cmd    *exec.Cmd
-	output *tail
-	// ended is closed when the program has; err is how.
-	ended chan struct{}
-	err   error
+	output *tailBuffer
+	// exited is closed when the program has; err is how.
+	exited chan struct{}
+	err    error
 }
 
 // startProcess starts the program in a process group of its own, so that what it starts
 // ends with it.
 func startProcess(ctx context.Context, command []string, env ...string) (*process, error) {
-	p := &process{output: new(tail), ended: make(chan struct{})}
+	p := &process{output: new(tailBuffer), exited: make(chan struct{})}
 	p.cmd = exec.CommandContext(context.WithoutCancel(ctx), command[0], command[1:]...)
 	p.cmd.Env = append(os.Environ(), env...)
 	p.cmd.Stdout, p.cmd.Stderr = p.output, p.output
@@ -35,7 +35,7 @@ func startProcess(ctx context.Context, command []string, env ...string) (*proces
 	}
 	go func() {
 		p.err = p.cmd.Wait()
-		close(p.ended)
+		close(p.exited)
 	}()
 	return p, nil
 }
@@ -43,26 +43,26 @@ func startProcess(ctx context.Context, command []string, env ...string) (*proces
 // signal sends a signal to the program alone.
 func (p *process) signal(s syscall.Signal) error { return p.cmd.Process.Signal(s) }
 
-// all sends a signal to the program and everything that it has started.
-func (p *process) all(s syscall.Signal) error { return syscall.Kill(-p.cmd.Process.Pid, s) }
+// signalGroup sends a signal to the program and everything that it has started.
+func (p *process) signalGroup(s syscall.Signal) error { return syscall.Kill(-p.cmd.Process.Pid, s) }
 
-// endGrace is how long an agent has to end when its case is over.
-const endGrace = 500 * time.Millisecond
+// stopGrace is how long an agent has to end when its case is over.
+const stopGrace = 500 * time.Millisecond
 
-// end ends the program, politely at first.
-func (p *process) end() {
-	_ = p.all(syscall.SIGCONT)
+// stop ends the program, politely at first.
+func (p *process) stop() {
+	_ = p.signalGroup(syscall.SIGCONT)
 	_ = p.signal(syscall.SIGTERM)
 	select {
-	case <-p.ended:
-	case <-time.After(endGrace):
+	case <-p.exited:
+	case <-time.After(stopGrace):
 	}
-	_ = p.all(syscall.SIGKILL)
-	<-p.ended
+	_ = p.signalGroup(syscall.SIGKILL)
+	<-p.exited
 }
 
-// how says in words how the program has ended.
-func (p *process) how() string {
+// exitDescription says in words how the program has ended.
+func (p *process) exitDescription() string {
 	text := "the program has ended well"
 	if p.err != nil {
 		text = "the program has ended: " + p.err.Error()
@@ -73,27 +73,27 @@ func (p *process) how() string {
 	return text
 }
 
-// tail keeps the end of what a program prints.
-type tail struct {
+// tailBuffer keeps the end of what a program prints.
+type tailBuffer struct {
 	mu  sync.Mutex
 	buf []byte
 }
 
-const maxTail = 2000
+const maxTailBytes = 2000
 
 // Write implements io.Writer.
-func (t *tail) Write(b []byte) (int, error) {
+func (t *tailBuffer) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.buf = append(t.buf, b...)
-	if n := len(t.buf) - maxTail; n > 0 {
+	if n := len(t.buf) - maxTailBytes; n > 0 {
 		t.buf = append(t.buf[:0], t.buf[n:]...)
 	}
 	return len(b), nil
 }
 
 // String returns what was kept.
-func (t *tail) String() string {
+func (t *tailBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return strings.TrimSpace(strings.ToValidUTF8(string(t.buf), ""))

@@ -6,28 +6,28 @@ import (
 	"time"
 )
 
-// tries is how many refused connections are looked at: enough for pauses to show a pattern, and
+// minReconnects is how many refused connections are looked at: enough for pauses to show a pattern, and
 // few enough for them to be short still.
-// Random pauses show one by chance now and then, so it has to last for maxTries.
-const tries, maxTries = 5, 8
+// Random pauses show one by chance now and then, so it has to last for maxReconnects.
+const minReconnects, maxReconnects = 5, 8
 
-// triesAgain watches how an agent looks for a node while there is none.
-func triesAgain(ctx context.Context, s *stage, _ []string) error {
+// expectReconnectBackoff watches how an agent looks for a node while there is none.
+func expectReconnectBackoff(ctx context.Context, s *session, _ []string) error {
 	return s.await(ctx, 2*time.Minute, "further attempts to connect", func() (bool, error) {
-		if len(s.refusals) < tries {
+		if len(s.rejections) < minReconnects {
 			return false, nil
 		}
-		err := judgeTries(s.refusals)
-		if len(s.refusals) < maxTries {
+		err := checkReconnects(s.rejections)
+		if len(s.rejections) < maxReconnects {
 			return err == nil, nil
 		}
 		return true, err
 	})
 }
 
-func judgeTries(refusals []event) error {
+func checkReconnects(refusals []connEvent) error {
 	var pauses []time.Duration
-	seen := map[*node]bool{}
+	seen := map[*fakeNode]bool{}
 	for i, r := range refusals {
 		seen[r.node] = true
 		if i > 0 {
@@ -35,14 +35,14 @@ func judgeTries(refusals []event) error {
 		}
 	}
 	if len(seen) < 2 {
-		return fault("attempts at both nodes, one after the other", "%d at the same one", len(refusals))
+		return violation("attempts at both nodes, one after the other", "%d at the same one", len(refusals))
 	}
-	return judgePauses(pauses)
+	return checkBackoff(pauses)
 }
 
-// judgePauses finds agents that try without a pause, or all in the same rhythm. The first
+// checkBackoff finds agents that try without a pause, or all in the same rhythm. The first
 // attempts at each node may come at once.
-func judgePauses(pauses []time.Duration) error {
+func checkBackoff(pauses []time.Duration) error {
 	const short = 20 * time.Millisecond
 	var real []float64
 	for _, p := range pauses {
@@ -51,7 +51,7 @@ func judgePauses(pauses []time.Duration) error {
 		}
 	}
 	if len(pauses)-len(real) > 2 {
-		return fault("pauses between the attempts to connect", "%v", pauses)
+		return violation("pauses between the attempts to connect", "%v", pauses)
 	}
 	// The same pause each time, one that grows by the same factor, or by the same time.
 	var factors, steps []float64
@@ -59,14 +59,14 @@ func judgePauses(pauses []time.Duration) error {
 		factors = append(factors, real[i]/real[i-1])
 		steps = append(steps, real[i]-real[i-1])
 	}
-	if alike(real) || alike(factors) || alike(steps) {
-		return fault("pauses with a random part, lest all agents of a lost node come back together", "%v", pauses)
+	if nearlyEqual(real) || nearlyEqual(factors) || nearlyEqual(steps) {
+		return violation("pauses with a random part, lest all agents of a lost node come back together", "%v", pauses)
 	}
 	return nil
 }
 
-// alike reports whether all values are within 3 % of each other.
-func alike(values []float64) bool {
+// nearlyEqual reports whether all values are within 3 % of each other.
+func nearlyEqual(values []float64) bool {
 	if len(values) < 2 {
 		return false
 	}

@@ -16,9 +16,9 @@ type Config struct {
 	// Parallel is how many cases are played at once, each with a process of its own. Zero
 	// means 8.
 	Parallel int
-	// Patience is how long an agent has for what it is to do next; only one that fails needs
+	// StepTimeout is how long an agent has for what it is to do next; only one that fails needs
 	// it. Zero means 10 s.
-	Patience time.Duration
+	StepTimeout time.Duration
 	// Report is called with each result as it comes, never twice at once.
 	Report func(Result)
 }
@@ -30,8 +30,8 @@ type Result struct {
 	// Passed is also true of a case that was skipped, with the reason in Skipped.
 	Passed  bool   `json:"passed"`
 	Skipped string `json:"skipped,omitempty"`
-	*Fault
-	Took time.Duration `json:"-"`
+	*Violation
+	Elapsed time.Duration `json:"-"`
 	// Milliseconds is Took for programs.
 	Milliseconds int64 `json:"took_ms"`
 	// Transcript is all that was sent, with times.
@@ -47,7 +47,7 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 		return errors.New("there is no command to run")
 	}
 	cfg.Parallel = cmp.Or(max(cfg.Parallel, 0), 8)
-	cfg.Patience = cmp.Or(cfg.Patience, 10*time.Second)
+	cfg.StepTimeout = cmp.Or(cfg.StepTimeout, 10*time.Second)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var (
@@ -65,7 +65,7 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 		}
 		playing.Go(func() {
 			defer func() { <-free }()
-			r, err := cfg.play(ctx, &cases[i])
+			r, err := cfg.runCase(ctx, &cases[i])
 			if err != nil {
 				cancel(err)
 				return
@@ -79,8 +79,8 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 	return context.Cause(ctx)
 }
 
-// play plays one case. The error is not the agent's.
-func (cfg *Config) play(ctx context.Context, c *Case) (Result, error) {
+// runCase plays one case. The error is not the agent's.
+func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
 	r := Result{Case: c.Name, Rule: c.Rule}
 	began := time.Now()
 	life, end := context.WithCancel(ctx)
@@ -90,28 +90,28 @@ func (cfg *Config) play(ctx context.Context, c *Case) (Result, error) {
 		return r, err
 	}
 	defer func() { _ = os.RemoveAll(gates) }()
-	s, err := newStage(life, cfg, "conformance-"+c.Name)
+	s, err := newSession(life, cfg, "conformance-"+c.Name)
 	if err != nil {
 		return r, err
 	}
-	s.gates = gates
-	err = s.play(life, c)
+	s.gateDir = gates
+	err = s.runCase(life, c)
 	if s.proc != nil {
-		s.proc.end()
+		s.proc.stop()
 		r.Output = s.proc.output.String()
 	}
 	end()
 	for _, n := range s.nodes {
 		n.close()
 	}
-	r.Took = time.Since(began)
-	r.Milliseconds, r.Transcript = r.Took.Milliseconds(), s.trace
+	r.Elapsed = time.Since(began)
+	r.Milliseconds, r.Transcript = r.Elapsed.Milliseconds(), s.transcript
 	if skip, ok := errors.AsType[errSkipped](err); ok {
 		r.Passed, r.Skipped = true, string(skip)
 		return r, nil
 	}
-	if f, ok := errors.AsType[*Fault](err); ok {
-		r.Fault = f
+	if f, ok := errors.AsType[*Violation](err); ok {
+		r.Violation = f
 		return r, nil
 	}
 	r.Passed = err == nil

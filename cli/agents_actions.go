@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// agentAction is what is done to agents, for those that are named or for all that a selector takes.
+type agentAction struct {
+	use, short, long, example string
+	addFlags                  func(cmd *cobra.Command)
+	applyToOne                func(ctx context.Context, c *client.Client, id string) (*client.Agent, error)
+	applyToSelected           func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error)
+	// resultText says what has become of an agent.
+	resultText func(ag *client.Agent) string
+}
+
+func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
+	var selector string
+	var dry bool
+	cmd := &cobra.Command{
+		Use: v.use, Short: v.short, Long: v.long, Example: v.example,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.newClient()
+			if err != nil {
+				return err
+			}
+			if (selector == "") == (len(args) == 0) {
+				return usagef("name agents, or choose them with --select")
+			}
+			if selector != "" {
+				s := c.AgentsBy(selector)
+				s.DryRun = dry
+				return a.applyToSelectedAgents(cmd.Context(), s, v.applyToSelected)
+			}
+			for _, id := range args {
+				ag, err := v.applyToOne(cmd.Context(), c, id)
+				if err != nil {
+					return err
+				}
+				if a.json {
+					if err := a.printJSON(ag); err != nil {
+						return err
+					}
+				}
+				a.printStatus("agent %s %s\n", ag.ID, v.resultText(ag))
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --select, only show which agents it would be")
+	if v.addFlags != nil {
+		v.addFlags(cmd)
+	}
+	return cmd
+}
+
+func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, many func(context.Context, *client.SelectedAgents) (*client.InstructedAgents, error)) error {
+	x, err := many(ctx, s)
+	switch {
+	case err != nil:
+		return err
+	case a.json:
+		return a.printJSON(x)
+	case len(x.Agents) == 0:
+		a.notef("no agent fits\n")
+	case s.DryRun:
+		a.printf("%s\n", strings.Join(x.Agents, "\n"))
+	default:
+		a.printf("%d agents fit, %d are changed\n", len(x.Agents), x.Changed)
+	}
+	return nil
+}
+
+func newAgentsCordonCmd(a *app) *cobra.Command {
+	var f pauseFlags
+	until := func() (time.Time, error) { return f.resumeTime() }
+	return newAgentActionCmd(a, agentAction{
+		use: "cordon [ID...]", short: "Give agents no more jobs; what runs goes on",
+		example: `  orrery agents cordon web-1 --reason "new disk" --for 2h
+  orrery agents cordon --select 'version<2.1'`,
+		addFlags: func(cmd *cobra.Command) { f.register(cmd, "agent") },
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+			end, err := until()
+			if err != nil {
+				return nil, err
+			}
+			return c.CordonAgent(ctx, id, f.reason, end)
+		},
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+			end, err := until()
+			if err != nil {
+				return nil, err
+			}
+			return s.Cordon(ctx, f.reason, end)
+		},
+		resultText: func(ag *client.Agent) string {
+			text := "is cordoned"
+			if ag.Cordoned != nil {
+				text += untilText(ag.Cordoned.Until)
+			}
+			if ag.Load != nil && ag.Load.Held > 0 {
+				text += "; it has " + pluralize(ag.Load.Held, "job") + " left"
+			}
+			return text
+		},
+	})
+}
+
+func newAgentsUncordonCmd(a *app) *cobra.Command {
+	return newAgentActionCmd(a, agentAction{
+		use: "uncordon [ID...]", short: "Give agents jobs again",
+		long: `Give agents jobs again. A shutdown or restart that was not carried out yet is called off.`,
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+			return c.UncordonAgent(ctx, id)
+		},
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+			return s.Uncordon(ctx)
+		},
+		resultText: func(*client.Agent) string { return "gets jobs again" },
+	})
+}
+
+func newAgentsOrderCmd(a *app, to job.OrderAction, short, then string) *cobra.Command {
+	var o client.AgentOrder
+	return newAgentActionCmd(a, agentAction{
+		use: to.String() + " [ID...]", short: short,
+		long: short + `.
+
+It gets no more jobs, and goes when those that it has have ended, however long that
+takes; with --now they have as long as the agent gives them when it is stopped. An agent
+that is away is told when it comes back, unless its process has ended by then.` + then,
+		example: "  orrery agents " + to.String() + " web-1\n  orrery agents " + to.String() + " --select group=web",
+		addFlags: func(cmd *cobra.Command) {
+			cmd.Flags().StringVar(&o.Reason, "reason", "", "`why`, for people")
+			cmd.Flags().BoolVar(&o.Now, "now", false, "don't wait until its jobs have ended")
+			cmd.Flags().Var(durationFlag{&o.Within}, "within", "wait no longer than this `duration` for the end of its jobs")
+		},
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+			return c.OrderAgent(ctx, id, to, o)
+		},
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+			return s.Order(ctx, to, o)
+		},
+		resultText: func(ag *client.Agent) string {
+			switch {
+			case ag.Order != nil && ag.Load != nil && ag.Load.Held > 0:
+				return "does so after its last job; it has " + pluralize(ag.Load.Held, "job") + " left"
+			case ag.Order != nil && ag.Status.Offline():
+				return "is away; it is told when it comes back"
+			case ag.Status == job.AgentLeft:
+				return "has left"
+			}
+			return "was told"
+		},
+	})
+}
+
+func newAgentsLabelCmd(a *app) *cobra.Command {
+	labels := make(map[string]*string)
+	cmd := newAgentActionCmd(a, agentAction{
+		use: "label [ID...] KEY=VALUE... KEY-...", short: "Change the labels that the server gives agents",
+		long: `Change the labels that the server gives agents. They win over those that agents give
+themselves, and stay when an agent is away. KEY- removes one.`,
+		example: `  orrery agents label web-1 env=prod canary-
+  orrery agents label --select group=web tier=front`,
+		applyToOne: func(ctx context.Context, c *client.Client, id string) (*client.Agent, error) {
+			return c.LabelAgent(ctx, id, labels)
+		},
+		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*client.InstructedAgents, error) {
+			return s.Label(ctx, labels)
+		},
+		resultText: func(ag *client.Agent) string { return "has the labels " + labelsText(ag.AllLabels()) },
+	})
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var ids []string
+		for _, arg := range args {
+			if key, value, ok := strings.Cut(arg, "="); ok {
+				labels[key] = &value
+			} else if key, ok := strings.CutSuffix(arg, "-"); ok {
+				labels[key] = nil
+			} else {
+				ids = append(ids, arg)
+			}
+		}
+		if len(labels) == 0 {
+			return usagef("name a label, as in env=prod, or canary- to remove one")
+		}
+		return run(cmd, ids)
+	}
+	return cmd
+}
+
+func newAgentsRmCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "rm ID...",
+		Short: "Forget agents that are gone",
+		Long: `Forget agents that are gone, with what operators have said of them. Agents of which they
+have said nothing are forgotten by themselves after a while (the setting agent_retention).`,
+		Args: argRange(1, -1, "the ids of agents"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.newClient()
+			if err != nil {
+				return err
+			}
+			for _, id := range args {
+				if err := c.DeleteAgent(cmd.Context(), id); err != nil {
+					return err
+				}
+				a.printStatus("agent %s is forgotten\n", id)
+			}
+			return nil
+		},
+	}
+}

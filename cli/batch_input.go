@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// batchInputFlags say how lines become jobs, and who adds them.
+type batchInputFlags struct {
+	jobType, queue string
+	parentAttempt  client.Attempt
+}
+
+func (f *batchInputFlags) register(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.jobType, "type", "", "`type` of all jobs: a line is only the payload")
+	flags.StringVar(&f.queue, "queue", "", "`queue` of jobs that name none")
+	flags.Var(idFlag{&f.parentAttempt.Job}, "from", "`id` of the running job that adds them")
+	flags.Uint64Var((*uint64)(&f.parentAttempt.Fence), "fence", 0, "`fence` of its attempt")
+}
+
+// submissionReader are the jobs of a file, one on each line.
+type submissionReader struct {
+	flags      *batchInputFlags
+	file       io.Closer
+	reader     *bufio.Reader
+	lineNumber int
+	// jobsRead is how many jobs were read; done means that these are all.
+	jobsRead int
+	eof      bool
+}
+
+// open opens the file that args name; without one there are no jobs.
+func (f *batchInputFlags) open(a *app, args []string) (*submissionReader, error) {
+	if f.parentAttempt.Fence != 0 && f.parentAttempt.Job == 0 {
+		return nil, usagef("--fence goes with --from")
+	}
+	x := &submissionReader{flags: f, eof: len(args) == 0}
+	switch {
+	case x.eof:
+	case args[0] == "-":
+		x.reader = bufio.NewReader(a.in)
+	default:
+		file, err := os.Open(args[0])
+		if err != nil {
+			return nil, failuref("", "%s", err)
+		}
+		x.file, x.reader = file, bufio.NewReader(file)
+	}
+	return x, nil
+}
+
+func (x *submissionReader) close() {
+	if x.file != nil {
+		_ = x.file.Close()
+	}
+}
+
+// What one request has of many jobs, in jobs and in bytes of their lines.
+const (
+	maxChunkJobs  = 5000
+	maxChunkBytes = 2 << 20
+)
+
+// nextChunk reads as many jobs as one request has.
+func (x *submissionReader) nextChunk() (jobs []client.Submission, err error) {
+	for size := 0; !x.eof && len(jobs) < maxChunkJobs && size < maxChunkBytes; {
+		text, err := x.reader.ReadBytes('\n')
+		if x.eof = errors.Is(err, io.EOF); err != nil && !x.eof {
+			return nil, failuref("", "read the jobs: %s", err)
+		}
+		x.lineNumber++
+		size += len(text)
+		if text = bytes.TrimSpace(text); len(text) == 0 {
+			continue
+		}
+		s, err := x.flags.parseLine(text)
+		if err != nil {
+			return nil, usagef("line %d: %s", x.lineNumber, err)
+		}
+		jobs = append(jobs, s)
+	}
+	x.jobsRead += len(jobs)
+	return jobs, nil
+}
+
+// parseLine makes a job of a line.
+func (f *batchInputFlags) parseLine(text []byte) (s client.Submission, err error) {
+	if f.jobType == "" {
+		if s, err = parseSubmission(text); err != nil && text[0] != '{' {
+			err = fmt.Errorf("%w; with --type a line is only the payload", err)
+		}
+	} else {
+		s.Type, s.Payload = f.jobType, json.RawMessage(text)
+		if !json.Valid(text) {
+			err = fmt.Errorf("the payload is not JSON; text needs quotes, as in \"text\"")
+		}
+	}
+	if s.Queue == "" {
+		s.Queue = f.queue
+	}
+	return s, err
+}
+
+// parseSubmission reads a job as JSON, and refuses fields that there are not.
+func parseSubmission(text []byte) (s client.Submission, err error) {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return s, errors.New("it is no job as JSON, such as {\"type\":\"echo\"}")
+	}
+	var known []string
+	for _, f := range httpapi.SubmissionFields() {
+		known = append(known, f.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if !slices.Contains(known, name) {
+			return s, fmt.Errorf("%q is not a field of a job%s", truncate(name, 40), spelling.DidYouMean(name, known))
+		}
+	}
+	if err := json.Unmarshal(text, &s); err != nil {
+		return s, err
+	}
+	if payload := fields["payload"]; len(payload) > 0 {
+		s.Payload = payload // with all digits of its numbers
+	}
+	return s, nil
+}

@@ -1,0 +1,258 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// completionTimeout bounds how long a shell waits for names.
+const completionTimeout = 2 * time.Second
+
+// completer lists what an argument may be that begins like begun, with a description of each.
+// It may list others too.
+type completer func(ctx context.Context, c *client.Client, begun string) ([]cobra.Completion, error)
+
+// completionFunc completes arguments with what a node knows, up to most of them on one command
+// line; negative is no bound. When no node answers, nothing is completed.
+func (a *app) completionFunc(most int, list completer) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if most >= 0 && len(args) >= most {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		ctx := cmd.Context()
+		if ctx == nil {
+			ctx = context.Background()
+		}
+		ctx, cancel := context.WithTimeout(ctx, completionTimeout)
+		defer cancel()
+		c, err := a.newClient()
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		all, _ := list(ctx, c, begun) // half a list is better than none
+		var fit []cobra.Completion
+		for _, name := range all {
+			if strings.HasPrefix(name, begun) {
+				fit = append(fit, name)
+			}
+		}
+		return fit, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+	}
+}
+
+// registerCompletions sets what is completed by what a node knows, for all commands below root.
+func (a *app) registerCompletions(root *cobra.Command) {
+	for path, of := range map[string]struct {
+		most int
+		list completer
+	}{
+		"job show": {1, completeJobs}, "job explain": {1, completeJobs}, "job wait": {1, completeJobs}, "job logs": {1, completeJobs}, "job result": {1, completeJobs}, "job watch": {1, completeJobs}, "call": {1, completeTypes},
+		"job cancel":   {-1, completeJobsIn(job.Scheduled, job.Pending, job.Dispatched, job.Running)},
+		"job retry":    {-1, completeJobsIn(job.Failed, job.TimedOut, job.Cancelled, job.Expired, job.Scheduled)},
+		"job promote":  {-1, completeJobsIn(job.Scheduled)},
+		"job signal":   {1, completeJobsIn(job.Scheduled, job.Pending, job.Dispatched, job.Running)},
+		"job set":      {-1, completeJobsIn(job.Scheduled, job.Pending)},
+		"job delete":   {-1, completeJobsIn(job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired)},
+		"dead redrive": {-1, completeJobsIn(job.Failed, job.TimedOut)}, "dead purge": {-1, completeJobsIn(job.Failed, job.TimedOut)},
+		"batch show": {1, completeBatches()}, "batch wait": {1, completeBatches(job.BatchOpen, job.BatchRunning, job.BatchCancelling)},
+		"batch close": {-1, completeBatches(job.BatchOpen)}, "batch cancel": {-1, completeBatches(job.BatchOpen, job.BatchRunning)},
+		"batch rm": {-1, completeBatches(job.BatchSucceeded, job.BatchFailed, job.BatchCancelled)},
+		"run show": {1, completeRuns()}, "run items": {1, completeRuns()}, "run rm": {-1, completeRuns(job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut)},
+		"run retry":  {1, completeRuns(job.RunFailed, job.RunCancelled, job.RunTimedOut)},
+		"run resume": {-1, completeRuns(job.RunPaused)}, "run pause": {-1, completeOpenRuns}, "run cancel": {-1, completeOpenRuns},
+		"run watch": {1, completeOpenRuns}, "run explain": {1, completeRuns()}, "run signal": {1, completeOpenRuns}, "run approve": {1, completeOpenRuns}, "run reject": {1, completeOpenRuns},
+		"workflow run": {1, completeWorkflows}, "workflow show": {1, completeWorkflows}, "workflow graph": {1, completeWorkflows}, "workflow versions": {1, completeWorkflows}, "workflow diff": {1, completeWorkflows}, "workflow rm": {-1, completeWorkflows},
+		"job pause": {-1, completeJobsIn(job.Scheduled, job.Pending)}, "job resume": {-1, completeJobsIn(job.Scheduled)},
+		"queue show": {1, completeQueues}, "queue pause": {-1, completeQueues}, "queue resume": {-1, completeQueues}, "queue rm": {-1, completeQueues}, "queue retention": {1, completeQueues},
+		"limit ls": {1, completeLimits}, "limit show": {1, completeLimits}, "limit set": {1, completeLimits}, "limit rm": {-1, completeLimits},
+		"limit pause": {-1, completeLimits}, "limit resume": {-1, completeLimits},
+		"namespace show": {1, completeNamespaces}, "namespace retention": {1, completeNamespaces}, "namespace rm": {-1, completeNamespaces},
+		"type show": {1, completeTypes}, "type pause": {-1, completeTypes}, "type resume": {-1, completeTypes}, "type rm": {-1, completeTypes},
+		"operation show": {1, completeOperations}, "operation cancel": {1, completeOperations},
+		"agents show": {1, completeAgents}, "agents listen": {1, completeAgents}, "agents send": {1, completeAgents}, "agents history": {1, completeAgents},
+		"agents cordon": {-1, completeAgents}, "agents uncordon": {-1, completeAgents}, "agents label": {-1, completeAgents},
+		"agents drain": {-1, completeAgents}, "agents restart": {-1, completeAgents}, "agents shutdown": {-1, completeAgents}, "agents rm": {-1, completeAgents},
+		"twin show": {1, completeAgents}, "twin set": {1, completeAgents}, "twin diff": {1, completeAgents}, "twin rm": {-1, completeAgents},
+		"cluster remove": {1, completeNodes}, "cluster transfer": {1, completeNodes}, "cluster drain": {1, completeNodes},
+		"schedule show": {1, completeSchedules}, "schedule edit": {1, completeSchedules}, "schedule next": {1, completeSchedules},
+		"schedule ticks": {1, completeSchedules}, "schedule run": {1, completeSchedules}, "schedule backfill": {1, completeSchedules},
+		"schedule pause": {-1, completeSchedules}, "schedule resume": {-1, completeSchedules}, "schedule rm": {-1, completeSchedules},
+	} {
+		commandAt(root, path).ValidArgsFunction = a.completionFunc(of.most, of.list)
+	}
+	// Files follow, or a command.
+	for path, list := range map[string]completer{"batch add": completeBatches(job.BatchOpen, job.BatchRunning), "job submit": completeTypes} {
+		first := a.completionFunc(1, list)
+		commandAt(root, path).ValidArgsFunction = func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveDefault
+			}
+			return first(cmd, args, begun)
+		}
+	}
+	flags := map[string]completer{
+		"queue": completeQueues, "to-queue": completeQueues, "schedule": completeSchedules, "agent": completeAgents, "type": completeTypes, "job-type": completeTypes,
+		"batch": completeBatches(), "parent": completeBatches(job.BatchOpen), "error-group": completeErrorGroups,
+		"depends-on":   completeJobsIn(job.Scheduled, job.Pending, job.Dispatched, job.Running),
+		"fairness-key": completeLimits, "concurrency": completeLimits, "rate": completeLimits,
+	}
+	walkCommands(root, func(cmd *cobra.Command) {
+		for flag, list := range flags {
+			if f := cmd.Flags().Lookup(flag); f != nil && !slices.Contains([]string{"int", "N", "N/DURATION"}, f.Value.Type()) {
+				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(-1, list)) // fails for one that has it
+			}
+		}
+	})
+	_ = root.RegisterFlagCompletionFunc("namespace", a.completionFunc(-1, completeNamespaces))
+}
+
+// walkCommands calls f for a command and all below it.
+func walkCommands(cmd *cobra.Command, f func(*cobra.Command)) {
+	f(cmd)
+	for _, c := range cmd.Commands() {
+		walkCommands(c, f)
+	}
+}
+
+// maxCompletions bounds how many names are asked for, where there can be any number.
+const maxCompletions = 200
+
+func completeJobs(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+	return completeMatchingJobs(ctx, c, client.Filter{})
+}
+
+// completeJobsIn lists the jobs in certain states: those with which a command can do something.
+func completeJobsIn(states ...job.State) completer {
+	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+		return completeMatchingJobs(ctx, c, client.Filter{States: states})
+	}
+}
+
+func completeMatchingJobs(ctx context.Context, c *client.Client, f client.Filter) (list []cobra.Completion, err error) {
+	for j, err := range c.List(ctx, client.ListOptions{Filter: f, Limit: maxCompletions, PageSize: maxCompletions}) {
+		if err != nil {
+			return list, err
+		}
+		list = append(list, cobra.CompletionWithDesc(j.ID.String(), j.Type+", "+j.State.String()))
+	}
+	return list, nil
+}
+
+// completeOpenRuns lists the runs that have not ended.
+var completeOpenRuns = completeRuns(job.RunPending, job.RunRunning, job.RunPaused, job.RunStopping, job.RunCompensating, job.RunFinishing)
+
+// completeRuns lists the runs in certain states.
+func completeRuns(states ...job.RunState) completer {
+	return func(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+		for r, err := range c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}) {
+			if err != nil {
+				return list, err
+			}
+			list = append(list, cobra.CompletionWithDesc(r.ID.String(), r.Workflow+", "+r.State.String()))
+		}
+		return list, nil
+	}
+}
+
+func completeWorkflows(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+	for w, err := range c.Workflows(ctx) {
+		if err != nil {
+			return list, err
+		}
+		list = append(list, cobra.CompletionWithDesc(w.Name, w.Description))
+	}
+	return list, nil
+}
+
+// completeBatches lists the batches in certain states.
+func completeBatches(states ...job.BatchState) completer {
+	return func(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+		for b, err := range c.Batches(ctx, client.BatchListOptions{States: states, Limit: maxCompletions, PageSize: maxCompletions}) {
+			if err != nil {
+				return list, err
+			}
+			list = append(list, cobra.CompletionWithDesc(b.ID.String(), b.State.String()+" "+b.Description))
+		}
+		return list, nil
+	}
+}
+
+func completeQueues(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+	queues, err := c.Queues(ctx)
+	for i := range queues {
+		list = append(list, queues[i].Name)
+	}
+	return list, err
+}
+
+// completeLimits lists the keys that are declared, and those in use for which most jobs wait.
+func completeLimits(ctx context.Context, c *client.Client, begun string) (list []cobra.Completion, err error) {
+	limits, _, err := c.Limits(ctx, begun)
+	for i := range limits {
+		list = append(list, cobra.CompletionWithDesc(limits[i].Key, limits[i].Summary()))
+	}
+	return list, err
+}
+
+func completeNamespaces(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+	all, err := c.Namespaces(ctx)
+	for i := range all {
+		list = append(list, cobra.CompletionWithDesc(all[i].Name, all[i].Description))
+	}
+	return list, err
+}
+
+// completeErrorGroups lists the groups of dead letters.
+func completeErrorGroups(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+	d, err := c.DeadLetters(ctx, client.DeadLetterOptions{Limit: 1})
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range d.Groups {
+		list = append(list, cobra.CompletionWithDesc(g.ErrorGroup, g.Type+", "+g.Message))
+	}
+	return list, nil
+}
+
+func completeAgents(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+	agents, err := c.Agents(ctx)
+	for i := range agents {
+		list = append(list, cobra.CompletionWithDesc(agents[i].ID, agents[i].Status.String()))
+	}
+	return list, err
+}
+
+func completeOperations(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+	all, err := c.Operations(ctx)
+	for i := range all {
+		list = append(list, cobra.CompletionWithDesc(all[i].ID.String(), all[i].Action.String()+", "+all[i].State.String()))
+	}
+	return list, err
+}
+
+func completeNodes(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
+	cl, err := c.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i := range cl.Servers {
+		list = append(list, cobra.CompletionWithDesc(cl.Servers[i].ID, cl.Servers[i].Address))
+	}
+	return list, nil
+}
+
+func completeSchedules(ctx context.Context, c *client.Client, begun string) (list []cobra.Completion, err error) {
+	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Prefix: begun, Limit: maxCompletions, PageSize: maxCompletions}) {
+		if err != nil {
+			return list, err
+		}
+		list = append(list, cobra.CompletionWithDesc(s.Name, s.Summary))
+	}
+	return list, nil
+}

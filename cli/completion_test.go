@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+// TestArgumentsAreCompleted walks all commands: what a node knows by name or id nobody has
+// to type.
+func TestArgumentsAreCompleted(t *testing.T) {
+	// Files, addresses, new names, and text.
+	free := []string{
+		"orrery backup", "orrery restore", "orrery batch create", "orrery cluster join", "orrery namespace create",
+		"orrery schedule create", "orrery job search save", "orrery cp", "orrery workflow validate",
+	}
+	argument := regexp.MustCompile(`^[a-z-]+ \[?@?[A-Z]`)
+	walkCommands(newRootCmd(&app{getenv: func(string) string { return "" }}), func(cmd *cobra.Command) {
+		path := cmd.CommandPath()
+		wants := argument.MatchString(cmd.Use) && !slices.Contains(free, path)
+		if wants && cmd.ValidArgsFunction == nil {
+			t.Errorf("nothing completes the arguments of `%s`: %s", path, cmd.Use)
+		}
+	})
+}
+
+// TestCompleteFlags shows what is completed without a node.
+func TestCompleteFlags(t *testing.T) {
+	b := newFixture(t)
+	b.respond("GET /v1/limits", 200, `{"limits":[{"key":"tenant:acme","concurrency":3,"declared":true}]}`)
+	b.respond("GET /v1/namespaces", 200, `{"namespaces":[{"name":"team-a","description":"of team A"}]}`)
+	for _, tt := range []struct {
+		name string
+		args []string
+		want string
+	}{
+		{"parts of a flag", []string{"job", "submit", "x", "--debounce", "key=a,w"}, "key=a,wait=\n"},
+		{"keys that jobs name", []string{"job", "submit", "x", "--concurrency", ""}, "tenant:acme\t3 at once\n"},
+		{"keys that are declared", []string{"limit", "show", "ten"}, "tenant:acme\t3 at once\n"},
+		{"namespaces", []string{"job", "ls", "--namespace", "t"}, "team-a\tof team A\n"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			_, out, _ := b.run(append([]string{"__complete"}, tt.args...)...)
+			if !regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(tt.want)).MatchString(out) {
+				t.Errorf("got %q, want %q", out, tt.want)
+			}
+		})
+	}
+}

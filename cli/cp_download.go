@@ -1,0 +1,178 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// download copies a file or a folder of the agent to this machine.
+func (c *copier) download(ctx context.Context, source, target string, several bool) error {
+	info, err := callWithRetry[builtin.FileInfo](ctx, c, "file.info", map[string]any{"path": source, "sum": true}, checksumTimeout)
+	if err != nil {
+		return err
+	}
+	if info.Type == "folder" {
+		if !c.recursive {
+			return usagef("%s is a folder: copy it with --recursive", source)
+		}
+		return c.downloadDir(ctx, source, filepath.FromSlash(destinationPath(target, source, several)))
+	}
+	if several || isDir(target) || strings.HasSuffix(target, "/") {
+		target = filepath.Join(target, path.Base(source))
+	}
+	return c.downloadFile(ctx, &info, target)
+}
+
+// downloadDir fetches what is different.
+func (c *copier) downloadDir(ctx context.Context, source, target string) error {
+	there, err := c.listRemote(ctx, source)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(target, 0o755); err != nil {
+		return err
+	}
+	inTheWay := func(below string, folder bool) bool {
+		f := there[below]
+		return f != nil && (folder && f.Type == "file" || !folder && f.Type == "folder")
+	}
+	if err := c.pruneLocal(target, inTheWay); err != nil {
+		return err
+	}
+	for below, info := range there {
+		// The agent says these names.
+		if !filepath.IsLocal(filepath.FromSlash(below)) {
+			return fmt.Errorf("the agent has a file with the name %q, which leads out of the folder", below)
+		}
+		switch info.Type {
+		case "file":
+			err = c.downloadFile(ctx, info, filepath.Join(target, filepath.FromSlash(below)))
+		case "folder":
+			err = os.MkdirAll(filepath.Join(target, filepath.FromSlash(below)), 0o755)
+		default:
+			c.a.notef("%s is left out: it is neither a file nor a folder\n", info.Path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.pruneLocal(target, func(below string, _ bool) bool { return there[below] == nil })
+}
+
+// pruneLocal removes the chosen files and folders below target, if --delete was given.
+func (c *copier) pruneLocal(target string, chosen func(below string, folder bool) bool) error {
+	if !c.prune {
+		return nil
+	}
+	return fs.WalkDir(os.DirFS(target), ".", func(below string, d fs.DirEntry, err error) error {
+		if err != nil || below == "." || !chosen(below, d.IsDir()) {
+			return err
+		}
+		c.removed++
+		if err := os.RemoveAll(filepath.Join(target, filepath.FromSlash(below))); err != nil || !d.IsDir() {
+			return err
+		}
+		return fs.SkipDir
+	})
+}
+
+// downloadFile fetches a file, from where an interrupted copy had come.
+func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, target string) error {
+	if info.Type != "file" || len(info.SHA256) < 32 {
+		return fmt.Errorf("%s is no file", info.Path)
+	}
+	if old, err := os.Open(target); err == nil {
+		sum, err := fileChecksum(old)
+		_ = old.Close()
+		if err == nil && sum == info.SHA256 {
+			c.unchanged++
+			return nil
+		}
+	}
+	dir := filepath.Dir(target)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	part := filepath.Join(dir, ".orrery-"+filepath.Base(info.SHA256[:32])+".part")
+	f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := c.receiveRemainder(ctx, info, f); err != nil {
+		return err
+	}
+	sum, err := fileChecksum(f)
+	if err != nil {
+		return err
+	}
+	if sum != info.SHA256 {
+		_ = os.Remove(part)
+		return failuref("copy it again", "%s has arrived with another checksum: it was changed meanwhile", info.Path)
+	}
+	mode := fs.FileMode(0o644)
+	if len(info.Mode) == 10 && info.Mode[3] == 'x' {
+		mode = 0o755
+	}
+	if err := errors.Join(f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(part, target); err != nil {
+		return err
+	}
+	_ = atomicfs.SyncDir(dir) // not every file system supports it
+	c.copied++
+	c.bytesCopied += info.Size
+	return nil
+}
+
+// receiveRemainder writes what is missing of a file.
+func (c *copier) receiveRemainder(ctx context.Context, info *builtin.FileInfo, f *os.File) error {
+	p := c.a.newTransferProgress("received")
+	defer p.clear()
+	for try := 0; ; try++ {
+		at, err := f.Seek(0, io.SeekEnd)
+		if err != nil || at >= info.Size {
+			return err
+		}
+		for part, err := range c.client.Call(ctx, "file.get", map[string]any{"path": info.Path, "offset": at}, client.CallOptions{Agent: c.agent, Timeout: checksumTimeout}) {
+			if err == nil && part.Answer != nil && part.Answer.Outcome != "completed" {
+				err = &client.CallError{Answer: part.Answer}
+			}
+			if err != nil {
+				if !isTransient(err) || try == 5 {
+					return err
+				}
+				break
+			}
+			if part.Answer != nil {
+				return nil // also when the file has shrunk, which its checksum tells
+			}
+			if len(part.DataBytes) == 0 {
+				continue
+			}
+			if _, err := f.Write(part.DataBytes); err != nil {
+				return err
+			}
+			at += int64(len(part.DataBytes))
+			try = 0
+			p.update(at, info.Size)
+		}
+		if at < info.Size {
+			if err := sleepBackoff(ctx, try); err != nil {
+				return err
+			}
+		}
+	}
+}

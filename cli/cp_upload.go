@@ -1,0 +1,164 @@
+package cli
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// uploadChunkSize is how much of a file goes with one call: as Base64 it has to fit into a payload.
+const uploadChunkSize = 704 << 10
+
+// upload copies a file or a folder to the agent.
+func (c *copier) upload(ctx context.Context, source, target string, several bool) error {
+	info, err := os.Stat(source)
+	if err != nil {
+		return err
+	}
+	if info.IsDir() {
+		if !c.recursive {
+			return usagef("%s is a folder: copy it with --recursive", source)
+		}
+		return c.uploadDir(ctx, source, destinationPath(target, source, several))
+	}
+	into := several || target == "" || strings.HasSuffix(target, "/")
+	if !into {
+		there, err := client.Ask[builtin.FileInfo](ctx, c.client, "file.info", map[string]any{"path": target}, client.CallOptions{Agent: c.agent})
+		into = err == nil && there.Type == "folder"
+	}
+	return c.uploadFile(ctx, source, destinationPath(target, source, into), nil)
+}
+
+// uploadDir sends what is different, folder by folder.
+func (c *copier) uploadDir(ctx context.Context, source, target string) error {
+	there, err := c.listRemote(ctx, target)
+	if err != nil {
+		return err
+	}
+	if source, err = filepath.EvalSymlinks(source); err != nil { // a link would seem empty
+		return err
+	}
+	err = filepath.WalkDir(source, func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		below, err := filepath.Rel(source, name)
+		if err != nil {
+			return err
+		}
+		below = filepath.ToSlash(below)
+		old := there[below]
+		delete(there, below)
+		if !d.IsDir() && !d.Type().IsRegular() {
+			c.a.notef("%s is left out: it is neither a file nor a folder\n", name)
+			return nil
+		}
+		if c.prune && old != nil && d.IsDir() != (old.Type == "folder") {
+			if err := c.removeRemote(ctx, there, below, old); err != nil {
+				return err
+			}
+			old = nil
+		}
+		switch to := path.Join(target, below); {
+		case !d.IsDir():
+			return c.uploadFile(ctx, name, to, old)
+		case old == nil && to != ".":
+			_, err = callWithRetry[any](ctx, c, "file.put", map[string]any{"path": to, "folder": true}, 0)
+		}
+		return err
+	})
+	if err != nil || !c.prune {
+		return err
+	}
+	for _, below := range slices.Sorted(maps.Keys(there)) {
+		if f := there[below]; f != nil {
+			if err := c.removeRemote(ctx, there, below, f); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeRemote removes a file or a folder of the agent, and takes what was in it out of the listing.
+func (c *copier) removeRemote(ctx context.Context, there map[string]*builtin.FileInfo, below string, f *builtin.FileInfo) error {
+	if f.Type == "folder" {
+		maps.DeleteFunc(there, func(name string, _ *builtin.FileInfo) bool { return strings.HasPrefix(name, below+"/") })
+	}
+	c.removed++
+	_, err := callWithRetry[any](ctx, c, "file.delete", map[string]any{"path": f.Path, "recursive": true}, 0)
+	return err
+}
+
+// fileChecksum is the checksum of a local file.
+func fileChecksum(f *os.File) (string, error) {
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return "", err
+	}
+	h := sha256.New()
+	_, err := io.Copy(h, f)
+	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+// uploadFile sends a file from where the agent has it.
+func (c *copier) uploadFile(ctx context.Context, source, target string, old *builtin.FileInfo) error {
+	f, err := os.Open(source)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	sum, err := fileChecksum(f)
+	if err != nil {
+		return err
+	}
+	if old != nil && old.SHA256 == sum && old.Mode == info.Mode().Perm().String() {
+		c.unchanged++
+		return nil
+	}
+	p := c.a.newTransferProgress("sent")
+	defer p.clear()
+	args := map[string]any{"path": target, "size": info.Size(), "sha256": sum, "mode": strconv.FormatUint(uint64(info.Mode().Perm()), 8)}
+	buf := make([]byte, uploadChunkSize)
+	for again := false; ; {
+		r, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, checksumTimeout)
+		if e, ok := errors.AsType[*client.CallError](err); ok && !again && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "checksum" {
+			again = true // what an interrupted copy had left was damaged
+			delete(args, "data")
+			args["offset"] = 0
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		p.update(r.Received, info.Size())
+		if r.Done {
+			c.copied++
+			c.bytesCopied += info.Size()
+			return nil
+		}
+		n, err := f.ReadAt(buf[:min(int64(len(buf)), info.Size()-r.Received)], r.Received)
+		if n == 0 {
+			return fmt.Errorf("%s has changed while it was sent: %w", source, err)
+		}
+		part := sha256.Sum256(buf[:n])
+		args["offset"], args["data"], args["data_sha256"] = r.Received, map[string][]byte{"base64": buf[:n]}, hex.EncodeToString(part[:])
+	}
+}

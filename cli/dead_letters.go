@@ -1,0 +1,260 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newDeadCmd(a *app) *cobra.Command {
+	cmd := asGroup(&cobra.Command{
+		Use:   "dead",
+		Short: "See, run again and remove jobs that failed for good",
+	})
+	cmd.AddCommand(newDeadLsCmd(a), newDeadRedriveCmd(a), newDeadPurgeCmd(a))
+	return cmd
+}
+
+// defaultDeadLetterLimit is how many dead letters are shown one by one.
+const defaultDeadLetterLimit = 10
+
+func newDeadLsCmd(a *app) *cobra.Command {
+	var f client.Filter
+	limit := defaultDeadLetterLimit
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List dead letters, grouped by type and error",
+		Example: `  orrery dead ls
+  orrery dead ls --type email.send
+  orrery job ls --state failed,timed_out --limit 0`,
+		Args: noArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.newClient()
+			if err != nil {
+				return err
+			}
+			d, err := c.DeadLetters(cmd.Context(), client.DeadLetterOptions{Filter: f, Limit: limit, Linearizable: true})
+			switch {
+			case err != nil:
+				return err
+			case a.json:
+				return a.printJSON(d)
+			case len(d.Groups) == 0:
+				a.notef("no dead letters%s\n", filteredSuffix(cmd))
+				return nil
+			}
+			return a.showDeadLetters(d, time.Now())
+		},
+	}
+	registerFilterFlags(cmd, &f)
+	cmd.Flags().StringVar(&f.ErrorGroup, "error-group", "", "only those of this `group`")
+	cmd.Flags().IntVar(&limit, "limit", defaultDeadLetterLimit, "how many are shown one by one, at most 1000")
+	return cmd
+}
+
+func (a *app) showDeadLetters(d *client.DeadLetters, now time.Time) error {
+	t := newTable(a.out, "TYPE", "ERROR", "COUNT", "OLDEST", "NEWEST", "GROUP", "MESSAGE")
+	for _, g := range d.Groups {
+		t.addRow(g.Type, g.ErrorKind, g.Count, formatAge(g.Oldest, now), formatAge(g.Newest, now), g.ErrorGroup, g.Message)
+	}
+	if err := t.flush(); err != nil {
+		return err
+	}
+	if d.MoreGroups > 0 {
+		a.printf("and %s with fewer\n", pluralize(d.MoreGroups, "group"))
+	}
+	atLeast := ""
+	if d.AtLeast {
+		atLeast = "at least "
+	}
+	a.printf("\n%s%s; the newest:\n", atLeast, pluralize(d.Total, "dead letter"))
+	t = newTable(a.out, "ID", "TYPE", "QUEUE", "TRY", "AGE", "ERROR")
+	for _, j := range d.Jobs {
+		t.addRow(j.ID, j.Type, j.Queue, attemptCountText(j), formatAge(j.FinishedAt, now), failureText(j.Error))
+	}
+	return t.flush()
+}
+
+// deadLetterFlags says which dead letters are meant.
+type deadLetterFlags struct {
+	filter   client.Filter
+	all, yes bool
+	dryRun   bool
+	// payload and queue are for those that run again.
+	payload, queue string
+	// bulk has the filter in the grammar of lists.
+	bulk   bulkFlags
+	action job.BulkAction
+}
+
+func (f *deadLetterFlags) register(cmd *cobra.Command) {
+	registerFilterFlags(cmd, &f.filter)
+	cmd.Flags().StringVar(&f.filter.ErrorGroup, "error-group", "", "only those of this `group`, see `orrery dead ls`")
+	cmd.Flags().BoolVar(&f.all, "all", false, "all dead letters")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "don't ask")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count")
+	cmd.Flags().StringArrayVar(&f.bulk.filter, "filter", nil, "all that fit this `filter`, such as type=a&text=refused, or @NAME for a saved search")
+}
+
+// bulkChangeDeadLetters does something to the dead letters that a filter selects.
+func (a *app) bulkChangeDeadLetters(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
+	b := client.Bulk{Action: f.action}
+	if f.action == job.BulkRedrive {
+		b.Set = client.Change{Payload: sel.Payload, Queue: sel.Queue}
+	} else {
+		f.bulk.filter = append(f.bulk.filter, "state=failed,timed_out")
+	}
+	f.bulk.yes, f.bulk.dryRun = f.yes, f.dryRun
+	return a.runBulkOperation(ctx, &f.bulk, b, done)
+}
+
+func newDeadRedriveCmd(a *app) *cobra.Command {
+	f := deadLetterFlags{action: job.BulkRedrive}
+	cmd := &cobra.Command{
+		Use:   "redrive [ID...]",
+		Short: "Run dead letters again, with a full set of attempts",
+		Example: `  orrery dead redrive 42 43
+  orrery dead redrive 42 --payload @better.json
+  orrery dead redrive --error-group 5d41402abc4b
+  orrery dead redrive --type email.send --since 1d
+  orrery dead redrive --filter 'type=email.send&text=old.example'
+  orrery dead redrive --all --yes`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.changeDeadLetters(cmd, f, args, "run again", (*client.Client).Redrive)
+		},
+	}
+	f.register(cmd)
+	registerPayloadFlag(cmd, &f.payload)
+	cmd.Flags().StringVar(&f.queue, "to-queue", "", "another `queue` to wait in")
+	return cmd
+}
+
+func newDeadPurgeCmd(a *app) *cobra.Command {
+	f := deadLetterFlags{action: job.BulkDelete}
+	cmd := &cobra.Command{
+		Use:   "purge [ID...]",
+		Short: "Remove dead letters for good",
+		Example: `  orrery dead purge 42
+  orrery dead purge --type import --error-kind panic
+  orrery dead purge --all --dry-run`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.changeDeadLetters(cmd, f, args, "removed for good", (*client.Client).Purge)
+		},
+	}
+	f.register(cmd)
+	return cmd
+}
+
+type deadLetterAction func(*client.Client, context.Context, client.DeadLetterSelection) (client.Affected, error)
+
+// changeDeadLetters does something to dead letters: those with the ids given, or those
+// that the flags select, after having shown how many they are and asked.
+func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do deadLetterAction) error {
+	ids, err := parseJobIDs(args)
+	if err != nil {
+		return err
+	}
+	filtered := false
+	for _, name := range []string{"queue", "type", "tag", "meta", "error-kind", "error-group", "since"} {
+		filtered = filtered || cmd.Flags().Changed(name)
+	}
+	sel := client.DeadLetterSelection{IDs: ids, Queue: f.queue}
+	if sel.Payload, err = a.readPayload(cmd, f.payload); err != nil {
+		return err
+	}
+	all := done
+	if sel.Payload != nil {
+		all += ", each with this one payload instead of its own"
+	}
+	if len(f.bulk.filter) > 0 {
+		if len(ids) > 0 || filtered || f.all {
+			return usagef("give --filter, or ids, or other flags that select: only one of them")
+		}
+		return a.bulkChangeDeadLetters(cmd.Context(), &f, sel, all)
+	}
+	switch {
+	case len(ids) > 0 && (filtered || f.all), filtered && f.all:
+		return usagef("give ids, or flags that select, or --all: only one of them")
+	case len(ids) == 0 && !filtered && !f.all:
+		e := usagef("which dead letters? Give ids, flags that select such as --type, or --all")
+		e.hint = "`orrery dead ls` shows what there is"
+		return e
+	case len(ids) == 0:
+		sel.Filter = &f.filter
+	}
+	c, err := a.newClient()
+	if err != nil {
+		return err
+	}
+	if f.dryRun || sel.Filter != nil && !f.yes {
+		sel.DryRun = true
+		n, err := do(c, cmd.Context(), sel)
+		if err != nil {
+			return err
+		}
+		switch {
+		case f.dryRun && a.json:
+			return a.printJSON(n)
+		case f.dryRun || n.Matched == 0:
+			a.printf("%s would be %s\n", pluralize(n.Matched, "dead letter"), all)
+			return nil
+		}
+		question := fmt.Sprintf("%s will be %s. Go on?", pluralize(n.Matched, "dead letter"), all)
+		if err := a.confirm(cmd.Context(), question); err != nil {
+			return err
+		}
+		sel.DryRun = false
+	}
+	n, err := do(c, cmd.Context(), sel)
+	if err != nil {
+		return err
+	}
+	if n.Operation != nil {
+		return a.followOperation(cmd.Context(), c, n.Operation, done)
+	}
+	if a.json {
+		return a.printJSON(n)
+	}
+	a.printf("%s %s\n", pluralize(n.Changed, "dead letter"), done)
+	if missed := int64(len(ids)) - n.Changed; missed > 0 {
+		return failuref("`orrery dead ls` shows what there is", "%d of %d are no dead letters (any more)", missed, len(ids))
+	}
+	return nil
+}
+
+// confirm asks a yes-or-no question; anything but yes is an error.
+func (a *app) confirm(ctx context.Context, question string) error {
+	if f, ok := a.in.(interface{ Fd() uintptr }); ok && f != nil && !isTerminal(a.in) {
+		e := usagef("%s Nobody can answer here", question)
+		e.hint = "--yes goes on without asking"
+		return e
+	}
+	a.notef("%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() {
+		text, err := bufio.NewReader(io.LimitReader(a.in, 1024)).ReadString('\n')
+		if err != nil {
+			a.notef("\n")
+		}
+		answer <- text
+	}()
+	select {
+	case <-ctx.Done():
+		a.notef("\n")
+		return context.Cause(ctx)
+	case text := <-answer:
+		switch strings.ToLower(strings.TrimSpace(text)) {
+		case "y", "yes":
+			return nil
+		}
+		return failuref("", "nothing was changed")
+	}
+}

@@ -1,0 +1,206 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/yamldoc"
+)
+
+// namedDefinition is one schedule, or one type, of a file; body is its definition in JSON.
+type namedDefinition struct {
+	name string
+	body json.RawMessage
+}
+
+// previewBody is the body of a preview of it. All fields that a preview has besides those of
+// a definition are given, so that a definition which has one is refused there, too.
+func (d *namedDefinition) previewBody() json.RawMessage {
+	var w yamlToJSON
+	w.WriteString(`{"n":1,"from":"2000-01-01T00:00:00Z","name":`)
+	w.writeString(d.name)
+	if len(d.body) > len("{}") {
+		w.WriteByte(',')
+	}
+	w.Write(d.body[1:])
+	return w.Bytes()
+}
+
+// parseDefinitions reads everything that a file defines; what says what that is. JSON is YAML, too. Empty documents, as
+// a "---" at the end makes one, are left out.
+func parseDefinitions(text []byte, what string) ([]namedDefinition, error) {
+	var list []namedDefinition
+	lines := map[string]int{}
+	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: maxDefinitionFileSize})
+	if err != nil {
+		return nil, usagef("the file cannot be read: %s", err)
+	}
+	for _, doc := range docs {
+		if isEmptyDocument(doc) {
+			continue
+		}
+		d, err := parseDefinition(doc.Content[0])
+		if err != nil {
+			return nil, usagef("%s %d of the file cannot be read: %s", what, len(list)+1, err)
+		}
+		if d.name == "" {
+			return nil, usagef("%s %d of the file has no name", what, len(list)+1)
+		}
+		if first, twice := lines[d.name]; twice {
+			return nil, usagef("the file has two %ss called %s, in lines %d and %d", what, d.name, first, doc.Content[0].Line)
+		}
+		lines[d.name] = doc.Content[0].Line
+		list = append(list, d)
+	}
+	if len(list) == 0 {
+		return nil, usagef("the file holds no %s", what)
+	}
+	return list, nil
+}
+
+func isEmptyDocument(doc *yaml.Node) bool {
+	return len(doc.Content) == 0 || doc.Content[0].Kind == yaml.ScalarNode && doc.Content[0].ShortTag() == "!!null"
+}
+
+// parseDefinition makes JSON of one document, and takes its name out of it.
+func parseDefinition(n *yaml.Node) (d namedDefinition, err error) {
+	if n.Kind != yaml.MappingNode {
+		return d, fmt.Errorf("line %d: it is no mapping of names to values", n.Line)
+	}
+	var w yamlToJSON
+	if err := w.writeMapping(n, &d.name); err != nil {
+		return d, err
+	}
+	d.body = w.Bytes()
+	return d, nil
+}
+
+// yamlToJSON writes YAML as JSON. Scalars stay as they are written: what would be a
+// number in JSON is one, with all its digits; a date, a version or a number in
+// another notation is text.
+// The nodes must come from yamldoc.Read, which limits the expansion of aliases.
+type yamlToJSON struct{ bytes.Buffer }
+
+func (w *yamlToJSON) writeValue(n *yaml.Node) error {
+	switch n.Kind {
+	case yaml.AliasNode:
+		return w.writeValue(n.Alias)
+	case yaml.MappingNode:
+		return w.writeMapping(n, nil)
+	case yaml.SequenceNode:
+		w.WriteByte('[')
+		for i, item := range n.Content {
+			if i > 0 {
+				w.WriteByte(',')
+			}
+			if err := w.writeValue(item); err != nil {
+				return err
+			}
+		}
+		w.WriteByte(']')
+		return nil
+	case yaml.ScalarNode:
+		w.writeScalar(n)
+		return nil
+	case yaml.DocumentNode:
+	}
+	return fmt.Errorf("line %d: it is no value", n.Line)
+}
+
+// writeMapping writes an object. When name is given, the field "name" goes there instead.
+func (w *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
+	keys := map[string]int{}
+	w.WriteByte('{')
+	var pairs func(n *yaml.Node, merged bool) error
+	pairs = func(n *yaml.Node, merged bool) error {
+		var merges []*yaml.Node
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			key, value := n.Content[i], n.Content[i+1]
+			if key.ShortTag() == "!!merge" {
+				merges = append(merges, value)
+				continue
+			}
+			if key.Kind != yaml.ScalarNode {
+				return fmt.Errorf("line %d: the name of a field is no scalar", key.Line)
+			}
+			if first, twice := keys[key.Value]; twice {
+				if merged {
+					continue
+				}
+				return fmt.Errorf("line %d: %q stands in line %d already", key.Line, key.Value, first)
+			}
+			keys[key.Value] = key.Line
+			if name != nil && key.Value == "name" {
+				if *name = value.Value; value.Kind != yaml.ScalarNode {
+					return fmt.Errorf("line %d: the name is no text", value.Line)
+				}
+				continue
+			}
+			if w.Bytes()[w.Len()-1] != '{' {
+				w.WriteByte(',')
+			}
+			w.writeString(key.Value)
+			w.WriteByte(':')
+			if err := w.writeValue(value); err != nil {
+				return err
+			}
+		}
+		for _, m := range merges {
+			for _, source := range mergeSources(m) {
+				if source.Kind != yaml.MappingNode {
+					return fmt.Errorf("line %d: << takes a mapping, or a list of them", m.Line)
+				}
+				if err := pairs(source, true); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+	if err := pairs(n, false); err != nil {
+		return err
+	}
+	w.WriteByte('}')
+	return nil
+}
+
+// mergeSources are the mappings that a merge key names.
+func mergeSources(n *yaml.Node) []*yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		n = n.Alias
+	}
+	if n.Kind != yaml.SequenceNode {
+		return []*yaml.Node{n}
+	}
+	var list []*yaml.Node
+	for _, item := range n.Content {
+		if item.Kind == yaml.AliasNode {
+			item = item.Alias
+		}
+		list = append(list, item)
+	}
+	return list
+}
+
+func (w *yamlToJSON) writeScalar(n *yaml.Node) {
+	tag, text := n.ShortTag(), n.Value
+	switch {
+	case tag == "!!null":
+		w.WriteString("null")
+	case tag == "!!bool":
+		w.WriteString(strings.ToLower(text))
+	case (tag == "!!int" || tag == "!!float") && json.Valid([]byte(text)):
+		w.WriteString(text)
+	default:
+		w.writeString(text)
+	}
+}
+
+func (w *yamlToJSON) writeString(s string) {
+	b, _ := json.Marshal(s) // text always becomes JSON
+	w.Write(b)
+}

@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"encoding"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// structFlag is a value of several parts on the command line, name=value and divided by
+// commas: key=search,wait=10s. The parts are the fields of a struct, by their names in JSON;
+// one without a name is for the first field, and a list gets all that come for it.
+type structFlag struct {
+	// target is a pointer to a pointer to the struct, which is made when the flag is there.
+	target reflect.Value
+	// seen holds the value of each single-valued part that was set.
+	seen map[string]string
+}
+
+func newStructFlag(to any) structFlag { return structFlag{reflect.ValueOf(to), map[string]string{}} }
+
+func (f structFlag) String() string { return "" }
+
+func (f structFlag) Type() string { return "parts" }
+
+func (f structFlag) Set(s string) error {
+	if f.target.Elem().IsNil() {
+		f.target.Elem().Set(reflect.New(f.target.Elem().Type().Elem()))
+	}
+	parts, names := f.target.Elem().Elem(), f.fieldNames()
+	for text := range strings.SplitSeq(s, ",") {
+		text = strings.TrimSpace(text)
+		if text == "" {
+			continue
+		}
+		name, value, named := strings.Cut(text, "=")
+		if !named {
+			name, value = names[0], text
+		}
+		i := slices.Index(names, name)
+		if i < 0 {
+			return &job.EnumError{Value: name, Description: "a part of it", Known: names}
+		}
+		if first, ok := f.seen[name]; ok && first != value {
+			return fmt.Errorf("%s: %w", name, errRepeated(first, value))
+		}
+		if err := parseField(parts.Field(i), value); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if parts.Field(i).Kind() != reflect.Slice {
+			f.seen[name] = value
+		}
+	}
+	return nil
+}
+
+// fieldNames are those of the parts.
+func (f structFlag) fieldNames() (names []string) {
+	for part := range f.target.Type().Elem().Elem().Fields() {
+		name, _, _ := strings.Cut(part.Tag.Get("json"), ",")
+		names = append(names, name)
+	}
+	return names
+}
+
+// complete completes the names of the parts.
+func (f structFlag) complete(_ *cobra.Command, _ []string, begun string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+	before := begun[:strings.LastIndexByte(begun, ',')+1]
+	for _, name := range f.fieldNames() {
+		list = append(list, before+name+"=")
+	}
+	return list, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
+}
+
+// parseField reads a value into a field, or adds it to the list that the field is.
+func parseField(to reflect.Value, text string) error {
+	switch field := to.Addr().Interface().(type) {
+	case *string:
+		*field = text
+		return nil
+	case *time.Duration:
+		return durationFlag{field}.Set(text)
+	case encoding.TextUnmarshaler:
+		return field.UnmarshalText([]byte(text))
+	}
+	switch to.Kind() {
+	case reflect.Slice:
+		one := reflect.New(to.Type().Elem()).Elem()
+		if err := parseField(one, text); err != nil {
+			return err
+		}
+		to.Set(reflect.Append(to, one))
+		return nil
+	case reflect.Int, reflect.Int64:
+		n, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return fmt.Errorf("%q is not a whole number", truncate(text, 40))
+		}
+		to.SetInt(n)
+		return nil
+	default:
+		panic(fmt.Sprintf("nothing reads a %s", to.Type())) // a test reads every flag
+	}
+}
+
+var _ pflag.Value = structFlag{}

@@ -1,0 +1,44 @@
+package cli
+
+import "testing"
+
+func TestGCPercent(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		live uint64
+		want int
+	}{
+		{"nothing is known yet", 0, maxGCPercent},
+		{"an idle node", 8 << 20, maxGCPercent},
+		{"a busy node stays below the aim", targetHeapBytes / 4, 300},
+		{"half of the aim", targetHeapBytes / 2, minGCPercent},
+		{"more than the aim", 3 * targetHeapBytes, minGCPercent},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			if got := gcPercent(tt.live, targetHeapBytes); got != tt.want {
+				t.Errorf("got %d, want %d", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestShouldReleaseMemory(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		allocated uint64
+		quiet     int
+		want      bool
+	}{
+		{"in the middle of work", 4 * largeAllocBytes, 0, false},
+		{"after much work", largeAllocBytes + 1, 1, true},
+		{"after little work", largeAllocBytes, 1, false},
+		{"after little work, long ago", largeAllocBytes, longIdleIntervals, true},
+		{"an idle node", moderateAllocBytes, 1000, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			if got := shouldReleaseMemory(tt.allocated, tt.quiet); got != tt.want {
+				t.Errorf("got %t", got)
+			}
+		})
+	}
+}

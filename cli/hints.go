@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// requestRewrites has the requests that nodes advise in explanations and hints, and the commands that
+// do the same. The longest come first.
+var requestRewrites = []struct {
+	request *regexp.Regexp
+	command string
+}{
+	{regexp.MustCompile(`GET /v1/jobs/(\d+)/explain`), "orrery job explain $1"},
+	{regexp.MustCompile(`GET /v1/jobs/(\d+)`), "orrery job show $1"},
+	{regexp.MustCompile(`POST /v1/jobs/(\d+)/signals/(\S+)`), "orrery job signal $1 $2"},
+	{regexp.MustCompile(`POST /v1/jobs/(\d+)/(retry|promote|resume|cancel)`), "orrery job $2 $1"},
+	{regexp.MustCompile(`GET /v1/jobs\?batch=(\d+)&state=([a-z_,]+)`), "orrery job ls --batch $1 --state $2"},
+	{regexp.MustCompile(`GET /v1/batches\?parent=(\d+)&state=([a-z_,]+)`), "orrery batch ls --parent $1 --state $2"},
+	{regexp.MustCompile(`POST /v1/batches/(\d+)/close`), "orrery batch close $1"},
+	{regexp.MustCompile(`POST /v1/(queue|type|schedule)s/(\S+)/resume`), "orrery $1 resume $2"},
+	{regexp.MustCompile(`PATCH /v1/limits/(\S+) \{"(concurrency|weight)":N\}`), "orrery limit set $1 --$2 N"},
+	{regexp.MustCompile(`PATCH /v1/limits/(\S+) \{"rate":\{"n":N,"per":"(\w+)"\}\}`), "orrery limit set $1 --rate N/$2"},
+	{regexp.MustCompile(`PUT /v1/limits/KEY`), "orrery limit set KEY"},
+	{regexp.MustCompile(`PATCH /v1/agents/(\S+)/twin/desired`), "orrery twin set $1 FIELD=VALUE"},
+	{regexp.MustCompile(`PUT /v1/namespaces/(\S+[^\s,])`), "orrery namespace create $1"},
+	{regexp.MustCompile(`PATCH /v1/settings`), "orrery settings set"},
+	{regexp.MustCompile(`GET /v1/cluster`), "orrery cluster status"},
+	{regexp.MustCompile(`POST /v1/agents/(\S+)/(uncordon|shutdown)`), "orrery agents $2 $1"},
+	{regexp.MustCompile(`GET /v1/agents`), "orrery agents"},
+	{regexp.MustCompile(`GET /v1/batches`), "orrery batch ls"},
+	{regexp.MustCompile(`GET /v1/(job|queue|type|schedule|operation|limit)s`), "orrery $1 ls"},
+}
+
+// rewriteRequestsAsCommands puts the requests that a node advises into the words of the command line.
+func rewriteRequestsAsCommands(text string) string {
+	if !strings.Contains(text, " /v1/") {
+		return text
+	}
+	for _, x := range requestRewrites {
+		text = x.request.ReplaceAllStringFunc(text, func(request string) string {
+			command := x.request.ReplaceAllString(request, x.command)
+			if plain, err := url.PathUnescape(command); err == nil {
+				command = plain // keys of limits stand in a path
+			}
+			return "`" + command + "`"
+		})
+	}
+	return text
+}

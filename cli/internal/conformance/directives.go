@@ -1,0 +1,337 @@
+package conformance
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// directiveFunc is what a "--" line of a script does. The error is a *Fault when the agent is to
+// blame.
+type directiveFunc func(ctx context.Context, s *session, args []string) error
+
+// directives is the vocabulary of the "--" lines.
+var directives = []struct {
+	text *regexp.Regexp
+	do   directiveFunc
+}{
+	// The program is started; the script welcomes the agent.
+	{anchoredRegexp(`the agent starts(?: with (1 slot|one address|MessagePack))?`), startAgent},
+	// The program is started and the agent welcomed, as at the beginning of most cases.
+	{anchoredRegexp(`the agent starts with 1 slot and is welcomed`), startAndWelcome},
+	// Numbers of what the node sends go on from here, as with a later leader.
+	{anchoredRegexp(`the numbers go on from (\d+)`), setMessageNumber},
+	{anchoredRegexp(`(\S+) pass(?:es)?`), waitDuration},
+	// A conformance.sleep to which the script gives no payload runs until this.
+	{anchoredRegexp(`job (\d+) may end`), releaseJob},
+
+	// Nodes without a leader answer neither heartbeats nor hellos. When it is back they answer
+	// hellos too that no step asks for.
+	{anchoredRegexp(`the leader is lost`), func(_ context.Context, s *session, _ []string) error { s.leaderless = true; return nil }},
+	{anchoredRegexp(`the leader is back`), restoreLeader},
+
+	{anchoredRegexp(`the connection breaks`), func(_ context.Context, s *session, _ []string) error { return s.conn.ws.CloseNow() }},
+	{anchoredRegexp(`the node closes the connection with (\d+)`), closeWithStatus},
+	{anchoredRegexp(`the agent closes the connection`), expectAgentClose},
+	{anchoredRegexp(`the agent answers a ping`), expectPong},
+	{anchoredRegexp(`the agent connects to the other node`), expectOtherNodeConnection},
+	{anchoredRegexp(`the agent does not connect again within (\S+)`), expectNoReconnect},
+
+	// A node that is gone breaks each new connection; one that refuses answers with a status.
+	{anchoredRegexp(`the other node refuses agents with (\d+)`), rejectAtOtherNode},
+	{anchoredRegexp(`all nodes are gone`), stopAllNodes},
+	{anchoredRegexp(`the node is gone and the other one there`), stopCurrentNode},
+	{anchoredRegexp(`the nodes are there again`), restoreNodes},
+	{anchoredRegexp(`the agent tries both nodes, with pauses that grow at random`), expectReconnectBackoff},
+
+	{anchoredRegexp(`the process is stopped`), stopProcess},
+	{anchoredRegexp(`the process goes on`), continueProcess},
+	{anchoredRegexp(`the process is told to end`), terminate},
+	{anchoredRegexp(`the process ends well`), expectCleanExit},
+	{anchoredRegexp(`the agent says goodbye`), expectBye},
+	// With or without an acknowledgement before.
+	{anchoredRegexp(`job (\d+) with fence (\d+) is handed back`), expectReject},
+}
+
+func anchoredRegexp(text string) *regexp.Regexp { return regexp.MustCompile("^" + text + "$") }
+
+func findDirective(text string) (directiveFunc, []string, error) {
+	for _, h := range directives {
+		if m := h.text.FindStringSubmatch(text); m != nil {
+			return h.do, m[1:], nil
+		}
+	}
+	return nil, nil, fmt.Errorf("nobody knows how %q happens", text)
+}
+
+// defaultSlots are those of agents for which a script says nothing.
+const defaultSlots = 4
+
+func (s *session) startAgentProcess(ctx context.Context, slots int, addrs string) error {
+	s.invariants = newInvariants(slots)
+	s.invariants.lastNumber = 1 << 40 // as in the first term of a leader
+	var err error
+	s.proc, err = startProcess(ctx, s.command, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
+	return err
+}
+
+// errSkipped ends a case that the agent need not pass.
+type errSkipped string
+
+func (e errSkipped) Error() string { return string(e) }
+
+func startAgent(ctx context.Context, s *session, args []string) error {
+	both := s.nodes[0].addr + "," + s.nodes[1].addr
+	switch args[0] {
+	case "":
+		return s.startAgentProcess(ctx, defaultSlots, both)
+	case "1 slot":
+		return s.startAgentProcess(ctx, 1, both)
+	case "one address":
+		return s.startAgentProcess(ctx, defaultSlots, s.nodes[0].addr)
+	}
+	for _, n := range s.nodes {
+		n.msgpack.Store(true)
+	}
+	if err := s.startAgentProcess(ctx, defaultSlots, both); err != nil {
+		return err
+	}
+	if err := s.await(ctx, startTimeout, "a connection", func() (bool, error) { return len(s.conns) > 0, nil }); err != nil {
+		return err
+	}
+	if s.conns[0].format != wire.Msgpack {
+		return errSkipped("the agent does not offer MessagePack")
+	}
+	return nil
+}
+
+func startAndWelcome(ctx context.Context, s *session, _ []string) error {
+	if err := s.startAgentProcess(ctx, 1, s.nodes[0].addr+","+s.nodes[1].addr); err != nil {
+		return err
+	}
+	return s.connect(ctx)
+}
+
+// connect starts the agent, if it is not there, and welcomes it.
+func (s *session) connect(ctx context.Context) error {
+	if s.proc == nil {
+		if err := s.startAgentProcess(ctx, defaultSlots, s.nodes[0].addr+","+s.nodes[1].addr); err != nil {
+			return err
+		}
+	}
+	if err := s.expect(ctx, scriptMessage{"hello", map[string]any{}}, startTimeout); err != nil {
+		return err
+	}
+	if err := s.send(ctx, []scriptMessage{{"welcome", nil}}); err != nil {
+		return err
+	}
+	return s.expect(ctx, scriptMessage{"heartbeat", map[string]any{}}, s.stepTimeout)
+}
+
+func setMessageNumber(_ context.Context, s *session, args []string) error {
+	n, err := strconv.ParseUint(args[0], 10, 64)
+	s.invariants.lastNumber = n - 1
+	return err
+}
+
+func waitDuration(ctx context.Context, s *session, args []string) error {
+	d, err := time.ParseDuration(args[0])
+	if err != nil {
+		return err
+	}
+	_, err = s.processEvents(ctx, d, nil)
+	return err
+}
+
+func releaseJob(_ context.Context, s *session, args []string) error {
+	return os.WriteFile(filepath.Join(s.gateDir, args[0]), nil, 0o600)
+}
+
+func restoreLeader(ctx context.Context, s *session, _ []string) error {
+	s.leaderless, s.autoWelcome = false, true
+	if s.conn.closed || s.conn.welcomed {
+		return nil
+	}
+	s.inbox = slices.DeleteFunc(s.inbox, func(m *message) bool { return m.wire.Hello != nil })
+	return s.send(ctx, []scriptMessage{{"welcome", nil}})
+}
+
+func closeWithStatus(_ context.Context, s *session, args []string) error {
+	status, err := strconv.Atoi(args[0])
+	if err != nil {
+		return err
+	}
+	c := s.conn.ws
+	go func() { _ = c.Close(websocket.StatusCode(status), "") }()
+	return nil
+}
+
+func expectAgentClose(ctx context.Context, s *session, _ []string) error {
+	c := s.conn
+	return s.await(ctx, s.stepTimeout, "the agent to close the connection", func() (bool, error) { return c.closed, nil })
+}
+
+func expectPong(ctx context.Context, s *session, _ []string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.stepTimeout)
+	defer cancel()
+	pong := make(chan error, 1)
+	go func() { pong <- s.conn.ws.Ping(ctx) }()
+	var err error
+	ok, failed := s.processEvents(ctx, s.stepTimeout, func() (bool, error) {
+		select {
+		case err = <-pong:
+			return true, nil
+		default:
+			return false, nil
+		}
+	})
+	if failed != nil {
+		return failed
+	}
+	if !ok || err != nil {
+		return violation("a pong", "none in %s", s.stepTimeout)
+	}
+	return nil
+}
+
+// expectOtherNodeConnection waits for a connection to the node that the agent was not connected to.
+func expectOtherNodeConnection(ctx context.Context, s *session, _ []string) error {
+	last := s.conn
+	return s.await(ctx, s.stepTimeout, "a connection to the other node", func() (bool, error) {
+		newest := s.conns[len(s.conns)-1]
+		if newest != last && newest.node == last.node {
+			return false, violation("a connection to the other node first", "one to the same node")
+		}
+		return s.conn != last, nil
+	})
+}
+
+func expectNoReconnect(ctx context.Context, s *session, args []string) error {
+	d, err := time.ParseDuration(args[0])
+	if err != nil {
+		return err
+	}
+	s.exitAllowed = true
+	last := s.conns[len(s.conns)-1]
+	back, err := s.processEvents(ctx, d, func() (bool, error) { return s.conns[len(s.conns)-1] != last, nil })
+	if back && err == nil {
+		return violation("no connection after an error that is fatal", "another one")
+	}
+	return err
+}
+
+func (s *session) otherNode() *fakeNode {
+	if s.conn.node == s.nodes[0] {
+		return s.nodes[1]
+	}
+	return s.nodes[0]
+}
+
+// restoreNodes waits until the agent has found a node: its pause may have grown to ten seconds.
+func restoreNodes(ctx context.Context, s *session, _ []string) error {
+	for _, n := range s.nodes {
+		n.down.Store(false)
+	}
+	s.autoWelcome = true
+	last := s.conn
+	return s.await(ctx, 2*s.stepTimeout, "a connection", func() (bool, error) { return s.conn != last, nil })
+}
+
+func rejectAtOtherNode(_ context.Context, s *session, args []string) error {
+	status, err := strconv.ParseInt(args[0], 10, 64)
+	s.otherNode().rejectStatus.Store(status)
+	s.otherNode().down.Store(true)
+	return err
+}
+
+func stopAllNodes(_ context.Context, s *session, _ []string) error {
+	s.rejections = nil
+	for _, n := range s.nodes {
+		n.rejectStatus.Store(0)
+		n.down.Store(true)
+	}
+	return s.conn.ws.CloseNow()
+}
+
+func stopCurrentNode(_ context.Context, s *session, _ []string) error {
+	s.conn.node.down.Store(true)
+	return s.conn.ws.CloseNow()
+}
+
+// stopProcess stops the program. Its threads stop one after the other, a moment later.
+func stopProcess(ctx context.Context, s *session, _ []string) error {
+	s.stopped = true
+	if err := s.proc.signalGroup(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	_, err := s.processEvents(ctx, 500*time.Millisecond, nil)
+	return err
+}
+
+func continueProcess(_ context.Context, s *session, _ []string) error {
+	s.stopped = false
+	s.invariants.resumedAt = time.Now()
+	return s.proc.signalGroup(syscall.SIGCONT)
+}
+
+func terminate(_ context.Context, s *session, _ []string) error {
+	s.exitAllowed = true
+	return s.proc.signal(syscall.SIGTERM)
+}
+
+func expectCleanExit(ctx context.Context, s *session, _ []string) error {
+	ended := false
+	err := s.await(ctx, s.stepTimeout, "the program to end", func() (bool, error) {
+		select {
+		case <-s.proc.exited:
+			ended = true
+		default:
+		}
+		return ended, nil
+	})
+	if err == nil && s.proc.err != nil {
+		return violation("a program that ends with 0", "%s", s.proc.exitDescription())
+	}
+	return err
+}
+
+// expectBye waits for a bye, right before which a heartbeat says that nothing is left.
+func expectBye(ctx context.Context, s *session, _ []string) error {
+	s.exitAllowed = true
+	var last *message
+	return s.await(ctx, s.stepTimeout, "a bye", func() (bool, error) {
+		for _, m := range s.inbox {
+			switch {
+			case m.wire.Heartbeat != nil:
+				last = m
+			case m.wire.Bye == nil:
+			case last == nil || len(last.wire.Heartbeat.Held)+len(last.wire.Heartbeat.Outbox) > 0:
+				return false, violation("a last heartbeat that lists nothing, right before the bye", "%v", last)
+			default:
+				return true, nil
+			}
+		}
+		return false, nil
+	})
+}
+
+func expectReject(ctx context.Context, s *session, args []string) error {
+	return s.await(ctx, s.stepTimeout, fmt.Sprintf("a reject of job %s", args[0]), func() (bool, error) {
+		for _, m := range s.inbox {
+			if m.wire.Reject != nil && fmt.Sprint(m.body["job"]) == args[0] && fmt.Sprint(m.body["fence"]) == args[1] {
+				return true, nil
+			}
+		}
+		return false, nil
+	})
+}

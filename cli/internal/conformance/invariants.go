@@ -1,0 +1,400 @@
+package conformance
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Violation is what an agent did against the protocol.
+type Violation struct {
+	Expected string `json:"expected"`
+	Got      string `json:"got"`
+}
+
+// Error says both in one sentence.
+func (f *Violation) Error() string { return "expected " + f.Expected + "; got " + f.Got }
+
+func violation(expected, got string, args ...any) *Violation {
+	return &Violation{Expected: expected, Got: fmt.Sprintf(got, args...)}
+}
+
+// ackTimeout is how long the leader waits for an acknowledgement.
+const ackTimeout = 5 * time.Second
+
+// invariants are what holds in every case. They know what the agent was given and what it has
+// said of that, and judge each message as it comes.
+type invariants struct {
+	slots    int
+	attempts map[wire.Held]*attempt
+	calls    map[uint64]*call
+	// lastNumber is the greatest that was sent, numbers all of them; seen is the agent's newest.
+	lastNumber  uint64
+	sentNumbers map[uint64]bool
+	lastSeen    uint64
+
+	// lease and margin are what the agent was told. A shorter lease takes the place of the
+	// longer with the next heartbeat that is answered.
+	lease, margin, nextLease time.Duration
+	// previousLeaseEnd is the end of a longer lease that was granted before.
+	previousLeaseEnd time.Time
+	// grantedAt is when the list came that was answered last, resumed when the process went on
+	// after it had been stopped.
+	grantedAt, resumedAt time.Time
+}
+
+// attempt is one that was dispatched.
+type attempt struct {
+	number          uint64
+	dispatchedAt    time.Time
+	lease, timeout  time.Duration
+	acked, rejected bool
+	reported        bool
+	cancelled       bool
+	// lost means that its lease has ended, or that it may have been lost on its way: nobody
+	// expects it in a list any more.
+	lost bool
+	// closedByNumber is the number by which the agent has read that the attempt is not its own any more,
+	// or is recorded; 0 while it is neither. Dropped is since when, if it was taken away.
+	closedByNumber uint64
+	droppedAt      time.Time
+	// lastLogSeq is the number of its last line.
+	lastLogSeq int64
+	logLines   map[int64]string
+}
+
+// call is one that the agent was asked to answer.
+type call struct {
+	credit                 int64
+	fireAndForget, replied bool
+}
+
+func newInvariants(slots int) *invariants {
+	return &invariants{slots: slots, attempts: map[wire.Held]*attempt{}, calls: map[uint64]*call{}, sentNumbers: map[uint64]bool{}}
+}
+
+// nextNumber numbers what the node sends.
+func (r *invariants) nextNumber() uint64 {
+	r.lastNumber++
+	r.sentNumbers[r.lastNumber] = true
+	return r.lastNumber
+}
+
+func attemptName(h wire.Held) string { return fmt.Sprintf("job %d with fence %d", h.Job, h.Fence) }
+
+func formatAttempt(job, fence any) string { return fmt.Sprintf("job %v with fence %v", job, fence) }
+
+// recordSent notes what the node is about to send.
+func (r *invariants) recordSent(m *wire.Message, now time.Time) {
+	switch {
+	case m.Welcome != nil:
+		r.recordDrops(m.Welcome.Drop, now)
+		lease := time.Duration(m.Welcome.Lease) * time.Millisecond
+		r.margin, r.nextLease = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
+		r.lease = max(r.lease, lease)
+	case m.Dispatch != nil:
+		r.recordDispatch(m.Dispatch, now)
+	case m.Beat != nil:
+		r.recordDrops(m.Beat.Drop, now)
+	case m.ResultAck != nil:
+		if at := r.attempts[wire.Held{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
+			at.closedByNumber = r.lastNumber + 1
+		}
+	case m.Cancel != nil:
+		id := wire.Held{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
+		if m.Cancel.Drop {
+			r.recordDrops([]wire.Held{id}, now)
+		} else if at := r.attempts[id]; at != nil {
+			at.cancelled = true
+		}
+	case m.Call != nil:
+		r.calls[m.Call.Call] = &call{credit: m.Call.Credit, fireAndForget: m.Call.Forget}
+	case m.Credit != nil:
+		if c := r.calls[m.Credit.Call]; c != nil {
+			c.credit += m.Credit.Bytes
+		}
+	}
+}
+
+func (r *invariants) recordDispatch(d *wire.Dispatch, now time.Time) {
+	id := wire.Held{Job: d.Job, Fence: d.Fence}
+	if r.attempts[id] != nil {
+		return
+	}
+	newest := true
+	for other, at := range r.attempts {
+		switch {
+		case other.Job != d.Job:
+		case other.Fence > d.Fence:
+			newest = false
+		case at.closedByNumber == 0:
+			at.closedByNumber, at.droppedAt = d.Number, now
+		}
+	}
+	if newest { // of an older one nothing is to come
+		r.attempts[id] = &attempt{
+			number: d.Number, dispatchedAt: now, logLines: map[int64]string{},
+			lease: time.Duration(d.Lease) * time.Millisecond, timeout: time.Duration(d.Timeout) * time.Millisecond,
+		}
+	}
+}
+
+// recordDrops notes attempts that are the agent's no more.
+func (r *invariants) recordDrops(drop []wire.Held, now time.Time) {
+	for _, h := range drop {
+		if at := r.attempts[wire.Held{Job: h.Job, Fence: h.Fence}]; at != nil && at.closedByNumber == 0 {
+			at.closedByNumber, at.droppedAt = r.lastNumber+1, now
+		}
+	}
+}
+
+// renewLease notes that the list is answered that came at the given time.
+func (r *invariants) renewLease(came, now time.Time) {
+	r.expireLeases(now)
+	if came.After(r.grantedAt) {
+		r.previousLeaseEnd = maxTime(r.previousLeaseEnd, r.grantedAt.Add(r.lease))
+		r.grantedAt, r.lease = came, r.nextLease
+	}
+}
+
+// expireLeases marks what was not renewed in time.
+func (r *invariants) expireLeases(now time.Time) {
+	for _, at := range r.attempts {
+		if !r.grantedAt.IsZero() && now.After(r.leaseEnd(at)) {
+			at.lost = true
+		}
+	}
+}
+
+// leaseEnd is when the attempt's lease does, by the clock of the node.
+func (r *invariants) leaseEnd(at *attempt) time.Time {
+	return maxTime(r.previousLeaseEnd, r.grantedAt.Add(max(r.lease, at.lease)))
+}
+
+// recordDisconnect notes that the agent may not have got what was sent last.
+func (r *invariants) recordDisconnect() {
+	for _, at := range r.attempts {
+		if !at.acked {
+			at.lost = true
+		}
+	}
+}
+
+// checkAckTimeouts finds an attempt that should have been acknowledged by now.
+func (r *invariants) checkAckTimeouts(now time.Time) *Violation {
+	for id, at := range r.attempts {
+		if since := now.Sub(maxTime(at.dispatchedAt, r.resumedAt)); !at.acked && !at.rejected && !at.lost && at.closedByNumber == 0 && since > ackTimeout {
+			return violation("an ack of "+attemptName(id)+" at once, before its handler is called", "none for %s", ackTimeout)
+		}
+	}
+	return nil
+}
+
+func maxTime(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// check looks at what the agent has sent.
+func (r *invariants) check(m *message, now time.Time) *Violation {
+	w := &m.wire
+	of := func(job, fence any) string { return formatAttempt(job, fence) }
+	switch {
+	case w.Hello != nil:
+		return r.checkHeldList(m, w.Hello.Held, w.Hello.Outbox, w.Hello.Seen, now)
+	case w.Heartbeat != nil:
+		return r.checkHeartbeat(m, now)
+	case w.Ack != nil:
+		return r.checkAck(m, wire.Held{Job: w.Ack.Job, Fence: w.Ack.Fence})
+	case w.Reject != nil:
+		return r.checkReject(wire.Held{Job: w.Reject.Job, Fence: w.Reject.Fence})
+	case w.Start != nil:
+		return r.checkHandlerMessage(m, wire.Held{Job: w.Start.Job, Fence: w.Start.Fence})
+	case w.Progress != nil:
+		return r.checkHandlerMessage(m, wire.Held{Job: w.Progress.Job, Fence: w.Progress.Fence})
+	case w.Checkpoint != nil:
+		return r.checkHandlerMessage(m, wire.Held{Job: w.Checkpoint.Job, Fence: w.Checkpoint.Fence})
+	case w.Log != nil:
+		return r.checkLog(m, w.Log)
+	case w.Result != nil:
+		return r.checkResult(m, w.Result, of(w.Result.Job, w.Result.Fence))
+	case w.Chunk != nil && w.Chunk.Job != 0:
+		return r.checkHandlerMessage(m, wire.Held{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
+	case w.Chunk != nil:
+		return r.checkChunk(m, w.Chunk)
+	case w.Reply != nil:
+		return r.checkReply(m, w.Reply)
+	}
+	return nil
+}
+
+func (r *invariants) checkHeartbeat(m *message, now time.Time) *Violation {
+	h := m.wire.Heartbeat
+	switch {
+	case m.conn.heartbeatSeqs[h.Seq]:
+		return violation("a seq that grows with each heartbeat", "%d again: %s", h.Seq, m)
+	case h.Seen == 0:
+		return violation("the greatest number that the agent has seen, in each heartbeat as seen", "%s", m)
+	}
+	m.conn.heartbeatSeqs[h.Seq] = true
+	return r.checkHeldList(m, h.Held, h.Outbox, h.Seen, now)
+}
+
+// checkHeldList checks what the agent says that it has.
+func (r *invariants) checkHeldList(m *message, held, outbox []wire.Held, seen uint64, now time.Time) *Violation {
+	switch {
+	case seen != 0 && !r.sentNumbers[seen]:
+		return violation("as seen a number that a node has sent", "%d: %s", seen, m)
+	case seen < r.lastSeen:
+		return violation(fmt.Sprintf("as seen %d or more, because it never shrinks", r.lastSeen), "%d: %s", seen, m)
+	}
+	r.lastSeen = seen
+	r.expireLeases(now)
+	listed := map[wire.Held]bool{}
+	running := 0
+	for _, h := range held {
+		id := wire.Held{Job: h.Job, Fence: h.Fence}
+		at := r.attempts[id]
+		if at == nil {
+			return violation("a list of attempts that the agent was given", "%s: %s", attemptName(id), m)
+		}
+		listed[id] = true
+		if h.Waiting {
+			continue
+		}
+		running++
+		if end := maxTime(r.leaseEnd(at), r.resumedAt.Add(r.margin)); at.lost && now.After(end) {
+			return violation(attemptName(id)+" stopped, because its lease has ended", "it still runs %s later: %s", now.Sub(end).Round(time.Millisecond), m)
+		}
+	}
+	if running > r.slots {
+		return violation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", r.slots), "%s", m)
+	}
+	for _, h := range outbox {
+		listed[wire.Held{Job: h.Job, Fence: h.Fence}] = true
+	}
+	return r.checkListComplete(m, listed, seen, now)
+}
+
+// checkListComplete checks that nothing is missing in the lists, or too long there.
+func (r *invariants) checkListComplete(m *message, listed map[wire.Held]bool, seen uint64, now time.Time) *Violation {
+	for id, at := range r.attempts {
+		switch {
+		case listed[id]:
+			at.acked = at.acked || m.wire.Hello != nil // its ack may have been lost with a connection
+			if at.closedByNumber != 0 && at.closedByNumber <= seen && now.After(maxTime(at.droppedAt, r.resumedAt).Add(r.margin)) {
+				return violation(attemptName(id)+" gone from the lists, because the agent has seen that it is over", "%s", m)
+			}
+		case now.After(r.leaseEnd(at).Add(-r.margin * 3 / 2)): // the agent stops by itself about now
+		case at.number <= seen && !at.rejected && !at.lost && at.closedByNumber == 0:
+			return violation(attemptName(id)+" in a list whose seen is not below its dispatch, number "+fmt.Sprint(at.number), "%s", m)
+		}
+	}
+	return nil
+}
+
+func (r *invariants) checkAck(m *message, id wire.Held) *Violation {
+	at := r.attempts[id]
+	if at == nil {
+		return violation("acknowledgements of what the agent was given and doesn't have with a newer fence", "%s", m)
+	}
+	at.acked = true
+	return nil
+}
+
+func (r *invariants) checkReject(id wire.Held) *Violation {
+	if at := r.attempts[id]; at != nil {
+		at.rejected = true
+	}
+	return nil
+}
+
+// checkHandlerMessage checks a message that only a handler causes.
+func (r *invariants) checkHandlerMessage(m *message, id wire.Held) *Violation {
+	at := r.attempts[id]
+	switch {
+	case at == nil:
+		return violation("messages about attempts that the agent was given", "%s", m)
+	case at.rejected:
+		return violation("nothing more of "+attemptName(id)+", which was handed back", "%s", m)
+	case !at.acked:
+		return violation("an ack of "+attemptName(id)+" before its handler is called", "%s", m)
+	}
+	return nil
+}
+
+func (r *invariants) checkLog(m *message, l *wire.Log) *Violation {
+	id := wire.Held{Job: l.Job, Fence: l.Fence}
+	if f := r.checkHandlerMessage(m, id); f != nil {
+		return f
+	}
+	at := r.attempts[id]
+	for _, line := range l.Lines {
+		if text, again := at.logLines[line.Seq]; again {
+			if text != line.Text {
+				return violation(fmt.Sprintf("line %d as it was before, %q", line.Seq, text), "%s", m)
+			}
+			continue
+		}
+		if want := at.lastLogSeq + 1 + line.Cut; line.Seq != want {
+			return violation(fmt.Sprintf("lines numbered without a gap: %d", want), "%s", m)
+		}
+		at.lastLogSeq, at.logLines[line.Seq] = line.Seq, line.Text
+	}
+	return nil
+}
+
+func (r *invariants) checkResult(m *message, w *wire.Result, name string) *Violation {
+	id := wire.Held{Job: w.Job, Fence: w.Fence}
+	if f := r.checkHandlerMessage(m, id); f != nil {
+		return f
+	}
+	at := r.attempts[id]
+	at.reported = true
+	switch w.Outcome {
+	case "completed", "failed", "snoozed":
+	case "timed_out":
+		if at.timeout == 0 {
+			return violation("timed_out only of jobs with a timeout", "%s", m)
+		}
+	case "cancelled":
+		if !at.cancelled {
+			return violation("cancelled only after a cancel", "%s", m)
+		}
+	default:
+		return violation("an outcome that the protocol knows", "%s", m)
+	}
+	switch {
+	case w.Result != nil && w.ResultBytes != nil:
+		return violation("result or result_bytes, not both", "%s", m)
+	case w.LogSeq != 0 && w.LogSeq != at.lastLogSeq:
+		return violation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
+	case !at.droppedAt.IsZero() && at.closedByNumber <= r.lastSeen:
+		return violation("no report of "+name+", which was taken from the agent", "%s", m)
+	}
+	return nil
+}
+
+func (r *invariants) checkChunk(m *message, w *wire.Chunk) *Violation {
+	c := r.calls[w.Call]
+	switch {
+	case c == nil, c.replied, c.fireAndForget:
+		return violation("chunks of calls that somebody waits for, before their reply", "%s", m)
+	case c.credit <= 0:
+		return violation("a pause until there is new credit", "%s", m)
+	}
+	c.credit -= w.Cost()
+	return nil
+}
+
+func (r *invariants) checkReply(m *message, w *wire.Reply) *Violation {
+	c := r.calls[w.Call]
+	if c == nil || c.replied || c.fireAndForget {
+		return violation("one reply to each call that somebody waits for", "%s", m)
+	}
+	c.replied = true
+	return nil
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newJobCancelCmd(a *app) *cobra.Command {
+	var reason string
+	var many bulkFlags
+	cmd := &cobra.Command{
+		Use:   "cancel [ID...]",
+		Short: "End waiting jobs, and ask running ones to stop",
+		Long:  "End waiting jobs, and ask running ones to stop." + bulkFilterHelp,
+		Example: `  orrery job cancel 42 43 --reason "wrong input"
+  orrery job cancel --filter "queue=import&state=pending" --dry-run`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if byFilter, err := many.usesFilter(cmd, args); byFilter {
+				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkCancel, Reason: reason}, "cancelled")
+			} else if err != nil {
+				return err
+			}
+			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+				return c.Cancel(ctx, id, reason)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&reason, "reason", "", "why; it is kept with the job")
+	many.register(a, cmd)
+	return cmd
+}
+
+func newJobRetryCmd(a *app) *cobra.Command {
+	var many bulkFlags
+	cmd := &cobra.Command{
+		Use:   "retry [ID...]",
+		Short: "Run jobs again that ended badly, or wait between attempts",
+		Long: `Run jobs again that failed, timed out, expired or were cancelled, or run now
+those that wait between two attempts.` + bulkFilterHelp + ` Without states in it, only jobs
+that failed or timed out are meant.`,
+		Example: `  orrery job retry 42
+  orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if byFilter, err := many.usesFilter(cmd, args); byFilter {
+				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkRetry}, "run again")
+			} else if err != nil {
+				return err
+			}
+			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+				return c.Retry(ctx, id)
+			})
+		},
+	}
+	many.register(a, cmd)
+	return cmd
+}
+
+func newJobPromoteCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "promote ID...",
+		Short: "Run delayed jobs now",
+		Args:  argRange(1, -1, "the ids of jobs"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+				return c.Promote(ctx, id)
+			})
+		},
+	}
+}
+
+func newJobPauseCmd(a *app) *cobra.Command {
+	var f pauseFlags
+	cmd := &cobra.Command{
+		Use:     "pause ID...",
+		Short:   "Keep waiting jobs from being started",
+		Example: `  orrery job pause 42 43 --reason "the customer asked" --for 2h`,
+		Args:    argRange(1, -1, "the ids of jobs"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			until, err := f.resumeTime()
+			if err != nil {
+				return err
+			}
+			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+				return c.PauseJob(ctx, id, f.reason, until)
+			})
+		},
+	}
+	f.register(cmd, "job")
+	return cmd
+}
+
+func newJobResumeCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume ID...",
+		Short: "Let paused jobs go on",
+		Args:  argRange(1, -1, "the ids of jobs"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+				return c.ResumeJob(ctx, id)
+			})
+		},
+	}
+}
+
+// changeJobs does something to each job in turn. Those that refuse are reported, and
+// the others done all the same.
+func (a *app) changeJobs(ctx context.Context, args []string, do func(context.Context, *client.Client, job.ID) (*job.Job, error)) error {
+	ids, err := parseJobIDs(args)
+	if err != nil {
+		return err
+	}
+	c, err := a.newClient()
+	if err != nil {
+		return err
+	}
+	refused := 0
+	for _, id := range ids {
+		j, err := do(ctx, c, id)
+		switch {
+		case err != nil && (len(ids) == 1 || ctx.Err() != nil):
+			return err
+		case err != nil:
+			refused++
+			reportError(a.err, fmt.Errorf("job %d: %w", id, err), a.rewriteHint)
+		case a.json:
+			if err := a.printJSONLine(j); err != nil {
+				return err
+			}
+		default:
+			a.printf("job %d is %s\n", j.ID, jobStateText(j))
+		}
+	}
+	if refused > 0 {
+		return failuref("", "%d of %d were refused", refused, len(ids))
+	}
+	return nil
+}

@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// runActionCmds are the commands that tell runs something.
+func (a *app) runActionCmds() []*cobra.Command {
+	return []*cobra.Command{
+		a.newRunActionCmd("pause ID...", "Have runs begin no steps until they are resumed", "is paused", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+			_, err := c.PauseRun(ctx, id, reason)
+			return err
+		}),
+		a.newRunActionCmd("resume ID...", "Have paused runs go on", "goes on", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
+			_, err := c.ResumeRun(ctx, id)
+			return err
+		}),
+		a.newRunActionCmd("cancel ID...", "Cancel runs, with what they have begun", "is being cancelled", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+			_, err := c.CancelRun(ctx, id, reason)
+			return err
+		}),
+		a.newRunActionCmd("rm ID...", "Delete finished runs and their child runs", "is removed", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
+			return c.DeleteRun(ctx, id)
+		}),
+		newRunRetryCmd(a), newRunSignalCmd(a),
+		newRunVoteCmd(a, "approve", "Approve what a run waits for", "has the approval", (*client.Client).Approve),
+		newRunVoteCmd(a, "reject", "Reject what a run waits for", "was rejected", (*client.Client).Reject),
+	}
+}
+
+// newRunActionCmd is a command that does something to several runs.
+func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{
+		Use: use, Short: short, Args: argRange(1, -1, "ids of runs"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			for _, arg := range args {
+				id, c, err := a.runIDAndClient(arg)
+				if err == nil {
+					err = do(cmd.Context(), c, id, reason)
+				}
+				if err != nil {
+					return err
+				}
+				a.printStatus("run %d %s\n", id, done)
+			}
+			return nil
+		},
+	}
+	if name := cmd.Name(); name == "pause" || name == "cancel" {
+		cmd.Flags().StringVar(&reason, "reason", "", "`why`, for those who look at it")
+	}
+	return cmd
+}
+
+func newRunRetryCmd(a *app) *cobra.Command {
+	var input string
+	var watch bool
+	cmd := &cobra.Command{
+		Use:   "retry ID",
+		Short: "Have a run go on where it failed",
+		Long:  "Have a run go on where it failed. What has completed keeps its result; only other steps and items are done again.",
+		Args:  argRange(1, 1, "the id of a run"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, c, err := a.runIDAndClient(args[0])
+			if err != nil {
+				return err
+			}
+			var given any
+			if input != "" {
+				raw, err := a.readInput(input, job.MaxPayload)
+				if err != nil {
+					return err
+				}
+				if !job.JSON(raw).Valid() {
+					return usagef("the input is not JSON")
+				}
+				given = job.JSON(raw)
+			}
+			if _, err := c.RetryRun(cmd.Context(), id, given); err != nil {
+				return err
+			}
+			if watch {
+				return a.watchRun(cmd.Context(), c, id)
+			}
+			a.printStatus("run %d goes on\n", id)
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&input, "input", "", "another input, as `JSON`, @FILE, or - for stdin")
+	cmd.Flags().BoolVar(&watch, "watch", false, "follow it in the terminal until it ends")
+	return cmd
+}
+
+func newRunSignalCmd(a *app) *cobra.Command {
+	payload := "null"
+	cmd := &cobra.Command{
+		Use:     "signal ID NAME",
+		Short:   "Send a signal to a run",
+		Long:    "Send a signal to a run: the first step that waits for one of this name gets it, also when it begins to wait later.",
+		Example: `  orrery run signal 42 ready --payload '{"by":"ann"}'`,
+		Args:    argRange(2, 2, "the id of a run, and the name of a signal"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !job.JSON(payload).Valid() {
+				return usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
+			}
+			id, c, err := a.runIDAndClient(args[0])
+			if err == nil {
+				_, err = c.SignalRun(cmd.Context(), id, args[1], job.JSON(payload))
+			}
+			if err != nil {
+				return err
+			}
+			a.printStatus("run %d has the signal %s\n", id, args[1])
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&payload, "payload", payload, "`JSON` that the step gets with it")
+	return cmd
+}
+
+func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, context.Context, job.ID, string, client.Vote) (*client.Run, error)) *cobra.Command {
+	var v client.Vote
+	var step, form string
+	cmd := &cobra.Command{
+		Use: word + " ID", Short: short,
+		Example: `  orrery run ` + word + ` 42 --reason "as discussed"`,
+		Args:    argRange(1, 1, "the id of a run"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, c, err := a.runIDAndClient(args[0])
+			if err != nil {
+				return err
+			}
+			if form != "" {
+				if !job.JSON(form).Valid() {
+					return usagef("the form is not JSON")
+				}
+				v.Form = job.JSON(form)
+			}
+			if step == "" {
+				if step, err = a.pendingApprovalStep(cmd.Context(), c, id); err != nil {
+					return err
+				}
+			}
+			if _, err := vote(c, cmd.Context(), id, step, v); err != nil {
+				return err
+			}
+			a.printStatus("step %s of run %d %s\n", step, id, done)
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&step, "step", "", "the `step`, when several wait for an approval")
+	cmd.Flags().StringVar(&v.Reason, "reason", "", "`why`")
+	cmd.Flags().StringVar(&form, "form", "", "what the step asks for, as `JSON`")
+	return cmd
+}
+
+// pendingApprovalStep returns the one step of a run that waits for an approval.
+func (a *app) pendingApprovalStep(ctx context.Context, c *client.Client, id job.ID) (string, error) {
+	r, err := c.Run(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	var steps []string
+	for _, s := range r.Graph {
+		if x := r.Step(s.ID); s.Kind == "approval" && x != nil && x.State == job.StepWaiting {
+			steps = append(steps, s.ID)
+		}
+	}
+	switch len(steps) {
+	case 1:
+		return steps[0], nil
+	case 0:
+		return "", failuref("`orrery run show "+id.String()+"` says what it waits for", "run %d waits for no approval", id)
+	}
+	return "", usagef("several steps of run %d wait for an approval, name one with --step: %v", id, steps)
+}

@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+
+	"github.com/rivo/uniseg"
+)
+
+// A run is drawn as the list of its steps, in the order of the definition: what is part of a step stands
+// below it, indented, and what a step waits for is said when that isn't the one before it.
+
+// stepSymbols stand before steps; one that has not begun has none of these states.
+var stepSymbols = map[job.RunStepState]string{
+	job.StepRunning: "▶", job.StepWaiting: "◷", job.StepCompleted: "✓", job.StepSkipped: "–", job.StepFailed: "✗", job.StepCancelled: "⊘", job.StepTimedOut: "✗",
+}
+
+// drawGraph draws the steps of a definition, with how far a run of it is; nil is none.
+func drawGraph(steps []client.WorkflowStep, r *client.Run, now time.Time) string {
+	type line struct{ left, right string }
+	var lines []line
+	depth, last := map[string]int{}, map[string]string{} // by step, and by the step and branch that it is in
+	wide := 0
+	branches := map[string]bool{}
+	for _, s := range steps {
+		place := s.Within + "\n" + s.Branch
+		d := 0
+		if s.Within != "" {
+			if d = depth[s.Within] + 1; s.Branch != "" {
+				if !branches[place] {
+					branches[place] = true
+					lines = append(lines, line{left: strings.Repeat("  ", d) + "┌ " + s.Branch})
+				}
+			}
+		}
+		depth[s.ID] = d
+		mark, text := "·", ""
+		var inner *job.Steps
+		if r != nil {
+			if x := r.Step(s.ID); x != nil {
+				mark, text, inner = stepSymbols[x.State], stepStatusText(x, now), x.JobSteps
+			}
+			if x := r.Step(job.CompensationPrefix + s.ID); x != nil {
+				text += "; undone: " + x.State.String()
+			}
+		} else {
+			text = stepKindText(&s, last[place])
+		}
+		left := strings.Repeat("  ", d) + mark + " " + s.ID
+		wide = max(wide, uniseg.StringWidth(left))
+		lines = append(lines, line{left, text})
+		for _, text := range durableStepLines(inner, now) {
+			lines = append(lines, line{left: strings.Repeat("  ", d+1) + text})
+		}
+		last[place] = s.ID
+	}
+	var b strings.Builder
+	for _, l := range lines {
+		b.WriteString(l.left)
+		if l.right != "" {
+			b.WriteString(strings.Repeat(" ", max(0, wide-uniseg.StringWidth(l.left))+columnGap))
+			b.WriteString(l.right)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
+}
+
+// durableStepLines are the steps in code of a job, a line each.
+func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
+	if s == nil {
+		return nil
+	}
+	for i := range s.Done {
+		lines = append(lines, stepSymbols[job.StepCompleted]+" "+s.Done[i].Name)
+	}
+	if s.Wait != nil {
+		lines = append(lines, stepSymbols[job.StepWaiting]+" "+stepWaitText(s, now))
+	}
+	return lines
+}
+
+// stepKindText is what a step does, and for what it waits besides the step before it.
+func stepKindText(s *client.WorkflowStep, before string) string {
+	text := s.Kind
+	if s.Name != "" {
+		text += " " + s.Name
+	}
+	if s.Each {
+		text += ", for each"
+	}
+	if s.Undo {
+		text += ", can be undone"
+	}
+	if s.Finally {
+		text += ", at last"
+	}
+	if len(s.Needs) > 1 || len(s.Needs) == 1 && s.Needs[0] != before {
+		text += ", after " + strings.Join(s.Needs, " and ")
+	}
+	return text
+}
+
+// stepStatusText is how far a step is.
+func stepStatusText(x *job.RunStep, now time.Time) string {
+	parts := []string{x.State.String()}
+	if x.StartedAt != 0 {
+		end := cmp.Or(x.EndedAt, job.TimeOf(now))
+		if d := end.Sub(x.StartedAt).Duration(); d >= time.Millisecond {
+			parts[0] += " " + formatElapsed(d)
+		}
+	}
+	if l := x.Loop; l != nil {
+		text := fmt.Sprintf("%d of %d", l.Completed, l.Total)
+		if l.Failed > 0 {
+			text += fmt.Sprintf(", %d failed", l.Failed)
+		}
+		parts = append(parts, text)
+	}
+	if x.StartCount > 1 {
+		parts = append(parts, fmt.Sprintf("begun %d times", x.StartCount))
+	}
+	switch {
+	case x.Error != nil:
+		parts = append(parts, x.Error.Message)
+	case x.Reason != "" && x.State != job.StepCompleted:
+		parts = append(parts, x.Reason)
+	}
+	return truncate(strings.Join(parts, "; "), 160)
+}

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/servertest"
+)
+
+// TestDrawGraphWithDurableSteps: what a job does in steps of its code stands in the run, while it does them and
+// when it has.
+func TestDrawGraphWithDurableSteps(t *testing.T) {
+	node := servertest.Start(t)
+	node.AgentWith(agent.Config{ID: "one"}, func(a *agent.Agent) {
+		agent.Handle(a, "order", func(ctx context.Context, _ *agent.Job[any]) (string, error) {
+			if _, err := agent.Step(ctx, "charge", func(context.Context) (int, error) { return 7, nil }); err != nil {
+				return "", err
+			}
+			_, err := agent.WaitFor(ctx, "go")
+			return "", err
+		})
+	})
+	ctx := t.Context()
+	if _, err := node.PutWorkflow(ctx, "shop", []byte("workflow: shop\nsteps: [{id: buy, job: order}]\n"), client.Precondition{}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := node.StartRun(ctx, "shop", nil, client.RunOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	drawn := func(r *client.Run) string {
+		return drawGraph([]client.WorkflowStep{{ID: "buy", Kind: "job"}}, r, time.Now())
+	}
+	for want := "✓ charge\n  ◷ waits for the signal go"; !strings.Contains(drawn(r), want); {
+		if r, err = node.Run(ctx, r.ID); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	if _, err := node.Signal(ctx, r.Steps[0].Job, "go", nil); err != nil {
+		t.Fatal(err)
+	}
+	if r, err = node.WaitRun(ctx, r.ID); err != nil || r.State != job.RunCompleted {
+		t.Fatalf("run %+v, %v", r, err)
+	}
+	if got := drawn(r); !strings.Contains(got, "  ✓ charge\n  ✓ ") || strings.Contains(got, "◷") {
+		t.Errorf("drawn is\n%s", got)
+	}
+}

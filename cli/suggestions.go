@@ -1,0 +1,192 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/spelling"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// flagSynonyms are the names that other programs have for our flags.
+var flagSynonyms = map[string]string{
+	"output": "json", "format": "json", "o": "json",
+	"server": "addr", "host": "addr", "url": "addr", "address": "addr", "endpoint": "addr",
+	"cacert": "ca-file", "cert": "tls-cert", "key": "tls-key", "token": "token-file", "port": "http", "listen": "http",
+	"args": "payload", "data": "payload", "label": "meta", "metadata": "meta", "count": "limit", "lines": "tail", "force": "yes",
+}
+
+// flagError says what is wrong with a flag, and which one, or which value, was probably
+// meant.
+func flagError(cmd *cobra.Command, err error) error {
+	e := &exitError{code: exitUsage, text: err.Error(), hint: fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())}
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		return unknownFlagError(cmd, e, unknown)
+	}
+	if missing, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
+		what, _ := pflag.UnquoteUsage(missing.GetFlag())
+		e.text = fmt.Sprintf("--%s needs a value: %s", missing.GetFlag().Name, strings.TrimSuffix(what, "s"))
+		return e
+	}
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		e.text = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
+	}
+	return e
+}
+
+func unknownFlagError(cmd *cobra.Command, e *exitError, unknown *pflag.NotExistError) error {
+	name, dashes := unknown.GetSpecifiedName(), "--"
+	if group := unknown.GetSpecifiedShortnames(); group != "" {
+		// "-payload" is a flag with one dash too few; "ls -la" is a command to execute.
+		if dashes = "-"; len(group) > 1 {
+			name, _, _ = strings.Cut(group, "=")
+		}
+	}
+	e.text = fmt.Sprintf("there is no flag %s%s", dashes, truncate(name, 40))
+	if near := nearestFlag(cmd, name); near != "" && len(name) > 1 {
+		e.hint = fmt.Sprintf("did you mean --%s? %s", near, e.hint)
+		return e
+	}
+	if strings.Contains(cmd.Use, "-- ") && dashes == "-" {
+		e.hint = "a command to execute stands after --, with all its flags; " + e.hint
+	}
+	return e
+}
+
+// nearestFlag is the flag of cmd that a name was probably meant to be, "" for none.
+func nearestFlag(cmd *cobra.Command, name string) string {
+	var known []string
+	see := func(f *pflag.Flag) {
+		if !f.Hidden {
+			known = append(known, f.Name)
+		}
+	}
+	cmd.Flags().VisitAll(see)
+	cmd.InheritedFlags().VisitAll(see)
+	if near := spelling.Nearest(name, known); near != "" {
+		return near
+	}
+	return spelling.Nearest(flagSynonyms[name], known)
+}
+
+// invalidValueText says why a flag can't have a value.
+func invalidValueText(invalid *pflag.InvalidValueError) string {
+	err, value := invalid.Unwrap(), truncate(invalid.GetValue(), 40)
+	if w, ok := errors.AsType[*job.EnumError](err); ok {
+		return enumErrorText(w)
+	}
+	// What strconv says is meant for programmers.
+	number, isNumber := errors.AsType[*strconv.NumError](err)
+	switch kind := invalid.GetFlag().Value.Type(); {
+	case kind == "bool" && isNumber:
+		return fmt.Sprintf("%q is neither true nor false", value)
+	case isNumber && errors.Is(number, strconv.ErrRange):
+		return fmt.Sprintf("%q is out of range", value)
+	case isNumber && strings.HasPrefix(kind, "float"):
+		return fmt.Sprintf("%q is not a number", value)
+	case isNumber:
+		return fmt.Sprintf("%q is not a whole number", value)
+	case kind == "duration" && strings.HasPrefix(err.Error(), "time: "):
+		return fmt.Sprintf("%q is not a duration such as 500ms or 1m30s", value)
+	}
+	return err.Error()
+}
+
+// enumErrorText names the word that was meant, or all that there are.
+func enumErrorText(e *job.EnumError) string {
+	return e.MessageWithSuggestion(spelling.Nearest(e.Value, e.Known))
+}
+
+// unknownCommandError is the error of a word that is no command of cmd.
+func unknownCommandError(cmd *cobra.Command, word string) error {
+	e := usagef("%q is not a command of `%s`", truncate(word, 40), cmd.CommandPath())
+	e.hint = fmt.Sprintf("`%s --help` lists them", cmd.CommandPath())
+	if near := nearestCommands(cmd, word); len(near) > 0 {
+		e.hint = fmt.Sprintf("did you mean `%s`?", strings.Join(near, "` or `"))
+	}
+	return e
+}
+
+// nearestCommands are the paths of the commands of which one was probably meant: the
+// nearest one of cmd, else all that are called so elsewhere.
+func nearestCommands(cmd *cobra.Command, word string) []string {
+	var known []string
+	paths := map[string]string{}
+	for _, c := range cmd.Commands() {
+		for _, name := range commandNames(c) {
+			known = append(known, name)
+			paths[name] = c.CommandPath()
+		}
+	}
+	if near := spelling.Nearest(word, known); near != "" {
+		return []string{paths[near]}
+	}
+	var found []string
+	walkCommands(cmd.Root(), func(c *cobra.Command) {
+		if c.HasParent() && slices.Contains(commandNames(c), word) {
+			found = append(found, c.CommandPath())
+		}
+	})
+	return found
+}
+
+// commandNames are all names of a command, those of other programs for it included; none of a
+// hidden one.
+func commandNames(c *cobra.Command) []string {
+	if c.Hidden {
+		return nil
+	}
+	return slices.Concat([]string{c.Name()}, c.Aliases, c.SuggestFor)
+}
+
+// commandSynonyms are what other programs call our commands.
+func commandSynonyms() map[string][]string {
+	return map[string][]string{
+		"server": {"serve", "start", "node"}, "settings": {"config", "set"}, "schedule": {"cron", "crontab"}, "dead": {"dlq"},
+		"job submit": {"create", "run", "add", "new", "enqueue", "push"}, "job show": {"get", "inspect", "describe", "status", "info"}, "job explain": {"why"},
+		"job cancel": {"kill", "stop", "abort"}, "job set": {"update", "edit", "change"}, "job delete": {"remove"}, "operation cancel": {"stop", "abort"}, "job retry": {"rerun", "restart", "redrive"}, "job logs": {"output"},
+		"job ls": {"ps"}, "dead redrive": {"retry", "replay", "requeue"}, "dead purge": {"delete", "rm", "remove", "clear"},
+		"schedule create": {"add", "new", "set"}, "schedule show": {"get", "inspect", "describe", "explain"}, "schedule rm": {"delete", "remove"},
+		"schedule edit": {"update", "change"}, "schedule pause": {"disable", "stop"}, "schedule resume": {"enable", "start"},
+		"schedule run": {"trigger", "fire"}, "schedule ticks": {"history", "runs"}, "schedule next": {"preview"},
+		"queue pause": {"stop"}, "queue resume": {"start", "unpause"}, "cluster members": {"nodes", "ls", "list"}, "cluster remove": {"rm", "delete", "leave"},
+		"cluster recover": {"bootstrap"}, "agents show": {"get", "inspect", "describe"}, "bench": {"benchmark"},
+	}
+}
+
+// registerSuggestions lets every command under root help who looks for something that is not there.
+func registerSuggestions(root *cobra.Command) {
+	for path, names := range commandSynonyms() {
+		commandAt(root, path).SuggestFor = names
+	}
+	root.InitDefaultCompletionCmd()
+	asGroup(commandAt(root, "completion"))
+	root.InitDefaultHelpCmd()
+	help := commandAt(root, "help")
+	help.Run = nil
+	help.RunE = func(_ *cobra.Command, args []string) error {
+		about, rest, err := root.Find(args)
+		if err == nil && len(rest) > 0 && about.HasSubCommands() {
+			err = unknownCommandError(about, rest[0])
+		}
+		if err != nil {
+			return err
+		}
+		about.InitDefaultHelpFlag()
+		return about.Help()
+	}
+}
+
+// commandAt returns a command by its path below root.
+func commandAt(root *cobra.Command, path string) *cobra.Command {
+	cmd, _, err := root.Find(strings.Fields(path))
+	if err != nil || cmd.CommandPath() != root.Name()+" "+path {
+		panic("there is no command " + path) // a test makes the commands
+	}
+	return cmd
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// rollOut installs the version on the machines that the selector chooses, one after the other. The
+// first on which the app is not well gets its old version back, and the others are left alone.
+func rollOut(ctx context.Context, c *client.Client, selector, version string, out io.Writer) error {
+	before, err := fetchAppStates(ctx, c, selector)
+	if err != nil {
+		return err
+	}
+	if len(before) == 0 {
+		return fmt.Errorf("there is no machine with %s", selector)
+	}
+	for _, id := range slices.Sorted(maps.Keys(before)) {
+		old := before[id].Version
+		if old == version && before[id].Healthy {
+			fmt.Fprintf(out, "%s has %s already\n", id, version)
+			continue
+		}
+		err := install(ctx, c, id, version)
+		if err == nil {
+			fmt.Fprintf(out, "%s has %s\n", id, version)
+			continue
+		}
+		err = fmt.Errorf("%s does not work on %s: %w", version, id, err)
+		if old == "" || ctx.Err() != nil {
+			return err
+		}
+		fmt.Fprintf(out, "%s goes back to %s\n", id, old)
+		return errors.Join(err, install(ctx, c, id, old))
+	}
+	return nil
+}
+
+// fetchAppStates asks all machines at the same time.
+func fetchAppStates(ctx context.Context, c *client.Client, selector string) (map[string]AppState, error) {
+	all := map[string]AppState{}
+	opts := client.CallOptions{Selector: selector, Target: "all", Timeout: 10 * time.Second}
+	for part, err := range c.Call(ctx, "app.state", nil, opts) {
+		switch {
+		case err != nil:
+			return nil, err
+		case part.Answer != nil && part.Answer.Error != nil:
+			return nil, fmt.Errorf("%s: %s", part.Answer.Agent, part.Answer.Error.Message)
+		case part.Answer != nil:
+			var s AppState
+			if err := json.Unmarshal(part.Answer.Result, &s); err != nil {
+				return nil, err
+			}
+			all[part.Answer.Agent] = s
+		case part.End != nil && len(part.End.Silent) > 0:
+			return nil, fmt.Errorf("%v do not answer", part.End.Silent)
+		}
+	}
+	return all, nil
+}
+
+// install has a machine install a version, and looks how the app is then.
+func install(ctx context.Context, c *client.Client, id, version string) error {
+	j, err := client.Submit(ctx, c, "app.install", InstallArgs{version}, func(s *client.Submission) {
+		s.Requires, s.MaxAttempts, s.Timeout = "id="+id, 3, 5*time.Minute
+		s.ExpiresIn = time.Minute // nobody wants it tomorrow, when the machine is back
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := client.Wait[any](ctx, c, j.ID); err != nil {
+		return err
+	}
+	s, err := client.Ask[AppState](ctx, c, "app.state", nil, client.CallOptions{Agent: id})
+	if err == nil && !s.Healthy {
+		err = fmt.Errorf("the app says %q", s.Output)
+	}
+	return err
+}
