@@ -30,7 +30,7 @@ func (f *jobFlags) register(cmd *cobra.Command, s *client.Submission, template b
 	}
 	flags := cmd.Flags()
 	for _, x := range httpapi.SubmissionFields() {
-		if x.Flag == "" || template && x.Once {
+		if x.Flag == "" || template && x.NotInTemplate {
 			continue
 		}
 		switch to := fields[x.Name].(type) {

@@ -27,7 +27,7 @@ func scheduleFieldsByFlag() map[string]string {
 		"type": "template.type", "agent": "agent",
 	}
 	for _, x := range httpapi.SubmissionFields() {
-		if x.Flag != "" && !x.Once {
+		if x.Flag != "" && !x.NotInTemplate {
 			fields[x.Flag] = "template." + x.Name
 		}
 	}

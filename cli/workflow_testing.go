@@ -44,7 +44,7 @@ what can stand in them.`,
 			}
 			total, failed := 0, 0
 			for _, path := range files {
-				results, err := workflowtest.RunFile(path, workflowtest.Options{Submission: httpapi.StepTemplate})
+				results, err := workflowtest.RunFile(path, workflowtest.Options{Submission: httpapi.DecodeStepTemplate})
 				if err != nil {
 					return failuref("", "%s", err)
 				}

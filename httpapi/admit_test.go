@@ -18,7 +18,7 @@ func (noTypes) Type(job.Key) *job.Type { return nil }
 
 // admitUntyped admits a submission whose type has no definition.
 func admitUntyped(s *submission, now job.Time) (*command.Submit, error) {
-	return (&API{admitter: admission.New(noTypes{})}).command(new(response), s, path{}, now)
+	return (&API{admitter: admission.New(noTypes{})}).admitSubmission(new(response), s, fieldPath{}, now)
 }
 
 const (
@@ -30,13 +30,13 @@ const (
 // TestAdmission sends payloads through every route that creates, edits or calls a job.
 func TestAdmission(t *testing.T) {
 	t.Parallel()
-	b := callBundle(t)
+	b := newCallTestAPI(t)
 	// Each schedule is saved before the type has a schema.
 	payloads := []string{invalidArgv, validArgv}
 	for i, payload := range payloads {
-		b.send(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).want(201)
+		b.send(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).wantStatus(201)
 	}
-	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
+	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
 	waiting := b.submit()
 
 	for _, tt := range []struct {
@@ -60,9 +60,9 @@ func TestAdmission(t *testing.T) {
 		{"POST", "/v1/dead-letters/redrive", `{"filter":{},"payload":$P}`, nil},
 		{"POST", "/v1/agents/a2/call/echo", `$P`, nil},
 		{"POST", "/v1/call/echo", `$P`, nil},
-		{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", typeNDJSON}},
+		{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", mediaNDJSON}},
 	} {
-		dead := b.die()
+		dead := b.deadLetter()
 		for i, payload := range payloads {
 			expand := strings.NewReplacer("$P", payload, "$S", fmt.Sprint("old", i), "$W", waiting.String(), "$D", dead.String()).Replace
 			before := b.node.proposed()
@@ -75,14 +75,14 @@ func TestAdmission(t *testing.T) {
 	}
 
 	b.send(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).problem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", typeBinary).problem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", mediaBinary).problem(400, "invalid_payload")
 	b.post("/v1/agents/a2/call/echo?input=true", "", payloadHeader, invalidArgv).problem(400, "invalid_payload")
 }
 
 func TestAdmissionOfWorkflowCall(t *testing.T) {
 	t.Parallel()
-	b := callBundle(t)
-	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
+	b := newCallTestAPI(t)
+	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
 	_, err := b.CallForRun(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgv), Timeout: job.Minute})
 	if err == nil || err.Kind != "invalid_payload" {
 		t.Errorf("got %+v", err)
@@ -91,18 +91,18 @@ func TestAdmissionOfWorkflowCall(t *testing.T) {
 
 func TestAdmissionOfBulkEdit(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
-	b.lead()
+	b := newTestAPI(t)
+	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
+	b.startBulkRunner()
 	untyped := func(s *job.Spec) { s.Type = "other" }
 	for _, tt := range []struct {
 		action string
 		create func(...func(*job.Spec)) job.ID
-	}{{"set", b.submit}, {"redrive", b.die}} {
+	}{{"set", b.submit}, {"redrive", b.deadLetter}} {
 		checked, free := tt.create(), tt.create(untyped)
 		var o Operation
-		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgv+`}}`).want(202).into(&o)
-		b.get("/v1/operations/" + o.ID.String() + "?wait=1m").want(200).into(&o)
+		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgv+`}}`).wantStatus(202).decode(&o)
+		b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 		if o.State != job.OperationCompleted || o.Done != 1 || o.Failed != 1 || o.Errors[0].Job != checked || !strings.Contains(o.Errors[0].Message, "payload/argv") {
 			t.Errorf("%s: %+v", tt.action, o)
 		}
@@ -116,14 +116,14 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 
 func TestRejectedRedriveChangesNothing(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.send(http.MethodPut, "/v1/types/echo", argvType).want(201)
+	b := newTestAPI(t)
+	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
 	// These jobs fill a chunk, so the rejected job is in a later one.
 	var ids []string
 	for size := 0; size < maxPageBytes; size += job.MaxPayload {
-		ids = append(ids, b.die(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayload) }).String())
+		ids = append(ids, b.deadLetter(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayload) }).String())
 	}
-	ids = append(ids, b.die().String())
+	ids = append(ids, b.deadLetter().String())
 	before := b.node.proposed()
 	b.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgv+`}`).problem(400, "invalid_payload")
 	if b.node.proposed() != before {
@@ -133,20 +133,20 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 
 func TestNoEditChangesComputedKey(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.lead()
+	b := newTestAPI(t)
+	b.startBulkRunner()
 	id := b.post("/v1/jobs", `{"type":"keyed","delay":"1h","payload":{"tenant":"a"},"concurrency":[{"key_from":"queue + payload.tenant","limit":1}]}`).job().ID
 	path := "/v1/jobs/" + id.String()
 	b.send(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).problem(400, "key_changed")
-	b.send(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).want(200)
+	b.send(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).wantStatus(200)
 
 	var o Operation
-	b.post("/v1/operations", `{"action":"set","filter":{},"set":{"queue":"other"}}`).want(202).into(&o)
-	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").want(200).into(&o)
+	b.post("/v1/operations", `{"action":"set","filter":{},"set":{"queue":"other"}}`).wantStatus(202).decode(&o)
+	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 	if o.Done != 0 || o.Failed != 1 {
 		t.Errorf("bulk edit: %+v", o)
 	}
 
-	dead := b.die(func(s *job.Spec) { s.KeyExpressions = []string{"queue"} })
+	dead := b.deadLetter(func(s *job.Spec) { s.KeyExpressions = []string{"queue"} })
 	b.post("/v1/dead-letters/redrive", `{"ids":[`+dead.String()+`],"queue":"other"}`).problem(400, "key_changed")
 }

@@ -14,25 +14,25 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// AgentOrder is the body of POST …/shutdown and …/restart.
-type AgentOrder struct {
-	Reason string       `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-	Now    bool         `json:"now,omitempty" doc:"Don't wait until the agent's jobs have ended: they have as long as it gives them when it is stopped."`
-	Within durationText `json:"within,omitzero" doc:"Wait no longer than that. What has not ended by then is as with now, and what the agent doesn't finish goes to other agents."`
+// AgentStopRequest is the body of POST …/shutdown and …/restart.
+type AgentStopRequest struct {
+	Reason string         `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
+	Now    bool           `json:"now,omitempty" doc:"Don't wait until the agent's jobs have ended: they have as long as it gives them when it is stopped."`
+	Within durationSchema `json:"within,omitzero" doc:"Wait no longer than that. What has not ended by then is as with now, and what the agent doesn't finish goes to other agents."`
 }
 
-// InstructedAgents says which agents a selector has taken.
-type InstructedAgents struct {
+// AgentActionResult says which agents a selector has taken.
+type AgentActionResult struct {
 	Agents  []string `json:"agents" doc:"Their ids."`
 	Changed int64    `json:"changed" doc:"For how many of them something is different now."`
 	DryRun  bool     `json:"dry_run,omitempty" doc:"Nothing was done."`
 }
 
-// agentPatch is what the OpenAPI document says of the body of PATCH.
-type agentPatch struct{}
+// agentPatchSchema is what the OpenAPI document says of the body of PATCH.
+type agentPatchSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (agentPatch) Schema(huma.Registry) *huma.Schema {
+func (agentPatchSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{
 		Type:        huma.TypeObject,
 		Description: "A JSON merge patch. Only server_labels can be changed: null removes a label.",
@@ -40,50 +40,50 @@ func (agentPatch) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// instructions make a command of what a request says of agents, whose keys it gets.
-type instructions func(w *response, r *http.Request) (func(ids []string) command.Command, error)
+// agentActionDecoder make a command of what a request says of agents, whose keys it gets.
+type agentActionDecoder func(w *response, r *http.Request) (func(ids []string) command.Command, error)
 
 // agentActionRoutes has each action twice: for one agent, and for all that a selector takes.
 func (a *API) agentActionRoutes() []route {
 	var all []route
-	add := func(x route, verb, one, many string, read instructions) {
+	add := func(x route, verb, one, many string, read agentActionDecoder) {
 		x.tag, x.permission = "agents", access.Operate
-		x.refusals = []int{http.StatusNotFound}
+		x.errorStatuses = []int{http.StatusNotFound}
 		if x.method == "" {
 			x.method = http.MethodPost
 		}
-		about, curl, id := x.doc, x.curl, x.id
-		x.path, x.summary, x.params = "/v1/agents/{id}"+verb, one, []param{requestParam()}
-		x.answers = []answer{{status: http.StatusOK, doc: "The agent as it is now.", body: typeOf[AgentInfo]()}}
-		x.curl, x.handle = `$ORRERY/v1/agents/laptop`+verb+curl, a.instructAgent(read)
+		about, curl, id := x.doc, x.curl, x.operationID
+		x.path, x.summary, x.params = "/v1/agents/{id}"+verb, one, []param{requestIDParam()}
+		x.responses = []responseSpec{{status: http.StatusOK, doc: "The agent as it is now.", body: typeOf[AgentInfo]()}}
+		x.curl, x.handle = `$ORRERY/v1/agents/laptop`+verb+curl, a.singleAgentAction(read)
 		if curl == "" {
 			x.curl = `-X POST ` + x.curl
 		}
 		all = append(all, x)
-		x.id, x.path, x.summary = id+"s", "/v1/agents"+verb, many
+		x.operationID, x.path, x.summary = id+"s", "/v1/agents"+verb, many
 		x.doc = "All at once, or in steps of 1000. id=* takes every agent. " + about
-		x.params = []param{selectorParam, {name: "dry_run", kind: "boolean", def: false, doc: "Only say which agents it would be."}, requestParam()}
-		x.answers = []answer{{status: http.StatusOK, doc: "Which they were.", body: typeOf[InstructedAgents]()}}
-		x.curl, x.handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, a.instructAgents(read, instructMost)
+		x.params = []param{selectorParam, {name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only say which agents it would be."}, requestIDParam()}
+		x.responses = []responseSpec{{status: http.StatusOK, doc: "Which they were.", body: typeOf[AgentActionResult]()}}
+		x.curl, x.handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, a.bulkAgentAction(read, agentsPerCommand)
 		if curl == "" {
 			x.curl = `-X POST ` + x.curl
 		}
 		all = append(all, x)
 	}
 	add(route{
-		method: http.MethodPatch, id: "patchAgent", body: typeOf[agentPatch](), bodyTypes: []string{typeMergePatch, typeJSON},
+		method: http.MethodPatch, operationID: "patchAgent", body: typeOf[agentPatchSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON},
 		doc:  "Labels of the server win over those that an agent gives itself, and stay when it is away. Only this request changes them.",
 		curl: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
-	}, "", "Change the server's labels of an agent", "Change the server's labels of many agents", a.readLabels)
+	}, "", "Change the server's labels of an agent", "Change the server's labels of many agents", a.decodeLabelPatch)
 	add(route{
-		id: "cordonAgent", body: typeOf[Pause](), optional: true,
+		operationID: "cordonAgent", body: typeOf[Pause](), bodyOptional: true,
 		doc:  "It begins no more jobs, until it is uncordoned or until the time that is given; what runs goes on, and calls reach it. Of one that is cordoned already, reason and end are changed.",
 		curl: ` --json '{"reason":"new disk","for":"2h"}'`,
-	}, "/cordon", "Give an agent no more jobs", "Give many agents no more jobs", a.readCordon(true))
+	}, "/cordon", "Give an agent no more jobs", "Give many agents no more jobs", a.cordonDecoder(true))
 	add(route{
-		id:  "uncordonAgent",
-		doc: "A shutdown or restart that has not been carried out is called off.",
-	}, "/uncordon", "Give an agent jobs again", "Give many agents jobs again", a.readCordon(false))
+		operationID: "uncordonAgent",
+		doc:         "A shutdown or restart that has not been carried out is called off.",
+	}, "/uncordon", "Give an agent jobs again", "Give many agents jobs again", a.cordonDecoder(false))
 	for _, to := range []job.OrderAction{job.OrderShutdown, job.OrderRestart, job.OrderDrain} {
 		then := map[job.OrderAction]string{job.OrderShutdown: "end", job.OrderRestart: "begin anew", job.OrderDrain: "end, and stay away from jobs"}[to]
 		doc := "It begins no more jobs, and goes when those that it has have ended. One that is away is told when it comes back, unless its process has ended by then."
@@ -91,27 +91,27 @@ func (a *API) agentActionRoutes() []route {
 			doc += " It is cordoned as well, so a process that comes back gets no jobs until the agent is uncordoned. While its state is draining, load.held tells how many jobs are left."
 		}
 		add(route{
-			id: to.String() + "Agent", body: typeOf[AgentOrder](), optional: true,
+			operationID: to.String() + "Agent", body: typeOf[AgentStopRequest](), bodyOptional: true,
 			doc: doc, curl: ` --json '{"reason":"upgrade"}'`,
-		}, "/"+to.String(), "Have an agent finish and "+then, "The same for many agents: "+to.String(), a.readOrder(to))
+		}, "/"+to.String(), "Have an agent finish and "+then, "The same for many agents: "+to.String(), a.stopDecoder(to))
 	}
 	return append(all, route{
-		method: http.MethodDelete, path: "/v1/agents/{id}", id: "deleteAgent", tag: "agents", permission: access.Operate,
-		summary: "Forget an agent that is gone",
-		doc:     "With what operators have said of it. Agents of which they have said nothing are forgotten by themselves, by the setting agent_retention.",
-		params:  []param{requestParam()},
-		answers: []answer{{status: http.StatusNoContent, doc: "It is forgotten."}}, refusals: []int{http.StatusNotFound, http.StatusConflict},
+		method: http.MethodDelete, path: "/v1/agents/{id}", operationID: "deleteAgent", tag: "agents", permission: access.Operate,
+		summary:   "Forget an agent that is gone",
+		doc:       "With what operators have said of it. Agents of which they have said nothing are forgotten by themselves, by the setting agent_retention.",
+		params:    []param{requestIDParam()},
+		responses: []responseSpec{{status: http.StatusNoContent, doc: "It is forgotten."}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		curl:   `-X DELETE $ORRERY/v1/agents/laptop`,
 		handle: a.deleteAgent,
 	})
 }
 
-// readLabels reads a patch of the server's labels.
-func (a *API) readLabels(w *response, r *http.Request) (func(ids []string) command.Command, error) {
-	if _, err := contentType(r, typeMergePatch, typeJSON); err != nil {
+// decodeLabelPatch reads a patch of the server's labels.
+func (a *API) decodeLabelPatch(w *response, r *http.Request) (func(ids []string) command.Command, error) {
+	if _, err := checkContentType(r, mediaMergePatch, mediaJSON); err != nil {
 		return nil, err
 	}
-	b, err := a.read(w, r, maxSmall)
+	b, err := a.readBody(w, r, maxSmallBody)
 	if err != nil {
 		return nil, err
 	}
@@ -123,10 +123,10 @@ func (a *API) readLabels(w *response, r *http.Request) (func(ids []string) comma
 	var c command.LabelAgents
 	set := make(map[string]string)
 	names := []string{"server_labels"}
-	d.object(path{}, b.Bytes(), names, func(_ int, value []byte) {
-		at := path{"", names[0]}
+	d.object(fieldPath{}, b.Bytes(), names, func(_ int, value []byte) {
+		at := fieldPath{"", names[0]}
 		if len(value) == 0 || value[0] != '{' {
-			d.wrong(at, "an object", value)
+			d.wrongType(at, "an object", value)
 			return
 		}
 		for key, value := range jsonscan.Members(value) {
@@ -134,13 +134,13 @@ func (a *API) readLabels(w *response, r *http.Request) (func(ids []string) comma
 			if string(value) == "null" {
 				c.Reset = append(c.Reset, name)
 			} else {
-				set[name] = d.text(path{at.String(), name}, value)
+				set[name] = d.string(fieldPath{at.String(), name}, value)
 			}
 		}
 	})
 	c.Set = job.LabelsOf(set)
 	for _, e := range job.ValidateLabels("/server_labels", c.Set) {
-		d.add("invalid_value", e)
+		d.addError("invalid_value", e)
 	}
 	slices.Sort(c.Reset)
 	return func(ids []string) command.Command {
@@ -150,14 +150,14 @@ func (a *API) readLabels(w *response, r *http.Request) (func(ids []string) comma
 	}, d.err()
 }
 
-func (a *API) readCordon(on bool) instructions {
+func (a *API) cordonDecoder(on bool) agentActionDecoder {
 	return func(w *response, r *http.Request) (func(ids []string) command.Command, error) {
-		var p pausing
+		var p pauseRequest
 		var err error
 		if on {
 			p, err = a.readPause(w, r)
 		} else {
-			err = a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+			err = a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 		}
 		return func(ids []string) command.Command {
 			return &command.CordonAgents{IDs: ids, Cordoned: on, Reason: p.reason, Until: p.until}
@@ -165,10 +165,10 @@ func (a *API) readCordon(on bool) instructions {
 	}
 }
 
-func (a *API) readOrder(to job.OrderAction) instructions {
+func (a *API) stopDecoder(to job.OrderAction) agentActionDecoder {
 	return func(w *response, r *http.Request) (func(ids []string) command.Command, error) {
 		c := command.OrderAgents{To: to}
-		err := a.object(w, r, maxSmall, true, []string{"reason", "now", "within"}, func(d *decoder, p path, name string, value []byte) {
+		err := a.decodeBody(w, r, maxSmallBody, true, []string{"reason", "now", "within"}, func(d *decoder, p fieldPath, name string, value []byte) {
 			switch name {
 			case "now":
 				c.Now = d.boolean(p, value)
@@ -186,8 +186,8 @@ func (a *API) readOrder(to job.OrderAction) instructions {
 	}
 }
 
-// instructAgent records what is said of the agent in the path.
-func (a *API) instructAgent(read instructions) handler {
+// singleAgentAction records what is said of the agent in the path.
+func (a *API) singleAgentAction(read agentActionDecoder) handlerFunc {
 	return func(w *response, r *http.Request, _ *query) error {
 		id, err := pathName(r, "id", "an agent")
 		if err != nil {
@@ -197,14 +197,14 @@ func (a *API) instructAgent(read instructions) handler {
 		if err != nil {
 			return err
 		}
-		if err := a.caughtUp(r.Context()); err != nil {
+		if err := a.catchUp(r.Context()); err != nil {
 			return err
 		}
-		key := w.key(id)
+		key := w.namespacedKey(id)
 		if _, err := a.machine.Agent(key); err != nil {
-			return unknownAgent(id, err)
+			return wrapAgentNotFound(id, err)
 		}
-		item, err := w.item(r, of([]string{string(key)}))
+		item, err := w.commandItem(r, of([]string{string(key)}))
 		if err != nil {
 			return err
 		}
@@ -213,23 +213,23 @@ func (a *API) instructAgent(read instructions) handler {
 		}
 		agent, err := a.machine.Agent(key)
 		if err != nil {
-			return unknownAgent(id, err)
+			return wrapAgentNotFound(id, err)
 		}
-		return a.reply(w, http.StatusOK, a.showAgent(agent))
+		return a.writeJSON(w, http.StatusOK, a.agentView(agent))
 	}
 }
 
-// instructMost is how many agents one command is about.
-const instructMost = 1000
+// agentsPerCommand is how many agents one command is about.
+const agentsPerCommand = 1000
 
-// maxInstructBytes limits the size of a change times the number of agents in one command.
-const maxInstructBytes = 1 << 20
+// maxAgentCommandBytes limits the size of a change times the number of agents in one command.
+const maxAgentCommandBytes = 1 << 20
 
-// instructAgents records what is said of all agents that the selector takes.
-func (a *API) instructAgents(read instructions, perCommand int) handler {
+// bulkAgentAction records what is said of all agents that the selector takes.
+func (a *API) bulkAgentAction(read agentActionDecoder, perCommand int) handlerFunc {
 	return func(w *response, r *http.Request, q *query) error {
 		s, dry := q.selector(), q.boolean("dry_run", false)
-		if s == nil && len(q.fields) == 0 {
+		if s == nil && len(q.fieldErrors) == 0 {
 			q.fail("missing_parameter", "selector", "is required; id=* takes every agent")
 		}
 		if err := q.err(); err != nil {
@@ -239,27 +239,27 @@ func (a *API) instructAgents(read instructions, perCommand int) handler {
 		if err != nil {
 			return err
 		}
-		if err := a.caughtUp(r.Context()); err != nil {
+		if err := a.catchUp(r.Context()); err != nil {
 			return err
 		}
-		agents, err := a.selected(r.Context(), s, a.agentsIn(w.namespace))
+		agents, err := a.selectAgents(r.Context(), s, a.agentsInNamespace(w.namespace))
 		if err != nil {
 			return err
 		}
-		said := &InstructedAgents{Agents: []string{}, DryRun: dry}
+		said := &AgentActionResult{Agents: []string{}, DryRun: dry}
 		var keys []string
 		for _, x := range agents {
 			said.Agents = append(said.Agents, x.ID)
 			keys = append(keys, string(x.Key()))
 		}
 		if dry {
-			return a.reply(w, http.StatusOK, said)
+			return a.writeJSON(w, http.StatusOK, said)
 		}
 		// Each agent stores its own copy of the change, and memory is checked before each command.
-		perCommand := max(1, min(perCommand, maxInstructBytes/of(nil).Msgsize()))
+		perCommand := max(1, min(perCommand, maxAgentCommandBytes/of(nil).Msgsize()))
 		part := uint32(0)
 		for some := range slices.Chunk(keys, perCommand) {
-			item, err := w.item(r, of(some))
+			item, err := w.commandItem(r, of(some))
 			if err != nil {
 				return err
 			}
@@ -275,7 +275,7 @@ func (a *API) instructAgents(read instructions, perCommand int) handler {
 			}
 			said.Changed += int64(res.Count)
 		}
-		return a.reply(w, http.StatusOK, said)
+		return a.writeJSON(w, http.StatusOK, said)
 	}
 }
 
@@ -284,10 +284,10 @@ func (a *API) deleteAgent(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.ForgetAgents{IDs: []string{string(w.key(id))}})
+	item, err := w.commandItem(r, &command.ForgetAgents{IDs: []string{string(w.namespacedKey(id))}})
 	if err != nil {
 		return err
 	}
@@ -296,8 +296,8 @@ func (a *API) deleteAgent(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	if res.Count == 0 {
-		if _, err := a.machine.Agent(w.key(id)); err != nil {
-			return unknownAgent(id, err)
+		if _, err := a.machine.Agent(w.namespacedKey(id)); err != nil {
+			return wrapAgentNotFound(id, err)
 		}
 		return job.Errorf(job.Conflict, "agent_connected", "agent %s is connected", id).WithHint("POST /v1/agents/%s/shutdown ends it", id)
 	}

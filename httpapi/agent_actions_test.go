@@ -12,16 +12,16 @@ import (
 
 func TestAgentActions(t *testing.T) {
 	t.Parallel()
-	b := callBundle(t) // a1 and a2 with env=prod, a3 with env=test
-	agent := func(r *reply) (a AgentInfo) {
+	b := newCallTestAPI(t) // a1 and a2 with env=prod, a3 with env=test
+	agent := func(r *testResponse) (a AgentInfo) {
 		t.Helper()
-		r.want(http.StatusOK).into(&a)
+		r.wantStatus(http.StatusOK).decode(&a)
 		return a
 	}
 	selected := func(query string) string {
 		t.Helper()
 		var list AgentList
-		b.get("/v1/agents?selector=" + query).want(http.StatusOK).into(&list)
+		b.get("/v1/agents?selector=" + query).wantStatus(http.StatusOK).decode(&list)
 		var ids []string
 		for _, a := range list.Agents {
 			ids = append(ids, a.ID)
@@ -67,8 +67,8 @@ func TestAgentActions(t *testing.T) {
 		{"shutdown?selector=env=none", "", 0},
 		{"uncordon?selector=id=*", "a1 a2 a3", 3},
 	} {
-		var x InstructedAgents
-		if err := json.Unmarshal(b.post("/v1/agents/"+tt.path, "").want(http.StatusOK).body, &x); err != nil {
+		var x AgentActionResult
+		if err := json.Unmarshal(b.post("/v1/agents/"+tt.path, "").wantStatus(http.StatusOK).body, &x); err != nil {
 			t.Fatal(err)
 		}
 		slices.Sort(x.Agents)
@@ -82,26 +82,26 @@ func TestAgentActions(t *testing.T) {
 		t.Errorf("%s, %+v, %+v", a.State, a.Order, a.Cordoned)
 	}
 	var h AgentHistory
-	b.get("/v1/agents/a3/history").want(http.StatusOK).into(&h)
+	b.get("/v1/agents/a3/history").wantStatus(http.StatusOK).decode(&h)
 	if n := len(h.Changes); n < 3 || h.Changes[n-1].Event != "told" || h.Changes[n-1].Detail != "drain: old" {
 		t.Errorf("%+v", h.Changes)
 	}
-	b.post("/v1/agents/a3/uncordon", "").want(http.StatusOK)
+	b.post("/v1/agents/a3/uncordon", "").wantStatus(http.StatusOK)
 
-	var x InstructedAgents
-	b.send("PATCH", "/v1/twins?selector=env=prod&dry_run=true", `{"fan":3}`).want(http.StatusOK).into(&x)
+	var x AgentActionResult
+	b.send("PATCH", "/v1/twins?selector=env=prod&dry_run=true", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x)
 	if len(x.Agents) != 2 || x.Changed != 0 {
 		t.Errorf("%+v", x)
 	}
 	for _, changed := range []int64{2, 0} {
-		if b.send("PATCH", "/v1/twins?selector=env=prod", `{"fan":3}`).want(http.StatusOK).into(&x); x.Changed != changed {
+		if b.send("PATCH", "/v1/twins?selector=env=prod", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x); x.Changed != changed {
 			t.Errorf("%+v, want %d changed", x, changed)
 		}
 	}
 	var page TwinList
-	b.get("/v1/twins?limit=1").want(http.StatusOK).into(&page)
+	b.get("/v1/twins?limit=1").wantStatus(http.StatusOK).decode(&page)
 	next := page.NextCursor
-	if b.get("/v1/twins?limit=1&cursor=" + next).want(http.StatusOK).into(&page); next == "" || len(page.Twins) != 1 || page.Twins[0].Agent != "a2" {
+	if b.get("/v1/twins?limit=1&cursor=" + next).wantStatus(http.StatusOK).decode(&page); next == "" || len(page.Twins) != 1 || page.Twins[0].Agent != "a2" {
 		t.Errorf("the second page is %+v", page)
 	}
 

@@ -30,7 +30,7 @@ type AgentGroup struct {
 	Mean   float64      `json:"mean" doc:"The average of all of them that have a value."`
 	Agents []AgentValue `json:"agents" doc:"The first of them by id: all groups together show 1,000 at most."`
 
-	valued int // agents in Mean
+	valueCount int // agents in Mean
 }
 
 // AgentValue is one agent of a group.
@@ -42,43 +42,43 @@ type AgentValue struct {
 
 // The bounds of AgentGroups.
 const (
-	mostAgentGroups = 50
-	mostAgentValues = 1000
-	mostAgentNames  = 500
+	maxAgentGroups    = 50
+	maxAgentsInGroups = 1000
+	maxDistinctNames  = 500
 )
 
 func (a *API) agentGroupsRoute() route {
 	return route{
-		method: http.MethodGet, path: "/v1/agent-groups", id: "groupAgents", tag: "agents", permission: access.View,
+		method: http.MethodGet, path: "/v1/agent-groups", operationID: "groupAgents", tag: "agents", permission: access.View,
 		summary: "Sum up agents by group or label",
-		params: append(readParams(), selectorParam,
-			param{name: "by", kind: "string", def: "group", doc: "What a group has in common: group, node, version, status, or the key of a label."},
+		params: append(consistencyParams(), selectorParam,
+			param{name: "by", kind: "string", defaultValue: "group", doc: "What a group has in common: group, node, version, status, or the key of a label."},
 			param{name: "gauge", kind: "string", doc: "The gauge that is an agent's value; without it, how busy the agent is."}),
-		answers: []answer{{status: http.StatusOK, doc: "The groups.", body: typeOf[AgentGroups]()}},
-		curl:    `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
-		handle:  a.groupAgents,
+		responses: []responseSpec{{status: http.StatusOK, doc: "The groups.", body: typeOf[AgentGroups]()}},
+		curl:      `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
+		handle:    a.groupAgents,
 	}
 }
 
 func (a *API) groupAgents(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	s, by, gauge := q.selector(), q.value("by", job.MaxName), q.value("gauge", job.MaxName)
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	s, by, gauge := q.selector(), q.nonEmptyString("by", job.MaxName), q.nonEmptyString("gauge", job.MaxName)
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	agents, err := a.selected(r.Context(), s, a.agentsIn(w.namespace))
+	agents, err := a.selectAgents(r.Context(), s, a.agentsInNamespace(w.namespace))
 	if err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, a.groupsOf(agents, cmp.Or(by, "group"), gauge))
+	return a.writeJSON(w, http.StatusOK, a.buildAgentGroups(agents, cmp.Or(by, "group"), gauge))
 }
 
-// groupsOf returns the groups of agents, which are sorted by id.
-func (a *API) groupsOf(agents []*job.Agent, by, gauge string) *AgentGroups {
+// buildAgentGroups returns the groups of agents, which are sorted by id.
+func (a *API) buildAgentGroups(agents []*job.Agent, by, gauge string) *AgentGroups {
 	sum, groups := &AgentGroups{Total: len(agents)}, map[string]*AgentGroup{}
-	labels, gauges, types := agentNames{}, agentNames{}, agentNames{}
+	labels, gauges, types := boundedNameSet{}, boundedNameSet{}, boundedNameSet{}
 	for _, x := range agents {
 		name := groupName(x, by)
 		g := groups[name]
@@ -88,10 +88,10 @@ func (a *API) groupsOf(agents []*job.Agent, by, gauge string) *AgentGroups {
 		}
 		load, known := a.scheduler.AgentLoad(x.Key())
 		var value *float64
-		if v, ok := agentValue(x, &load, gauge); known && ok {
+		if v, ok := agentGaugeValue(x, &load, gauge); known && ok {
 			value, sum.Max = &v, max(sum.Max, v)
 		}
-		g.add(x, value)
+		g.addAgent(x, value)
 		for _, l := range x.AllLabels() {
 			labels.add(l.Key)
 		}
@@ -102,21 +102,21 @@ func (a *API) groupsOf(agents []*job.Agent, by, gauge string) *AgentGroups {
 			types.add(c.Type)
 		}
 	}
-	sum.Groups, sum.MoreGroups = largestGroups(groups), max(0, len(groups)-mostAgentGroups)
+	sum.Groups, sum.MoreGroups = largestGroups(groups), max(0, len(groups)-maxAgentGroups)
 	sum.Labels, sum.Gauges, sum.Types = labels.sorted(), gauges.sorted(), types.sorted()
 	return sum
 }
 
-func (g *AgentGroup) add(x *job.Agent, value *float64) {
+func (g *AgentGroup) addAgent(x *job.Agent, value *float64) {
 	g.Count++
 	if x.Status.Offline() {
 		g.Away++
 	}
 	if value != nil { // without a sum, which huge gauges would make infinite
-		g.valued++
-		g.Mean += *value/float64(g.valued) - g.Mean/float64(g.valued)
+		g.valueCount++
+		g.Mean += *value/float64(g.valueCount) - g.Mean/float64(g.valueCount)
 	}
-	if len(g.Agents) < mostAgentValues {
+	if len(g.Agents) < maxAgentsInGroups {
 		g.Agents = append(g.Agents, AgentValue{ID: x.ID, State: x.State(), Value: value})
 	}
 }
@@ -126,8 +126,8 @@ func (g *AgentGroup) add(x *job.Agent, value *float64) {
 func largestGroups(groups map[string]*AgentGroup) []*AgentGroup {
 	list := slices.AppendSeq([]*AgentGroup{}, maps.Values(groups))
 	slices.SortFunc(list, func(x, y *AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
-	list = list[:min(len(list), mostAgentGroups)]
-	room := mostAgentValues
+	list = list[:min(len(list), maxAgentGroups)]
+	room := maxAgentsInGroups
 	for i, g := range slices.Backward(list) {
 		g.Agents = g.Agents[:min(len(g.Agents), room/(i+1))]
 		room -= len(g.Agents)
@@ -151,8 +151,8 @@ func groupName(x *job.Agent, by string) string {
 	return value
 }
 
-// agentValue returns a gauge of an agent that is connected; for "" how busy it is.
-func agentValue(x *job.Agent, load *scheduler.AgentLoad, gauge string) (float64, bool) {
+// agentGaugeValue returns a gauge of an agent that is connected; for "" how busy it is.
+func agentGaugeValue(x *job.Agent, load *scheduler.AgentLoad, gauge string) (float64, bool) {
 	if gauge == "" {
 		return float64(load.Held) / float64(max(1, x.Slots)), !x.Status.Offline()
 	}
@@ -160,13 +160,13 @@ func agentValue(x *job.Agent, load *scheduler.AgentLoad, gauge string) (float64,
 	return value, ok && !x.Status.Offline()
 }
 
-// agentNames is a set of at most mostAgentNames.
-type agentNames map[string]struct{}
+// boundedNameSet is a set of at most maxDistinctNames.
+type boundedNameSet map[string]struct{}
 
-func (s agentNames) add(name string) {
-	if len(s) < mostAgentNames {
+func (s boundedNameSet) add(name string) {
+	if len(s) < maxDistinctNames {
 		s[name] = struct{}{}
 	}
 }
 
-func (s agentNames) sorted() []string { return append([]string{}, slices.Sorted(maps.Keys(s))...) }
+func (s boundedNameSet) sorted() []string { return append([]string{}, slices.Sorted(maps.Keys(s))...) }

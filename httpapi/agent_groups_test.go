@@ -15,7 +15,7 @@ import (
 func TestLargeFleet(t *testing.T) {
 	t.Parallel()
 	const size = 1100
-	b := setup(t)
+	b := newTestAPI(t)
 	var fleet []command.Command
 	for i := range size {
 		id, group := fmt.Sprintf("a%04d", i), "web"
@@ -30,7 +30,7 @@ func TestLargeFleet(t *testing.T) {
 	b.loads["a0010"] = scheduler.AgentLoad{Held: 1}
 	b.loads["a1099"] = scheduler.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
 	groups := func(query string) (sum AgentGroups) {
-		b.get("/v1/agent-groups" + query).want(200).into(&sum)
+		b.get("/v1/agent-groups" + query).wantStatus(200).decode(&sum)
 		return sum
 	}
 
@@ -44,14 +44,14 @@ func TestLargeFleet(t *testing.T) {
 	if sum := groups("?gauge=cpu&selector=group=web"); sum.Total != 1090 || sum.Max != 7 || sum.Groups[0].Mean != 7 {
 		t.Errorf("by a gauge: %+v", sum)
 	}
-	if sum := groups("?by=host"); len(sum.Groups) != mostAgentGroups || sum.MoreGroups != size-mostAgentGroups {
+	if sum := groups("?by=host"); len(sum.Groups) != maxAgentGroups || sum.MoreGroups != size-maxAgentGroups {
 		t.Errorf("by a label: %d groups, and %d more", len(sum.Groups), sum.MoreGroups)
 	}
 
 	var ids []string
 	for cursor, more := "", true; more; {
 		var page AgentList
-		if b.get("/v1/agents?selector=group=web&limit=400" + cursor).want(200).into(&page); len(page.Agents) > 400 {
+		if b.get("/v1/agents?selector=group=web&limit=400" + cursor).wantStatus(200).decode(&page); len(page.Agents) > 400 {
 			t.Fatalf("a page of %d", len(page.Agents))
 		}
 		for i := range page.Agents {
@@ -67,7 +67,7 @@ func TestLargeFleet(t *testing.T) {
 func TestLargeLabels(t *testing.T) {
 	t.Parallel()
 	const size = 60
-	b := setup(t)
+	b := newTestAPI(t)
 	for i := range size {
 		b.propose(&command.SetAgent{Agent: job.Agent{ID: fmt.Sprintf("a%02d", i), Status: job.AgentReady, Session: "s"}})
 	}
@@ -76,15 +76,15 @@ func TestLargeLabels(t *testing.T) {
 		labels = append(labels, fmt.Sprintf(`"k%d":"%s"`, i, strings.Repeat("<", 1000)))
 	}
 	before := b.node.proposed()
-	b.send(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", typeJSON).want(200)
+	b.send(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", mediaJSON).wantStatus(200)
 	if n := b.node.proposed() - before; n < 3 {
 		t.Errorf("3 MB of labels were proposed in %d commands, so memory was not checked in between", n)
 	}
 
 	var all, page AgentList
-	r := b.get("/v1/agents").want(200)
-	r.into(&all)
-	b.get("/v1/agents?limit=20").want(200).into(&page)
+	r := b.get("/v1/agents").wantStatus(200)
+	r.decode(&all)
+	b.get("/v1/agents?limit=20").wantStatus(200).decode(&page)
 	if r.header.Get("Content-Length") != "" || len(all.Agents) != size || all.NextCursor != "" || len(all.Agents[size-1].ServerLabels) != len(labels) {
 		t.Errorf("the list has %d agents, the cursor %q and the headers %v", len(all.Agents), all.NextCursor, r.header)
 	}

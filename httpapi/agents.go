@@ -20,12 +20,12 @@ import (
 type AgentInfo struct {
 	job.Agent
 	State  string               `json:"state" doc:"How it stands, in a word." enum:"ready,draining,cordoned,disconnected,lost,left"`
-	Behind []Behind             `json:"behind,omitempty" doc:"Types that other connected agents handle in a newer version."`
+	Behind []OutdatedType       `json:"behind,omitempty" doc:"Types that other connected agents handle in a newer version."`
 	Load   *scheduler.AgentLoad `json:"load,omitempty" doc:"How busy the agent is; absent while it is not connected, or while there is no leader to ask."`
 }
 
-// Behind is a type that an agent handles in an older version than others.
-type Behind struct {
+// OutdatedType is a type that an agent handles in an older version than others.
+type OutdatedType struct {
 	Type    string `json:"type"`
 	Version string `json:"version,omitempty" doc:"The agent's; absent when it names none."`
 	Newest  string `json:"newest" doc:"The newest that a connected agent has."`
@@ -47,10 +47,10 @@ func (a *API) agentResource() resource {
 	return resource{
 		tag: "agents", doc: "Who executes.",
 		routes: append(a.agentRoutes(), a.agentActionRoutes()...),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.AgentStatus](): typeOf[agentStatusText](),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.AgentStatus](): typeOf[agentStatusSchema](),
 		},
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"AgentChange": {
 				"at":     "When, by the leader's clock.",
 				"what":   "connected, moved (from another node), upgraded, draining, disconnected, lost or left; or what operators have said: cordoned, uncordoned, changed (labels), told (to drain, shut down or restart).",
@@ -74,48 +74,48 @@ func (a *API) agentResource() resource {
 func (a *API) agentRoutes() []route {
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/agents", id: "listAgents", tag: "agents", permission: access.View,
+			method: http.MethodGet, path: "/v1/agents", operationID: "listAgents", tag: "agents", permission: access.View,
 			summary: "List agents with their load",
-			params: append(readParams(), selectorParam,
+			params: append(consistencyParams(), selectorParam,
 				param{name: "limit", kind: "integer", doc: "How many a page has at most; without it, all agents are listed."},
 				param{name: "cursor", kind: "string", doc: "The next_cursor of the page before."}),
-			answers: []answer{{status: http.StatusOK, doc: "The agents that are known, connected or not.", body: typeOf[AgentList]()}},
-			curl:    `"$ORRERY/v1/agents?selector=env=prod"`,
-			handle:  a.listAgents,
+			responses: []responseSpec{{status: http.StatusOK, doc: "The agents that are known, connected or not.", body: typeOf[AgentList]()}},
+			curl:      `"$ORRERY/v1/agents?selector=env=prod"`,
+			handle:    a.listAgents,
 		},
 		a.agentGroupsRoute(),
 		{
-			method: http.MethodGet, path: "/v1/agents/{id}", id: "getAgent", tag: "agents", permission: access.View,
-			summary: "Get an agent with its load",
-			params:  readParams(),
-			answers: []answer{{status: http.StatusOK, doc: "The agent.", body: typeOf[AgentInfo]()}}, refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/agents/{id}", operationID: "getAgent", tag: "agents", permission: access.View,
+			summary:   "Get an agent with its load",
+			params:    consistencyParams(),
+			responses: []responseSpec{{status: http.StatusOK, doc: "The agent.", body: typeOf[AgentInfo]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/agents/laptop`,
 			handle: a.getAgent,
 		},
 		{
-			method: http.MethodGet, path: "/v1/agents/{id}/history", id: "getAgentHistory", tag: "agents", permission: access.View,
-			summary: "See what has happened to an agent",
-			params:  readParams(),
-			answers: []answer{{status: http.StatusOK, doc: "When it came, went, moved, was upgraded, and what operators have said of it.", body: typeOf[AgentHistory]()}}, refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/agents/{id}/history", operationID: "getAgentHistory", tag: "agents", permission: access.View,
+			summary:   "See what has happened to an agent",
+			params:    consistencyParams(),
+			responses: []responseSpec{{status: http.StatusOK, doc: "When it came, went, moved, was upgraded, and what operators have said of it.", body: typeOf[AgentHistory]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/agents/laptop/history`,
 			handle: a.getAgentHistory,
 		},
 		{
-			method: http.MethodGet, path: "/v1/agents/connect", id: "connectAgent", tag: "agents", permission: access.Connect, always: true,
-			summary: "Connect an agent",
-			doc:     "A WebSocket upgrade with the subprotocol orrery.v1.json or orrery.v1.msgpack; docs/agent-protocol.md tells the rest.",
-			answers: []answer{{status: http.StatusSwitchingProtocols, doc: "The connection is open."}},
-			handle:  a.connectAgent,
+			method: http.MethodGet, path: "/v1/agents/connect", operationID: "connectAgent", tag: "agents", permission: access.Connect, servedWithoutCluster: true,
+			summary:   "Connect an agent",
+			doc:       "A WebSocket upgrade with the subprotocol orrery.v1.json or orrery.v1.msgpack; docs/agent-protocol.md tells the rest.",
+			responses: []responseSpec{{status: http.StatusSwitchingProtocols, doc: "The connection is open."}},
+			handle:    a.connectAgent,
 		},
 	}
 }
 
-func (a *API) showAgent(agent *job.Agent) AgentInfo {
-	return a.showAgentAmong(agent, newestVersions(a.agentsIn(agent.Namespace)))
+func (a *API) agentView(agent *job.Agent) AgentInfo {
+	return a.agentViewWithVersions(agent, newestHandlerVersions(a.agentsInNamespace(agent.Namespace)))
 }
 
-// newestVersions are those in which connected agents handle each type.
-func newestVersions(agents []*job.Agent) map[string]string {
+// newestHandlerVersions are those in which connected agents handle each type.
+func newestHandlerVersions(agents []*job.Agent) map[string]string {
 	newest := make(map[string]string)
 	for _, x := range agents {
 		if x.Status.Offline() {
@@ -130,8 +130,8 @@ func newestVersions(agents []*job.Agent) map[string]string {
 	return newest
 }
 
-// showAgentAmong shows an agent beside the newest version of each type.
-func (a *API) showAgentAmong(agent *job.Agent, newest map[string]string) AgentInfo {
+// agentViewWithVersions shows an agent beside the newest version of each type.
+func (a *API) agentViewWithVersions(agent *job.Agent, newest map[string]string) AgentInfo {
 	info := AgentInfo{Agent: *agent, State: agent.State()}
 	// The API never returns null for a list.
 	if info.Capabilities == nil {
@@ -142,7 +142,7 @@ func (a *API) showAgentAmong(agent *job.Agent, newest map[string]string) AgentIn
 	}
 	for _, c := range agent.Capabilities {
 		if n := newest[c.Type]; n != "" && selector.CompareVersions(c.Version, n) < 0 {
-			info.Behind = append(info.Behind, Behind{c.Type, c.Version, n})
+			info.Behind = append(info.Behind, OutdatedType{c.Type, c.Version, n})
 		}
 	}
 	if load, ok := a.scheduler.AgentLoad(agent.Key()); ok {
@@ -151,28 +151,28 @@ func (a *API) showAgentAmong(agent *job.Agent, newest map[string]string) AgentIn
 	return info
 }
 
-// agentsIn returns the agents of a namespace.
-func (a *API) agentsIn(namespace string) []*job.Agent {
+// agentsInNamespace returns the agents of a namespace.
+func (a *API) agentsInNamespace(namespace string) []*job.Agent {
 	return slices.DeleteFunc(a.machine.Agents(), func(x *job.Agent) bool { return x.Namespace != namespace })
 }
 
 func (a *API) listAgents(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
 	s := q.selector()
-	limit, scope, after := int(q.number("limit", 0, 1, maxPage)), q.scope("agents"), ""
-	if text, ok := q.text("cursor"); ok {
+	limit, scope, after := int(q.integer("limit", 0, 1, maxPageSize)), q.cursorScope("agents"), ""
+	if text, ok := q.string("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
 			q.badCursor()
 		}
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	list, all := AgentList{Agents: []AgentInfo{}}, a.agentsIn(w.namespace)
-	newest := newestVersions(all)
-	selected, err := a.selected(r.Context(), s, all)
+	list, all := AgentList{Agents: []AgentInfo{}}, a.agentsInNamespace(w.namespace)
+	newest := newestHandlerVersions(all)
+	selected, err := a.selectAgents(r.Context(), s, all)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 	}
 	if more {
 		list.NextCursor = encodeNameCursor(selected[limit-1].ID, scope)
-		link(w, r, list.NextCursor)
+		setNextLink(w, r, list.NextCursor)
 	}
 	size := 0
 	for _, agent := range selected {
@@ -194,19 +194,19 @@ func (a *API) listAgents(w *response, r *http.Request, q *query) error {
 		return nil
 	}
 	for _, agent := range selected {
-		list.Agents = append(list.Agents, a.showAgentAmong(agent, newest))
+		list.Agents = append(list.Agents, a.agentViewWithVersions(agent, newest))
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 // streamAgents sends an AgentList one agent at a time. The list has no pages by default, and its JSON
 // can be several times the memory that all agents may use.
 func (a *API) streamAgents(w *response, agents []*job.Agent, newest map[string]string, nextCursor string) {
-	w.keepAnswer(maxPageBytes)
-	w.Header().Set("Content-Type", typeJSON)
+	w.shrinkResponse(maxPageBytes)
+	w.Header().Set("Content-Type", mediaJSON)
 	w.WriteHeader(http.StatusOK)
 	rc := http.NewResponseController(w.ResponseWriter)
-	_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
+	_ = rc.SetWriteDeadline(time.Now().Add(responseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
 	b := a.buffers.get()
 	defer a.buffers.put(b)
@@ -215,8 +215,8 @@ func (a *API) streamAgents(w *response, agents []*job.Agent, newest map[string]s
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		err := encode(b, a.showAgentAmong(agent, newest))
-		if err == nil && b.Len() > socketBuffer {
+		err := encodeJSON(b, a.agentViewWithVersions(agent, newest))
+		if err == nil && b.Len() > socketBufferBytes {
 			_, err = b.WriteTo(w)
 		}
 		if err != nil {
@@ -236,14 +236,14 @@ func (a *API) getAgent(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	agent, err := a.machine.Agent(w.key(id))
+	agent, err := a.machine.Agent(w.namespacedKey(id))
 	if err != nil {
-		return unknownAgent(id, err)
+		return wrapAgentNotFound(id, err)
 	}
-	return a.reply(w, http.StatusOK, a.showAgent(agent))
+	return a.writeJSON(w, http.StatusOK, a.agentView(agent))
 }
 
 func (a *API) getAgentHistory(w *response, r *http.Request, q *query) error {
@@ -251,18 +251,18 @@ func (a *API) getAgentHistory(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	agent, err := a.machine.Agent(w.key(id))
+	agent, err := a.machine.Agent(w.namespacedKey(id))
 	if err != nil {
-		return unknownAgent(id, err)
+		return wrapAgentNotFound(id, err)
 	}
-	return a.reply(w, http.StatusOK, &AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
+	return a.writeJSON(w, http.StatusOK, &AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
 }
 
-// unknownAgent says which agent it is that does not exist.
-func unknownAgent(id string, err error) error {
+// wrapAgentNotFound says which agent it is that does not exist.
+func wrapAgentNotFound(id string, err error) error {
 	if errors.Is(err, job.ErrAgentNotFound) {
 		e := *job.ErrAgentNotFound
 		e.Message = fmt.Sprintf("there is no agent %q", id)
@@ -273,20 +273,20 @@ func unknownAgent(id string, err error) error {
 
 // connectAgent hands the connection over. It lasts as long as the agent stays.
 func (a *API) connectAgent(w *response, r *http.Request, _ *query) error {
-	w.stream = true
+	w.streaming = true
 	r.Header.Set(job.NamespaceHeader, w.namespace)
 	a.hub.ServeHTTP(w, r)
 	return nil
 }
 
-// agentStatusText is whether an agent is there.
-type agentStatusText struct{}
+// agentStatusSchema is whether an agent is there.
+type agentStatusSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (agentStatusText) Schema(huma.Registry) *huma.Schema {
+func (agentStatusSchema) Schema(huma.Registry) *huma.Schema {
 	var names []string
 	for s := job.AgentReady; s <= job.AgentLeft; s++ {
 		names = append(names, s.String())
 	}
-	return oneOf(names)
+	return enumSchema(names)
 }

@@ -27,7 +27,7 @@ func (a *API) serveOverLimit(w *response, r *http.Request) {
 	default:
 		connlimit.CountRejection(r)
 		a.serveAnonymous(w, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			a.refuse(w, r, errTooManyConnections)
+			a.writeError(w, r, errTooManyConnections)
 		}))
 	}
 }
@@ -40,9 +40,9 @@ func (a *API) serveAnonymous(w *response, r *http.Request, handler http.Handler)
 	w.anonymous = share
 	rc := http.NewResponseController(w.ResponseWriter)
 	if r.ProtoMajor == 1 {
-		_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
+		_ = rc.SetWriteDeadline(time.Now().Add(responseTimeout))
 	} else {
-		defer expireStream(rc)()
+		defer limitHTTP2WriteTime(rc)()
 	}
 	// Without a body, an HTTP/1 server is already reading to detect a disconnect, and a
 	// deadline would cancel the request.
@@ -51,7 +51,7 @@ func (a *API) serveAnonymous(w *response, r *http.Request, handler http.Handler)
 	}
 	if !ok {
 		w.bodyRead = true // do not drain the body, since that would hold memory outside the budget
-		a.refuse(w, r, errAnonymousBudget)
+		a.writeError(w, r, errAnonymousBudget)
 		return
 	}
 	handler.ServeHTTP(w, r)
@@ -61,11 +61,11 @@ func (a *API) serveAnonymous(w *response, r *http.Request, handler http.Handler)
 	}
 }
 
-// expireStream fails the writes of an HTTP/2 stream after answerTime, unless stop is called first.
+// limitHTTP2WriteTime fails the writes of an HTTP/2 stream after responseTimeout, unless stop is called first.
 // Setting a future deadline instead would keep a stream that was already reset in memory until then.
-func expireStream(rc *http.ResponseController) (stop func()) {
+func limitHTTP2WriteTime(rc *http.ResponseController) (stop func()) {
 	expired := make(chan struct{})
-	timer := time.AfterFunc(answerTime, func() {
+	timer := time.AfterFunc(responseTimeout, func() {
 		defer close(expired)
 		_ = rc.SetWriteDeadline(time.Unix(1, 0))
 	})

@@ -86,16 +86,16 @@ type Config struct {
 	Cluster Cluster
 	// Draining tells whether this node gives its agents away; nil means never.
 	Draining func() bool
-	// Waiting says what this node waits for while it belongs to no cluster, "" for
+	// BootstrapStatus says what this node waits for while it belongs to no cluster, "" for
 	// nothing in particular; nil never says.
-	Waiting func() string
+	BootstrapStatus func() string
 	// ReadOnly returns the error for writes while this node must not accept any. Nil means never.
 	ReadOnly func() error
-	// Expiry returns when the TLS certificate of this node expires; nil means that it has none.
-	Expiry func() time.Time
-	// Scratch is a folder for bodies that are too large for memory, on the disk of the
+	// CertificateExpiry returns when the TLS certificate of this node expires; nil means that it has none.
+	CertificateExpiry func() time.Time
+	// TempDir is a folder for bodies that are too large for memory, on the disk of the
 	// data folder; "" means the system's. What is found in it at a start can be removed.
-	Scratch string
+	TempDir string
 	// DiskReserve returns the disk reserve in bytes; see fsm.RoomFor. Nil means none.
 	DiskReserve func() int64
 	// DiskLow reports whether disk space is low. Nil means never.
@@ -103,13 +103,13 @@ type Config struct {
 	// Tokens are those of which one must come with every request but those for health
 	// and documentation. With nil the node answers to loopback names only.
 	Tokens *token.Set
-	// Secret returns what the bodies of a webhook are signed with; nil knows none.
-	Secret func(name string) ([]byte, error)
-	// Hosts are names besides those of loopback that a node without a token
+	// WebhookSecret returns what the bodies of a webhook are signed with; nil knows none.
+	WebhookSecret func(name string) ([]byte, error)
+	// AllowedHosts are names besides those of loopback that a node without a token
 	// answers to.
-	Hosts []string
-	// Room is the memory for requests.
-	Room Room
+	AllowedHosts []string
+	// Memory is the memory for requests.
+	Memory MemoryBudget
 	// Version is that of the program.
 	Version string
 	// Gatherer is what /metrics shows; nil shows nothing.
@@ -131,42 +131,42 @@ type API struct {
 	caller    Caller
 	cluster   Cluster
 	nodeStatus
-	approvals approvalCache
-	scratch   string
-	version   string
-	gatherer  prometheus.Gatherer
-	log       *slog.Logger
-	guard     *guard
-	metrics   *metrics
-	buffers   buffers
-	memory    Room
-	drainTime time.Duration
-	watchers  *watchers
-	admitter  *admission.Admitter
+	approvals    approvalCache
+	tempDir      string
+	version      string
+	gatherer     prometheus.Gatherer
+	log          *slog.Logger
+	auth         *authenticator
+	metrics      *metrics
+	buffers      bufferPool
+	memory       MemoryBudget
+	drainTimeout time.Duration
+	watchers     *watchers
+	admitter     *admission.Admitter
 	// definitions caches parsed workflows.
 	definitions *runs.Definitions
 	// mux has all routes, routes is what it was made from.
 	mux    *http.ServeMux
 	routes []route
-	// document is the OpenAPI document, made when somebody asks for it.
-	document func() ([]byte, error)
-	oneAtATime
-	// lasting are the requests that open has let in.
-	lasting lasting
+	// openAPIDocument is the OpenAPI document, made when somebody asks for it.
+	openAPIDocument func() ([]byte, error)
+	backupLocks
+	// longRequests are the requests that open has let in.
+	longRequests longRequests
 }
 
 // nodeStatus is what the server knows of this node beside Raft; see Config.
 type nodeStatus struct {
-	draining    func() bool
-	waiting     func() string
-	readOnly    func() error
-	expiry      func() time.Time
-	diskReserve func() int64
-	diskLow     func() bool
+	draining          func() bool
+	bootstrapStatus   func() string
+	readOnly          func() error
+	certificateExpiry func() time.Time
+	diskReserve       func() int64
+	diskLow           func() bool
 }
 
-// oneAtATime are locks on what takes the whole node.
-type oneAtATime struct {
+// backupLocks are locks on what takes the whole node.
+type backupLocks struct {
 	// restoring is held while a restore is taken, backingUp while a backup is made and sent.
 	restoring, backingUp sync.Mutex
 }
@@ -174,27 +174,27 @@ type oneAtATime struct {
 // New makes an API.
 func New(cfg Config) *API {
 	a := &API{
-		machine:    cfg.Machine,
-		node:       cfg.Node,
-		scheduler:  cfg.Scheduler,
-		hub:        cfg.Hub,
-		caller:     cfg.Caller,
-		admitter:   cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
-		cluster:    cfg.Cluster,
-		nodeStatus: nodeStatus{draining: cfg.Draining, waiting: cfg.Waiting, readOnly: cfg.ReadOnly, expiry: cfg.Expiry, diskReserve: cfg.DiskReserve, diskLow: cfg.DiskLow},
-		scratch:    cfg.Scratch,
-		version:    cfg.Version,
-		memory:     cfg.Room,
-		drainTime:  drainTime,
-		gatherer:   cfg.Gatherer,
-		log:        cfg.Log,
-		guard:      newGuard(cfg.Tokens, cfg.Hosts),
-		mux:        http.NewServeMux(),
+		machine:      cfg.Machine,
+		node:         cfg.Node,
+		scheduler:    cfg.Scheduler,
+		hub:          cfg.Hub,
+		caller:       cfg.Caller,
+		admitter:     cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
+		cluster:      cfg.Cluster,
+		nodeStatus:   nodeStatus{draining: cfg.Draining, bootstrapStatus: cfg.BootstrapStatus, readOnly: cfg.ReadOnly, certificateExpiry: cfg.CertificateExpiry, diskReserve: cfg.DiskReserve, diskLow: cfg.DiskLow},
+		tempDir:      cfg.TempDir,
+		version:      cfg.Version,
+		memory:       cfg.Memory,
+		drainTimeout: defaultDrainTimeout,
+		gatherer:     cfg.Gatherer,
+		log:          cfg.Log,
+		auth:         newAuthenticator(cfg.Tokens, cfg.AllowedHosts),
+		mux:          http.NewServeMux(),
 	}
-	if a.guard.secret = cfg.Secret; a.guard.secret == nil {
-		a.guard.secret = func(string) ([]byte, error) { return nil, errNoSecret }
+	if a.auth.webhookSecret = cfg.WebhookSecret; a.auth.webhookSecret == nil {
+		a.auth.webhookSecret = func(string) ([]byte, error) { return nil, errNoSecret }
 	}
-	a.definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{Submission: StepTemplate}, 0))
+	a.definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{Submission: DecodeStepTemplate}, 0))
 	if a.log == nil {
 		a.log = slog.New(slog.DiscardHandler)
 	}
@@ -207,7 +207,7 @@ func New(cfg Config) *API {
 	if a.gatherer == nil {
 		a.gatherer = prometheus.NewRegistry()
 	}
-	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.lasting.count()) })
+	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.longRequests.count()) })
 	a.watchers = &watchers{
 		subscribe: func() subscription { return a.machine.Subscribe(a.machine.LastEvent()) },
 		log:       a.log,
@@ -217,22 +217,22 @@ func New(cfg Config) *API {
 		for i := range r.routes {
 			if rt := &r.routes[i]; !r.clusterwide {
 				rt.namespaced, rt.params = true, slices.Concat(rt.params, namespaceParams())
-				if !slices.Contains(rt.refusals, http.StatusNotFound) {
-					rt.refusals = append([]int{http.StatusNotFound}, rt.refusals...) // there is no such namespace
+				if !slices.Contains(rt.errorStatuses, http.StatusNotFound) {
+					rt.errorStatuses = append([]int{http.StatusNotFound}, rt.errorStatuses...) // there is no such namespace
 				}
 			}
 		}
 		a.routes = append(a.routes, r.routes...)
 	}
-	a.document = sync.OnceValues(func() ([]byte, error) { return openAPI(a.version, resources) })
-	a.register(a.mux, a.routes)
-	a.serveDashboard()
+	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return buildOpenAPI(a.version, resources) })
+	a.registerRoutes(a.mux, a.routes)
+	a.registerDashboard()
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
 		w, ok := rw.(*response)
 		if !ok {
 			w = &response{ResponseWriter: rw}
 		}
-		a.refuse(w, r, a.unrouted(w, r))
+		a.writeError(w, r, a.unmatchedRouteError(w, r))
 	})
 	return a
 }
@@ -248,22 +248,22 @@ func (a *API) resources() []resource {
 // ServeHTTP implements http.Handler.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	began := time.Now()
-	w := &response{ResponseWriter: rw, holds: holds{room: &a.memory}}
-	defer w.end()
+	w := &response{ResponseWriter: rw, reservation: reservation{budget: &a.memory}}
+	defer w.releaseAll()
 	a.metrics.inFlight.Inc()
 	defer a.metrics.inFlight.Dec()
 	defer func() {
 		if v := recover(); v != nil {
-			a.recovered(w, r, v)
+			a.handlePanic(w, r, v)
 		}
 		took := time.Since(began)
-		a.metrics.done(r.Pattern, w, took)
+		a.metrics.observe(r.Pattern, w, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request answered", method(r.Method), urlPath(r.URL.Path), status(w.status), obs.Took(took), tokenName(w.who))
+			a.log.DebugContext(ctx, "request answered", methodAttr(r.Method), urlPathAttr(r.URL.Path), statusAttr(w.status), obs.Took(took), tokenAttr(w.principal))
 		}
 	}()
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if !a.guard.authenticated(r) {
+	if !a.auth.authenticated(r) {
 		a.serveAnonymous(w, r, a.mux)
 		return
 	}
@@ -272,20 +272,20 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.ProtoMajor > 1 {
-		a.serveMultiplexed(w, r)
+		a.serveHTTP2(w, r)
 		return
 	}
 	a.mux.ServeHTTP(w, r)
 }
 
-// recovered answers after a panic. http.ErrAbortHandler goes on to the server,
+// handlePanic answers after a panic. http.ErrAbortHandler goes on to the server,
 // which knows it.
-func (a *API) recovered(w *response, r *http.Request, v any) {
+func (a *API) handlePanic(w *response, r *http.Request, v any) {
 	if v == http.ErrAbortHandler { //nolint:errorlint // it is a value that was panicked with, never wrapped
 		panic(v)
 	}
-	a.refuse(w, r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
-	if w.stream || w.status != http.StatusInternalServerError {
+	a.writeError(w, r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
+	if w.streaming || w.status != http.StatusInternalServerError {
 		// Part of an answer is out; cutting the connection says that it is not all.
 		panic(http.ErrAbortHandler)
 	}
@@ -295,13 +295,13 @@ func (a *API) recovered(w *response, r *http.Request, v any) {
 // what there is. It does not end the answering of other requests. It may be called
 // more than once.
 func (a *API) Close() {
-	a.lasting.close()
+	a.longRequests.close()
 	a.watchers.close()
 }
 
-// tokenName is the name of the token that a request came with; the token itself is
+// tokenAttr is the name of the token that a request came with; the token itself is
 // nowhere in the log.
-func tokenName(who access.Principal) slog.Attr {
+func tokenAttr(who access.Principal) slog.Attr {
 	if who.Kind != access.Token {
 		return slog.Attr{}
 	}
@@ -309,7 +309,7 @@ func tokenName(who access.Principal) slog.Attr {
 }
 
 // The attributes of log records that only the API has.
-func method(m string) slog.Attr      { return slog.String("method", m) }
-func urlPath(p string) slog.Attr     { return slog.String("url_path", p) }
-func status(s int) slog.Attr         { return slog.Int("status", s) }
-func reference(ref string) slog.Attr { return slog.String("reference", ref) }
+func methodAttr(m string) slog.Attr      { return slog.String("method", m) }
+func urlPathAttr(p string) slog.Attr     { return slog.String("url_path", p) }
+func statusAttr(s int) slog.Attr         { return slog.Int("status", s) }
+func referenceAttr(ref string) slog.Attr { return slog.String("reference", ref) }

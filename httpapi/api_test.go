@@ -32,10 +32,10 @@ type testNode struct {
 	// actors are how many of them were proposed on whose behalf.
 	actors map[string]int
 	err    error
-	// left is how many calls of Propose go well before err is given.
-	left   int
-	status cluster.Status
-	reads  int
+	// failCountdown is how many calls of Propose go well before err is given.
+	failCountdown int
+	status        cluster.Status
+	reads         int
 	// onRead is called by ReadIndex; nil does nothing.
 	onRead func(ctx context.Context) error
 }
@@ -43,7 +43,7 @@ type testNode struct {
 func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.left--; n.err != nil && n.left < 0 {
+	if n.failCountdown--; n.err != nil && n.failCountdown < 0 {
 		return nil, n.err
 	}
 	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: items}
@@ -75,7 +75,7 @@ func (n *testNode) ReadIndex(ctx context.Context) (uint64, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reads++
-	if n.left > 0 {
+	if n.failCountdown > 0 {
 		return n.index, nil
 	}
 	return n.index, n.err
@@ -93,7 +93,7 @@ func (n *testNode) fail(err error) { n.failAfter(0, err) }
 func (n *testNode) failAfter(calls int, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.left, n.err = calls, err
+	n.failCountdown, n.err = calls, err
 }
 
 func (n *testNode) proposed() int {
@@ -102,17 +102,17 @@ func (n *testNode) proposed() int {
 	return n.count
 }
 
-type testLoads map[string]scheduler.AgentLoad
+type fakeAgentLoads map[string]scheduler.AgentLoad
 
-func (l testLoads) AgentLoad(id job.Key) (scheduler.AgentLoad, bool) {
+func (l fakeAgentLoads) AgentLoad(id job.Key) (scheduler.AgentLoad, bool) {
 	load, ok := l[string(id)]
 	return load, ok
 }
 
-// testReasons are why jobs wait; there is no leader to ask about the others.
-type testReasons map[job.ID][]scheduler.Reason
+// fakeExplainer are why jobs wait; there is no leader to ask about the others.
+type fakeExplainer map[job.ID][]scheduler.Reason
 
-func (m testReasons) Explain(_ context.Context, id job.ID) ([]scheduler.Reason, error) {
+func (m fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason, error) {
 	reasons, ok := m[id]
 	if !ok {
 		return nil, job.ErrNotLeader
@@ -121,7 +121,7 @@ func (m testReasons) Explain(_ context.Context, id job.ID) ([]scheduler.Reason, 
 }
 
 // Foresee gives the reasons of job 0. Without any, agent a1 is free.
-func (m testReasons) Foresee(context.Context, string, *job.Spec) (scheduler.Outlook, error) {
+func (m fakeExplainer) Foresee(context.Context, string, *job.Spec) (scheduler.Outlook, error) {
 	reasons, ok := m[0]
 	switch {
 	case !ok:
@@ -132,17 +132,17 @@ func (m testReasons) Foresee(context.Context, string, *job.Spec) (scheduler.Outl
 	return scheduler.Outlook{Reasons: reasons}, nil
 }
 
-// testKeys are the keys that jobs name, in every namespace, and the tenants of every queue.
-type testKeys struct {
+// fakeKeyUsage are the keys that jobs name, in every namespace, and the tenants of every queue.
+type fakeKeyUsage struct {
 	uses  []scheduler.KeyUse
 	turns []scheduler.Turn
 }
 
-func (k *testKeys) Turns(_ context.Context, _ job.Key, most int) (turns []scheduler.Turn, all int, err error) {
+func (k *fakeKeyUsage) Turns(_ context.Context, _ job.Key, most int) (turns []scheduler.Turn, all int, err error) {
 	return k.turns[:min(len(k.turns), most)], len(k.turns), nil
 }
 
-func (k *testKeys) KeyUses(_ context.Context, _, prefix string, most int) (uses []scheduler.KeyUse, all int, err error) {
+func (k *fakeKeyUsage) KeyUses(_ context.Context, _, prefix string, most int) (uses []scheduler.KeyUse, all int, err error) {
 	for _, u := range k.uses {
 		if strings.HasPrefix(u.Key, prefix) {
 			uses = append(uses, u)
@@ -151,25 +151,25 @@ func (k *testKeys) KeyUses(_ context.Context, _, prefix string, most int) (uses 
 	return uses[:min(len(uses), most)], len(uses), nil
 }
 
-// testBundle is an API over a real machine.
-type testBundle struct {
+// testAPI is an API over a real machine.
+type testAPI struct {
 	*API
-	t     testing.TB
-	node  *testNode
-	hub   *agentconn.Hub
-	loads testLoads
-	waits testReasons
-	keys  *testKeys
-	reg   *prometheus.Registry
+	t         testing.TB
+	node      *testNode
+	hub       *agentconn.Hub
+	loads     fakeAgentLoads
+	explainer fakeExplainer
+	keys      *fakeKeyUsage
+	reg       *prometheus.Registry
 }
 
-func setup(t testing.TB, change ...func(*Config)) *testBundle {
+func newTestAPI(t testing.TB, change ...func(*Config)) *testAPI {
 	t.Helper()
-	return setupMachine(t, fsm.Config{}, change...)
+	return newTestAPIWithMachine(t, fsm.Config{}, change...)
 }
 
-// setupMachine is setup with a state machine of its own kind.
-func setupMachine(t testing.TB, conf fsm.Config, change ...func(*Config)) *testBundle {
+// newTestAPIWithMachine is setup with a state machine of its own kind.
+func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config)) *testAPI {
 	t.Helper()
 	conf.Dir = t.TempDir()
 	m, err := fsm.Open(t.Context(), conf)
@@ -188,14 +188,14 @@ func setupMachine(t testing.TB, conf fsm.Config, change ...func(*Config)) *testB
 			t.Error(err)
 		}
 	})
-	b := &testBundle{t: t, node: &testNode{machine: m}, loads: testLoads{}, waits: testReasons{}, keys: new(testKeys), reg: prometheus.NewRegistry()}
+	b := &testAPI{t: t, node: &testNode{machine: m}, loads: fakeAgentLoads{}, explainer: fakeExplainer{}, keys: new(fakeKeyUsage), reg: prometheus.NewRegistry()}
 	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []cluster.Server{{ID: "n1", Voter: true}}}
 	b.hub = agentconn.New(agentconn.Config{Node: "n1", ToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
-		testLoads
-		testReasons
-		*testKeys
-	}{b.loads, b.waits, b.keys}
+		fakeAgentLoads
+		fakeExplainer
+		*fakeKeyUsage
+	}{b.loads, b.explainer, b.keys}
 	cfg := Config{Machine: m, Node: b.node, Scheduler: sched, Hub: localHub{b.hub}, Version: "1.2.3", Gatherer: b.reg, Registerer: b.reg}
 	for _, c := range change {
 		c(&cfg)
@@ -208,7 +208,7 @@ func setupMachine(t testing.TB, conf fsm.Config, change ...func(*Config)) *testB
 }
 
 // propose records commands and fails the test when one is refused.
-func (b *testBundle) propose(commands ...command.Command) []command.Result {
+func (b *testAPI) propose(commands ...command.Command) []command.Result {
 	b.t.Helper()
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
@@ -234,7 +234,7 @@ func (b *testBundle) propose(commands ...command.Command) []command.Result {
 }
 
 // submit records a job.
-func (b *testBundle) submit(change ...func(*job.Spec)) job.ID {
+func (b *testAPI) submit(change ...func(*job.Spec)) job.ID {
 	b.t.Helper()
 	s := job.Spec{Type: "echo", Priority: job.DefaultPriority}
 	s.Normalize()
@@ -245,7 +245,7 @@ func (b *testBundle) submit(change ...func(*job.Spec)) job.ID {
 }
 
 // dispatch gives a job to an agent and returns the fence.
-func (b *testBundle) dispatch(id job.ID) job.Fence {
+func (b *testAPI) dispatch(id job.ID) job.Fence {
 	b.t.Helper()
 	b.propose(&command.SetAgent{Agent: job.Agent{
 		ID: "a1", Name: "a1", Slots: 4, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}},
@@ -255,7 +255,7 @@ func (b *testBundle) dispatch(id job.ID) job.Fence {
 }
 
 // finish ends a job.
-func (b *testBundle) finish(id job.ID, fence job.Fence, state job.State) {
+func (b *testAPI) finish(id job.ID, fence job.Fence, state job.State) {
 	b.t.Helper()
 	c := &command.Finish{Job: id, Fence: fence, Next: state}
 	switch state {
@@ -269,16 +269,16 @@ func (b *testBundle) finish(id job.ID, fence job.Fence, state job.State) {
 	b.propose(c)
 }
 
-// die makes a dead letter.
-func (b *testBundle) die(change ...func(*job.Spec)) job.ID {
+// deadLetter makes a dead letter.
+func (b *testAPI) deadLetter(change ...func(*job.Spec)) job.ID {
 	b.t.Helper()
 	id := b.submit(change...)
 	b.finish(id, b.dispatch(id), job.Failed)
 	return id
 }
 
-// reply is an answer.
-type reply struct {
+// testResponse is an answer.
+type testResponse struct {
 	t      testing.TB
 	status int
 	header http.Header
@@ -286,7 +286,7 @@ type reply struct {
 }
 
 // send does a request. Headers are given as pairs.
-func (b *testBundle) send(method, target, body string, headers ...string) *reply {
+func (b *testAPI) send(method, target, body string, headers ...string) *testResponse {
 	b.t.Helper()
 	r := httptest.NewRequestWithContext(b.t.Context(), method, target, strings.NewReader(body))
 	r.Host = "127.0.0.1:7700"
@@ -308,21 +308,21 @@ func (b *testBundle) send(method, target, body string, headers ...string) *reply
 	}
 	w := httptest.NewRecorder()
 	b.ServeHTTP(w, r)
-	return &reply{b.t, w.Code, w.Header(), w.Body.Bytes()}
+	return &testResponse{b.t, w.Code, w.Header(), w.Body.Bytes()}
 }
 
-func (b *testBundle) get(target string, headers ...string) *reply {
+func (b *testAPI) get(target string, headers ...string) *testResponse {
 	b.t.Helper()
 	return b.send(http.MethodGet, target, "", headers...)
 }
 
-func (b *testBundle) post(target, body string, headers ...string) *reply {
+func (b *testAPI) post(target, body string, headers ...string) *testResponse {
 	b.t.Helper()
 	return b.send(http.MethodPost, target, body, headers...)
 }
 
-// want fails the test when the status is another one.
-func (r *reply) want(status int) *reply {
+// wantStatus fails the test when the status is another one.
+func (r *testResponse) wantStatus(status int) *testResponse {
 	r.t.Helper()
 	if r.status != status {
 		r.t.Fatalf("status %d, want %d: %s", r.status, status, r.body)
@@ -330,8 +330,8 @@ func (r *reply) want(status int) *reply {
 	return r
 }
 
-// into decodes the answer.
-func (r *reply) into(v any) {
+// decode decodes the answer.
+func (r *testResponse) decode(v any) {
 	r.t.Helper()
 	if got := r.header.Get("Content-Type"); got != "application/json" {
 		r.t.Fatalf("Content-Type %q: %s", got, r.body)
@@ -341,15 +341,15 @@ func (r *reply) into(v any) {
 	}
 }
 
-func (r *reply) job() *job.Job {
+func (r *testResponse) job() *job.Job {
 	r.t.Helper()
 	j := new(job.Job)
-	r.into(j)
+	r.decode(j)
 	return j
 }
 
 // problem checks that the answer is a problem and returns it.
-func (r *reply) problem(status int, code string) *Problem {
+func (r *testResponse) problem(status int, code string) *Problem {
 	r.t.Helper()
 	if r.status != status {
 		r.t.Fatalf("status %d, want %d: %s", r.status, status, r.body)

@@ -27,36 +27,36 @@ import (
 )
 
 const (
-	typeBinary = "application/octet-stream"
-	// maxRestore bounds the body of a restore, in bytes; the disk bounds it first.
-	maxRestore = 1 << 40
-	// pieceTime bounds how long a client may take for each piece of a file, and
+	mediaBinary = "application/octet-stream"
+	// maxRestoreBytes bounds the body of a restore, in bytes; the disk bounds it first.
+	maxRestoreBytes = 1 << 40
+	// chunkTimeout bounds how long a client may take for each piece of a file, and
 	// slowest, in bytes a second, for all of it: whoever is slower keeps the disk full
 	// for nothing.
-	pieceTime = time.Minute
-	pieceSize = 1 << 20
-	slowest   = 1 << 20
-	// restoreTime bounds the replacement once the file is there.
-	restoreTime = time.Hour
+	chunkTimeout      = time.Minute
+	chunkSize         = 1 << 20
+	minBytesPerSecond = 1 << 20
+	// restoreTimeout bounds the replacement once the file is there.
+	restoreTimeout = time.Hour
 )
 
-// fileBody is a file as a body.
-type fileBody struct{}
+// backupFileSchema is a file as a body.
+type backupFileSchema struct{}
 
 func (a *API) backupRoutes() []route {
 	digest := param{name: "Repr-Digest", in: "header", kind: "string", doc: "SHA-256 of the file (RFC 9530); a file that arrives otherwise is refused.", example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:"}
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/cluster/backup", id: "makeBackup", tag: "cluster", permission: access.Admin,
-			summary:  "Make a backup of the whole cluster in one file",
-			doc:      "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. The header Orrery-Anomalies has the number of intact rows that break a rule; POST /v1/cluster/verify lists them with repairs. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
-			answers:  []answer{{status: http.StatusOK, doc: "The file.", media: map[string]string{typeBinary: "An SQLite database."}}},
-			refusals: []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
-			curl:     `-X POST -fOJ $ORRERY/v1/cluster/backup`,
-			handle:   a.backup,
+			method: http.MethodPost, path: "/v1/cluster/backup", operationID: "makeBackup", tag: "cluster", permission: access.Admin,
+			summary:       "Make a backup of the whole cluster in one file",
+			doc:           "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. The header Orrery-Anomalies has the number of intact rows that break a rule; POST /v1/cluster/verify lists them with repairs. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
+			responses:     []responseSpec{{status: http.StatusOK, doc: "The file.", media: map[string]string{mediaBinary: "An SQLite database."}}},
+			errorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
+			curl:          `-X POST -fOJ $ORRERY/v1/cluster/backup`,
+			handle:        a.downloadBackup,
 		},
 		{
-			method: http.MethodPost, path: "/v1/cluster/restore", id: "restoreBackup", tag: "cluster", permission: access.Admin,
+			method: http.MethodPost, path: "/v1/cluster/restore", operationID: "restoreBackup", tag: "cluster", permission: access.Admin,
 			summary: "Replace everything in the cluster with a backup",
 			doc:     "The file is checked before anything is replaced. Afterwards all nodes hold what it holds, and what was recorded since it was made is gone. Make a backup of the present first.",
 			params: []param{
@@ -64,23 +64,23 @@ func (a *API) backupRoutes() []route {
 				{name: "pause_schedules", kind: "boolean", doc: "Pause all schedules of the backup, so that nothing fires which was planned since it was made. Resume each when you know that it may go on."},
 				digest,
 			},
-			body: typeOf[fileBody](), bodyTypes: []string{typeBinary},
-			answers:  []answer{{status: http.StatusOK, doc: "The cluster holds what the file holds.", body: typeOf[ClusterInfo]()}},
-			refusals: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
-			curl:     `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
-			handle:   a.restore,
+			body: typeOf[backupFileSchema](), bodyTypes: []string{mediaBinary},
+			responses:     []responseSpec{{status: http.StatusOK, doc: "The cluster holds what the file holds.", body: typeOf[ClusterInfo]()}},
+			errorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
+			curl:          `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
+			handle:        a.restoreBackup,
 		},
 	}
 }
 
-// backup sends a copy of the database. When it breaks off in the middle the
+// downloadBackup sends a copy of the database. When it breaks off in the middle the
 // connection is cut, so that nobody takes a part for the whole.
-func (a *API) backup(w *response, r *http.Request, _ *query) error {
-	c, err := a.nodes()
+func (a *API) downloadBackup(w *response, r *http.Request, _ *query) error {
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
-	if _, err := accept(r, typeBinary); err != nil {
+	if _, err := negotiate(r, mediaBinary); err != nil {
 		return err
 	}
 	if !a.backingUp.TryLock() {
@@ -88,13 +88,13 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 			WithHint("wait until it is done, or ask another node")
 	}
 	defer a.backingUp.Unlock()
-	if err := a.room(a.machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
+	if err := a.checkDiskSpace(a.machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
-	w.stream = true
+	w.streaming = true
 	began := time.Now()
 	applied, _ := a.machine.Applied()
-	ctx, stop := disk.Watch(r.Context(), a.scratchDir(), a.diskReserve)
+	ctx, stop := disk.Watch(r.Context(), a.tempDirOrDefault(), a.diskReserve)
 	defer stop()
 	file, anomalies, err := c.Backup(ctx)
 	if err != nil {
@@ -110,12 +110,12 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return backupError(ctx, fmt.Errorf("read the backup: %w", err))
 	}
-	w.index(applied)
+	w.setIndex(applied)
 	h := w.Header()
-	h.Set("Content-Type", typeBinary)
+	h.Set("Content-Type", mediaBinary)
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
 	h.Set("Content-Disposition", `attachment; filename="orrery-`+began.UTC().Format("20060102T150405Z")+`.db"`)
-	h.Set("Repr-Digest", digestText(sum))
+	h.Set("Repr-Digest", formatDigest(sum))
 	h.Set("Orrery-Anomalies", strconv.Itoa(anomalies))
 	h.Set("Cache-Control", "no-store")
 	// The deadlines below stay on the connection, so it serves no other request.
@@ -133,15 +133,15 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 			<-interrupted
 		}
 	}()
-	piece := make([]byte, pieceSize)
+	piece := make([]byte, chunkSize)
 	begun := time.Now()
 	for left := size; left > 0; {
-		n, err := io.ReadFull(file, piece[:min(left, pieceSize)])
+		n, err := io.ReadFull(file, piece[:min(left, chunkSize)])
 		if err != nil {
 			a.log.ErrorContext(r.Context(), "backup broke off", obs.Err(err))
 			panic(http.ErrAbortHandler)
 		}
-		_ = rc.SetWriteDeadline(pieceDeadline(begun, size-left))
+		_ = rc.SetWriteDeadline(chunkDeadline(begun, size-left))
 		if err = ctx.Err(); err == nil {
 			_, err = w.Write(piece[:n])
 		}
@@ -150,7 +150,7 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 				a.log.ErrorContext(ctx, "backup broke off", obs.Err(short))
 				panic(http.ErrAbortHandler)
 			}
-			return fmt.Errorf("send the backup after %s of %s: %w", byteText(size-left), byteText(size), err)
+			return fmt.Errorf("send the backup after %s of %s: %w", formatBytes(size-left), formatBytes(size), err)
 		}
 		left -= int64(n)
 	}
@@ -158,24 +158,24 @@ func (a *API) backup(w *response, r *http.Request, _ *query) error {
 	return nil
 }
 
-// pieceDeadline is when a client must have taken or sent the next piece of a file of
+// chunkDeadline is when a client must have taken or sent the next piece of a file of
 // which it had done so many bytes.
-func pieceDeadline(begun time.Time, done int64) time.Time {
-	whole := begun.Add(pieceTime + time.Duration(done/slowest)*time.Second)
-	if next := time.Now().Add(pieceTime); next.Before(whole) {
+func chunkDeadline(begun time.Time, done int64) time.Time {
+	whole := begun.Add(chunkTimeout + time.Duration(done/minBytesPerSecond)*time.Second)
+	if next := time.Now().Add(chunkTimeout); next.Before(whole) {
 		return next
 	}
 	return whole
 }
 
-// digestText is the value of a Repr-Digest header.
-func digestText(sum hash.Hash) string {
+// formatDigest is the value of a Repr-Digest header.
+func formatDigest(sum hash.Hash) string {
 	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"
 }
 
-// restore takes a file and lets the cluster replace its state with it.
-func (a *API) restore(w *response, r *http.Request, q *query) error {
-	c, err := a.nodes()
+// restoreBackup takes a file and lets the cluster replace its state with it.
+func (a *API) restoreBackup(w *response, r *http.Request, q *query) error {
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
@@ -184,15 +184,15 @@ func (a *API) restore(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	if !confirmed {
-		return &fault{public: job.Errorf(job.Invalid, "not_confirmed", "a restore replaces everything in the cluster with what the file holds").
+		return &httpError{cause: job.Errorf(job.Invalid, "not_confirmed", "a restore replaces everything in the cluster with what the file holds").
 			WithHint("make a backup of the present first; then send the request with ?confirm=true")}
 	}
 	if r.Header.Get("Content-Type") != "" { // curl -T sends none
-		if _, err := contentType(r, typeBinary, "application/vnd.sqlite3"); err != nil {
+		if _, err := checkContentType(r, mediaBinary, "application/vnd.sqlite3"); err != nil {
 			return err
 		}
 	}
-	want, err := digestWanted(r)
+	want, err := expectedDigest(r)
 	if err != nil {
 		return err
 	}
@@ -200,14 +200,14 @@ func (a *API) restore(w *response, r *http.Request, q *query) error {
 		return job.Errorf(job.Conflict, "restore_runs", "this node is taking another restore at the moment").WithHint("wait until it is done")
 	}
 	defer a.restoring.Unlock()
-	w.stream = true
-	file, err := a.receive(w, r, want)
+	w.streaming = true
+	file, err := a.receiveRestoreFile(w, r, want)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(file)
 	// From here on the client's leaving changes nothing: it ends as a whole.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTimeout)
 	defer cancel()
 	anomalies, err := c.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true})
 	if err != nil {
@@ -221,12 +221,12 @@ func (a *API) restore(w *response, r *http.Request, q *query) error {
 	}
 	info := a.describeCluster(w, r)
 	info.Anomalies = anomalies
-	return a.reply(w, http.StatusOK, info)
+	return a.writeJSON(w, http.StatusOK, info)
 }
 
-// digestWanted reads which SHA-256 the client says that the body has; nil when it
+// expectedDigest reads which SHA-256 the client says that the body has; nil when it
 // says none.
-func digestWanted(r *http.Request) ([]byte, error) {
+func expectedDigest(r *http.Request) ([]byte, error) {
 	for _, name := range []string{"Repr-Digest", "Content-Digest"} {
 		for part := range strings.SplitSeq(r.Header.Get(name), ",") {
 			text, ok := strings.CutPrefix(strings.TrimSpace(part), "sha-256=:")
@@ -235,7 +235,7 @@ func digestWanted(r *http.Request) ([]byte, error) {
 			}
 			sum, err := base64.StdEncoding.DecodeString(strings.TrimSuffix(text, ":"))
 			if err != nil || len(sum) != sha256.Size || !strings.HasSuffix(text, ":") {
-				return nil, headerInvalid(name, "must be a SHA-256 such as sha-256=:…: with the sum in base64")
+				return nil, errInvalidHeader(name, "must be a SHA-256 such as sha-256=:…: with the sum in base64")
 			}
 			return sum, nil
 		}
@@ -243,15 +243,15 @@ func digestWanted(r *http.Request) ([]byte, error) {
 	return nil, nil
 }
 
-// receive writes the body into a file and returns its path. The caller removes it.
-func (a *API) receive(w *response, r *http.Request, want []byte) (_ string, err error) {
-	if r.ContentLength > maxRestore {
-		return "", errTooLarge("", fmt.Sprintf("the body is %s; the limit is %s", byteText(r.ContentLength), byteText(maxRestore)))
+// receiveRestoreFile writes the body into a file and returns its path. The caller removes it.
+func (a *API) receiveRestoreFile(w *response, r *http.Request, want []byte) (_ string, err error) {
+	if r.ContentLength > maxRestoreBytes {
+		return "", errTooLarge("", fmt.Sprintf("the body is %s; the limit is %s", formatBytes(r.ContentLength), formatBytes(maxRestoreBytes)))
 	}
-	if err := a.room(r.ContentLength, restoreSpaceHint); err != nil {
+	if err := a.checkDiskSpace(r.ContentLength, restoreSpaceHint); err != nil {
 		return "", err
 	}
-	file, err := os.CreateTemp(a.scratch, "restore-*.db")
+	file, err := os.CreateTemp(a.tempDir, "restore-*.db")
 	if err != nil {
 		return "", fmt.Errorf("take a restore: %w", err)
 	}
@@ -265,13 +265,13 @@ func (a *API) receive(w *response, r *http.Request, want []byte) (_ string, err 
 	size, err := a.copyBody(w, r, io.MultiWriter(file, sum))
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
-		return "", errNoRoom(restoreSpaceHint, "the disk of this node became full after %s of the file", byteText(size))
+		return "", errDiskFull(restoreSpaceHint, "the disk of this node became full after %s of the file", formatBytes(size))
 	case err != nil:
 		return "", err
 	case size == 0:
-		return "", invalid("no_body", "the request has no body; send the file that a backup gave")
+		return "", errInvalid("no_body", "the request has no body; send the file that a backup gave")
 	case want != nil && !bytes.Equal(want, sum.Sum(nil)):
-		return "", invalid("digest_mismatch", "the body is not what its digest says: it was changed on the way; send it again")
+		return "", errInvalid("digest_mismatch", "the body is not what its digest says: it was changed on the way; send it again")
 	}
 	return file.Name(), nil
 }
@@ -279,14 +279,14 @@ func (a *API) receive(w *response, r *http.Request, want []byte) (_ string, err 
 // copyBody copies the body while the client goes on sending and the disk has room.
 func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, err error) {
 	rc := http.NewResponseController(w.ResponseWriter)
-	piece := make([]byte, pieceSize)
+	piece := make([]byte, chunkSize)
 	begun := time.Now()
 	for {
-		_ = rc.SetReadDeadline(pieceDeadline(begun, size))
+		_ = rc.SetReadDeadline(chunkDeadline(begun, size))
 		n, err := r.Body.Read(piece)
 		size += int64(n)
 		if n > 0 {
-			if err := a.room(max(r.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
+			if err := a.checkDiskSpace(max(r.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
 				return size, err
 			}
 			if _, err := to.Write(piece[:n]); err != nil {
@@ -297,11 +297,11 @@ func (a *API) copyBody(w *response, r *http.Request, to io.Writer) (size int64, 
 		case errors.Is(err, io.EOF): // a body that breaks off ends with another error
 			return size, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return size, invalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", pieceTime, byteText(slowest))
+			return size, errInvalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", chunkTimeout, formatBytes(minBytesPerSecond))
 		case err != nil:
-			return size, invalid("broken_body", "the body ended early")
-		case size > maxRestore:
-			return size, errTooLarge("", "the body is longer than the limit of "+byteText(maxRestore))
+			return size, errInvalid("broken_body", "the body ended early")
+		case size > maxRestoreBytes:
+			return size, errTooLarge("", "the body is longer than the limit of "+formatBytes(maxRestoreBytes))
 		}
 	}
 }
@@ -311,18 +311,18 @@ const (
 	restoreSpaceHint = "add disk space, or restore into a new, empty cluster whose disks hold two copies of the backup and the disk reserve"
 )
 
-func (a *API) scratchDir() string { return cmp.Or(a.scratch, os.TempDir()) }
+func (a *API) tempDirOrDefault() string { return cmp.Or(a.tempDir, os.TempDir()) }
 
-// room returns an error with the given hint if more bytes do not fit into the scratch directory.
-func (a *API) room(more int64, hint string) error {
-	free, err := disk.Free(a.scratchDir())
+// checkDiskSpace returns an error with the given hint if more bytes do not fit into the scratch directory.
+func (a *API) checkDiskSpace(more int64, hint string) error {
+	free, err := disk.Free(a.tempDirOrDefault())
 	if err != nil {
 		return err
 	}
 	more = max(more, 0)
 	if need := fsm.RoomFor(more, a.diskReserve()); free < need {
-		return errNoRoom(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
-			byteText(free), byteText(need), byteText(more), byteText(need-more))
+		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
+			formatBytes(free), formatBytes(need), formatBytes(more), formatBytes(need-more))
 	}
 	return nil
 }
@@ -330,14 +330,14 @@ func (a *API) room(more int64, hint string) error {
 // backupError returns err, or a disk_full error if disk.Watch cancelled ctx.
 func backupError(ctx context.Context, err error) error {
 	if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
-		return errNoRoom(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", byteText(short.Free))
+		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", formatBytes(short.Free))
 	}
 	return err
 }
 
-func errNoRoom(hint, format string, args ...any) error {
-	return &fault{
-		public: job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
+func errDiskFull(hint, format string, args ...any) error {
+	return &httpError{
+		cause:  job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
 		status: http.StatusInsufficientStorage,
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"time"
 )
 
-func sumText(b []byte) string {
+func digestHeader(b []byte) string {
 	sum := sha256.Sum256(b)
 	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum[:]) + ":"
 }
@@ -30,12 +30,12 @@ func TestBackup(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	c.content = bytes.Repeat([]byte("0123456789"), 300_000)
-	r := b.post("/v1/cluster/backup", "").want(200)
+	r := b.post("/v1/cluster/backup", "").wantStatus(200)
 	if !bytes.Equal(r.body, c.content) {
 		t.Errorf("%d bytes, want %d", len(r.body), len(c.content))
 	}
 	h := r.header
-	if h.Get("Content-Type") != typeBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.content)) || h.Get("Repr-Digest") != sumText(c.content) ||
+	if h.Get("Content-Type") != mediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.content)) || h.Get("Repr-Digest") != digestHeader(c.content) ||
 		!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
 		t.Errorf("%v", h)
 	}
@@ -44,9 +44,9 @@ func TestBackup(t *testing.T) {
 	b.get("/v1/cluster/backup").problem(405, "method_not_allowed")
 }
 
-// TestBackup_one_at_a_time: each is a whole copy on the disk for as long as a client
+// TestBackupRejectsConcurrentBackup: each is a whole copy on the disk for as long as a client
 // reads.
-func TestBackup_one_at_a_time(t *testing.T) {
+func TestBackupRejectsConcurrentBackup(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), "b"))
@@ -57,12 +57,12 @@ func TestBackup_one_at_a_time(t *testing.T) {
 		b.post("/v1/cluster/backup", "").problem(409, "backup_runs")
 		return file, nil
 	}
-	b.post("/v1/cluster/backup", "").want(200)
+	b.post("/v1/cluster/backup", "").wantStatus(200)
 	c.backup = nil
-	b.post("/v1/cluster/backup", "").want(200)
+	b.post("/v1/cluster/backup", "").wantStatus(200)
 }
 
-func TestPieceDeadline(t *testing.T) {
+func TestChunkDeadline(t *testing.T) {
 	t.Parallel()
 	begun := time.Now()
 	for _, tt := range []struct {
@@ -70,20 +70,20 @@ func TestPieceDeadline(t *testing.T) {
 		done  int64
 		want  time.Duration
 	}{
-		{0, 0, pieceTime},
-		{10 * time.Second, 0, pieceTime},                  // the beginning took long
-		{time.Hour, 1 << 20, pieceTime + time.Second},     // it is over
-		{time.Second, 100 << 20, time.Second + pieceTime}, // what is fast may rest as long
+		{0, 0, chunkTimeout},
+		{10 * time.Second, 0, chunkTimeout},                  // the beginning took long
+		{time.Hour, 1 << 20, chunkTimeout + time.Second},     // it is over
+		{time.Second, 100 << 20, time.Second + chunkTimeout}, // what is fast may rest as long
 	} {
-		got := pieceDeadline(begun.Add(-tt.since), tt.done).Sub(begun.Add(-tt.since))
+		got := chunkDeadline(begun.Add(-tt.since), tt.done).Sub(begun.Add(-tt.since))
 		if got < tt.want-time.Millisecond || got > tt.want+10*time.Second {
 			t.Errorf("%s after the beginning, %d bytes done: %s, want %s", tt.since, tt.done, got, tt.want)
 		}
 	}
 }
 
-// TestBackup_that_breaks_off is seen by the client as an answer that broke off.
-func TestBackup_that_breaks_off(t *testing.T) {
+// TestBackupInterrupted is seen by the client as an answer that broke off.
+func TestBackupInterrupted(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	path := filepath.Join(t.TempDir(), "b")
@@ -132,44 +132,44 @@ func TestRestore(t *testing.T) {
 	b, c := withCluster(t)
 	file := bytes.Repeat([]byte("abcdefghij"), 200_000)
 	const target = "/v1/cluster/restore?confirm=true"
-	post := func(target string, headers ...string) *reply {
-		return b.post(target, string(file), append([]string{"Content-Type", typeBinary}, headers...)...)
+	post := func(target string, headers ...string) *testResponse {
+		return b.post(target, string(file), append([]string{"Content-Type", mediaBinary}, headers...)...)
 	}
-	if r := post(target).want(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
+	if r := post(target).wantStatus(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
 		t.Errorf("no anomalies in %s", r.body)
 	}
-	if !bytes.Equal(c.restored, file) || filepath.Dir(c.path) != b.scratch {
+	if !bytes.Equal(c.restored, file) || filepath.Dir(c.path) != b.tempDir {
 		t.Errorf("%d bytes in %s", len(c.restored), c.path)
 	}
-	leftOver(t, b.scratch)
-	post(target, "Repr-Digest", sumText(file)).want(200)
-	post(target, "Repr-Digest", "sha-512=:AA==:, "+sumText(file)).want(200)
-	b.post(target, string(file), "Content-Type", "").want(200) // curl -T
+	tempFiles(t, b.tempDir)
+	post(target, "Repr-Digest", digestHeader(file)).wantStatus(200)
+	post(target, "Repr-Digest", "sha-512=:AA==:, "+digestHeader(file)).wantStatus(200)
+	b.post(target, string(file), "Content-Type", "").wantStatus(200) // curl -T
 	c.calls = nil
 
-	if post(target).want(200); c.how.PauseSchedules {
+	if post(target).wantStatus(200); c.restoreOptions.PauseSchedules {
 		t.Error("schedules were paused without a word")
 	}
-	if post(target + "&pause_schedules=true").want(200); !c.how.PauseSchedules {
+	if post(target + "&pause_schedules=true").wantStatus(200); !c.restoreOptions.PauseSchedules {
 		t.Error("schedules were not paused")
 	}
 	c.calls = nil
 
 	post("/v1/cluster/restore").problem(400, "not_confirmed")
 	post("/v1/cluster/restore?confirm=no").problem(400, "invalid_value")
-	post(target, "Repr-Digest", sumText([]byte("x"))).problem(400, "digest_mismatch")
+	post(target, "Repr-Digest", digestHeader([]byte("x"))).problem(400, "digest_mismatch")
 	post(target, "Repr-Digest", "sha-256=:x:").problem(400, "invalid_header")
 	post(target, "Content-Digest", "sha-256=:AAAA:").problem(400, "invalid_header")
 	b.post(target, "{}").problem(415, "unsupported_media_type")
-	b.post(target, "", "Content-Type", typeBinary).problem(400, "no_body")
-	if c.seen() != "" {
-		t.Errorf("asked %s", c.seen())
+	b.post(target, "", "Content-Type", mediaBinary).problem(400, "no_body")
+	if c.recordedCalls() != "" {
+		t.Errorf("asked %s", c.recordedCalls())
 	}
-	leftOver(t, b.scratch)
+	tempFiles(t, b.tempDir)
 }
 
-// TestRestore_is_one_at_a_time and goes on when the client leaves.
-func TestRestore_is_one_at_a_time(t *testing.T) {
+// TestRestoreRejectsConcurrentRestore and goes on when the client leaves.
+func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	entered, leave := make(chan struct{}), make(chan struct{})
@@ -189,17 +189,17 @@ func TestRestore_is_one_at_a_time(t *testing.T) {
 		b.ServeHTTP(httptest.NewRecorder(), r)
 	}()
 	<-entered
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", typeBinary).problem(409, "restore_runs")
+	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", mediaBinary).problem(409, "restore_runs")
 	cancel()
 	close(leave)
 	<-done
-	if c.seen() != "restore" {
-		t.Errorf("asked %s", c.seen())
+	if c.recordedCalls() != "restore" {
+		t.Errorf("asked %s", c.recordedCalls())
 	}
-	leftOver(t, b.scratch)
+	tempFiles(t, b.tempDir)
 }
 
-func TestRestore_of_a_body_that_breaks_off(t *testing.T) {
+func TestRestoreRejectsTruncatedBody(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	done := make(chan struct{})
@@ -223,34 +223,34 @@ func TestRestore_of_a_body_that_breaks_off(t *testing.T) {
 		}
 		<-done
 	}
-	if c.seen() != "" {
-		t.Errorf("asked %s", c.seen())
+	if c.recordedCalls() != "" {
+		t.Errorf("asked %s", c.recordedCalls())
 	}
-	leftOver(t, b.scratch)
+	tempFiles(t, b.tempDir)
 }
 
-func TestRestore_leaves_room_on_the_disk(t *testing.T) {
+func TestRestoreChecksDiskSpace(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
 	r.Host, r.ContentLength = "localhost", 1<<40 // more than the disk has
 	w := httptest.NewRecorder()
 	b.ServeHTTP(w, r)
-	(&reply{t, w.Code, w.Header(), w.Body.Bytes()}).problem(507, "disk_full")
+	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).problem(507, "disk_full")
 	r.ContentLength++
 	w = httptest.NewRecorder()
 	b.ServeHTTP(w, r)
-	(&reply{t, w.Code, w.Header(), w.Body.Bytes()}).problem(413, "too_large")
-	if c.seen() != "" {
-		t.Errorf("asked %s", c.seen())
+	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).problem(413, "too_large")
+	if c.recordedCalls() != "" {
+		t.Errorf("asked %s", c.recordedCalls())
 	}
-	leftOver(t, b.scratch)
+	tempFiles(t, b.tempDir)
 }
 
-func TestByteText(t *testing.T) {
+func TestFormatBytes(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int64]string{0: "0 B", 999: "999 B", 1000: "1.0 kB", 12_345: "12 kB", 1_500_000: "1.5 MB", 2_000_000_000: "2.0 GB", 1 << 60: "1.2 EB"} {
-		if got := byteText(n); got != want {
+		if got := formatBytes(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}
@@ -272,11 +272,11 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	r.Host, r.ContentLength = "localhost", -1
 	w := httptest.NewRecorder()
 	b.ServeHTTP(w, r)
-	(&reply{t, w.Code, w.Header(), w.Body.Bytes()}).problem(507, "disk_full")
-	if c.seen() != "" {
-		t.Errorf("the cluster received %s", c.seen())
+	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).problem(507, "disk_full")
+	if c.recordedCalls() != "" {
+		t.Errorf("the cluster received %s", c.recordedCalls())
 	}
-	leftOver(t, b.scratch)
+	tempFiles(t, b.tempDir)
 }
 
 // stalledWriter blocks every write until its write deadline is moved into the past.

@@ -21,65 +21,65 @@ type BatchExplanation struct {
 }
 
 func (a *API) explainBatch(w *response, r *http.Request, q *query) error {
-	b, err := a.askedBatch(w, r, q)
+	b, err := a.requestedBatch(w, r, q)
 	if err != nil {
 		return err
 	}
 	x := &BatchExplanation{Batch: b.ID, State: b.State, Reasons: []string{}, Next: []string{}}
 	if b.State.Ended() {
-		x.ended(b)
-	} else if err := a.explainOpen(r.Context(), x, b); err != nil {
+		x.explainFinished(b)
+	} else if err := a.explainUnfinishedBatch(r.Context(), x, b); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, x)
+	return a.writeJSON(w, http.StatusOK, x)
 }
 
-func (x *BatchExplanation) because(format string, args ...any) {
+func (x *BatchExplanation) addReason(format string, args ...any) {
 	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
 }
 
-func (x *BatchExplanation) then(format string, args ...any) {
+func (x *BatchExplanation) addNextStep(format string, args ...any) {
 	x.Next = append(x.Next, fmt.Sprintf(format, args...))
 }
 
-// ended is about a batch that has.
-func (x *BatchExplanation) ended(b *job.Batch) {
-	x.because("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
+// explainFinished is about a batch that has.
+func (x *BatchExplanation) explainFinished(b *job.Batch) {
+	x.addReason("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
 	if n := b.Jobs.Unfinished(); n > 0 {
-		x.because("%d of its jobs were retried since, and have not ended", n)
+		x.addReason("%d of its jobs were retried since, and have not ended", n)
 	}
 	if b.Jobs[job.Failed]+b.Jobs[job.TimedOut] > 0 && b.State == job.BatchFailed {
-		x.then("GET /v1/jobs?batch=%d&state=failed,timed_out lists what has failed; when all of that is retried and completes, the batch succeeds", b.ID)
+		x.addNextStep("GET /v1/jobs?batch=%d&state=failed,timed_out lists what has failed; when all of that is retried and completes, the batch succeeds", b.ID)
 	}
 	if b.Batches.Failed > 0 {
-		x.then("GET /v1/batches?parent=%d&state=failed,cancelled lists the batches in it that have failed", b.ID)
+		x.addNextStep("GET /v1/batches?parent=%d&state=failed,cancelled lists the batches in it that have failed", b.ID)
 	}
 }
 
-// explainOpen is about a batch that has not ended.
-func (a *API) explainOpen(ctx context.Context, x *BatchExplanation, b *job.Batch) error {
+// explainUnfinishedBatch is about a batch that has not ended.
+func (a *API) explainUnfinishedBatch(ctx context.Context, x *BatchExplanation, b *job.Batch) error {
 	switch b.State {
 	case job.BatchOpen:
-		x.because("it is open, and does not end before it is closed")
-		x.then("POST /v1/batches/%d/close closes it", b.ID)
+		x.addReason("it is open, and does not end before it is closed")
+		x.addNextStep("POST /v1/batches/%d/close closes it", b.ID)
 		x.Stuck = b.Unfinished() == 0
 	case job.BatchCancelling:
-		x.because("its jobs are being cancelled, except for callbacks of nested batches")
+		x.addReason("its jobs are being cancelled, except for callbacks of nested batches")
 	default:
 	}
 	for _, s := range job.States {
 		if n := b.Jobs[s]; n > 0 && !s.Terminal() {
-			x.because("%d of its jobs are %s", n, s)
+			x.addReason("%d of its jobs are %s", n, s)
 		}
 	}
 	if n := b.Batches.Unfinished; n > 0 {
-		x.because("%d batches in it have not ended", n)
-		x.then("GET /v1/batches?parent=%d&state=open,running,cancelling lists them", b.ID)
+		x.addReason("%d batches in it have not ended", n)
+		x.addNextStep("GET /v1/batches?parent=%d&state=open,running,cancelling lists them", b.ID)
 	}
 	if b.Jobs.Unfinished() == 0 {
 		return nil
 	}
-	x.then("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
+	x.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
 	// What holds one up holds up most of the others.
 	f := fsm.JobFilter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
 	some, _, err := a.machine.Jobs(ctx, f, 0, 1)
@@ -87,13 +87,13 @@ func (a *API) explainOpen(ctx context.Context, x *BatchExplanation, b *job.Batch
 		return err
 	}
 	if j := some[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
-		x.because("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
-		x.then("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
+		x.addReason("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
+		x.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &Explanation{}
-	a.explain(ctx, one, some[0], job.TimeOf(time.Now()))
+	a.explainJobState(ctx, one, some[0], job.TimeOf(time.Now()))
 	for _, why := range one.Reasons {
-		x.because("job %d of it waits: %s", some[0].ID, why)
+		x.addReason("job %d of it waits: %s", some[0].ID, why)
 	}
 	x.Next = append(x.Next, one.Next...)
 	x.Stuck = x.Stuck || one.Stuck && b.Jobs[job.Dispatched]+b.Jobs[job.Running] == 0

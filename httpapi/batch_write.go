@@ -19,7 +19,7 @@ import (
 type BatchBody struct {
 	Description string           `json:"description,omitempty" doc:"For people." maxLength:"1000"`
 	Tags        []string         `json:"tags,omitempty" doc:"Words to find it by." maxItems:"32"`
-	Metadata    labelsObject     `json:"metadata,omitzero" doc:"Keys and values of your own."`
+	Metadata    labelsSchema     `json:"metadata,omitzero" doc:"Keys and values of your own."`
 	Parent      int64            `json:"parent,omitempty" doc:"A batch that shall not end before this one. It must be open, or from must be a running job of it."`
 	Open        bool             `json:"open,omitempty" doc:"More jobs will be added: the batch does not end before POST …/close."`
 	Jobs        []Submission     `json:"jobs,omitempty" doc:"Its first jobs. All are recorded or, when one is refused, nothing of the batch." maxItems:"10000"`
@@ -28,8 +28,8 @@ type BatchBody struct {
 	OnComplete  ScheduleTemplate `json:"on_complete,omitzero" doc:"A job that is made when the batch has ended, however."`
 }
 
-// batchNames are the fields of a batch that a user gives.
-var batchNames = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
+// batchFields are the fields of a batch that a user gives.
+var batchFields = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
 
 // CreatedBatch is a batch that was just made.
 type CreatedBatch struct {
@@ -37,8 +37,8 @@ type CreatedBatch struct {
 	JobIDs []job.ID `json:"job_ids" doc:"Its first jobs, in the order of the request."`
 }
 
-// fromParams say which attempt adds to a batch.
-func fromParams() []param {
+// fromAttemptParams say which attempt adds to a batch.
+func fromAttemptParams() []param {
 	return []param{
 		{name: "from", kind: "integer", doc: "The job that adds, while it runs. A closed batch takes jobs and batches from its own jobs only."},
 		{name: "fence", kind: "integer", doc: "That of the attempt that adds, so that one which is over by now adds nothing."},
@@ -50,58 +50,58 @@ func (a *API) batchWriteRoutes() []route {
 	many := []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout}
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/batches", id: "createBatch", tag: "batches", permission: access.Submit,
-			summary: "Make a batch of jobs",
-			doc:     "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
-			params:  append(fromParams(), requestParam()),
-			body:    typeOf[BatchBody](),
-			answers: []answer{{status: http.StatusCreated, doc: "The batch was recorded with its jobs. Location says where it is.", body: typeOf[CreatedBatch]()}}, refusals: many,
+			method: http.MethodPost, path: "/v1/batches", operationID: "createBatch", tag: "batches", permission: access.Submit,
+			summary:   "Make a batch of jobs",
+			doc:       "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
+			params:    append(fromAttemptParams(), requestIDParam()),
+			body:      typeOf[BatchBody](),
+			responses: []responseSpec{{status: http.StatusCreated, doc: "The batch was recorded with its jobs. Location says where it is.", body: typeOf[CreatedBatch]()}}, errorStatuses: many,
 			curl:   `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
 			handle: a.createBatch,
 		},
 		{
-			method: http.MethodPost, path: "/v1/batches/{id}/jobs", id: "addToBatch", tag: "batches", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/batches/{id}/jobs", operationID: "addToBatch", tag: "batches", permission: access.Submit,
 			summary: "Add jobs to a batch",
 			doc:     "While it is open, or from a running job of it. The body and the answer are those of POST /v1/jobs/batch.",
 			params: append([]param{
-				{name: "atomic", kind: "boolean", def: false, doc: "All jobs or none."},
+				{name: "atomic", kind: "boolean", defaultValue: false, doc: "All jobs or none."},
 				{name: "Prefer", in: "header", kind: "string", doc: "return=representation has the jobs in the answer.", example: "return=representation"},
-			}, append(fromParams(), requestParam())...),
-			body: typeOf[[]Submission](), bodyTypes: []string{typeJSON, typeNDJSON},
-			answers: []answer{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer]()}}, refusals: many,
+			}, append(fromAttemptParams(), requestIDParam())...),
+			body: typeOf[[]Submission](), bodyTypes: []string{mediaJSON, mediaNDJSON},
+			responses: []responseSpec{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer]()}}, errorStatuses: many,
 			curl:   `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
 			handle: a.addToBatch,
 		},
 		{
-			method: http.MethodPost, path: "/v1/batches/{id}/close", id: "closeBatch", tag: "batches", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/batches/{id}/close", operationID: "closeBatch", tag: "batches", permission: access.Submit,
 			summary: "Close a batch, so that it ends with the last of its jobs",
-			params:  []param{requestParam()}, answers: oneBatch(), refusals: refusals,
+			params:  []param{requestIDParam()}, responses: batchResponses(), errorStatuses: refusals,
 			curl:   `-X POST $ORRERY/v1/batches/42/close`,
 			handle: a.closeBatch,
 		},
 		{
-			method: http.MethodPost, path: "/v1/batches/{id}/cancel", id: "cancelBatch", tag: "batches", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/batches/{id}/cancel", operationID: "cancelBatch", tag: "batches", permission: access.Submit,
 			summary: "Cancel what has not ended of a batch, nested batches included",
 			doc:     "The leader cancels the jobs, many at a time; when the last one has ended the batch is cancelled, and on_failure and on_complete are made.",
-			params:  []param{requestParam()}, body: typeOf[Reason](), optional: true, answers: oneBatch(), refusals: refusals,
+			params:  []param{requestIDParam()}, body: typeOf[Reason](), bodyOptional: true, responses: batchResponses(), errorStatuses: refusals,
 			curl:   `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
 			handle: a.cancelBatch,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/batches/{id}", id: "deleteBatch", tag: "batches", permission: access.Operate,
-			summary: "Forget a batch that has ended",
-			doc:     "Its jobs stay for as long as they are kept. Batches are forgotten by themselves when the jobs that ended as theirs did would be.",
-			params:  []param{requestParam()},
-			answers: []answer{{status: http.StatusNoContent, doc: "It is gone."}}, refusals: refusals,
+			method: http.MethodDelete, path: "/v1/batches/{id}", operationID: "deleteBatch", tag: "batches", permission: access.Operate,
+			summary:   "Forget a batch that has ended",
+			doc:       "Its jobs stay for as long as they are kept. Batches are forgotten by themselves when the jobs that ended as theirs did would be.",
+			params:    []param{requestIDParam()},
+			responses: []responseSpec{{status: http.StatusNoContent, doc: "It is gone."}}, errorStatuses: refusals,
 			curl:   `-X DELETE $ORRERY/v1/batches/42`,
 			handle: a.deleteBatch,
 		},
 	}
 }
 
-// from reads which attempt adds to a batch, nil when that is not said.
-func (q *query) from() *command.Attempt {
-	at := &command.Attempt{Job: job.ID(q.number("from", 0, 1, 1<<62)), Fence: job.Fence(q.number("fence", 0, 1, 1<<62))} //nolint:gosec // not negative
+// fromAttempt reads which attempt adds to a batch, nil when that is not said.
+func (q *query) fromAttempt() *command.Attempt {
+	at := &command.Attempt{Job: job.ID(q.integer("from", 0, 1, 1<<62)), Fence: job.Fence(q.integer("fence", 0, 1, 1<<62))} //nolint:gosec // not negative
 	switch {
 	case at.Job != 0:
 		return at
@@ -112,20 +112,20 @@ func (q *query) from() *command.Attempt {
 }
 
 func (a *API) createBatch(w *response, r *http.Request, q *query) error {
-	from := q.from()
+	from := q.fromAttempt()
 	if err := q.err(); err != nil {
 		return err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
 	if r.Header.Get("Idempotency-Key") != "" {
-		return headerInvalid("Idempotency-Key", "is for one job; send Orrery-Request-Id to make a batch once")
+		return errInvalidHeader("Idempotency-Key", "is for one job; send Orrery-Request-Id to make a batch once")
 	}
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxAtomic)
+	b, err := a.readBody(w, r, maxAtomicBody)
 	if err != nil {
 		return err
 	}
@@ -134,11 +134,11 @@ func (a *API) createBatch(w *response, r *http.Request, q *query) error {
 		return f
 	}
 	c, err := a.decodeBatch(r.Context(), w, b.Bytes(), job.TimeOf(time.Now()))
-	if err != nil && (c == nil || !a.knew(w, r, 0, "")) {
+	if err != nil && (c == nil || !a.alreadyRecorded(w, r, 0, "")) {
 		return err
 	}
 	c.From = from
-	item, err := w.item(r, c)
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return err
 	}
@@ -146,16 +146,16 @@ func (a *API) createBatch(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	row, err := a.batchNow(r.Context(), w, res.Job)
+	row, err := a.findBatch(r.Context(), w, res.Job)
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Location", w.located("/v1/batches/"+res.Job.String()))
-	answer := &CreatedBatch{Batch: *showBatch(row), JobIDs: res.Jobs}
+	w.Header().Set("Location", w.namespacedURL("/v1/batches/"+res.Job.String()))
+	answer := &CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
 	if answer.JobIDs == nil {
 		answer.JobIDs = []job.ID{}
 	}
-	return a.reply(w, http.StatusCreated, answer)
+	return a.writeJSON(w, http.StatusCreated, answer)
 }
 
 // decodeBatch reads what a user says of a batch. What it returns shares no memory with raw.
@@ -164,22 +164,22 @@ func (a *API) decodeBatch(ctx context.Context, w *response, raw []byte, now job.
 	var d decoder
 	c := &command.CreateBatch{}
 	var inner, late error
-	d.object(path{}, raw, batchNames, func(n int, value []byte) {
-		p := path{"", batchNames[n]}
+	d.object(fieldPath{}, raw, batchFields, func(n int, value []byte) {
+		p := fieldPath{"", batchFields[n]}
 		var err error
 		switch s := &c.Spec; p.name {
 		case "description":
-			s.Description = d.text(p, value)
+			s.Description = d.string(p, value)
 		case "tags":
-			s.Tags = d.texts(p, value, job.MaxTags)
+			s.Tags = d.strings(p, value, job.MaxTags)
 		case "metadata":
 			s.Metadata = d.labels(p, value)
 		case "parent":
-			s.Parent = job.ID(d.number(p, value, 1, 1<<62))
+			s.Parent = job.ID(d.integer(p, value, 1, 1<<62))
 		case "open":
 			c.Open = d.boolean(p, value)
 		case "jobs":
-			c.Jobs, late, err = a.decodeJobs(ctx, w, &d, p, value, now)
+			c.Jobs, late, err = a.decodeBatchJobs(ctx, w, &d, p, value, now)
 		case "on_success":
 			s.OnSuccess, err = a.decodeCallback(w, p, value)
 		case "on_failure":
@@ -187,16 +187,16 @@ func (a *API) decodeBatch(ctx context.Context, w *response, raw []byte, now job.
 		case "on_complete":
 			s.OnComplete, err = a.decodeCallback(w, p, value)
 		}
-		if err = merge(&d, err); err != nil && inner == nil {
+		if err = mergeFieldErrors(&d, err); err != nil && inner == nil {
 			inner = err
 		}
 	})
 	if inner != nil {
 		return nil, inner
 	}
-	if len(d.fields) == 0 {
+	if len(d.fieldErrors) == 0 {
 		for _, f := range c.Spec.Validate() {
-			d.add("invalid_value", f)
+			d.addError("invalid_value", f)
 		}
 	}
 	if err := d.err(); err != nil {
@@ -206,13 +206,13 @@ func (a *API) decodeBatch(ctx context.Context, w *response, raw []byte, now job.
 	for i := range c.Jobs {
 		submits[i] = &c.Jobs[i]
 	}
-	if err := errDependencies(submits); err != nil {
+	if err := checkDependencyCount(submits); err != nil {
 		return nil, err
 	}
 	// Mark completed dependencies, which do not count toward related_jobs.
 	states := map[job.ID]job.State{}
 	for _, s := range submits {
-		if a.dependencies(ctx, w, path{}, s, states) != nil {
+		if a.resolveDependencies(ctx, w, fieldPath{}, s, states) != nil {
 			break // apply checks the rest, and reports a missing dependency
 		}
 	}
@@ -220,7 +220,7 @@ func (a *API) decodeBatch(ctx context.Context, w *response, raw []byte, now job.
 }
 
 // decodeCallback reads a job that the end of a batch makes.
-func (a *API) decodeCallback(w *response, p path, raw []byte) (*job.Template, error) {
+func (a *API) decodeCallback(w *response, p fieldPath, raw []byte) (*job.Template, error) {
 	t, err := decodeTemplate(p, raw)
 	t.Normalize()
 	if err == nil {
@@ -229,12 +229,12 @@ func (a *API) decodeCallback(w *response, p path, raw []byte) (*job.Template, er
 	return &t, err
 }
 
-// decodeJobs reads the jobs of a batch. late says what is wrong with those that are good but
+// decodeBatchJobs reads the jobs of a batch. late says what is wrong with those that are good but
 // for the time.
-func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
-	expanded := a.newExpansion(ctx, w, "jobs", maxAtomic)
+func (a *API) decodeBatchJobs(ctx context.Context, w *response, d *decoder, p fieldPath, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
+	expanded := a.newExpansionBudget(ctx, w, "jobs", maxAtomicBody)
 	var stopped error
-	d.list(p, raw, "jobs", job.MaxBatch, func(p path, raw []byte) {
+	d.array(p, raw, "jobs", job.MaxBatch, func(p fieldPath, raw []byte) {
 		// Each job may evaluate a schema and expressions.
 		if stopped = cmp.Or(stopped, ctx.Err()); stopped != nil {
 			return
@@ -242,10 +242,10 @@ func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, r
 		var c *command.Submit
 		s, wrong := decodeSubmission(p, raw)
 		if wrong == nil && s.spec.Batch != 0 {
-			wrong = invalidFields("invalid_value", []job.FieldError{{Pointer: path{p.String(), "batch"}.String(), Detail: "has no place here: the job belongs to the batch that is made"}})
+			wrong = errInvalidFields("invalid_value", []job.FieldError{{Pointer: fieldPath{p.String(), "batch"}.String(), Detail: "has no place here: the job belongs to the batch that is made"}})
 		}
 		if wrong == nil {
-			c, wrong = a.command(w, s, p, now)
+			c, wrong = a.admitSubmission(w, s, p, now)
 		}
 		if stopped = expanded.addJob(c, wrong); stopped != nil {
 			return
@@ -255,7 +255,7 @@ func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, r
 		case c != nil:
 			late = wrong
 		default:
-			if wrong = merge(d, wrong); wrong != nil && err == nil {
+			if wrong = mergeFieldErrors(d, wrong); wrong != nil && err == nil {
 				err = wrong
 			}
 			return
@@ -265,54 +265,54 @@ func (a *API) decodeJobs(ctx context.Context, w *response, d *decoder, p path, r
 	return jobs, late, cmp.Or(stopped, err)
 }
 
-// addition says where the jobs of a request with many go; the zero one is no batch.
-type addition struct {
+// batchTarget says where the jobs of a request with many go; the zero one is no batch.
+type batchTarget struct {
 	batch job.ID
 	from  *command.Attempt
 }
 
-// take puts a submission that stood at p into the batch.
-func (x *addition) take(p path, s *submission) error {
+// assign puts a submission that stood at p into the batch.
+func (x *batchTarget) assign(p fieldPath, s *submission) error {
 	if x.batch == 0 {
 		return nil
 	}
 	if s.spec.Batch != 0 && s.spec.Batch != x.batch {
-		return invalidFields("invalid_value", []job.FieldError{{
-			Pointer: path{p.String(), "batch"}.String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.spec.Batch, x.batch),
+		return errInvalidFields("invalid_value", []job.FieldError{{
+			Pointer: fieldPath{p.String(), "batch"}.String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.spec.Batch, x.batch),
 		}})
 	}
 	s.spec.Batch = x.batch
 	return nil
 }
 
-// refuses reports whether a whole request is refused because its batch takes nothing.
-func (x *addition) refuses(err error) bool {
-	e, ok := problemOf(err)
+// rejectsRequest reports whether a whole request is refused because its batch takes nothing.
+func (x *batchTarget) rejectsRequest(err error) bool {
+	e, ok := publicProblem(err)
 	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
 	return ok && x.batch != 0 && slices.Contains(codes, e.Code)
 }
 
 func (a *API) addToBatch(w *response, r *http.Request, q *query) error {
-	id, err := pathBatch(r)
+	id, err := pathBatchID(r)
 	if err != nil {
 		return err
 	}
-	return a.submitMany(w, r, q, addition{batch: id, from: q.from()})
+	return a.submitBulk(w, r, q, batchTarget{batch: id, from: q.fromAttempt()})
 }
 
 func (a *API) closeBatch(w *response, r *http.Request, _ *query) error {
-	id, err := pathBatch(r)
+	id, err := pathBatchID(r)
 	if err == nil {
-		err = a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+		err = a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 	}
 	if err != nil {
 		return err
 	}
-	return a.changeBatch(w, r, id, &command.CloseBatch{Batch: id})
+	return a.updateBatch(w, r, id, &command.CloseBatch{Batch: id})
 }
 
 func (a *API) cancelBatch(w *response, r *http.Request, _ *query) error {
-	id, err := pathBatch(r)
+	id, err := pathBatchID(r)
 	if err != nil {
 		return err
 	}
@@ -320,18 +320,18 @@ func (a *API) cancelBatch(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.changeBatch(w, r, id, &command.CancelBatch{Batch: id, Reason: reason})
+	return a.updateBatch(w, r, id, &command.CancelBatch{Batch: id, Reason: reason})
 }
 
 func (a *API) deleteBatch(w *response, r *http.Request, _ *query) error {
-	id, err := pathBatch(r)
+	id, err := pathBatchID(r)
 	if err == nil {
-		err = a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+		err = a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 	}
 	if err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.DeleteBatches{Batches: []job.ID{id}})
+	item, err := w.commandItem(r, &command.DeleteBatches{Batches: []job.ID{id}})
 	if err != nil {
 		return err
 	}
@@ -340,7 +340,7 @@ func (a *API) deleteBatch(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	if res.Count == 0 {
-		b, err := a.batchNow(r.Context(), w, id)
+		b, err := a.findBatch(r.Context(), w, id)
 		if err != nil {
 			return err
 		}

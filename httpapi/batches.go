@@ -34,7 +34,7 @@ type BatchList struct {
 	NextCursor string   `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
 }
 
-func showBatch(b *job.Batch) *Batch {
+func batchView(b *job.Batch) *Batch {
 	p := BatchProgress{Total: b.Jobs.Total()}
 	if p.Ended = p.Total - b.Jobs.Unfinished(); p.Total > 0 {
 		p.Percent = float64(p.Ended*1000/p.Total) / 10
@@ -47,11 +47,11 @@ func (a *API) batchResource() resource {
 	return resource{
 		tag: "batches", doc: "Jobs that are counted together, and jobs that are made when all of them have ended.",
 		routes: slices.Concat(a.batchReadRoutes(), a.batchWriteRoutes()),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.BatchState]():  typeOf[batchStateText](),
-			typeOf[job.StateCounts](): typeOf[countsObject](),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.BatchState]():  typeOf[batchStateSchema](),
+			typeOf[job.StateCounts](): typeOf[stateCountsSchema](),
 		},
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Batch":        batchDocs(),
 			"CreatedBatch": batchDocs(),
 			"NestedCounts": {
@@ -95,61 +95,61 @@ func batchDocs() map[string]string {
 func (a *API) batchReadRoutes() []route {
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/batches", id: "listBatches", tag: "batches", permission: access.View,
+			method: http.MethodGet, path: "/v1/batches", operationID: "listBatches", tag: "batches", permission: access.View,
 			summary: "List batches, newest first",
 			params: slices.Concat([]param{
-				{name: "state", kind: "list", doc: "Only batches in one of these states.", values: wordsOf(job.BatchOpen, job.BatchCancelled)},
+				{name: "state", kind: "list", doc: "Only batches in one of these states.", enum: enumNames(job.BatchOpen, job.BatchCancelled)},
 				{name: "parent", kind: "integer", doc: "Only batches with this parent."},
 				{name: "tag", kind: "list", doc: "Only batches with all of these tags."},
 				{name: "text", kind: "string", doc: "Only batches in whose description this text occurs."},
-			}, pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[BatchList]()}},
-			curl:    `"$ORRERY/v1/batches?state=open,running"`,
-			handle:  a.listBatches,
+			}, pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[BatchList]()}},
+			curl:      `"$ORRERY/v1/batches?state=open,running"`,
+			handle:    a.listBatches,
 		},
 		{
-			method: http.MethodGet, path: "/v1/batches/{id}", id: "getBatch", tag: "batches", permission: access.View,
+			method: http.MethodGet, path: "/v1/batches/{id}", operationID: "getBatch", tag: "batches", permission: access.View,
 			summary: "Get a batch with its counts, now or when it has ended",
 			doc:     "Its jobs are listed by GET /v1/jobs?batch=ID.",
 			params: slices.Concat([]param{
 				{name: "wait", kind: "duration", doc: "Wait for the end of the batch for up to this long, at most 10m; then it comes as it is.", example: "30s"},
-			}, readParams()),
-			answers: oneBatch(), refusals: []int{http.StatusNotFound},
+			}, consistencyParams()),
+			responses: batchResponses(), errorStatuses: []int{http.StatusNotFound},
 			curl:   `"$ORRERY/v1/batches/42?wait=30s"`,
 			handle: a.getBatch,
 		},
 		{
-			method: http.MethodGet, path: "/v1/batches/{id}/explain", id: "explainBatch", tag: "batches", permission: access.View,
-			summary: "Say why a batch has not ended",
-			params:  readParams(),
-			answers: []answer{{status: http.StatusOK, doc: "In sentences.", body: typeOf[BatchExplanation]()}}, refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/batches/{id}/explain", operationID: "explainBatch", tag: "batches", permission: access.View,
+			summary:   "Say why a batch has not ended",
+			params:    consistencyParams(),
+			responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[BatchExplanation]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/batches/42/explain`,
 			handle: a.explainBatch,
 		},
 	}
 }
 
-func oneBatch() []answer {
-	return []answer{{status: http.StatusOK, doc: "The batch as it is now.", body: typeOf[Batch]()}}
+func batchResponses() []responseSpec {
+	return []responseSpec{{status: http.StatusOK, doc: "The batch as it is now.", body: typeOf[Batch]()}}
 }
 
 func (a *API) listBatches(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
 	f := fsm.BatchFilter{
-		Namespace: w.namespace, Parent: job.ID(q.number("parent", 0, 1, 1<<62)), Tags: q.list("tag"), Text: q.value("text", maxText),
+		Namespace: w.namespace, Parent: job.ID(q.integer("parent", 0, 1, 1<<62)), Tags: q.list("tag"), Text: q.nonEmptyString("text", maxSearchText),
 	}
 	for _, text := range q.list("state") {
 		var s job.BatchState
 		if err := s.UnmarshalText([]byte(text)); err != nil {
-			q.fail("invalid_value", "state", "%s", wordText(err))
+			q.fail("invalid_value", "state", "%s", errorWithSuggestion(err))
 			continue
 		}
 		f.States = append(f.States, s)
 	}
 	p := q.page("batches")
-	if err := a.fresh(r.Context(), w, q, true); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, true); err != nil {
 		return err
 	}
 	rows, next, err := a.machine.Batches(r.Context(), f, p.after, p.limit)
@@ -158,60 +158,60 @@ func (a *API) listBatches(w *response, r *http.Request, q *query) error {
 	}
 	list := BatchList{Batches: make([]*Batch, len(rows))}
 	for i, b := range rows {
-		list.Batches[i] = showBatch(b)
+		list.Batches[i] = batchView(b)
 	}
 	if next != 0 {
 		list.NextCursor = encodeCursor(next, p.scope)
-		link(w, r, list.NextCursor)
+		setNextLink(w, r, list.NextCursor)
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 func (a *API) getBatch(w *response, r *http.Request, q *query) error {
 	wait := q.wait()
-	b, err := a.askedBatch(w, r, q)
+	b, err := a.requestedBatch(w, r, q)
 	if err == nil && wait > 0 && !b.State.Ended() {
 		b, err = awaitRow(r.Context(), a, b.ID, wait, true, a.machine.Batch, func(b *job.Batch) (bool, error) { return b.State.Ended(), nil })
 		applied, _ := a.machine.Applied()
-		w.index(applied)
+		w.setIndex(applied)
 	}
 	if err == nil {
-		err = w.reserveAnswer(r, b.Msgsize())
+		err = w.reserveResponse(r, b.Msgsize())
 	}
 	if err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, showBatch(b))
+	return a.writeJSON(w, http.StatusOK, batchView(b))
 }
 
-// askedBatch returns the batch that a request to read names.
-func (a *API) askedBatch(w *response, r *http.Request, q *query) (*job.Batch, error) {
-	id, err := pathBatch(r)
+// requestedBatch returns the batch that a request to read names.
+func (a *API) requestedBatch(w *response, r *http.Request, q *query) (*job.Batch, error) {
+	id, err := pathBatchID(r)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return nil, err
 	}
-	return a.batchNow(r.Context(), w, id)
+	return a.findBatch(r.Context(), w, id)
 }
 
-// pathBatch reads a batch's id from the path.
-func pathBatch(r *http.Request) (job.ID, error) {
+// pathBatchID reads a batch's id from the path.
+func pathBatchID(r *http.Request) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, invalid("invalid_id", "%q is not a batch's id; ids are whole numbers such as 42", clip(text))
+		return 0, errInvalid("invalid_id", "%q is not a batch's id; ids are whole numbers such as 42", truncate(text))
 	}
 	return job.ID(id), nil
 }
 
-// batchNow returns a batch as this node knows it. That there is none is said only after the
+// findBatch returns a batch as this node knows it. That there is none is said only after the
 // leader was asked how far the log has come.
-func (a *API) batchNow(ctx context.Context, w *response, id job.ID) (*job.Batch, error) {
+func (a *API) findBatch(ctx context.Context, w *response, id job.ID) (*job.Batch, error) {
 	for asked := false; ; asked = true {
 		b, err := a.machine.Batch(ctx, id)
 		if err == nil && b.Namespace != w.namespace {
@@ -225,47 +225,47 @@ func (a *API) batchNow(ctx context.Context, w *response, id job.ID) (*job.Batch,
 			e.Message = "there is no batch " + id.String()
 			return nil, &e
 		}
-		if err := a.caughtUp(ctx); err != nil {
+		if err := a.catchUp(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// replyBatch answers with a batch as it is now.
-func (a *API) replyBatch(w *response, r *http.Request, id job.ID) error {
-	b, err := a.batchNow(r.Context(), w, id)
+// writeBatch answers with a batch as it is now.
+func (a *API) writeBatch(w *response, r *http.Request, id job.ID) error {
+	b, err := a.findBatch(r.Context(), w, id)
 	if err != nil {
 		return err
 	}
 	applied, _ := a.machine.Applied()
-	w.coversAtLeast(applied)
-	return a.reply(w, http.StatusOK, showBatch(b))
+	w.raiseIndex(applied)
+	return a.writeJSON(w, http.StatusOK, batchView(b))
 }
 
-// changeBatch proposes a command about a batch, and answers with it.
-func (a *API) changeBatch(w *response, r *http.Request, id job.ID, c command.Command) error {
-	item, err := w.item(r, c)
+// updateBatch proposes a command about a batch, and answers with it.
+func (a *API) updateBatch(w *response, r *http.Request, id job.ID, c command.Command) error {
+	item, err := w.commandItem(r, c)
 	if err == nil {
 		_, err = a.proposeOne(r.Context(), w, item)
 	}
 	if err != nil {
 		return err
 	}
-	return a.replyBatch(w, r, id)
+	return a.writeBatch(w, r, id)
 }
 
-// batchStateText is where a batch stands.
-type batchStateText struct{}
+// batchStateSchema is where a batch stands.
+type batchStateSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (batchStateText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.BatchOpen, job.BatchCancelled))
+func (batchStateSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.BatchOpen, job.BatchCancelled))
 }
 
-// countsObject counts jobs by state.
-type countsObject struct{}
+// stateCountsSchema counts jobs by state.
+type stateCountsSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (countsObject) Schema(huma.Registry) *huma.Schema {
+func (stateCountsSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: &huma.Schema{Type: huma.TypeInteger, Format: "int64"}}
 }

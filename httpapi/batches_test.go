@@ -11,54 +11,54 @@ import (
 	"github.com/orrery-io/orrery/scheduler"
 )
 
-func (r *reply) batch() *CreatedBatch {
+func (r *testResponse) batch() *CreatedBatch {
 	r.t.Helper()
 	x := &CreatedBatch{}
-	r.into(x)
+	r.decode(x)
 	return x
 }
 
 func TestBatches(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	if got := fieldNames(typeOf[BatchBody]()); !slices.Equal(got, batchNames) {
-		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchNames)
+	b := newTestAPI(t)
+	if got := fieldNames(typeOf[BatchBody]()); !slices.Equal(got, batchFields) {
+		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchFields)
 	}
 	r := b.post("/v1/batches", `{"description":"import","tags":["x"],"metadata":{"k":"v"},
 		"jobs":[{"type":"echo","payload":1},{"type":"echo","queue":"slow"}],
-		"on_success":{"type":"report","payload":{"a":1},"delay":"1h"},"on_complete":{"type":"clean"}}`).want(201)
+		"on_success":{"type":"report","payload":{"a":1},"delay":"1h"},"on_complete":{"type":"clean"}}`).wantStatus(201)
 	x := r.batch()
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
 	if r.header.Get("Location") != at || x.State != job.BatchRunning || len(x.JobIDs) != 2 || x.Progress != (BatchProgress{Total: 2}) || x.Jobs[job.Pending] != 2 {
 		t.Fatalf("%s: %s", r.header.Get("Location"), r.body)
 	}
 	var jobs JobList
-	b.get(fmt.Sprintf("/v1/jobs?batch=%d&consistency=linearizable", x.ID)).want(200).into(&jobs)
+	b.get(fmt.Sprintf("/v1/jobs?batch=%d&consistency=linearizable", x.ID)).wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 2 || jobs.Jobs[0].Batch != x.ID || jobs.Jobs[1].ID != x.JobIDs[0] {
 		t.Errorf("its jobs are %+v", jobs)
 	}
 	b.finish(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Completed)
-	if x = b.get(at).want(200).batch(); x.Progress != (BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
+	if x = b.get(at).wantStatus(200).batch(); x.Progress != (BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
 		t.Errorf("half of it is %+v", x.Progress)
 	}
 	b.finish(x.ID+2, b.dispatch(x.ID+2), job.Completed)
-	x = b.get(at).want(200).batch()
+	x = b.get(at).wantStatus(200).batch()
 	if x.State != job.BatchSucceeded || x.Callbacks.Success == 0 || x.Callbacks.Complete == 0 || x.OnSuccess.Delay != job.Hour {
 		t.Errorf("ended it is %+v", x)
 	}
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d", x.Callbacks.Success)).want(200).job(); j.State != job.Scheduled || j.CallbackOf != x.ID || string(j.Payload) != `{"a":1}` {
+	if j := b.get(fmt.Sprintf("/v1/jobs/%d", x.Callbacks.Success)).wantStatus(200).job(); j.State != job.Scheduled || j.CallbackOf != x.ID || string(j.Payload) != `{"a":1}` {
 		t.Errorf("the callback is %+v", j)
 	}
-	b.post(at+"/close", "").want(200)
+	b.post(at+"/close", "").wantStatus(200)
 	b.post(at+"/cancel", `{"reason":"too late"}`).problem(409, "batch_ended")
-	b.send("DELETE", at, "").want(204)
+	b.send("DELETE", at, "").wantStatus(204)
 	b.get(at).problem(404, "batch_not_found")
 	b.get("/v1/batches/x").problem(400, "invalid_id")
 }
 
-func TestBatches_refused(t *testing.T) {
+func TestCreateBatchRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tc := range []struct{ name, body, pointer, code string }{
 		{"an unknown field", `{"job":[]}`, "/job", "unknown_field"},
 		{"a job of another batch", `{"jobs":[{"type":"x"},{"type":"x","batch":7}]}`, "/jobs/1/batch", "invalid_value"},
@@ -84,24 +84,24 @@ func TestBatches_refused(t *testing.T) {
 	}
 }
 
-func TestBatches_adding(t *testing.T) {
+func TestAddJobsToBatch(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	x := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").want(201).batch()
-	if again := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").want(201).batch(); again.ID != x.ID {
+	b := newTestAPI(t)
+	x := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").wantStatus(201).batch()
+	if again := b.post("/v1/batches", `{"open":true}`, "Orrery-Request-Id", "r").wantStatus(201).batch(); again.ID != x.ID {
 		t.Errorf("the same request again made batch %d", again.ID)
 	}
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
 	var answer BatchAnswer
-	b.post(at+"/jobs", `[{"type":"echo"},{"typ":"echo"},{"type":"echo","batch":7}]`).want(200).into(&answer)
+	b.post(at+"/jobs", `[{"type":"echo"},{"typ":"echo"},{"type":"echo","batch":7}]`).wantStatus(200).decode(&answer)
 	if answer.Accepted != 1 || answer.Refused != 2 || answer.Items[2].Problem.Errors[0].Pointer != "/batch" {
 		t.Errorf("%+v", answer)
 	}
 	b.post(at+"/jobs?atomic=true", `[{"type":"echo"},{"typ":"echo"}]`).problem(400, "unknown_field")
-	b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","batch":%d}`, x.ID)).want(201)
-	b.post(at+"/jobs", `{"type":"echo"}`+"\n"+`{"type":"echo"}`, "Content-Type", "application/x-ndjson").want(200).into(&answer)
+	b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","batch":%d}`, x.ID)).wantStatus(201)
+	b.post(at+"/jobs", `{"type":"echo"}`+"\n"+`{"type":"echo"}`, "Content-Type", "application/x-ndjson").wantStatus(200).decode(&answer)
 	first := answer.Items[0].ID
-	if x = b.post(at+"/close", "").want(200).batch(); x.Jobs[job.Pending] != 4 || x.State != job.BatchRunning {
+	if x = b.post(at+"/close", "").wantStatus(200).batch(); x.Jobs[job.Pending] != 4 || x.State != job.BatchRunning {
 		t.Errorf("closed it is %+v", x)
 	}
 	for _, query := range []string{"", "?atomic=true", "?from=99999"} {
@@ -113,63 +113,63 @@ func TestBatches_adding(t *testing.T) {
 	b.post("/v1/batches/99999/jobs", `[{"type":"echo"}]`).problem(404, "batch_not_found")
 	fence := b.dispatch(first)
 	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence-1), `[{"type":"echo"}]`).problem(409, "stale_fence")
-	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence), `[{"type":"echo"}]`).want(200).into(&answer)
+	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence), `[{"type":"echo"}]`).wantStatus(200).decode(&answer)
 	if answer.Accepted != 1 {
 		t.Errorf("%+v", answer)
 	}
 	b.send("DELETE", at, "").problem(409, "batch_not_ended")
 }
 
-func TestBatches_wait(t *testing.T) {
+func TestWaitForBatch(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	x := b.post("/v1/batches", `{"jobs":[{"type":"echo"}]}`).want(201).batch()
-	done := make(chan *reply)
+	b := newTestAPI(t)
+	x := b.post("/v1/batches", `{"jobs":[{"type":"echo"}]}`).wantStatus(201).batch()
+	done := make(chan *testResponse)
 	go func() { done <- b.get(fmt.Sprintf("/v1/batches/%d?wait=1m", x.ID)) }()
 	b.finish(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Failed)
-	if got := (<-done).want(200).batch(); got.State != job.BatchFailed {
+	if got := (<-done).wantStatus(200).batch(); got.State != job.BatchFailed {
 		t.Errorf("waited for, it is %s", got.State)
 	}
 }
 
-func TestBatches_list(t *testing.T) {
+func TestListBatches(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for i := range 5 {
-		b.post("/v1/batches", fmt.Sprintf(`{"open":%v,"description":"Number %d"}`, i%2 == 0, i)).want(201)
+		b.post("/v1/batches", fmt.Sprintf(`{"open":%v,"description":"Number %d"}`, i%2 == 0, i)).wantStatus(201)
 	}
 	var list BatchList
-	b.get("/v1/batches?state=open&limit=2&consistency=linearizable").want(200).into(&list)
+	b.get("/v1/batches?state=open&limit=2&consistency=linearizable").wantStatus(200).decode(&list)
 	if len(list.Batches) != 2 || list.Batches[0].Description != "Number 4" || list.NextCursor == "" {
 		t.Fatalf("%+v", list)
 	}
 	next := list.NextCursor
 	list = BatchList{}
-	b.get("/v1/batches?state=open&limit=2&cursor=" + next).want(200).into(&list)
+	b.get("/v1/batches?state=open&limit=2&cursor=" + next).wantStatus(200).decode(&list)
 	if len(list.Batches) != 1 || list.Batches[0].Description != "Number 0" {
 		t.Errorf("%+v", list)
 	}
 	list = BatchList{}
-	if b.get("/v1/batches?text=number+3").want(200).into(&list); len(list.Batches) != 1 {
+	if b.get("/v1/batches?text=number+3").wantStatus(200).decode(&list); len(list.Batches) != 1 {
 		t.Errorf("%+v", list)
 	}
 	b.get("/v1/batches?state=opn").problem(400, "invalid_value")
 }
 
-// TestBatches_explain: every reason names what to change, and after the change it is gone.
-func TestBatches_explainCancellationBlockedByCallback(t *testing.T) {
+// TestExplainBatch: every reason names what to change, and after the change it is gone.
+func TestExplainBatchCancellationBlockedByCallback(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	outer := b.post("/v1/batches", `{"open":true}`).want(201).batch()
+	b := newTestAPI(t)
+	outer := b.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
 	at := fmt.Sprintf("/v1/batches/%d", outer.ID)
-	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true,"on_complete":{"type":"echo"}}`, outer.ID)).want(201).batch()
+	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true,"on_complete":{"type":"echo"}}`, outer.ID)).wantStatus(201).batch()
 	b.propose(&command.CancelBatch{Batch: outer.ID})
 	b.propose(&command.CancelBatch{Batch: nested.ID})
-	callback := b.get(fmt.Sprintf("/v1/batches/%d", nested.ID)).want(200).batch().Callbacks.Complete
+	callback := b.get(fmt.Sprintf("/v1/batches/%d", nested.ID)).wantStatus(200).batch().Callbacks.Complete
 	b.machine.Flush(t.Context())
 
 	var e BatchExplanation
-	b.get(at + "/explain").want(200).into(&e)
+	b.get(at + "/explain").wantStatus(200).decode(&e)
 	text := strings.Join(append(e.Reasons, e.Next...), "\n")
 	cancel := fmt.Sprintf("/v1/jobs/%d/cancel", callback)
 	for _, want := range []string{fmt.Sprintf("job %d is a callback of batch %d", callback, nested.ID), cancel} {
@@ -177,32 +177,32 @@ func TestBatches_explainCancellationBlockedByCallback(t *testing.T) {
 			t.Errorf("%q is missing in %s", want, text)
 		}
 	}
-	b.post(cancel, "").want(200)
-	if got := b.get(at).want(200).batch().State; got != job.BatchCancelled {
+	b.post(cancel, "").wantStatus(200)
+	if got := b.get(at).wantStatus(200).batch().State; got != job.BatchCancelled {
 		t.Errorf("the batch is %s after its callback was cancelled", got)
 	}
 }
 
-func TestBatches_explain(t *testing.T) {
+func TestExplainBatch(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	x := b.post("/v1/batches", `{"open":true}`).want(201).batch()
+	b := newTestAPI(t)
+	x := b.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
 	why := func() (e BatchExplanation) {
 		t.Helper()
 		b.machine.Flush(t.Context())
-		b.get(at + "/explain").want(200).into(&e)
+		b.get(at + "/explain").wantStatus(200).decode(&e)
 		return e
 	}
 	if e := why(); !e.Stuck || len(e.Reasons) != 1 || !strings.Contains(e.Next[0], at+"/close") {
 		t.Errorf("open: %+v", e)
 	}
 	var answer BatchAnswer
-	b.post(at+"/jobs", `[{"type":"echo"}]`).want(200).into(&answer)
-	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, x.ID)).want(201).batch()
-	b.post(at+"/close", "").want(200)
+	b.post(at+"/jobs", `[{"type":"echo"}]`).wantStatus(200).decode(&answer)
+	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, x.ID)).wantStatus(201).batch()
+	b.post(at+"/close", "").wantStatus(200)
 	id := answer.Items[0].ID
-	b.waits[id] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
+	b.explainer[id] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
 	e := why()
 	text := strings.Join(append(e.Reasons, e.Next...), "\n")
 	for _, want := range []string{"1 of its jobs are pending", "no agent handles echo", "start an agent", "1 batches in it", fmt.Sprintf("parent=%d", x.ID)} {
@@ -211,7 +211,7 @@ func TestBatches_explain(t *testing.T) {
 		}
 	}
 	b.finish(id, b.dispatch(id), job.Failed)
-	b.post(fmt.Sprintf("/v1/batches/%d/close", nested.ID), "").want(200)
+	b.post(fmt.Sprintf("/v1/batches/%d/close", nested.ID), "").wantStatus(200)
 	if e := why(); e.State != job.BatchFailed || !strings.Contains(e.Next[0], "state=failed,timed_out") {
 		t.Errorf("ended: %+v", e)
 	}

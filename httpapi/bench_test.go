@@ -25,7 +25,7 @@ func BenchmarkSubmit(b *testing.B) {
 		{"key", `{"type":"email.send","idempotency_key":"k","payload":{"to":"ada@example.org","subject":"hello"}}`},
 	} {
 		b.Run(bb.name, func(b *testing.B) {
-			t := setup(b)
+			t := newTestAPI(b)
 			id := t.submit()
 			t.API.node = fixedNode{id, t.node.index}
 			w := &discardWriter{header: http.Header{}}
@@ -50,14 +50,14 @@ func BenchmarkDecodeSubmission(b *testing.B) {
 		if checkJSON("the body", raw) != nil {
 			b.Fatal("not JSON")
 		}
-		if _, err := decodeSubmission(path{}, raw); err != nil {
+		if _, err := decodeSubmission(fieldPath{}, raw); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
 func BenchmarkBatch(b *testing.B) {
-	t := setup(b)
+	t := newTestAPI(b)
 	raw := []byte("[" + strings.Repeat(`{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}},`, 999) + `{"type":"x"}]`)
 	id := t.submit()
 	t.API.node = fixedNode{id, t.node.index}
@@ -75,7 +75,7 @@ func BenchmarkBatch(b *testing.B) {
 }
 
 func BenchmarkEncodeJob(b *testing.B) {
-	t := setup(b)
+	t := newTestAPI(b)
 	j, err := t.machine.Job(b.Context(), t.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"to":"ada@example.org","subject":"hello"}`) }))
 	if err != nil {
 		b.Fatal(err)
@@ -84,7 +84,7 @@ func BenchmarkEncodeJob(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		buf.Reset()
-		if err := encode(&buf, j); err != nil {
+		if err := encodeJSON(&buf, j); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -96,7 +96,7 @@ func BenchmarkEncodeJob(b *testing.B) {
 // BenchmarkSubmitHTTP is POST /v1/jobs over 64 loopback connections, client
 // included.
 func BenchmarkSubmitHTTP(b *testing.B) {
-	t := setup(b)
+	t := newTestAPI(b)
 	id := t.submit()
 	t.API.node = fixedNode{id, t.node.index}
 	srv := httptest.NewServer(t)
@@ -133,14 +133,14 @@ func BenchmarkSubmitHTTP(b *testing.B) {
 
 func BenchmarkParseFilter(b *testing.B) {
 	const raw = "state=failed,timed_out&queue=mail&type=email.send&meta.env=prod&tag=a&created_after=24h&limit=50"
-	names := append(filterNames(), "limit")
+	names := append(jobFilterNames(), "limit")
 	b.ReportAllocs()
 	for b.Loop() {
 		q, err := parseQuery(raw, names)
 		if err != nil {
 			b.Fatal(err)
 		}
-		if f := q.filter(1_700_000_000_000); len(f.States) != 2 || q.err() != nil {
+		if f := q.jobFilter(1_700_000_000_000); len(f.States) != 2 || q.err() != nil {
 			b.Fatal(f, q.err())
 		}
 	}

@@ -17,15 +17,15 @@ import (
 
 // The limits on bodies, in bytes.
 const (
-	// maxSmall is for bodies of a few fields.
-	maxSmall = 64 << 10
-	// maxSubmission lets a payload of job.MaxPayload through, in base64 too, with
+	// maxSmallBody is for bodies of a few fields.
+	maxSmallBody = 64 << 10
+	// maxSubmissionBody lets a payload of job.MaxPayload through, in base64 too, with
 	// everything around it.
-	maxSubmission = job.MaxPayload*4/3 + 256<<10
-	// maxBatch is for many submissions.
-	maxBatch = 16 << 20
-	// maxAtomic is for those that become one command, and so one entry of the log.
-	maxAtomic = 4 << 20
+	maxSubmissionBody = job.MaxPayload*4/3 + 256<<10
+	// maxBatchBody is for many submissions.
+	maxBatchBody = 16 << 20
+	// maxAtomicBody is for those that become one command, and so one entry of the log.
+	maxAtomicBody = 4 << 20
 )
 
 // BodyTimeout is the time a client has to send a request. The server must use it as its
@@ -33,15 +33,15 @@ const (
 const BodyTimeout = time.Minute
 
 const (
-	typeJSON   = "application/json"
-	typeNDJSON = "application/x-ndjson"
-	typeSSE    = "text/event-stream"
-	typeText   = "text/plain"
+	mediaJSON   = "application/json"
+	mediaNDJSON = "application/x-ndjson"
+	mediaSSE    = "text/event-stream"
+	mediaText   = "text/plain"
 )
 
-// contentType checks the type of a body against those that are understood, and
+// checkContentType checks the type of a body against those that are understood, and
 // returns which one it is.
-func contentType(r *http.Request, want ...string) (string, error) {
+func checkContentType(r *http.Request, want ...string) (string, error) {
 	got := r.Header.Get("Content-Type")
 	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
 		return "", errEncoding(e)
@@ -65,7 +65,7 @@ func contentType(r *http.Request, want ...string) (string, error) {
 	}
 	if media == "application/ndjson" || media == "application/jsonl" {
 		for _, t := range want {
-			if t == typeNDJSON {
+			if t == mediaNDJSON {
 				return t, nil
 			}
 		}
@@ -73,22 +73,22 @@ func contentType(r *http.Request, want ...string) (string, error) {
 	return "", errMediaType(got, want)
 }
 
-// read reads a body of at most limit bytes. The buffer goes back to a.buffers when
+// readBody reads a body of at most limit bytes. The buffer goes back to a.buffers when
 // the caller is done with it.
-func (a *API) read(w *response, r *http.Request, limit int64) (*bytes.Buffer, error) {
+func (a *API) readBody(w *response, r *http.Request, limit int64) (*bytes.Buffer, error) {
 	if r.ContentLength > limit {
 		return nil, errTooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", r.ContentLength, limit))
 	}
-	if limit > maxSmall && a.full() {
+	if limit > maxSmallBody && a.memoryExhausted() {
 		return nil, errNoMemory
 	}
 	b := a.buffers.get()
 	var err error
-	if body := io.LimitReader(r.Body, limit+1); r.ContentLength > 0 && r.ContentLength <= freeBody {
+	if body := io.LimitReader(r.Body, limit+1); r.ContentLength > 0 && r.ContentLength <= unmeteredBodyBytes {
 		b.Grow(int(r.ContentLength) + bytes.MinRead)
 		_, err = b.ReadFrom(body)
 	} else {
-		b, err = w.fill(b, body, r.ContentLength, limit)
+		b, err = w.readMetered(b, body, r.ContentLength, limit)
 	}
 	switch n := int64(b.Len()); {
 	case errors.Is(err, errNoMemory):
@@ -97,9 +97,9 @@ func (a *API) read(w *response, r *http.Request, limit int64) (*bytes.Buffer, er
 		if w.anonymous != nil {
 			timeout = anonymousBodyTimeout
 		}
-		err = invalid("slow_body", "the body did not arrive within %s", timeout)
+		err = errInvalid("slow_body", "the body did not arrive within %s", timeout)
 	case err != nil:
-		err = invalid("broken_body", "the body ended early")
+		err = errInvalid("broken_body", "the body ended early")
 	case n > limit:
 		err = errTooLarge("", fmt.Sprintf("the body is longer than the limit of %d bytes", limit))
 	}
@@ -108,27 +108,27 @@ func (a *API) read(w *response, r *http.Request, limit int64) (*bytes.Buffer, er
 		return nil, err
 	}
 	w.bodyRead = true
-	a.remember(w, r, b.Bytes())
+	a.hashBody(w, r, b.Bytes())
 	return b, nil
 }
 
-// object reads a body of at most limit bytes into the fields that set knows. When optional, no body
+// decodeBody reads a body of at most limit bytes into the fields that set knows. When optional, no body
 // at all is as good as {}.
-func (a *API) object(w *response, r *http.Request, limit int64, optional bool, names []string, set func(d *decoder, p path, name string, value []byte)) error {
+func (a *API) decodeBody(w *response, r *http.Request, limit int64, optional bool, names []string, set func(d *decoder, p fieldPath, name string, value []byte)) error {
 	if optional && r.ContentLength == 0 {
 		return nil
 	}
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		if optional && r.Header.Get("Content-Type") == "" && r.ContentLength < 0 {
 			// A chunked body that may turn out to be empty.
-			if b, err := a.read(w, r, 0); err == nil {
+			if b, err := a.readBody(w, r, 0); err == nil {
 				a.buffers.put(b)
 				return nil
 			}
 		}
 		return err
 	}
-	b, err := a.read(w, r, limit)
+	b, err := a.readBody(w, r, limit)
 	if err != nil {
 		return err
 	}
@@ -140,8 +140,8 @@ func (a *API) object(w *response, r *http.Request, limit int64, optional bool, n
 		return f
 	}
 	var d decoder
-	d.object(path{}, b.Bytes(), names, func(n int, value []byte) {
-		set(&d, path{"", names[n]}, names[n], value)
+	d.object(fieldPath{}, b.Bytes(), names, func(n int, value []byte) {
+		set(&d, fieldPath{"", names[n]}, names[n], value)
 	})
 	return d.err()
 }

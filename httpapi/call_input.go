@@ -19,35 +19,35 @@ import (
 const (
 	// payloadHeader has the payload of a call whose body is its input.
 	payloadHeader = "Orrery-Payload"
-	// inputPart is how much of a body is read at once, in bytes.
-	inputPart = 64 << 10
-	// inputTime is how long a call with input has when it names no time.
-	inputTime = 24 * time.Hour
-	// inputRoom is the memory for a call's buffered input, in bytes.
-	inputRoom = 448 << 10
-	// valueCopies is how many long input values a call can hold: one being read, one buffered, and
+	// inputChunkSize is how much of a body is read at once, in bytes.
+	inputChunkSize = 64 << 10
+	// defaultInputTimeout is how long a call with input has when it names no time.
+	defaultInputTimeout = 24 * time.Hour
+	// inputBufferBytes is the memory for a call's buffered input, in bytes.
+	inputBufferBytes = 448 << 10
+	// inputValueCopies is how many long input values a call can hold: one being read, one buffered, and
 	// one queued for the agent.
-	valueCopies = 3
+	inputValueCopies = 3
 )
 
 // errInputFull is not a 429 or 503, which clients retry: the handlers are already running.
 var errInputFull = job.Errorf(job.TooLarge, "too_large", "this node has no memory to buffer a long value of the input").
 	WithHint("send shorter values, make fewer calls at a time, or raise --memory")
 
-// room returns the bytes that the call takes from Room.Streams when it starts.
-func (c *calling) room() int64 {
+// memoryNeeded returns the bytes that the call takes from Room.Streams when it starts.
+func (c *callRequest) memoryNeeded() int64 {
 	if c.input != nil {
-		return callStream + inputRoom
+		return callBaseBytes + inputBufferBytes
 	}
-	return callStream
+	return callBaseBytes
 }
 
-// readInput prepares a call whose body is what the handler reads while it runs.
-func (c *calling) readInput(r *http.Request) error {
+// prepareInput prepares a call whose body is what the handler reads while it runs.
+func (c *callRequest) prepareInput(r *http.Request) error {
 	c.call.Input = true
 	c.input = agentconn.NewInput()
-	if media, err := contentType(r, typeNDJSON); err == nil {
-		c.values = media == typeNDJSON
+	if media, err := checkContentType(r, mediaNDJSON); err == nil {
+		c.inputIsNDJSON = media == mediaNDJSON
 	}
 	payload := []byte(r.Header.Get(payloadHeader))
 	if len(payload) == 0 {
@@ -60,9 +60,9 @@ func (c *calling) readInput(r *http.Request) error {
 	return nil
 }
 
-// send streams the request body to the agents once one of them reads it, and cancels the call if that
+// streamInput streams the request body to the agents once one of them reads it, and cancels the call if that
 // fails. Long JSON values are charged to streams until stop, which ends the copy and waits for it.
-func (c *calling) send(ctx context.Context, w *response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
+func (c *callRequest) streamInput(ctx context.Context, w *response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
 	if c.input == nil {
 		return ctx, func() {}
 	}
@@ -74,14 +74,14 @@ func (c *calling) send(ctx context.Context, w *response, r *http.Request, stream
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
-	long := &longValues{pool: streams}
+	long := &inputReservation{pool: streams}
 	go func() {
 		defer close(done)
 		if c.input.Wanted(ctx) != nil {
 			return
 		}
 		copyTo := copyBytes
-		if c.values {
+		if c.inputIsNDJSON {
 			copyTo = long.copyValues
 		}
 		if err := copyTo(ctx, c.input, r.Body); err != nil {
@@ -98,19 +98,19 @@ func (c *calling) send(ctx context.Context, w *response, r *http.Request, stream
 	}
 }
 
-var errBrokenInput = &fault{public: job.Errorf(job.Invalid, "broken_body", "the body ended early"), status: http.StatusBadRequest}
+var errBrokenInput = &httpError{cause: job.Errorf(job.Invalid, "broken_body", "the body ended early"), status: http.StatusBadRequest}
 
 // copyBytes passes on raw bytes as they come.
 func copyBytes(ctx context.Context, in *agentconn.Input, body io.Reader) error {
-	buf := make([]byte, inputPart)
+	buf := make([]byte, inputChunkSize)
 	for {
 		n, err := body.Read(buf)
 		if n > 0 {
 			part := buf[:n:n]
-			if n < inputPart/2 {
+			if n < inputChunkSize/2 {
 				part = bytes.Clone(part)
 			} else {
-				buf = make([]byte, inputPart)
+				buf = make([]byte, inputChunkSize)
 			}
 			if err := in.Put(ctx, wire.Chunk{Bytes: part}); err != nil {
 				return err
@@ -125,15 +125,15 @@ func copyBytes(ctx context.Context, in *agentconn.Input, body io.Reader) error {
 	}
 }
 
-// longValues is the memory that a call has reserved for input values longer than inputPart.
-type longValues struct {
+// inputReservation is the memory that a call has reserved for input values longer than inputChunkSize.
+type inputReservation struct {
 	pool *memory.Pool
 	held int64
 }
 
 // reserve reports whether there is memory for values of size bytes.
-func (l *longValues) reserve(size int) bool {
-	more := max(valueCopies*int64(size-inputPart)-l.held, 0)
+func (l *inputReservation) reserve(size int) bool {
+	more := max(inputValueCopies*int64(size-inputChunkSize)-l.held, 0)
 	if !l.pool.Acquire(more) {
 		return false
 	}
@@ -142,8 +142,8 @@ func (l *longValues) reserve(size int) bool {
 }
 
 // copyValues copies JSON values, one per line, from body to in.
-func (l *longValues) copyValues(ctx context.Context, in *agentconn.Input, body io.Reader) error {
-	lines := bufio.NewReaderSize(body, inputPart)
+func (l *inputReservation) copyValues(ctx context.Context, in *agentconn.Input, body io.Reader) error {
+	lines := bufio.NewReaderSize(body, inputChunkSize)
 	var line []byte
 	for {
 		part, err := lines.ReadSlice('\n')

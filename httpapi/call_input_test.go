@@ -17,9 +17,9 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 	const size = 512 << 10
 	pool := memory.NewPool("streams", 2<<20)
 	start := func() (context.Context, func(), error) {
-		c := &calling{input: agentconn.NewInput(), values: true}
+		c := &callRequest{input: agentconn.NewInput(), inputIsNDJSON: true}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
-		ctx, stop := c.send(t.Context(), &response{ResponseWriter: httptest.NewRecorder()}, r, pool)
+		ctx, stop := c.streamInput(t.Context(), &response{ResponseWriter: httptest.NewRecorder()}, r, pool)
 		_, err := c.input.Reader().Next(ctx)
 		return ctx, stop, err
 	}
@@ -41,11 +41,11 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 func TestStreamReleasesLargeBuffer(t *testing.T) {
 	t.Parallel()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
-	s := newStream(&response{ResponseWriter: httptest.NewRecorder(), holds: holds{room: new(Room)}}, r, typeNDJSON)
+	s := newStream(&response{ResponseWriter: httptest.NewRecorder(), reservation: reservation{budget: new(MemoryBudget)}}, r, mediaNDJSON)
 	if err := s.event("", "data", strings.Repeat("x", 1<<20)); err != nil {
 		t.Fatal(err)
 	}
-	if s.buf.Cap() > 4*streamBuffer {
+	if s.buf.Cap() > 4*streamBufferBytes {
 		t.Errorf("the idle stream keeps %d bytes", s.buf.Cap())
 	}
 }

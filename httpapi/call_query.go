@@ -12,22 +12,22 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// span reads a length of time, at most a day.
-func (q *query) span(name string, or time.Duration) time.Duration {
-	text, ok := q.text(name)
+// duration reads a length of time, at most a day.
+func (q *query) duration(name string, or time.Duration) time.Duration {
+	text, ok := q.string(name)
 	if !ok {
 		return or
 	}
 	d, err := job.ParseDuration(text)
 	if err != nil || d <= 0 || d > 24*job.Hour {
-		q.fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", clip(text))
+		q.fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", truncate(text))
 		return or
 	}
 	return d.Duration()
 }
 
-// target returns how many of n agents are meant.
-func (q *query) target(text string, n int) int {
+// targetCount returns how many of n agents are meant.
+func (q *query) targetCount(text string, n int) int {
 	percent, isPercent := strings.CutSuffix(text, "%")
 	k, err := strconv.Atoi(percent)
 	switch {
@@ -36,7 +36,7 @@ func (q *query) target(text string, n int) int {
 	case text == "all":
 		return n
 	case err != nil || k < 1 || isPercent && k > 100:
-		q.fail("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", clip(text))
+		q.fail("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", truncate(text))
 		return 0
 	case isPercent:
 		return (n*k + 99) / 100
@@ -44,35 +44,35 @@ func (q *query) target(text string, n int) int {
 	return min(k, n)
 }
 
-// forgets reads the mode of a call.
-func (q *query) forgets() bool {
-	mode, given := q.text("mode")
+// fireAndForget reads the mode of a call.
+func (q *query) fireAndForget() bool {
+	mode, given := q.string("mode")
 	if given && mode != "wait" && mode != "forget" {
-		q.fail("invalid_value", "mode", "is %q; it must be wait or forget", clip(mode))
+		q.fail("invalid_value", "mode", "is %q; it must be wait or forget", truncate(mode))
 	}
 	return mode == "forget"
 }
 
-// maxSentinel bounds a sentinel, in bytes.
-const maxSentinel = 1 << 10
+// maxSentinelBytes bounds a sentinel, in bytes.
+const maxSentinelBytes = 1 << 10
 
 // sentinel is a JSON value that ends a call when an agent says it. Nil is none.
 type sentinel struct{ value any }
 
 func (q *query) sentinel() *sentinel {
-	text, given := q.text("sentinel")
+	text, given := q.string("sentinel")
 	if !given {
 		return nil
 	}
-	if len(text) > maxSentinel || !json.Valid([]byte(text)) {
-		q.fail("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, clip(text))
+	if len(text) > maxSentinelBytes || !json.Valid([]byte(text)) {
+		q.fail("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, truncate(text))
 		return nil
 	}
-	return &sentinel{exactValue([]byte(text))}
+	return &sentinel{decodeExactJSON([]byte(text))}
 }
 
-// in reports whether a chunk or a reply is the sentinel, however its fields are ordered or spaced.
-func (s *sentinel) in(m *wire.Message) bool {
+// matches reports whether a chunk or a reply is the sentinel, however its fields are ordered or spaced.
+func (s *sentinel) matches(m *wire.Message) bool {
 	var said job.JSON
 	switch {
 	case s == nil:
@@ -82,11 +82,11 @@ func (s *sentinel) in(m *wire.Message) bool {
 		said = m.Chunk.Data
 	}
 	// An escape is up to six times as long as its character.
-	return len(said) > 0 && len(said) <= 6*maxSentinel && reflect.DeepEqual(exactValue(said), s.value)
+	return len(said) > 0 && len(said) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeExactJSON(said), s.value)
 }
 
-// exactValue decodes valid JSON, with numbers as they are written.
-func exactValue(text []byte) (v any) {
+// decodeExactJSON decodes valid JSON, with numbers as they are written.
+func decodeExactJSON(text []byte) (v any) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
 	_ = dec.Decode(&v)

@@ -54,38 +54,38 @@ type CallPart struct {
 }
 
 const (
-	// defaultCallTime is how long agents have to answer, and callGrace how much longer it is
+	// defaultCallTimeout is how long agents have to answer, and callGracePeriod how much longer it is
 	// waited for those who say that they could not.
-	defaultCallTime = 30 * time.Second
-	callGrace       = 500 * time.Millisecond
-	// maxAnswers bounds the answers that are gathered for one document, in bytes.
-	maxAnswers = 16 << 20
-	// callStream is what a call counts among the streams, in bytes.
-	callStream = 64 << 10
+	defaultCallTimeout = 30 * time.Second
+	callGracePeriod    = 500 * time.Millisecond
+	// maxCollectedReplyBytes bounds the answers that are gathered for one document, in bytes.
+	maxCollectedReplyBytes = 16 << 20
+	// callBaseBytes is what a call counts among the streams, in bytes.
+	callBaseBytes = 64 << 10
 )
 
 // What ends a call before all have answered.
 var (
-	errEnough       = errors.New("as many as were asked for have answered")
-	errSentinel     = errors.New("an agent has said the sentinel")
-	errCallTimedOut = errors.New("not all agents have answered in time")
-	errStalled      = errors.New("the agents have said nothing for too long")
+	errEnoughReplies = errors.New("as many as were asked for have answered")
+	errSentinelSeen  = errors.New("an agent has said the sentinel")
+	errCallTimedOut  = errors.New("not all agents have answered in time")
+	errStalled       = errors.New("the agents have said nothing for too long")
 )
 
 // callResource is all of the API with which agents are spoken to directly.
 func (a *API) callResource() resource {
 	type text = map[string]string
 	streams := text{
-		typeNDJSON: "A CallPart on each line, as it comes.",
-		typeSSE:    "Events: line, progress, data, answer, and last end.",
-		typeText:   "What handlers log and answer, a line each.",
+		mediaNDJSON: "A CallPart on each line, as it comes.",
+		mediaSSE:    "Events: line, progress, data, answer, and last end.",
+		mediaText:   "What handlers log and answer, a line each.",
 	}
 	times := []param{
-		{name: "timeout", kind: "duration", def: "30s", doc: "How long the handlers have, at most 24h."},
+		{name: "timeout", kind: "duration", defaultValue: "30s", doc: "How long the handlers have, at most 24h."},
 		{name: "stall", kind: "duration", doc: "End the call when no agent says anything for so long."},
 		{name: "input", kind: "boolean", doc: "The body is not the payload but what the handler reads while it runs, as it comes: raw bytes of any type, or with application/x-ndjson a JSON value on each line. It may be as long as it likes. timeout is 24h then."},
 		{name: payloadHeader, in: "header", kind: "string", doc: "The payload of a call with input, as JSON.", example: `{"argv":["tar","x"]}`},
-		{name: "mode", kind: "string", def: "wait", doc: "wait for the answers, or forget: answer as soon as the agents have the call, and nobody hears what becomes of it."},
+		{name: "mode", kind: "string", defaultValue: "wait", doc: "wait for the answers, or forget: answer as soon as the agents have the call, and nobody hears what becomes of it."},
 		{name: "sentinel", kind: "string", doc: "End the call when an agent sends or returns this JSON value, of at most 1 KiB.", example: "true"},
 		{name: "traceparent", in: "header", kind: "string", doc: "W3C trace context, given to the handler."},
 	}
@@ -94,73 +94,73 @@ func (a *API) callResource() resource {
 		tag: "calls", doc: "Have agents answer at once. A call is no job: nothing of it is recorded, it needs no leader, takes no slot, and ends with the request.",
 		routes: append(a.messageRoutes(), []route{
 			{
-				method: http.MethodPost, path: "/v1/agents/{id}/call/{type}", id: "callAgent", tag: "calls", permission: access.Submit,
+				method: http.MethodPost, path: "/v1/agents/{id}/call/{type}", operationID: "callAgent", tag: "calls", permission: access.Submit,
 				summary: "Have an agent's handler answer at once",
 				doc:     "The handler is the one for jobs of this type. The body is its payload: JSON or raw bytes, at most 1 MiB. It must match the schema of the type, if there is one. The answer is what it returns, as it is.",
-				params:  times, body: typeOf[job.JSON](), bodyTypes: []string{typeJSON, typeBinary, typeNDJSON}, optional: true,
-				answers: []answer{{status: http.StatusOK, doc: "What the handler has returned.", media: merged(streams, text{
-					typeJSON: "JSON, as the handler returned it.", typeBinary: "Raw bytes.",
+				params:  times, body: typeOf[job.JSON](), bodyTypes: []string{mediaJSON, mediaBinary, mediaNDJSON}, bodyOptional: true,
+				responses: []responseSpec{{status: http.StatusOK, doc: "What the handler has returned.", media: mergeMaps(streams, text{
+					mediaJSON: "JSON, as the handler returned it.", mediaBinary: "Raw bytes.",
 				})}},
-				refusals: refusals,
-				curl:     `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
-				handle:   a.callAgent,
+				errorStatuses: refusals,
+				curl:          `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
+				handle:        a.callAgent,
 			},
 			{
-				method: http.MethodPost, path: "/v1/call/{type}", id: "callAgents", tag: "calls", permission: access.Submit,
+				method: http.MethodPost, path: "/v1/call/{type}", operationID: "callAgents", tag: "calls", permission: access.Submit,
 				summary: "Have one, some or all agents answer at once",
 				doc:     "Of those that are connected, handle the type, and fit the selector. The answer says who has not answered.",
 				params: append([]param{
 					selectorParam,
-					{name: "target", kind: "string", def: "1", doc: "How many of them, taken at random: one, a number, a percentage such as 20%, or all.", example: "all"},
+					{name: "target", kind: "string", defaultValue: "1", doc: "How many of them, taken at random: one, a number, a percentage such as 20%, or all.", example: "all"},
 					{name: "enough", kind: "integer", doc: "End the call when so many have answered."},
 				}, times...),
-				body: typeOf[job.JSON](), bodyTypes: []string{typeJSON, typeBinary, typeNDJSON}, optional: true,
-				answers:  []answer{{status: http.StatusOK, doc: "What they have answered.", body: typeOf[CallResult](), media: streams}},
-				refusals: refusals,
-				curl:     `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
-				handle:   a.callAgents,
+				body: typeOf[job.JSON](), bodyTypes: []string{mediaJSON, mediaBinary, mediaNDJSON}, bodyOptional: true,
+				responses:     []responseSpec{{status: http.StatusOK, doc: "What they have answered.", body: typeOf[CallResult](), media: streams}},
+				errorStatuses: refusals,
+				curl:          `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
+				handle:        a.callAgents,
 			},
-			a.callLinesRoute(),
+			a.multiplexedCallsRoute(),
 		}...),
-		fields: fieldDocs{"CallAnswer": {"agent": "Who has answered."}, "CallPart": {"agent": "Who says it."}},
+		fieldDocs: fieldDocs{"CallAnswer": {"agent": "Who has answered."}, "CallPart": {"agent": "Who says it."}},
 	}
 }
 
-func merged(a, b map[string]string) map[string]string {
+func mergeMaps(a, b map[string]string) map[string]string {
 	all := maps.Clone(a)
 	maps.Copy(all, b)
 	return all
 }
 
-// calling is a call that is being made.
-type calling struct {
-	call     wire.Call
-	to       []*job.Agent
-	timeout  time.Duration
-	stall    time.Duration
-	enough   int
-	sentinel *sentinel
+// callRequest is a call that is being made.
+type callRequest struct {
+	call         wire.Call
+	agents       []*job.Agent
+	timeout      time.Duration
+	stallTimeout time.Duration
+	minReplies   int
+	sentinel     *sentinel
 	// input is what the caller sends meanwhile, nil for nothing: JSON values a line each, or bytes.
-	input  *agentconn.Input
-	values bool
-	// spare are agents that are as good as the one in to, should that not take the call.
-	spare []*job.Agent
+	input         *agentconn.Input
+	inputIsNDJSON bool
+	// fallbackAgents are agents that are as good as the one in to, should that not take the call.
+	fallbackAgents []*job.Agent
 }
 
 // readCall reads what both routes have in common.
-func (a *API) readCall(w *response, r *http.Request, q *query) (*calling, error) {
+func (a *API) readCall(w *response, r *http.Request, q *query) (*callRequest, error) {
 	typ, err := pathName(r, "type", "a type of jobs")
 	if err != nil {
 		return nil, err
 	}
-	c := &calling{call: wire.Call{Type: typ, Forget: q.forgets(), Traceparent: r.Header.Get("traceparent")}}
+	c := &callRequest{call: wire.Call{Type: typ, Forget: q.fireAndForget(), Traceparent: r.Header.Get("traceparent")}}
 	input := q.boolean("input", false)
-	most := defaultCallTime
+	most := defaultCallTimeout
 	if input {
-		most = inputTime
+		most = defaultInputTimeout
 	}
-	c.timeout = q.span("timeout", most)
-	c.stall = q.span("stall", 0)
+	c.timeout = q.duration("timeout", most)
+	c.stallTimeout = q.duration("stall", 0)
 	c.sentinel = q.sentinel()
 	if a.caller == nil {
 		return nil, job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
@@ -170,7 +170,7 @@ func (a *API) readCall(w *response, r *http.Request, q *query) (*calling, error)
 		if c.call.Forget {
 			q.fail("invalid_value", "mode", "is forget, which does not go with input")
 		}
-		err = c.readInput(r)
+		err = c.prepareInput(r)
 	} else {
 		err = a.readCallPayload(w, r, &c.call)
 	}
@@ -185,17 +185,17 @@ func (a *API) readCallPayload(w *response, r *http.Request, c *wire.Call) error 
 	if r.ContentLength == 0 {
 		return nil
 	}
-	media, err := contentType(r, typeJSON, typeBinary)
+	media, err := checkContentType(r, mediaJSON, mediaBinary)
 	if err != nil {
 		return err
 	}
-	b, err := a.read(w, r, job.MaxPayload)
+	b, err := a.readBody(w, r, job.MaxPayload)
 	if err != nil {
 		return err
 	}
 	defer a.buffers.put(b)
 	body := bytes.Clone(b.Bytes())
-	if media == typeBinary {
+	if media == mediaBinary {
 		c.PayloadBytes = body
 		return nil
 	}
@@ -211,7 +211,7 @@ func (a *API) callAgent(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	format, err := accept(r, typeJSON, typeBinary, typeNDJSON, typeSSE, typeText)
+	format, err := negotiate(r, mediaJSON, mediaBinary, mediaNDJSON, mediaSSE, mediaText)
 	if err != nil {
 		return err
 	}
@@ -222,19 +222,19 @@ func (a *API) callAgent(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	agent, err := a.machine.Agent(w.key(id))
+	agent, err := a.machine.Agent(w.namespacedKey(id))
 	if err != nil {
-		return unknownAgent(id, err)
+		return wrapAgentNotFound(id, err)
 	}
-	c.to = []*job.Agent{agent}
-	if format == typeJSON || format == typeBinary {
-		return a.answerOne(w, r, c)
+	c.agents = []*job.Agent{agent}
+	if format == mediaJSON || format == mediaBinary {
+		return a.writeSingleReply(w, r, c)
 	}
 	return a.streamCall(w, r, c, format)
 }
 
 func (a *API) callAgents(w *response, r *http.Request, q *query) error {
-	format, err := accept(r, typeJSON, typeNDJSON, typeSSE, typeText)
+	format, err := negotiate(r, mediaJSON, mediaNDJSON, mediaSSE, mediaText)
 	if err != nil {
 		return err
 	}
@@ -243,78 +243,78 @@ func (a *API) callAgents(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	s := q.selector()
-	c.enough = int(q.number("enough", 0, 1, 1<<20))
-	target, _ := q.text("target")
-	all := a.agentsIn(w.namespace)
-	fit, err := a.selected(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+	c.minReplies = int(q.integer("enough", 0, 1, 1<<20))
+	target, _ := q.string("target")
+	all := a.agentsInNamespace(w.namespace)
+	fit, err := a.selectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
 		handles := slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == c.call.Type })
 		return x.Status != job.AgentReady || !handles
 	}))
 	if err != nil {
 		return err
 	}
-	n := q.target(target, len(fit))
+	n := q.targetCount(target, len(fit))
 	if err := q.err(); err != nil {
 		return err
 	}
 	if len(fit) == 0 {
-		return a.noAgent(r.Context(), c.call.Type, s, all)
+		return a.errNoAgent(r.Context(), c.call.Type, s, all)
 	}
 	if n < len(fit) {
 		rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })
 	}
-	if c.to = fit[:n]; n == 1 {
-		c.spare = fit[1:]
+	if c.agents = fit[:n]; n == 1 {
+		c.fallbackAgents = fit[1:]
 	}
-	if format != typeJSON {
+	if format != mediaJSON {
 		return a.streamCall(w, r, c, format)
 	}
-	return a.gatherAnswers(w, r, c)
+	return a.collectReplies(w, r, c)
 }
 
-// ask makes a call and tells each what comes of it, but for the end. stop ends ctx.
-func (a *API) ask(ctx context.Context, stop context.CancelCauseFunc, c *calling, each func(p *CallPart) error) (CallEnd, error) {
+// executeCall makes a call and tells each what comes of it, but for the end. stop ends ctx.
+func (a *API) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *callRequest, each func(p *CallPart) error) (CallEnd, error) {
 	began := time.Now()
-	total := time.AfterFunc(c.timeout+callGrace, func() { stop(errCallTimedOut) })
+	total := time.AfterFunc(c.timeout+callGracePeriod, func() { stop(errCallTimedOut) })
 	defer total.Stop()
 	heard := func() {}
-	if c.stall > 0 {
-		stall := time.AfterFunc(c.stall, func() { stop(errStalled) })
+	if c.stallTimeout > 0 {
+		stall := time.AfterFunc(c.stallTimeout, func() { stop(errStalled) })
 		defer stall.Stop()
-		heard = func() { stall.Reset(c.stall) }
+		heard = func() { stall.Reset(c.stallTimeout) }
 	}
-	answered, again := make([]job.Key, 0, min(len(c.to), 1)), true
+	answered, again := make([]job.Key, 0, min(len(c.agents), 1)), true
 	var err error
 	for again {
 		again = false
-		err = a.caller.Ask(ctx, &agentconn.Request{To: c.to, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
+		err = a.caller.Ask(ctx, &agentconn.Request{To: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
 			heard()
 			if m.Reply != nil {
-				if again = len(c.spare) > 0 && untaken(m.Reply); again {
+				if again = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); again {
 					return nil
 				}
 				answered = append(answered, agent)
 			}
-			if err := each(partOf(agent, m, began)); err != nil {
+			if err := each(callPartFromMessage(agent, m, began)); err != nil {
 				return err
 			}
-			if c.sentinel.in(m) {
-				return errSentinel
+			if c.sentinel.matches(m) {
+				return errSentinelSeen
 			}
-			if c.enough > 0 && len(answered) >= c.enough {
-				return errEnough
+			if c.minReplies > 0 && len(answered) >= c.minReplies {
+				return errEnoughReplies
 			}
 			return nil
 		})
 		if again {
-			c.to, c.spare = c.spare[:1], c.spare[1:]
+			c.agents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
 		}
 	}
-	end := CallEnd{Reason: "answered", Asked: len(c.to), Silent: silent(c.to, answered)}
+	end := CallEnd{Reason: "answered", Asked: len(c.agents), Silent: unansweredAgents(c.agents, answered)}
 	switch {
-	case errors.Is(err, errEnough):
+	case errors.Is(err, errEnoughReplies):
 		end.Reason = "enough"
-	case errors.Is(err, errSentinel):
+	case errors.Is(err, errSentinelSeen):
 		end.Reason = "sentinel"
 	case errors.Is(err, errCallTimedOut):
 		end.Reason = "timeout"
@@ -326,8 +326,8 @@ func (a *API) ask(ctx context.Context, stop context.CancelCauseFunc, c *calling,
 	return end, nil
 }
 
-// silent are the ids of those that have not answered.
-func silent(asked []*job.Agent, answered []job.Key) (ids []string) {
+// unansweredAgents are the ids of those that have not answered.
+func unansweredAgents(asked []*job.Agent, answered []job.Key) (ids []string) {
 	if len(answered) == len(asked) {
 		return nil
 	}
@@ -344,12 +344,12 @@ func silent(asked []*job.Agent, answered []job.Key) (ids []string) {
 	return ids
 }
 
-// untaken reports whether an agent has not begun to answer, so that another one may.
-func untaken(r *wire.Reply) bool {
+// canTryAnotherAgent reports whether an agent has not begun to answer, so that another one may.
+func canTryAnotherAgent(r *wire.Reply) bool {
 	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining", "too_many_streams"}, r.Error.Kind)
 }
 
-func partOf(agent job.Key, m *wire.Message, began time.Time) *CallPart {
+func callPartFromMessage(agent job.Key, m *wire.Message, began time.Time) *CallPart {
 	_, id := agent.Split()
 	p := &CallPart{Agent: id}
 	if r := m.Reply; r != nil {
@@ -370,15 +370,15 @@ func partOf(agent job.Key, m *wire.Message, began time.Time) *CallPart {
 	return p
 }
 
-// answerOne answers with what the one agent returns, as it is. Parts of an answer are written
+// writeSingleReply answers with what the one agent returns, as it is. Parts of an answer are written
 // as they come: JSON a line each.
-func (a *API) answerOne(w *response, r *http.Request, c *calling) error {
-	ctx, end, stop, err := a.openCall(w, r, c.room())
+func (a *API) writeSingleReply(w *response, r *http.Request, c *callRequest) error {
+	ctx, end, stop, err := a.openCall(w, r, c.memoryNeeded())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.send(ctx, w, r, a.memory.Streams)
+	ctx, over := c.streamInput(ctx, w, r, a.memory.Streams)
 	defer over()
 	var last *CallAnswer
 	rc := http.NewResponseController(w.ResponseWriter)
@@ -392,19 +392,19 @@ func (a *API) answerOne(w *response, r *http.Request, c *calling) error {
 		if w.status == 0 {
 			switch h := w.Header(); {
 			case more && len(text) > 0:
-				h.Set("Content-Type", typeNDJSON)
+				h.Set("Content-Type", mediaNDJSON)
 			case len(raw) > 0:
-				h.Set("Content-Type", typeBinary)
+				h.Set("Content-Type", mediaBinary)
 			default:
-				h.Set("Content-Type", typeJSON)
+				h.Set("Content-Type", mediaJSON)
 			}
-			w.stream = more
+			w.streaming = more
 		}
 		if len(text) > 0 {
 			raw = append(slices.Clip([]byte(text)), '\n')
 		}
-		if more || len(raw) > socketBuffer {
-			_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
+		if more || len(raw) > socketBufferBytes {
+			_ = rc.SetWriteDeadline(time.Now().Add(responseTimeout))
 			limited = true
 		}
 		if _, err := w.Write(raw); err != nil {
@@ -415,7 +415,7 @@ func (a *API) answerOne(w *response, r *http.Request, c *calling) error {
 		}
 		return nil
 	}
-	how, err := a.ask(ctx, end, c, func(p *CallPart) error {
+	how, err := a.executeCall(ctx, end, c, func(p *CallPart) error {
 		if p.Answer != nil {
 			last = p.Answer
 			return nil
@@ -429,7 +429,7 @@ func (a *API) answerOne(w *response, r *http.Request, c *calling) error {
 		return nil // it was the last part that was written
 	}
 	if err == nil {
-		err = callFault(last, how)
+		err = callError(last, how)
 	}
 	switch {
 	case err != nil && w.status != 0:
@@ -442,10 +442,10 @@ func (a *API) answerOne(w *response, r *http.Request, c *calling) error {
 	return write(last.Result, last.ResultBytes, false)
 }
 
-// callFault returns why there is no answer, nil when there is one.
-func callFault(x *CallAnswer, end CallEnd) error {
+// callError returns why there is no answer, nil when there is one.
+func callError(x *CallAnswer, end CallEnd) error {
 	if x == nil {
-		return &fault{public: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), status: http.StatusGatewayTimeout}
+		return &httpError{cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), status: http.StatusGatewayTimeout}
 	}
 	if x.Outcome == job.OutcomeCompleted.String() {
 		return nil
@@ -463,35 +463,35 @@ func callFault(x *CallAnswer, end CallEnd) error {
 		return job.Errorf(job.NotFound, kind, "%s", message)
 	}
 	if x.Outcome == job.OutcomeTimedOut.String() {
-		return &fault{public: job.Errorf(job.Unknown, "call_timed_out", "%s", message), status: http.StatusGatewayTimeout}
+		return &httpError{cause: job.Errorf(job.Unknown, "call_timed_out", "%s", message), status: http.StatusGatewayTimeout}
 	}
-	return &fault{public: job.Errorf(job.Invalid, "handler_failed", "the handler has failed: %s: %s", kind, message), status: http.StatusBadGateway}
+	return &httpError{cause: job.Errorf(job.Invalid, "handler_failed", "the handler has failed: %s: %s", kind, message), status: http.StatusBadGateway}
 }
 
-// gatherAnswers answers with all that agents return.
-func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
-	ctx, end, stop, err := a.openCall(w, r, c.room())
+// collectReplies answers with all that agents return.
+func (a *API) collectReplies(w *response, r *http.Request, c *callRequest) error {
+	ctx, end, stop, err := a.openCall(w, r, c.memoryNeeded())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.send(ctx, w, r, a.memory.Streams)
+	ctx, over := c.streamInput(ctx, w, r, a.memory.Streams)
 	defer over()
 	res, size := CallResult{Answers: []CallAnswer{}}, 0
-	var held int64 // of Streams, in addition to callStream
+	var held int64 // of Streams, in addition to callBaseBytes
 	defer func() { a.memory.Streams.Release(held) }()
-	if res.CallEnd, err = a.ask(ctx, end, c, func(p *CallPart) error {
+	if res.CallEnd, err = a.executeCall(ctx, end, c, func(p *CallPart) error {
 		if p.Answer == nil {
 			return nil
 		}
-		size += failureSize(p.Answer.Error)
-		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxAnswers {
-			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxAnswers).WithHint("take them as they come, with Accept: %s", typeNDJSON)
+		size += failureJSONSize(p.Answer.Error)
+		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxCollectedReplyBytes {
+			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxCollectedReplyBytes).WithHint("take them as they come, with Accept: %s", mediaNDJSON)
 		}
-		if more := int64(size) - callStream - held; more > 0 {
+		if more := int64(size) - callBaseBytes - held; more > 0 {
 			// Not a 429, which clients retry: the handlers have already run.
 			if !a.memory.Streams.Acquire(more) {
-				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", typeNDJSON)
+				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", mediaNDJSON)
 			}
 			held += more
 		}
@@ -500,34 +500,34 @@ func (a *API) gatherAnswers(w *response, r *http.Request, c *calling) error {
 	}); err != nil {
 		return err
 	}
-	if err := w.reserveAnswer(r, size); err != nil {
+	if err := w.reserveResponse(r, size); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, &res)
+	return a.writeJSON(w, http.StatusOK, &res)
 }
 
 // streamCall answers with everything as it comes.
-func (a *API) streamCall(w *response, r *http.Request, c *calling, format string) error {
+func (a *API) streamCall(w *response, r *http.Request, c *callRequest, format string) error {
 	// Starting the stream releases the memory for the body, but the call keeps its payload.
-	ctx, end, stop, err := a.openCall(w, r, c.room()+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
+	ctx, end, stop, err := a.openCall(w, r, c.memoryNeeded()+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.send(ctx, w, r, a.memory.Streams)
+	ctx, over := c.streamInput(ctx, w, r, a.memory.Streams)
 	defer over()
 	s := newStream(w, r, format)
 	if s == nil {
 		return nil
 	}
-	how, err := a.ask(ctx, end, c, func(p *CallPart) error {
-		if err := s.event("", p.name(), p); err != nil {
+	how, err := a.executeCall(ctx, end, c, func(p *CallPart) error {
+		if err := s.event("", p.eventName(), p); err != nil {
 			return err
 		}
 		return s.flush()
 	})
 	if err != nil {
-		a.fail(ctx, s, err)
+		a.failStream(ctx, s, err)
 		return nil
 	}
 	if err := s.event("", "end", &CallPart{End: &how}); err != nil {
@@ -537,8 +537,8 @@ func (a *API) streamCall(w *response, r *http.Request, c *calling, format string
 	return nil
 }
 
-// name is that of its event.
-func (p *CallPart) name() string {
+// eventName is that of its event.
+func (p *CallPart) eventName() string {
 	switch {
 	case p.Line != nil:
 		return "line"
@@ -571,5 +571,5 @@ func (p *CallPart) String() string {
 	default:
 		text = string(p.Data) + string(p.DataBytes)
 	}
-	return p.Agent + ": " + oneLine(text)
+	return p.Agent + ": " + escapeNewlines(text)
 }

@@ -62,11 +62,11 @@ func (c *testCaller) Ask(ctx context.Context, req *agentconn.Request, tell func(
 	return context.Cause(ctx)
 }
 
-func callBundle(t *testing.T) *testBundle { return callBundleIn(t, Room{}) }
+func newCallTestAPI(t *testing.T) *testAPI { return newCallTestAPIWithMemory(t, MemoryBudget{}) }
 
-func callBundleIn(t *testing.T, room Room) *testBundle {
+func newCallTestAPIWithMemory(t *testing.T, room MemoryBudget) *testAPI {
 	t.Helper()
-	b := setup(t, func(c *Config) { c.Caller, c.Room = new(testCaller), room })
+	b := newTestAPI(t, func(c *Config) { c.Caller, c.Memory = new(testCaller), room })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var can []job.Capability
 		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent"} {
@@ -82,18 +82,18 @@ func callBundleIn(t *testing.T, room Room) *testBundle {
 
 func TestCallAgent(t *testing.T) {
 	t.Parallel()
-	b := callBundle(t)
+	b := newCallTestAPI(t)
 	const at = "/v1/agents/a1/call/"
-	if r := b.send("POST", at+"echo", `{"a": 1}`).want(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
+	if r := b.send("POST", at+"echo", `{"a": 1}`).wantStatus(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.send("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").want(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
+	if r := b.send("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").wantStatus(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.send("POST", at+"parts", `3`).want(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
+	if r := b.send("POST", at+"parts", `3`).wantStatus(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.send("POST", at+"parts?sentinel=2", `3`).want(200); string(r.body) != "1\n2\n" {
+	if r := b.send("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
 		t.Errorf("up to the sentinel: %q", r.body)
 	}
 	b.send("POST", at+"echo?sentinel=done", `1`).problem(http.StatusBadRequest, "invalid_value")
@@ -103,16 +103,16 @@ func TestCallAgent(t *testing.T) {
 	b.send("POST", at+"echo", `{`).problem(http.StatusBadRequest, "invalid_json")
 	b.send("POST", at+"echo?timeout=2d", `1`).problem(http.StatusBadRequest, "invalid_value")
 	b.send("POST", "/v1/agents/nobody/call/echo", `1`).problem(http.StatusNotFound, "agent_not_found")
-	b.send("POST", at+"silent?timeout=1ms", `1`).want(200)
+	b.send("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
 	b.send("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).problem(http.StatusGatewayTimeout, "call_timed_out")
 }
 
 func TestCallAgents(t *testing.T) {
 	t.Parallel()
-	b := callBundle(t)
+	b := newCallTestAPI(t)
 	ask := func(query string) (res CallResult, who []string) {
 		t.Helper()
-		if err := json.Unmarshal(b.send("POST", "/v1/call/"+query, `1`).want(200).body, &res); err != nil {
+		if err := json.Unmarshal(b.send("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
 			t.Fatal(err)
 		}
 		for _, x := range res.Answers {
@@ -150,14 +150,14 @@ func TestCallAgents(t *testing.T) {
 	if res, who := ask("echo?target=50%25"); res.Asked != 2 || len(who) != 2 {
 		t.Errorf("half of three: %+v", res)
 	}
-	r := b.send("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").want(200)
+	r := b.send("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
 	var names []string
 	for line := range strings.Lines(string(r.body)) {
 		var p CallPart
 		if err := json.Unmarshal([]byte(line), &p); err != nil {
 			t.Fatal(err)
 		}
-		names = append(names, p.name())
+		names = append(names, p.eventName())
 	}
 	if got := strings.Join(names, " "); got != "line data data answer end" {
 		t.Errorf("streamed: %s", got)
@@ -180,10 +180,10 @@ func TestCallAgents(t *testing.T) {
 
 func TestCollectedRepliesUseStreamMemory(t *testing.T) {
 	t.Parallel()
-	b := callBundleIn(t, Room{Streams: memory.NewPool("streams", 5*callStream)})
-	payload := `"` + strings.Repeat("x", 2*callStream) + `"`
+	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callBaseBytes)})
+	payload := `"` + strings.Repeat("x", 2*callBaseBytes) + `"`
 	b.post("/v1/call/echo?target=all", payload).problem(413, "too_large")
-	b.post("/v1/call/echo?target=2", payload).want(200)
+	b.post("/v1/call/echo?target=2", payload).wantStatus(200)
 }
 
 // busyCaller rejects the first calls as a node without capacity does.
@@ -203,7 +203,7 @@ func (c *busyCaller) Ask(ctx context.Context, req *agentconn.Request, tell func(
 func TestCallStepWaitsForCapacity(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := callBundle(t)
+		b := newCallTestAPI(t)
 		busy := &busyCaller{Caller: b.caller, rejections: 10}
 		b.caller = busy
 		call := &workflow.Call{Type: "echo", Agents: "id=a1", Payload: job.JSON("7"), Timeout: job.Minute}

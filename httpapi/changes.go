@@ -28,28 +28,28 @@ type Changes struct {
 }
 
 const (
-	// mostChanged is how many resources of a kind a message names.
-	mostChanged = 200
-	// changesPause is between two looks at the feed while much happens: short enough for the events to be in memory.
-	changesPause = 50 * time.Millisecond
-	// manyEvents is how many events come at once when there are more behind them.
-	manyEvents = 256
-	// changesAlive is how often there is a message when nothing happens.
-	changesAlive = 5 * time.Second
+	// maxChangedPerKind is how many resources of a kind a message names.
+	maxChangedPerKind = 200
+	// changesPollInterval is between two looks at the feed while much happens: short enough for the events to be in memory.
+	changesPollInterval = 50 * time.Millisecond
+	// backlogThreshold is how many events come at once when there are more behind them.
+	backlogThreshold = 256
+	// changesKeepAlive is how often there is a message when nothing happens.
+	changesKeepAlive = 5 * time.Second
 )
 
 func (a *API) changesRoute() route {
 	return route{
-		method: http.MethodGet, path: "/v1/changes", id: "followChanges", tag: "events", permission: access.View,
+		method: http.MethodGet, path: "/v1/changes", operationID: "followChanges", tag: "events", permission: access.View,
 		summary: "Follow what changes, summed up",
 		doc:     "For pages that show things: at most one message in each period, which names what has changed and counts the events. The first one comes at once, with nothing in it; then it tells what happens next, and comes every five seconds at least, so that a listener knows how old it is what it shows. After a reconnect everything may have changed. As JSON it is one message, without changes.",
 		params: []param{
 			{name: "namespace", kind: "string", doc: "Only what is of this namespace, or of the whole cluster."},
-			{name: "every", kind: "duration", def: "1s", doc: "The period, 100ms to 1m."},
+			{name: "every", kind: "duration", defaultValue: "1s", doc: "The period, 100ms to 1m."},
 		},
-		answers: []answer{{
+		responses: []responseSpec{{
 			status: http.StatusOK, doc: "The changes.", body: typeOf[Changes](),
-			media: map[string]string{typeSSE: "One server-sent event for each message: event = changes.", typeNDJSON: "One message on each line."},
+			media: map[string]string{mediaSSE: "One server-sent event for each message: event = changes.", mediaNDJSON: "One message on each line."},
 		}},
 		curl:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?every=2s"`,
 		handle: a.followChanges,
@@ -57,27 +57,27 @@ func (a *API) changesRoute() route {
 }
 
 func (a *API) followChanges(w *response, r *http.Request, q *query) error {
-	format, err := accept(r, typeJSON, typeSSE, typeNDJSON)
+	format, err := negotiate(r, mediaJSON, mediaSSE, mediaNDJSON)
 	if err != nil {
 		return err
 	}
-	namespace, _ := q.text("namespace")
+	namespace, _ := q.string("namespace")
 	every := time.Second
-	if text, ok := q.text("every"); ok {
+	if text, ok := q.string("every"); ok {
 		d, err := job.ParseDuration(text)
 		if every = d.Duration(); err != nil || every < 100*time.Millisecond || every > time.Minute {
-			q.fail("invalid_value", "every", "%q is no duration from 100ms to 1m", clip(text))
+			q.fail("invalid_value", "every", "%q is no duration from 100ms to 1m", truncate(text))
 		}
 	}
 	if err := q.err(); err != nil {
 		return err
 	}
 	// Before the answer begins: what happens after that is in it.
-	sum := &changes{namespace: namespace, sub: a.machine.SubscribeLight(a.machine.LastEvent())}
-	if format == typeJSON {
-		return a.reply(w, http.StatusOK, a.changesNow(sum))
+	sum := &changeAggregator{namespace: namespace, sub: a.machine.SubscribeLight(a.machine.LastEvent())}
+	if format == mediaJSON {
+		return a.writeJSON(w, http.StatusOK, a.changesMessage(sum))
 	}
-	ctx, stop, err := a.openStream(w, r, streamRoom)
+	ctx, stop, err := a.openStream(w, r, streamMemory)
 	if err != nil {
 		return err
 	}
@@ -90,21 +90,21 @@ func (a *API) followChanges(w *response, r *http.Request, q *query) error {
 	if s == nil {
 		return nil
 	}
-	s.retry()
-	if err := a.sumUp(ctx, s, sum, every); err != nil {
-		a.fail(ctx, s, err)
+	s.sendRetryHint()
+	if err := a.streamChanges(ctx, s, sum, every); err != nil {
+		a.failStream(ctx, s, err)
 	}
 	return nil
 }
 
-// sumUp sends what the feed says, until ctx ends: at once when nothing was sent for a period.
-func (a *API) sumUp(ctx context.Context, s *stream, sum *changes, every time.Duration) error {
+// streamChanges sends what the feed says, until ctx ends: at once when nothing was sent for a period.
+func (a *API) streamChanges(ctx context.Context, s *stream, sum *changeAggregator, every time.Duration) error {
 	// The first one comes at once: the listener knows by it that it is connected, and who leads.
 	if err := a.sendChanges(s, sum); err != nil {
 		return err
 	}
 	for next := time.Now(); ; {
-		if sum.any() && !time.Now().Before(next) || time.Since(next) >= changesAlive-every {
+		if sum.hasChanges() && !time.Now().Before(next) || time.Since(next) >= changesKeepAlive-every {
 			next = time.Now().Add(every)
 			// A client that reloads a list because of this message must find the changes in it.
 			if err := a.machine.WaitFlushed(ctx); ctx.Err() != nil {
@@ -116,54 +116,54 @@ func (a *API) sumUp(ctx context.Context, s *stream, sum *changes, every time.Dur
 				return err
 			}
 		}
-		until := next.Add(changesAlive - every)
-		if sum.any() {
+		until := next.Add(changesKeepAlive - every)
+		if sum.hasChanges() {
 			until = next
 		}
-		if err := sum.read(ctx, until); err != nil || ctx.Err() != nil {
+		if err := sum.readEvents(ctx, until); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-func (a *API) sendChanges(s *stream, sum *changes) error {
-	if err := s.event("", "changes", a.changesNow(sum)); err != nil {
+func (a *API) sendChanges(s *stream, sum *changeAggregator) error {
+	if err := s.event("", "changes", a.changesMessage(sum)); err != nil {
 		return err
 	}
 	return s.flush()
 }
 
-// changesNow is the message for what was gathered.
-func (a *API) changesNow(sum *changes) *Changes {
-	m := sum.take()
+// changesMessage is the message for what was gathered.
+func (a *API) changesMessage(sum *changeAggregator) *Changes {
+	m := sum.flush()
 	m.At, m.Leader = job.TimeOf(time.Now()), a.node.Status().Leader
 	m.Index, _ = a.machine.Applied()
 	return m
 }
 
-// changes gathers what events are about.
-type changes struct {
-	namespace string // "" for all
-	sub       *fsm.Subscription
-	types     [256]int64
-	kinds     map[string]*changed
-	// behind means that there are probably more events already.
-	behind bool
+// changeAggregator gathers what events are about.
+type changeAggregator struct {
+	namespace     string // "" for all
+	sub           *fsm.Subscription
+	countsByType  [256]int64
+	changedByKind map[string]*changedSet
+	// hasBacklog means that there are probably more events already.
+	hasBacklog bool
 }
 
-// changed are resources of one kind.
-type changed struct {
-	keys  map[string]struct{}
-	order []string
-	more  bool
+// changedSet are resources of one kind.
+type changedSet struct {
+	keys      map[string]struct{}
+	order     []string
+	truncated bool
 }
 
-func (c *changes) any() bool { return len(c.kinds) > 0 }
+func (c *changeAggregator) hasChanges() bool { return len(c.changedByKind) > 0 }
 
-// read adds the events that come next. Without any it returns at the given time.
-func (c *changes) read(ctx context.Context, until time.Time) error {
-	if c.any() && !c.behind {
-		pause := time.NewTimer(min(changesPause, time.Until(until)))
+// readEvents adds the events that come next. Without any it returns at the given time.
+func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) error {
+	if c.hasChanges() && !c.hasBacklog {
+		pause := time.NewTimer(min(changesPollInterval, time.Until(until)))
 		defer pause.Stop()
 		select {
 		case <-pause.C:
@@ -182,24 +182,24 @@ func (c *changes) read(ctx context.Context, until time.Time) error {
 	for i := range events {
 		c.add(&events[i])
 	}
-	c.behind = len(events) >= manyEvents
+	c.hasBacklog = len(events) >= backlogThreshold
 	return nil
 }
 
-func (c *changes) add(e *job.Event) {
+func (c *changeAggregator) add(e *job.Event) {
 	if c.namespace != "" && e.Subject.Namespace != "" && e.Subject.Namespace != c.namespace {
 		return
 	}
-	c.types[e.Type]++
-	if c.kinds == nil {
-		c.kinds = map[string]*changed{}
+	c.countsByType[e.Type]++
+	if c.changedByKind == nil {
+		c.changedByKind = map[string]*changedSet{}
 	}
-	of := c.kinds[e.Subject.Kind]
+	of := c.changedByKind[e.Subject.Kind]
 	if of == nil {
-		of = &changed{keys: map[string]struct{}{}}
-		c.kinds[e.Subject.Kind] = of
+		of = &changedSet{keys: map[string]struct{}{}}
+		c.changedByKind[e.Subject.Kind] = of
 	}
-	if of.more {
+	if of.truncated {
 		return
 	}
 	key := e.Subject.Name // that of a run is its workflow's
@@ -209,27 +209,27 @@ func (c *changes) add(e *job.Event) {
 	if _, known := of.keys[key]; known {
 		return
 	}
-	if of.more = len(of.order) == mostChanged; !of.more {
+	if of.truncated = len(of.order) == maxChangedPerKind; !of.truncated {
 		of.keys[key] = struct{}{}
 		of.order = append(of.order, key)
 	}
 }
 
-// take returns what was gathered, and begins anew.
-func (c *changes) take() *Changes {
+// flush returns what was gathered, and begins anew.
+func (c *changeAggregator) flush() *Changes {
 	m := &Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
-	for t, n := range c.types {
+	for t, n := range c.countsByType {
 		if n > 0 {
 			m.Events[job.EventType(t).String()] = n //nolint:gosec // an index of 256
 		}
 	}
-	for kind, of := range c.kinds {
+	for kind, of := range c.changedByKind {
 		m.Changed[kind] = of.order
-		if of.more {
+		if of.truncated {
 			m.Partial = append(m.Partial, kind)
 		}
 	}
 	slices.Sort(m.Partial)
-	*c = changes{namespace: c.namespace, sub: c.sub, behind: c.behind}
+	*c = changeAggregator{namespace: c.namespace, sub: c.sub, hasBacklog: c.hasBacklog}
 	return m
 }

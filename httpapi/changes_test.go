@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// followed opens the stream of changes, and returns what reads its next message.
-func followed(b *testBundle, target string) func() Changes {
+// openChangesStream opens the stream of changes, and returns what reads its next message.
+func openChangesStream(b *testAPI, target string) func() Changes {
 	b.t.Helper()
 	server := httptest.NewServer(b)
 	b.t.Cleanup(server.Close)
@@ -25,7 +25,7 @@ func followed(b *testBundle, target string) func() Changes {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	r.Header.Set("Accept", typeNDJSON)
+	r.Header.Set("Accept", mediaNDJSON)
 	answer, err := server.Client().Do(r)
 	if err != nil {
 		b.t.Fatal(err)
@@ -44,8 +44,8 @@ func followed(b *testBundle, target string) func() Changes {
 	}
 }
 
-// gathered adds messages up until done is content: how many there are depends on the clock.
-func gathered(next func() Changes, done func(sum *Changes) bool) *Changes {
+// collectChanges adds messages up until done is content: how many there are depends on the clock.
+func collectChanges(next func() Changes, done func(sum *Changes) bool) *Changes {
 	sum := &Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
 	for !done(sum) {
 		c := next()
@@ -62,13 +62,13 @@ func gathered(next func() Changes, done func(sum *Changes) bool) *Changes {
 
 func TestChanges(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.propose(&command.SetNamespace{Name: "team-a"})
-	next := followed(b, "/v1/changes?every=100ms&namespace=default")
+	next := openChangesStream(b, "/v1/changes?every=100ms&namespace=default")
 	id := b.submit()
-	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).want(201)
+	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
 	b.finish(id, b.dispatch(id), job.Completed)
-	sum := gathered(next, func(sum *Changes) bool { return sum.Events["job.completed"] > 0 })
+	sum := collectChanges(next, func(sum *Changes) bool { return sum.Events["job.completed"] > 0 })
 	if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
 		t.Errorf("the changes are %+v", sum)
 	}
@@ -81,7 +81,7 @@ func TestChanges(t *testing.T) {
 // message, so a message that came before the flush left the list out of date indefinitely.
 func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	t.Parallel()
-	b := setupMachine(t, fsm.Config{FlushEvery: 400 * time.Millisecond})
+	b := newTestAPIWithMachine(t, fsm.Config{FlushEvery: 400 * time.Millisecond})
 	expectListed := func(when string, id job.ID) {
 		t.Helper()
 		jobs, _, err := b.node.machine.Jobs(t.Context(), fsm.JobFilter{}, 0, 1)
@@ -91,38 +91,38 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	}
 	b.submit()
 	id := b.submit()
-	next := followed(b, "/v1/changes?every=100ms")
+	next := openChangesStream(b, "/v1/changes?every=100ms")
 	expectListed("when the stream opened", id)
 	id = b.submit()
-	gathered(next, func(sum *Changes) bool { return sum.Events["job.submitted"] > 0 })
+	collectChanges(next, func(sum *Changes) bool { return sum.Events["job.submitted"] > 0 })
 	expectListed("after the message", id)
 }
 
-// TestChanges_names_a_bounded_number: a message stays small however much happens.
-func TestChanges_names_a_bounded_number(t *testing.T) {
+// TestChangesAreTruncated: a message stays small however much happens.
+func TestChangesAreTruncated(t *testing.T) {
 	t.Parallel()
-	c := &changes{}
-	for id := range job.ID(3 * mostChanged) {
+	c := &changeAggregator{}
+	for id := range job.ID(3 * maxChangedPerKind) {
 		c.add(&job.Event{Type: job.JobSubmitted, Subject: job.Subject{Kind: job.KindJob, ID: id + 1}})
 	}
 	c.add(&job.Event{Type: job.QueuePaused, Subject: job.Subject{Kind: job.KindQueue, Name: "mail"}})
 	c.add(&job.Event{Type: job.RunEnded, Subject: job.Subject{Kind: job.KindRun, Name: "nightly", ID: 7}})
-	m := c.take()
+	m := c.flush()
 	if !slices.Equal(m.Changed["queue"], []string{"mail"}) || !slices.Equal(m.Changed["run"], []string{"7"}) {
 		t.Errorf("changed are %v and %v", m.Changed["queue"], m.Changed["run"])
 	}
-	if len(m.Changed["job"]) != mostChanged || !slices.Equal(m.Partial, []string{"job"}) || m.Events["job.submitted"] != 3*mostChanged {
+	if len(m.Changed["job"]) != maxChangedPerKind || !slices.Equal(m.Partial, []string{"job"}) || m.Events["job.submitted"] != 3*maxChangedPerKind {
 		t.Errorf("%d jobs are named, partial is %v, events are %v", len(m.Changed["job"]), m.Partial, m.Events)
 	}
-	if c.any() {
+	if c.hasChanges() {
 		t.Error("what was taken is there still")
 	}
 }
 
-func TestChanges_refuses(t *testing.T) {
+func TestChangesRejectsBadParameters(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.get("/v1/changes", "Accept", "text/csv").problem(406, "not_acceptable")
-	b.get("/v1/changes").want(200)
-	b.get("/v1/changes?every=1ms", "Accept", typeSSE).problem(400, "invalid_value")
+	b.get("/v1/changes").wantStatus(200)
+	b.get("/v1/changes?every=1ms", "Accept", mediaSSE).problem(400, "invalid_value")
 }

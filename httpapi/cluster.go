@@ -15,7 +15,7 @@ import (
 
 // Cluster is what the API needs of the nodes together. Its errors that clients may
 // see are *job.Error. A node alone has one too: for it there are backups, snapshots
-// and verification, and ErrAlone for the rest.
+// and verification, and ErrStandalone for the rest.
 type Cluster interface {
 	// Members are the servers as the leader sees them.
 	Members(ctx context.Context) ([]cluster.Member, error)
@@ -40,8 +40,8 @@ type Cluster interface {
 	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
 }
 
-// ErrAlone is the answer of a node without others to what needs others.
-var ErrAlone = &job.Error{
+// ErrStandalone is the answer of a node without others to what needs others.
+var ErrStandalone = &job.Error{
 	Kind: job.Conflict, Code: "node_alone",
 	Message: "this node is alone: it was started without --cluster",
 	Hint:    "start it with --cluster HOST:PORT and --cluster-key-file FILE to let other nodes join",
@@ -49,10 +49,10 @@ var ErrAlone = &job.Error{
 
 // The limits on how long a request to the cluster may take.
 const (
-	membersTime  = 5 * time.Second // more than a leader is given to answer
-	changeTime   = 30 * time.Second
-	snapshotTime = 2 * time.Minute
-	verifyTime   = 10 * time.Minute
+	membersTimeout    = 5 * time.Second // more than a leader is given to answer
+	membershipTimeout = 30 * time.Second
+	snapshotTimeout   = 2 * time.Minute
+	verifyTimeout     = 10 * time.Minute
 )
 
 // ClusterInfo is how the cluster looks from this node.
@@ -81,7 +81,7 @@ type ClusterInfo struct {
 	Anomalies    int    `json:"anomalies,omitempty" doc:"Only in the response to a restore: the number of anomalies in the backup. POST /v1/cluster/verify lists those that remain, with repairs."`
 }
 
-func clusterInfo(version string, st cluster.Status) *ClusterInfo {
+func newClusterInfo(version string, st cluster.Status) *ClusterInfo {
 	return &ClusterInfo{
 		ClusterID: st.ClusterID, Version: version, Node: st.ID, Leader: st.Leader, State: st.State, Term: st.Term,
 		Commit: st.Commit, Applied: st.Applied, Synced: st.Synced, Snapshot: st.Snapshot,
@@ -129,7 +129,7 @@ func (a *API) clusterResource() resource {
 		clusterwide: true,
 		tag:         "cluster", doc: "The nodes together: members, leadership, backups.",
 		routes: a.clusterRoutes(),
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Server": {
 				"id":      "The node's id, the same for ever.",
 				"address": "Where the other nodes reach it.",
@@ -182,89 +182,89 @@ func (a *API) clusterResource() resource {
 }
 
 func (a *API) clusterRoutes() []route {
-	info := func(doc string) []answer {
-		return []answer{{status: http.StatusOK, doc: doc, body: typeOf[ClusterInfo]()}}
+	info := func(doc string) []responseSpec {
+		return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[ClusterInfo]()}}
 	}
 	return append([]route{
 		{
-			method: http.MethodGet, path: "/v1/cluster", id: "getCluster", tag: "cluster", permission: access.View, always: true,
-			summary: "Get how the cluster looks from this node",
-			doc:     "It answers without a leader too.",
-			answers: info("This node and the members of the cluster."),
-			curl:    `$ORRERY/v1/cluster`,
+			method: http.MethodGet, path: "/v1/cluster", operationID: "getCluster", tag: "cluster", permission: access.View, servedWithoutCluster: true,
+			summary:   "Get how the cluster looks from this node",
+			doc:       "It answers without a leader too.",
+			responses: info("This node and the members of the cluster."),
+			curl:      `$ORRERY/v1/cluster`,
 			handle: func(w *response, r *http.Request, _ *query) error {
-				if _, err := accept(r, typeJSON); err != nil {
+				if _, err := negotiate(r, mediaJSON); err != nil {
 					return err
 				}
-				return a.replyCluster(w, r)
+				return a.writeClusterInfo(w, r)
 			},
 		},
 		{
-			method: http.MethodPost, path: "/v1/cluster/join", id: "joinCluster", tag: "cluster", permission: access.Admin, always: true,
-			summary: "Tell this node of another one",
-			doc:     "The two find each other and all that either knows. One that has never been in a cluster joins that of the other: it gets a copy of the database first and its vote when it has caught up. Clusters are never merged.",
-			body:    typeOf[JoinRequest](),
-			answers: info("The other node has answered."), refusals: []int{http.StatusConflict, http.StatusServiceUnavailable},
+			method: http.MethodPost, path: "/v1/cluster/join", operationID: "joinCluster", tag: "cluster", permission: access.Admin, servedWithoutCluster: true,
+			summary:   "Tell this node of another one",
+			doc:       "The two find each other and all that either knows. One that has never been in a cluster joins that of the other: it gets a copy of the database first and its vote when it has caught up. Clusters are never merged.",
+			body:      typeOf[JoinRequest](),
+			responses: info("The other node has answered."), errorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
 			curl:   `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
 			handle: a.joinCluster,
 		},
 		{
-			method: http.MethodPost, path: "/v1/cluster/remove", id: "removeMember", tag: "cluster", permission: access.Admin,
-			summary: "Take a server out of the cluster",
-			doc:     "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
-			body:    typeOf[RemoveRequest](),
-			answers: info("The server is no member any more."), refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			method: http.MethodPost, path: "/v1/cluster/remove", operationID: "removeMember", tag: "cluster", permission: access.Admin,
+			summary:   "Take a server out of the cluster",
+			doc:       "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
+			body:      typeOf[RemoveRequest](),
+			responses: info("The server is no member any more."), errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			curl:   `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
 			handle: a.removeMember,
 		},
 		{
-			method: http.MethodPost, path: "/v1/cluster/transfer", id: "transferLeadership", tag: "cluster", permission: access.Admin,
+			method: http.MethodPost, path: "/v1/cluster/transfer", operationID: "transferLeadership", tag: "cluster", permission: access.Admin,
 			summary: "Make another server the leader",
-			body:    typeOf[TransferRequest](), optional: true,
-			answers:  []answer{{status: http.StatusOK, doc: "Another server leads.", body: typeOf[TransferAnswer]()}},
-			refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			curl:     `-X POST $ORRERY/v1/cluster/transfer`,
-			handle:   a.transferLeadership,
+			body:    typeOf[TransferRequest](), bodyOptional: true,
+			responses:     []responseSpec{{status: http.StatusOK, doc: "Another server leads.", body: typeOf[TransferAnswer]()}},
+			errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			curl:          `-X POST $ORRERY/v1/cluster/transfer`,
+			handle:        a.transferLeadership,
 		},
 		{
-			method: http.MethodPost, path: "/v1/cluster/drain", id: "drainNode", tag: "cluster", permission: access.Admin,
-			summary: "Let a node give its agents away",
-			doc:     "Its agents connect to other nodes and keep what they run; it takes no new ones and is not ready (/readyz) until the draining ends. It stays a member and keeps its vote.",
-			body:    typeOf[DrainRequest](),
-			answers: info("The node is told."), refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			method: http.MethodPost, path: "/v1/cluster/drain", operationID: "drainNode", tag: "cluster", permission: access.Admin,
+			summary:   "Let a node give its agents away",
+			doc:       "Its agents connect to other nodes and keep what they run; it takes no new ones and is not ready (/readyz) until the draining ends. It stays a member and keeps its vote.",
+			body:      typeOf[DrainRequest](),
+			responses: info("The node is told."), errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			curl:   `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
 			handle: a.drainNode,
 		},
 		{
-			method: http.MethodPost, path: "/v1/cluster/verify", id: "verifyCluster", tag: "cluster", permission: access.Admin,
-			summary: "Compare the rows of all servers",
-			doc:     "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
-			answers: []answer{{status: http.StatusOK, doc: "What the comparison gave. Look at equal.", body: typeOf[cluster.Verification]()}}, refusals: []int{http.StatusServiceUnavailable},
+			method: http.MethodPost, path: "/v1/cluster/verify", operationID: "verifyCluster", tag: "cluster", permission: access.Admin,
+			summary:   "Compare the rows of all servers",
+			doc:       "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
+			responses: []responseSpec{{status: http.StatusOK, doc: "What the comparison gave. Look at equal.", body: typeOf[cluster.Verification]()}}, errorStatuses: []int{http.StatusServiceUnavailable},
 			curl:   `-X POST $ORRERY/v1/cluster/verify`,
 			handle: a.verifyCluster,
 		},
 		{
-			method: http.MethodPost, path: "/v1/cluster/snapshot", id: "takeSnapshot", tag: "cluster", permission: access.Admin,
-			summary: "Sync the database of this node and cut its log",
-			doc:     "A node does this by itself; before it is stopped for long, it makes its log short.",
-			answers: []answer{{status: http.StatusOK, doc: "The marker is set.", body: typeOf[SnapshotAnswer]()}},
-			curl:    `-X POST $ORRERY/v1/cluster/snapshot`,
-			handle:  a.takeSnapshot,
+			method: http.MethodPost, path: "/v1/cluster/snapshot", operationID: "takeSnapshot", tag: "cluster", permission: access.Admin,
+			summary:   "Sync the database of this node and cut its log",
+			doc:       "A node does this by itself; before it is stopped for long, it makes its log short.",
+			responses: []responseSpec{{status: http.StatusOK, doc: "The marker is set.", body: typeOf[SnapshotAnswer]()}},
+			curl:      `-X POST $ORRERY/v1/cluster/snapshot`,
+			handle:    a.takeSnapshot,
 		},
 	}, a.backupRoutes()...)
 }
 
-// nodes is the cluster to be asked.
-func (a *API) nodes() (Cluster, error) {
+// requireCluster is the cluster to be asked.
+func (a *API) requireCluster() (Cluster, error) {
 	if a.cluster == nil {
-		return nil, ErrAlone
+		return nil, ErrStandalone
 	}
 	return a.cluster, nil
 }
 
-// replyCluster answers with how the cluster looks from here now.
-func (a *API) replyCluster(w *response, r *http.Request) error {
-	return a.reply(w, http.StatusOK, a.describeCluster(w, r))
+// writeClusterInfo answers with how the cluster looks from here now.
+func (a *API) writeClusterInfo(w *response, r *http.Request) error {
+	return a.writeJSON(w, http.StatusOK, a.describeCluster(w, r))
 }
 
 // describeCluster returns this node's view of the cluster and sets the index header.
@@ -272,55 +272,55 @@ func (a *API) describeCluster(w *response, r *http.Request) *ClusterInfo {
 	var members []cluster.Member
 	var err error
 	if a.cluster != nil {
-		ctx, cancel := context.WithTimeout(r.Context(), membersTime)
+		ctx, cancel := context.WithTimeout(r.Context(), membersTimeout)
 		defer cancel()
 		members, err = a.cluster.Members(ctx)
 	}
 	// This node is looked at last: that the leader is gone is noticed meanwhile.
-	info := clusterInfo(a.version, a.node.Status())
+	info := newClusterInfo(a.version, a.node.Status())
 	if err != nil {
-		info.MembersError = a.problem(r.Context(), err).Detail
+		info.MembersError = a.toProblem(r.Context(), err).Detail
 	} else {
 		info.Members = members
 	}
 	if info.ClusterID == "" && !info.Refetching {
-		info.Waiting = a.waitsFor()
+		info.Waiting = a.bootstrapMessage()
 	}
-	w.index(info.Applied)
+	w.setIndex(info.Applied)
 	return info
 }
 
-// nothingIn refuses a body that has anything in it.
-func (a *API) nothingIn(w *response, r *http.Request) error {
-	return a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+// requireEmptyBody refuses a body that has anything in it.
+func (a *API) requireEmptyBody(w *response, r *http.Request) error {
+	return a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 }
 
 func (a *API) joinCluster(w *response, r *http.Request, _ *query) error {
-	c, err := a.nodes()
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
 	addr := ""
-	err = a.object(w, r, maxSmall, false, []string{"address"}, func(d *decoder, p path, _ string, value []byte) {
-		addr = d.text(p, value)
+	err = a.decodeBody(w, r, maxSmallBody, false, []string{"address"}, func(d *decoder, p fieldPath, _ string, value []byte) {
+		addr = d.string(p, value)
 	})
 	if err != nil {
 		return err
 	}
 	if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" {
-		return invalidFields("invalid_value", []job.FieldError{{Pointer: "/address", Detail: "must be the address of a node's cluster port, such as 10.0.0.2:7701"}})
+		return errInvalidFields("invalid_value", []job.FieldError{{Pointer: "/address", Detail: "must be the address of a node's cluster port, such as 10.0.0.2:7701"}})
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeTime)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
 	if err := c.Join(ctx, addr); err != nil {
 		return err
 	}
-	return a.replyCluster(w, r)
+	return a.writeClusterInfo(w, r)
 }
 
 // nodeID reads the id of a node.
-func (d *decoder) nodeID(p path, raw []byte) string {
-	id := d.text(p, raw)
+func (d *decoder) nodeID(p fieldPath, raw []byte) string {
+	id := d.string(p, raw)
 	if detail := job.ValidateName(id); detail != "" && raw[0] == '"' {
 		d.fail("invalid_value", p, "is not the id of a node: it %s", detail)
 	}
@@ -329,16 +329,16 @@ func (d *decoder) nodeID(p path, raw []byte) string {
 
 // errNoNodeID is the refusal of a body that doesn't say which node is meant.
 func errNoNodeID() error {
-	return invalidFields("missing_field", []job.FieldError{{Pointer: "/id", Detail: "is missing: the id of a node, as in GET /v1/cluster"}})
+	return errInvalidFields("missing_field", []job.FieldError{{Pointer: "/id", Detail: "is missing: the id of a node, as in GET /v1/cluster"}})
 }
 
 func (a *API) removeMember(w *response, r *http.Request, _ *query) error {
-	c, err := a.nodes()
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
 	var req RemoveRequest
-	err = a.object(w, r, maxSmall, false, []string{"id", "force"}, func(d *decoder, p path, name string, value []byte) {
+	err = a.decodeBody(w, r, maxSmallBody, false, []string{"id", "force"}, func(d *decoder, p fieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			req.ID = d.nodeID(p, value)
@@ -352,44 +352,44 @@ func (a *API) removeMember(w *response, r *http.Request, _ *query) error {
 	case req.ID == "":
 		return errNoNodeID()
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeTime)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
 	if err := c.Remove(ctx, req.ID, req.Force); err != nil {
 		return err
 	}
-	return a.replyCluster(w, r)
+	return a.writeClusterInfo(w, r)
 }
 
 func (a *API) transferLeadership(w *response, r *http.Request, _ *query) error {
-	c, err := a.nodes()
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
 	to := ""
-	err = a.object(w, r, maxSmall, true, []string{"to"}, func(d *decoder, p path, _ string, value []byte) {
+	err = a.decodeBody(w, r, maxSmallBody, true, []string{"to"}, func(d *decoder, p fieldPath, _ string, value []byte) {
 		to = d.nodeID(p, value)
 	})
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeTime)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
 	leader, err := c.Transfer(ctx, to)
 	if err != nil {
 		return err
 	}
 	applied, _ := a.machine.Applied()
-	w.index(applied)
-	return a.reply(w, http.StatusOK, &TransferAnswer{Leader: leader})
+	w.setIndex(applied)
+	return a.writeJSON(w, http.StatusOK, &TransferAnswer{Leader: leader})
 }
 
 func (a *API) drainNode(w *response, r *http.Request, _ *query) error {
-	c, err := a.nodes()
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
 	id, on := "", true
-	err = a.object(w, r, maxSmall, false, []string{"id", "on"}, func(d *decoder, p path, name string, value []byte) {
+	err = a.decodeBody(w, r, maxSmallBody, false, []string{"id", "on"}, func(d *decoder, p fieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			id = d.nodeID(p, value)
@@ -403,53 +403,53 @@ func (a *API) drainNode(w *response, r *http.Request, _ *query) error {
 	case id == "":
 		return errNoNodeID()
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeTime)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
 	defer cancel()
 	if err := c.Drain(ctx, id, on); err != nil {
 		return err
 	}
-	return a.replyCluster(w, r)
+	return a.writeClusterInfo(w, r)
 }
 
 func (a *API) verifyCluster(w *response, r *http.Request, _ *query) error {
-	c, err := a.nodes()
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
-	if err := a.nothingIn(w, r); err != nil {
+	if err := a.requireEmptyBody(w, r); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), verifyTime)
+	ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)
 	defer cancel()
-	w.stream = true // how long it takes says nothing about the API
+	w.streaming = true // how long it takes says nothing about the API
 	v, err := c.Verify(ctx)
 	if err != nil {
 		return err
 	}
-	w.index(v.Index)
-	return a.reply(w, http.StatusOK, &v)
+	w.setIndex(v.Index)
+	return a.writeJSON(w, http.StatusOK, &v)
 }
 
 func (a *API) takeSnapshot(w *response, r *http.Request, _ *query) error {
-	c, err := a.nodes()
+	c, err := a.requireCluster()
 	if err != nil {
 		return err
 	}
-	if err := a.nothingIn(w, r); err != nil {
+	if err := a.requireEmptyBody(w, r); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), snapshotTime)
+	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
 	defer cancel()
 	index, err := c.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	w.index(index)
-	return a.reply(w, http.StatusOK, &SnapshotAnswer{Index: index})
+	w.setIndex(index)
+	return a.writeJSON(w, http.StatusOK, &SnapshotAnswer{Index: index})
 }
 
-// byteText is a size for people: 640 kB, 1.2 GB.
-func byteText(n int64) string {
+// formatBytes is a size for people: 640 kB, 1.2 GB.
+func formatBytes(n int64) string {
 	const units = "kMGTPE"
 	if n < 1000 {
 		return strconv.FormatInt(n, 10) + " B"

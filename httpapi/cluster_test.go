@@ -23,10 +23,10 @@ type testCluster struct {
 	calls []string
 	err   error
 	// content is what Backup gives; restored what Restore got.
-	content  []byte
-	restored []byte
-	how      cluster.RestoreOptions
-	path     string
+	content        []byte
+	restored       []byte
+	restoreOptions cluster.RestoreOptions
+	path           string
 	// restoring is called by Restore; nil does nothing.
 	restoring func(ctx context.Context)
 	// backup replaces Backup; nil gives content.
@@ -35,14 +35,14 @@ type testCluster struct {
 
 func newTestCluster() *testCluster { return &testCluster{content: []byte("a database")} }
 
-func (c *testCluster) call(format string, args ...any) error {
+func (c *testCluster) record(format string, args ...any) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls = append(c.calls, fmt.Sprintf(format, args...))
 	return c.err
 }
 
-func (c *testCluster) seen() string {
+func (c *testCluster) recordedCalls() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return strings.Join(c.calls, ", ")
@@ -54,23 +54,23 @@ func (c *testCluster) Members(context.Context) ([]cluster.Member, error) {
 		{Server: cluster.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &cluster.Installing{Bytes: 1, Size: 4}},
 	}, c.err
 }
-func (c *testCluster) Join(_ context.Context, addr string) error { return c.call("join %s", addr) }
+func (c *testCluster) Join(_ context.Context, addr string) error { return c.record("join %s", addr) }
 func (c *testCluster) Remove(_ context.Context, id string, force bool) error {
-	return c.call("remove %s %t", id, force)
+	return c.record("remove %s %t", id, force)
 }
 
 func (c *testCluster) Transfer(_ context.Context, to string) (string, error) {
-	return "n2", c.call("transfer %q", to)
+	return "n2", c.record("transfer %q", to)
 }
 
 func (c *testCluster) Drain(_ context.Context, id string, on bool) error {
-	return c.call("drain %s %t", id, on)
+	return c.record("drain %s %t", id, on)
 }
 
 func (c *testCluster) Verify(context.Context) (cluster.Verification, error) {
-	return cluster.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.call("verify")
+	return cluster.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.record("verify")
 }
-func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.call("snapshot") }
+func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.record("snapshot") }
 func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
 	if c.backup != nil {
 		f, err := c.backup()
@@ -82,7 +82,7 @@ func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
 	}
 	_, err = f.Write(c.content)
 	_, err2 := f.Seek(0, 0)
-	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.call("backup"))
+	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.record("backup"))
 }
 
 func (c *testCluster) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (int, error) {
@@ -93,18 +93,18 @@ func (c *testCluster) Restore(ctx context.Context, path string, how cluster.Rest
 	if err != nil {
 		return 0, err
 	}
-	c.restored, c.path, c.how = b, path, how
-	return 3, c.call("restore")
+	c.restored, c.path, c.restoreOptions = b, path, how
+	return 3, c.record("restore")
 }
 
-func withCluster(t *testing.T) (*testBundle, *testCluster) {
+func withCluster(t *testing.T) (*testAPI, *testCluster) {
 	t.Helper()
 	c := newTestCluster()
 	dir := t.TempDir()
-	return setup(t, func(cfg *Config) { cfg.Cluster, cfg.Scratch = c, dir }), c
+	return newTestAPI(t, func(cfg *Config) { cfg.Cluster, cfg.TempDir = c, dir }), c
 }
 
-func TestCluster_asks_what_is_asked_for(t *testing.T) {
+func TestClusterRoutesCallCluster(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	for _, tt := range []struct{ path, body, want, answer string }{
@@ -119,20 +119,20 @@ func TestCluster_asks_what_is_asked_for(t *testing.T) {
 		{"snapshot", ``, "snapshot", `"index":7`},
 	} {
 		c.calls = nil
-		r := b.post("/v1/cluster/"+tt.path, tt.body).want(200)
-		if c.seen() != tt.want || !strings.Contains(string(r.body), tt.answer) {
-			t.Errorf("%s %s: asked %s, answered %s", tt.path, tt.body, c.seen(), r.body)
+		r := b.post("/v1/cluster/"+tt.path, tt.body).wantStatus(200)
+		if c.recordedCalls() != tt.want || !strings.Contains(string(r.body), tt.answer) {
+			t.Errorf("%s %s: asked %s, answered %s", tt.path, tt.body, c.recordedCalls(), r.body)
 		}
 	}
 	var info ClusterInfo
-	r := b.get("/v1/cluster").want(200)
-	r.into(&info)
+	r := b.get("/v1/cluster").wantStatus(200)
+	r.decode(&info)
 	if len(info.Members) != 2 || info.MembersError != "" || info.Members[1].Installing.Size != 4 || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("%s %v", r.body, r.header)
 	}
 }
 
-func TestCluster_refuses_what_is_wrong(t *testing.T) {
+func TestClusterRoutesRejectBadInput(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	for _, tt := range []struct{ path, body, code, pointer string }{
@@ -154,13 +154,13 @@ func TestCluster_refuses_what_is_wrong(t *testing.T) {
 			t.Errorf("%s %s: %+v", tt.path, tt.body, p)
 		}
 	}
-	if c.seen() != "" {
-		t.Errorf("asked %s", c.seen())
+	if c.recordedCalls() != "" {
+		t.Errorf("asked %s", c.recordedCalls())
 	}
 	b.post("/v1/cluster/remove", "").problem(415, "unsupported_media_type")
 }
 
-func TestCluster_says_what_went_wrong(t *testing.T) {
+func TestClusterRoutesReportErrors(t *testing.T) {
 	t.Parallel()
 	b, c := withCluster(t)
 	c.err = job.Errorf(job.Conflict, "last_voter", "this is the only voter")
@@ -169,34 +169,34 @@ func TestCluster_says_what_went_wrong(t *testing.T) {
 		b.post("/v1/cluster/"+path, body).problem(409, "last_voter")
 	}
 	b.post("/v1/cluster/backup", "").problem(409, "last_voter")
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", typeBinary).problem(409, "last_voter")
+	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", mediaBinary).problem(409, "last_voter")
 
 	// How the cluster looks can be seen all the same.
 	var info ClusterInfo
-	b.get("/v1/cluster").want(200).into(&info)
+	b.get("/v1/cluster").wantStatus(200).decode(&info)
 	if info.MembersError != "this is the only voter" || info.Members != nil || len(info.Servers) != 1 {
 		t.Errorf("%+v", info)
 	}
 	c.err = fmt.Errorf("%w: an election", job.ErrOutcomeUnknown)
-	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", typeBinary).problem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
+	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", mediaBinary).problem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
 		t.Error(p.Hint)
 	}
 	c.err = errors.New("a secret")
 	b.post("/v1/cluster/verify", "").problem(500, "internal")
-	r := b.get("/v1/cluster").want(200)
+	r := b.get("/v1/cluster").wantStatus(200)
 	if strings.Contains(string(r.body), "secret") {
 		t.Errorf("%s", r.body)
 	}
 }
 
-func TestCluster_of_a_node_without_one(t *testing.T) {
+func TestClusterRoutesOnStandaloneNode(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot", "restore"} {
 		b.post("/v1/cluster/"+path, "").problem(409, "node_alone")
 	}
 	b.post("/v1/cluster/backup", "").problem(409, "node_alone")
-	b.get("/v1/cluster").want(200)
+	b.get("/v1/cluster").wantStatus(200)
 }
 
 // TestNoCluster asks a node for everything that belongs to no cluster yet: it has
@@ -208,15 +208,15 @@ func TestNoCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer empty.Close()
-	b := setup(t, func(c *Config) {
-		c.Machine, c.Waiting = empty, func() string { return "waiting for 2 more nodes" }
+	b := newTestAPI(t, func(c *Config) {
+		c.Machine, c.BootstrapStatus = empty, func() string { return "waiting for 2 more nodes" }
 	})
 	b.node.status = cluster.Status{ID: "n1", State: "starting"}
 	answers := []string{"/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/v1/cluster", "/v1/cluster/join", "/v1/agents/connect"}
 	for i := range b.routes {
 		rt := &b.routes[i]
 		if slices.Contains(answers, rt.path) {
-			if rt.id != "readiness" && !rt.always {
+			if rt.operationID != "readiness" && !rt.servedWithoutCluster {
 				t.Errorf("%s is refused", rt.pattern())
 			}
 			continue
@@ -228,7 +228,7 @@ func TestNoCluster(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"/healthz", "/v1/cluster", "/openapi.json"} {
-		b.get(path).want(200)
+		b.get(path).wantStatus(200)
 	}
 	b.node.status.Refetching = true
 	b.get("/v1/jobs").problem(503, "database_lost")
@@ -239,11 +239,11 @@ func TestNoCluster(t *testing.T) {
 func TestReady(t *testing.T) {
 	t.Parallel()
 	draining := false
-	b := setup(t, func(c *Config) {
+	b := newTestAPI(t, func(c *Config) {
 		c.Draining = func() bool { return draining }
-		c.Waiting = func() string { return "waiting for 2 more nodes" }
+		c.BootstrapStatus = func() string { return "waiting for 2 more nodes" }
 	})
-	b.get("/readyz").want(200)
+	b.get("/readyz").wantStatus(200)
 	healthy := b.node.status
 
 	b.node.status.Installing = &cluster.Installing{Bytes: 500_000_000, Size: 2_000_000_000}
@@ -255,13 +255,13 @@ func TestReady(t *testing.T) {
 		t.Error(p.Detail)
 	}
 	var info ClusterInfo
-	if b.get("/v1/cluster").want(200).into(&info); info.Waiting == "" {
+	if b.get("/v1/cluster").wantStatus(200).decode(&info); info.Waiting == "" {
 		t.Errorf("%+v", info)
 	}
 	b.node.status.Refetching = true
 	b.get("/readyz").problem(503, "database_lost")
 	var lost ClusterInfo
-	if b.get("/v1/cluster").want(200).into(&lost); !lost.Refetching || lost.Waiting != "" {
+	if b.get("/v1/cluster").wantStatus(200).decode(&lost); !lost.Refetching || lost.Waiting != "" {
 		t.Errorf("%+v", lost)
 	}
 	b.node.status = healthy
@@ -290,9 +290,9 @@ func TestReady(t *testing.T) {
 	b.get("/readyz").problem(503, "node_unreachable")
 }
 
-func TestOverloaded_asks_to_come_back(t *testing.T) {
+func TestOverloadedSetsRetryAfter(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.node.fail(job.Errorf(job.Overloaded, "overloaded", "a follower is far behind"))
 	r := b.post("/v1/jobs", `{"type":"echo"}`)
 	r.problem(429, "overloaded")
@@ -301,11 +301,11 @@ func TestOverloaded_asks_to_come_back(t *testing.T) {
 	}
 }
 
-// TestReads_on_a_follower: what was recorded through another node a moment ago is
+// TestReadsOnFollower: what was recorded through another node a moment ago is
 // found, and a read can ask for everything that was.
-func TestReads_on_a_follower(t *testing.T) {
+func TestReadsOnFollower(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	late := job.ID(0)
 	b.node.onRead = func(context.Context) error {
 		if late == 0 {
@@ -314,11 +314,11 @@ func TestReads_on_a_follower(t *testing.T) {
 		return nil
 	}
 	id := b.submit() + 1
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d", id)).want(200).job(); j.ID != id || late != id {
+	if j := b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200).job(); j.ID != id || late != id {
 		t.Errorf("job %d, late %d", j.ID, late)
 	}
 	reads := b.node.reads
-	b.get(fmt.Sprintf("/v1/jobs/%d", id)).want(200)
+	b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
 	if b.node.reads != reads {
 		t.Error("the leader was asked about a job that is known")
 	}
@@ -329,7 +329,7 @@ func TestReads_on_a_follower(t *testing.T) {
 	// Whether there is such a job is not known without a leader.
 	b.node.fail(job.ErrNotLeader)
 	b.get("/v1/jobs/99").problem(503, "no_leader")
-	b.get(fmt.Sprintf("/v1/jobs/%d", id)).want(200)
+	b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
 	b.post("/v1/dead-letters/purge", `{"filter":{}}`).problem(503, "no_leader")
 	b.node.fail(nil)
 
@@ -338,19 +338,19 @@ func TestReads_on_a_follower(t *testing.T) {
 		"/v1/queues", "/v1/queues/default", "/v1/dead-letters", "/v1/agents", "/v1/events",
 	} {
 		before := b.node.reads
-		r := b.get(target + "?consistency=linearizable").want(200)
+		r := b.get(target + "?consistency=linearizable").wantStatus(200)
 		if b.node.reads != before+1 || r.header.Get("Orrery-Index") == "" {
 			t.Errorf("%s: %d reads, %v", target, b.node.reads-before, r.header)
 		}
-		if b.get(target+"?min_index=1").want(200).header.Get("Orrery-Index") == "" {
+		if b.get(target+"?min_index=1").wantStatus(200).header.Get("Orrery-Index") == "" {
 			t.Errorf("%s: no Orrery-Index", target)
 		}
 		b.get(target+"?consistency=fast").problem(400, "invalid_value")
 	}
 }
 
-// leftOver fails the test when a folder isn't empty.
-func leftOver(t *testing.T, dir string) {
+// tempFiles fails the test when a folder isn't empty.
+func tempFiles(t *testing.T, dir string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*"))
 	if err != nil || len(names) > 0 {

@@ -23,7 +23,7 @@ func encodeCursor(id job.ID, scope string) string {
 	b := make([]byte, 0, cursorSize)
 	b = append(b, cursorFormat)
 	b = binary.BigEndian.AppendUint64(b, uint64(id)) //nolint:gosec // ids are positive
-	b = binary.BigEndian.AppendUint32(b, cursorSum(b, scope))
+	b = binary.BigEndian.AppendUint32(b, cursorChecksum(b, scope))
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
@@ -34,29 +34,29 @@ func decodeCursor(text, scope string) (job.ID, bool) {
 	if err != nil || len(b) != cursorSize || b[0] != cursorFormat {
 		return 0, false
 	}
-	if binary.BigEndian.Uint32(b[9:]) != cursorSum(b[:9], scope) {
+	if binary.BigEndian.Uint32(b[9:]) != cursorChecksum(b[:9], scope) {
 		return 0, false
 	}
 	id := job.ID(binary.BigEndian.Uint64(b[1:9])) //nolint:gosec // checked below
 	return id, id > 0
 }
 
-func cursorSum(b []byte, scope string) uint32 {
+func cursorChecksum(b []byte, scope string) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE(b), crc32.IEEETable, []byte(scope))
 }
 
 // A cursor in a list by name is the format byte, a checksum (4 bytes) and the name
 // that was shown last.
 const (
-	nameCursorFormat = 2
-	nameCursorHead   = 1 + 4
+	nameCursorFormat     = 2
+	nameCursorHeaderSize = 1 + 4
 )
 
 // encodeNameCursor makes the cursor after a name, for the list that scope names.
 func encodeNameCursor(name, scope string) string {
-	b := make([]byte, 0, nameCursorHead+len(name))
+	b := make([]byte, 0, nameCursorHeaderSize+len(name))
 	b = append(b, nameCursorFormat)
-	b = binary.BigEndian.AppendUint32(b, cursorSum([]byte(name), scope))
+	b = binary.BigEndian.AppendUint32(b, cursorChecksum([]byte(name), scope))
 	return base64.RawURLEncoding.EncodeToString(append(b, name...))
 }
 
@@ -64,29 +64,29 @@ func encodeNameCursor(name, scope string) string {
 // what is no cursor, or one of another list.
 func decodeNameCursor(text, scope string) (string, bool) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || len(b) <= nameCursorHead || b[0] != nameCursorFormat {
+	if err != nil || len(b) <= nameCursorHeaderSize || b[0] != nameCursorFormat {
 		return "", false
 	}
-	name := b[nameCursorHead:]
-	return string(name), binary.BigEndian.Uint32(b[1:]) == cursorSum(name, scope)
+	name := b[nameCursorHeaderSize:]
+	return string(name), binary.BigEndian.Uint32(b[1:]) == cursorChecksum(name, scope)
 }
 
-// baseSuffix ties a position to the history since the last restore or recovery. It is for positions
+// restoreSuffix ties a position to the history since the last restore or recovery. It is for positions
 // whose numbers can repeat after one, such as attempt numbers. It is empty if there was none.
-func (a *API) baseSuffix() string {
+func (a *API) restoreSuffix() string {
 	if base := a.machine.Settings().RestoreIndex; base != 0 {
 		return "-" + strconv.FormatUint(base, 10)
 	}
 	return ""
 }
 
-// cutBaseSuffix removes the baseSuffix from the Last-Event-ID of a log or output stream. It rejects
+// cutRestoreSuffix removes the restoreSuffix from the Last-Event-ID of a log or output stream. It rejects
 // an ID from before the last restore or recovery.
-func (a *API) cutBaseSuffix(id string) (string, error) {
-	suffix := a.baseSuffix()
+func (a *API) cutRestoreSuffix(id string) (string, error) {
+	suffix := a.restoreSuffix()
 	position, ok := strings.CutSuffix(id, suffix)
 	if !ok {
-		return "", job.Errorf(job.NotFound, "events_trimmed", "the stream cannot resume after %q: the cluster was restored or recovered since", clip(id)).
+		return "", job.Errorf(job.NotFound, "events_trimmed", "the stream cannot resume after %q: the cluster was restored or recovered since", truncate(id)).
 			WithHint("read the stream again without Last-Event-ID")
 	}
 	return position, nil

@@ -41,18 +41,18 @@ type DeadGroup struct {
 
 // Purge selects dead letters to remove. Ids and filter exclude each other.
 type Purge struct {
-	IDs    []job.ID   `json:"ids,omitempty" doc:"Which ones; those that are no dead letters are passed over." maxItems:"10000"`
-	Filter filterBody `json:"filter,omitzero"`
-	DryRun bool       `json:"dry_run,omitempty" doc:"Only count."`
+	IDs    []job.ID        `json:"ids,omitempty" doc:"Which ones; those that are no dead letters are passed over." maxItems:"10000"`
+	Filter jobFilterSchema `json:"filter,omitzero"`
+	DryRun bool            `json:"dry_run,omitempty" doc:"Only count."`
 }
 
 // Redrive selects dead letters to run again. Ids and filter exclude each other.
 type Redrive struct {
-	IDs     []job.ID   `json:"ids,omitempty" doc:"Which ones; those that are no dead letters are passed over." maxItems:"10000"`
-	Filter  filterBody `json:"filter,omitzero"`
-	Payload anyJSON    `json:"payload,omitzero" doc:"Replaces the payload of all of them."`
-	Queue   string     `json:"queue,omitempty" doc:"Replaces the queue of all of them." maxLength:"200"`
-	DryRun  bool       `json:"dry_run,omitempty" doc:"Only count."`
+	IDs     []job.ID        `json:"ids,omitempty" doc:"Which ones; those that are no dead letters are passed over." maxItems:"10000"`
+	Filter  jobFilterSchema `json:"filter,omitzero"`
+	Payload anyJSON         `json:"payload,omitzero" doc:"Replaces the payload of all of them."`
+	Queue   string          `json:"queue,omitempty" doc:"Replaces the queue of all of them." maxLength:"200"`
+	DryRun  bool            `json:"dry_run,omitempty" doc:"Only count."`
 }
 
 // DeadAnswer says what became of the dead letters that were selected.
@@ -74,42 +74,42 @@ func (a *API) deadLetterResource() resource {
 }
 
 func (a *API) deadLetterRoutes() []route {
-	dry := []param{{name: "dry_run", kind: "boolean", def: false, doc: "Only count what would happen."}, requestParam()}
-	answers := []answer{
+	dry := []param{{name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only count what would happen."}, requestIDParam()}
+	answers := []responseSpec{
 		{status: http.StatusOK, doc: "How many were selected and changed.", body: typeOf[DeadAnswer]()},
 		{status: http.StatusAccepted, doc: "The filter selects more than 2000: an operation has begun that does it.", body: typeOf[DeadAnswer]()},
 	}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/dead-letters", id: "listDeadLetters", tag: "dead-letters", permission: access.View,
-			summary: "List dead letters, grouped and one by one",
-			doc:     "Dead letters are jobs that failed or timed out with no attempts left.",
-			params:  slices.Concat(filterParams(), pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "The groups, and one page of jobs.", body: typeOf[DeadLetters]()}},
-			curl:    `"$ORRERY/v1/dead-letters?queue=default"`,
-			handle:  a.listDeadLetters,
+			method: http.MethodGet, path: "/v1/dead-letters", operationID: "listDeadLetters", tag: "dead-letters", permission: access.View,
+			summary:   "List dead letters, grouped and one by one",
+			doc:       "Dead letters are jobs that failed or timed out with no attempts left.",
+			params:    slices.Concat(jobFilterParams(), pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "The groups, and one page of jobs.", body: typeOf[DeadLetters]()}},
+			curl:      `"$ORRERY/v1/dead-letters?queue=default"`,
+			handle:    a.listDeadLetters,
 		},
 		{
-			method: http.MethodPost, path: "/v1/dead-letters/redrive", id: "redriveDeadLetters", tag: "dead-letters", permission: access.Operate,
+			method: http.MethodPost, path: "/v1/dead-letters/redrive", operationID: "redriveDeadLetters", tag: "dead-letters", permission: access.Operate,
 			summary: "Run dead letters again",
 			doc:     "They become pending with a full set of attempts; payload and queue can be replaced on the way.",
-			params:  dry, body: typeOf[Redrive](), answers: answers,
+			params:  dry, body: typeOf[Redrive](), responses: answers,
 			curl:   `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
 			handle: a.redrive,
 		},
 		{
-			method: http.MethodPost, path: "/v1/dead-letters/purge", id: "purgeDeadLetters", tag: "dead-letters", permission: access.Operate,
+			method: http.MethodPost, path: "/v1/dead-letters/purge", operationID: "purgeDeadLetters", tag: "dead-letters", permission: access.Operate,
 			summary: "Remove dead letters for good",
-			params:  dry, body: typeOf[Purge](), answers: answers,
+			params:  dry, body: typeOf[Purge](), responses: answers,
 			curl:   `$ORRERY/v1/dead-letters/purge --json '{"ids":[42]}'`,
 			handle: a.purge,
 		},
 	}
 }
 
-// onlyDead narrows a filter to dead letters; the second result is false when it
+// restrictToDeadLetters narrows a filter to dead letters; the second result is false when it
 // asks for other states.
-func onlyDead(f *fsm.JobFilter) bool {
+func restrictToDeadLetters(f *fsm.JobFilter) bool {
 	if len(f.States) == 0 {
 		f.States = []job.State{job.Failed, job.TimedOut}
 	}
@@ -122,49 +122,49 @@ func onlyDead(f *fsm.JobFilter) bool {
 }
 
 func (a *API) listDeadLetters(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	f := q.filter(job.TimeOf(time.Now()))
+	f := q.jobFilter(job.TimeOf(time.Now()))
 	f.Namespace = w.namespace
 	p := q.page("dead-letters")
-	if !onlyDead(&f) {
+	if !restrictToDeadLetters(&f) {
 		q.fail("invalid_value", "state", "must be failed or timed_out: others are no dead letters")
 	}
-	if err := a.fresh(r.Context(), w, q, true); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, true); err != nil {
 		return err
 	}
 	began := time.Now()
-	groups, err := a.machine.DeadLetterGroups(r.Context(), f, listTime)
+	groups, err := a.machine.DeadLetterGroups(r.Context(), f, maxScanTime)
 	if err != nil {
 		return err
 	}
 	list := DeadLetters{Total: groups.Total, AtLeast: groups.AtLeast, Groups: []DeadGroup{}, Scanned: groups.Scanned}
-	shown := groups.Groups[:min(len(groups.Groups), mostGroups)]
+	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.MoreGroups = len(groups.Groups) - len(shown)
 	for _, g := range shown {
 		list.Groups = append(list.Groups, DeadGroup{
 			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.Message, Count: g.Count, Oldest: g.Oldest, Newest: g.Newest,
 		})
 	}
-	found, err := a.machine.ListJobs(r.Context(), f, p.after, p.limit, listTime)
+	found, err := a.machine.ListJobs(r.Context(), f, p.after, p.limit, maxScanTime)
 	if err != nil {
 		return err
 	}
-	searchedSince(w, began)
+	setSearchTiming(w, began)
 	list.Jobs, list.Scanned = append([]*job.Job{}, found.Jobs...), max(list.Scanned, found.Scanned)
 	if found.Next != 0 {
 		list.NextCursor = encodeCursor(found.Next, p.scope)
-		link(w, r, list.NextCursor)
+		setNextLink(w, r, list.NextCursor)
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
-// mostGroups is how many groups of dead letters an answer has.
-const mostGroups = 200
+// maxDeadLetterGroups is how many groups of dead letters an answer has.
+const maxDeadLetterGroups = 200
 
-// selection is which dead letters a request is about, and what to do to them.
-type selection struct {
+// deadLetterSelection is which dead letters a request is about, and what to do to them.
+type deadLetterSelection struct {
 	ids       []job.ID
 	filter    fsm.JobFilter
 	hasIDs    bool
@@ -177,44 +177,44 @@ type selection struct {
 }
 
 // admit returns an error if the request may not be applied to j.
-func (s *selection) admit(j *job.Job) error {
+func (s *deadLetterSelection) admit(j *job.Job) error {
 	if s.edit == nil || j.RunStep != nil || j.Unadmitted { // these jobs are never redriven
 		return nil
 	}
 	return admitEdit(s.edit, j)
 }
 
-// maxSelected bounds ids in one request.
-const maxSelected = 10_000
+// maxSelectedIDs bounds ids in one request.
+const maxSelectedIDs = 10_000
 
 // readSelection reads the body of redrive and purge.
-func (a *API) readSelection(w *response, r *http.Request, q *query, names ...string) (*selection, error) {
-	s := &selection{dryRun: q.boolean("dry_run", false)}
+func (a *API) readSelection(w *response, r *http.Request, q *query, names ...string) (*deadLetterSelection, error) {
+	s := &deadLetterSelection{dryRun: q.boolean("dry_run", false)}
 	if err := q.err(); err != nil {
 		return nil, err
 	}
 	now := job.TimeOf(time.Now())
 	large := 0
-	err := a.object(w, r, maxSubmission, false, names, func(d *decoder, p path, name string, value []byte) {
+	err := a.decodeBody(w, r, maxSubmissionBody, false, names, func(d *decoder, p fieldPath, name string, value []byte) {
 		switch name {
 		case "ids":
 			s.hasIDs = true
-			d.list(p, value, "ids", maxSelected, func(p path, raw []byte) {
-				s.ids = append(s.ids, job.ID(d.number(p, raw, 1, math.MaxInt64)))
+			d.array(p, value, "ids", maxSelectedIDs, func(p fieldPath, raw []byte) {
+				s.ids = append(s.ids, job.ID(d.integer(p, raw, 1, math.MaxInt64)))
 			})
 		case "filter":
 			s.hasFilter = true
-			s.filter = d.filter(p, value, now)
+			s.filter = d.jobFilter(p, value, now)
 		case "payload":
 			if large = len(value); large <= job.MaxPayload {
 				s.payload = append(job.JSON(nil), value...)
 			}
 			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.payload}
 			for _, e := range check.Validate() {
-				d.fail("invalid_value", path{e.Pointer, ""}, "%s", e.Detail)
+				d.fail("invalid_value", fieldPath{e.Pointer, ""}, "%s", e.Detail)
 			}
 		case "queue":
-			if s.queue = d.text(p, value); s.queue != "" || value[0] == '"' {
+			if s.queue = d.string(p, value); s.queue != "" || value[0] == '"' {
 				if detail := job.ValidateName(s.queue); detail != "" {
 					d.fail("invalid_value", p, "%s", detail)
 				}
@@ -230,9 +230,9 @@ func (a *API) readSelection(w *response, r *http.Request, q *query, names ...str
 	case large > job.MaxPayload:
 		return nil, errTooLarge("/payload", fmt.Sprintf("is %d bytes; the limit is %d", large, job.MaxPayload))
 	case s.hasIDs == s.hasFilter:
-		return nil, invalidFields("invalid_value", []job.FieldError{{Pointer: "", Detail: `give ids or filter, one of them; {"filter":{}} selects all dead letters`}})
-	case s.hasFilter && !onlyDead(&s.filter):
-		return nil, invalidFields("invalid_value", []job.FieldError{{Pointer: "/filter/state", Detail: "must be failed or timed_out: others are no dead letters"}})
+		return nil, errInvalidFields("invalid_value", []job.FieldError{{Pointer: "", Detail: `give ids or filter, one of them; {"filter":{}} selects all dead letters`}})
+	case s.hasFilter && !restrictToDeadLetters(&s.filter):
+		return nil, errInvalidFields("invalid_value", []job.FieldError{{Pointer: "/filter/state", Detail: "must be failed or timed_out: others are no dead letters"}})
 	}
 	return s, nil
 }
@@ -242,13 +242,13 @@ func (a *API) redrive(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if many, err := a.changeMany(w, r, s, job.BulkRedrive); many || err != nil {
+	if many, err := a.startBulkIfLarge(w, r, s, job.BulkRedrive); many || err != nil {
 		return err
 	}
 	if c := (&job.Change{Payload: s.payload, Queue: s.queue}); c.MayChangeKeys() {
 		s.edit = a.admitter.Edit(c)
 	}
-	return a.changeDead(w, r, s, func(ids []job.ID) command.Command {
+	return a.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
 		return &command.Redrive{Jobs: ids, Payload: s.payload, Queue: s.queue}
 	})
 }
@@ -258,74 +258,74 @@ func (a *API) purge(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if many, err := a.changeMany(w, r, s, job.BulkDelete); many || err != nil {
+	if many, err := a.startBulkIfLarge(w, r, s, job.BulkDelete); many || err != nil {
 		return err
 	}
-	return a.changeDead(w, r, s, func(ids []job.ID) command.Command {
+	return a.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
 		return &command.Delete{Jobs: ids, OnlyDead: true}
 	})
 }
 
 const (
-	// deadChunk is how many jobs one command changes.
-	deadChunk = 500
-	// shownIDs is how many ids an answer lists.
-	shownIDs = 100
+	// deadLettersPerCommand is how many jobs one command changes.
+	deadLettersPerCommand = 500
+	// maxReportedIDs is how many ids an answer lists.
+	maxReportedIDs = 100
 )
 
-// deadChange is what a request does to dead letters, chunk by chunk.
-type deadChange struct {
-	s       *selection
-	make    func([]job.ID) command.Command
-	request *command.Request
-	part    uint32 // of the next command
+// deadLetterUpdate is what a request does to dead letters, chunk by chunk.
+type deadLetterUpdate struct {
+	selection  *deadLetterSelection
+	newCommand func([]job.ID) command.Command
+	request    *command.Request
+	part       uint32 // of the next command
 	// after is the last job that was looked at; zero at the beginning.
-	after  job.ID
-	answer DeadAnswer
+	after    job.ID
+	response DeadAnswer
 }
 
-// errOvertaken says that another try of the same request was faster.
-var errOvertaken = errors.New("the same request is being carried out by another node")
+// errConcurrentRetry says that another try of the same request was faster.
+var errConcurrentRetry = errors.New("the same request is being carried out by another node")
 
-// changeDead does to all that are selected what make says. Each chunk is a part of the
+// updateDeadLetters does to all that are selected what make says. Each chunk is a part of the
 // request, and an empty one ends it: one that is repeated goes on where it ended.
-func (a *API) changeDead(w *response, r *http.Request, s *selection, make func([]job.ID) command.Command) error {
-	q, err := w.request(r)
+func (a *API) updateDeadLetters(w *response, r *http.Request, s *deadLetterSelection, make func([]job.ID) command.Command) error {
+	q, err := w.dedupRequest(r)
 	if err != nil {
 		return err
 	}
 	// What is selected is what is dead in the cluster, not what this node has heard of.
-	limit, cancel := context.WithTimeout(r.Context(), proposeTime)
+	limit, cancel := context.WithTimeout(r.Context(), proposeTimeout)
 	defer cancel()
 	if _, err := a.node.ReadIndex(limit); err != nil {
 		return err
 	}
 	for {
-		c := &deadChange{s: s, make: make, request: q}
-		c.answer = DeadAnswer{DryRun: s.dryRun, IDs: []job.ID{}}
-		done, err := a.resumeDead(c)
+		c := &deadLetterUpdate{selection: s, newCommand: make, request: q}
+		c.response = DeadAnswer{DryRun: s.dryRun, IDs: []job.ID{}}
+		done, err := a.resumeDeadLetterUpdate(c)
 		if done {
-			w.repeated()
+			w.markRepeated()
 		} else if err == nil {
-			err = a.carryOut(r.Context(), w, c)
+			err = a.applyDeadLetterUpdate(r.Context(), w, c)
 		}
-		if errors.Is(err, errOvertaken) {
+		if errors.Is(err, errConcurrentRetry) {
 			continue
 		}
-		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && c.answer.Changed > 0 {
-			return e.WithHint("%d jobs were already changed; repeat the request for the rest. %s", c.answer.Changed, e.Hint)
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && c.response.Changed > 0 {
+			return e.WithHint("%d jobs were already changed; repeat the request for the rest. %s", c.response.Changed, e.Hint)
 		}
 		if err != nil {
 			return err
 		}
-		return a.reply(w, http.StatusOK, &c.answer)
+		return a.writeJSON(w, http.StatusOK, &c.response)
 	}
 }
 
-// resumeDead takes over what the same request has done before, and reports whether that
+// resumeDeadLetterUpdate takes over what the same request has done before, and reports whether that
 // was everything.
-func (a *API) resumeDead(c *deadChange) (done bool, err error) {
-	for c.request != nil && !c.s.dryRun {
+func (a *API) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err error) {
+	for c.request != nil && !c.selection.dryRun {
 		res, found, err := a.machine.Answer(c.request, c.part)
 		if err == nil {
 			err = res.Error()
@@ -336,71 +336,71 @@ func (a *API) resumeDead(c *deadChange) (done bool, err error) {
 		if len(res.Jobs) == 0 {
 			return true, nil
 		}
-		c.add(res.Jobs, res.Count)
+		c.recordChunk(res.Jobs, res.Count)
 	}
 	return false, nil
 }
 
-// add counts a chunk that is done.
-func (c *deadChange) add(ids []job.ID, changed int) {
-	c.answer.Matched += int64(len(ids))
-	c.answer.IDs = append(c.answer.IDs, ids[:min(len(ids), shownIDs-len(c.answer.IDs))]...)
-	c.answer.Changed += int64(changed)
+// recordChunk counts a chunk that is done.
+func (c *deadLetterUpdate) recordChunk(ids []job.ID, changed int) {
+	c.response.Matched += int64(len(ids))
+	c.response.IDs = append(c.response.IDs, ids[:min(len(ids), maxReportedIDs-len(c.response.IDs))]...)
+	c.response.Changed += int64(changed)
 	c.part++
 	c.after = ids[len(ids)-1]
 }
 
-// carryOut does what is left.
-func (a *API) carryOut(ctx context.Context, w *response, c *deadChange) error {
+// applyDeadLetterUpdate does what is left.
+func (a *API) applyDeadLetterUpdate(ctx context.Context, w *response, c *deadLetterUpdate) error {
 	record := func(ids []job.ID) (command.Result, error) {
-		res, err := a.proposeOne(ctx, w, command.Item{Request: c.request, Part: c.part, Command: c.make(ids)})
+		res, err := a.proposeOne(ctx, w, command.Item{Request: c.request, Part: c.part, Command: c.newCommand(ids)})
 		if err == nil && res.Repeated {
-			err = errOvertaken
+			err = errConcurrentRetry
 		}
 		return res, err
 	}
 	change := func(ids []job.ID) error {
 		// Each job receives a copy of the new payload.
-		for chunk := range slices.Chunk(ids, max(1, maxPageBytes/max(1, len(c.s.payload)))) {
+		for chunk := range slices.Chunk(ids, max(1, maxPageBytes/max(1, len(c.selection.payload)))) {
 			changed := 0
-			if !c.s.dryRun {
+			if !c.selection.dryRun {
 				res, err := record(chunk)
 				if err != nil {
 					return err
 				}
 				changed = res.Count
 			}
-			c.add(chunk, changed)
+			c.recordChunk(chunk, changed)
 		}
 		return nil
 	}
-	each := a.eachDead
-	if c.s.hasIDs {
-		each = a.eachDeadID
+	each := a.forEachDeadLetterByFilter
+	if c.selection.hasIDs {
+		each = a.forEachDeadLetterByID
 	}
-	if c.s.edit != nil {
+	if c.selection.edit != nil {
 		// Admit the edit for the whole selection first, so that a rejection changes nothing.
-		if err := each(ctx, c.s, c.after, func([]job.ID) error { return nil }); err != nil {
+		if err := each(ctx, c.selection, c.after, func([]job.ID) error { return nil }); err != nil {
 			return err
 		}
 	}
-	err := each(ctx, c.s, c.after, change)
-	if err == nil && c.request != nil && !c.s.dryRun {
+	err := each(ctx, c.selection, c.after, change)
+	if err == nil && c.request != nil && !c.selection.dryRun {
 		_, err = record(nil)
 	}
 	return err
 }
 
-// eachDeadID hands those of the ids behind after that are dead letters to change, once
+// forEachDeadLetterByID hands those of the ids behind after that are dead letters to change, once
 // each.
-func (a *API) eachDeadID(ctx context.Context, s *selection, after job.ID, change func([]job.ID) error) error {
+func (a *API) forEachDeadLetterByID(ctx context.Context, s *deadLetterSelection, after job.ID, change func([]job.ID) error) error {
 	slices.Sort(s.ids)
 	ids := slices.Compact(s.ids)
 	first, found := slices.BinarySearch(ids, after)
 	if found {
 		first++
 	}
-	for part := range slices.Chunk(ids[first:], deadChunk) {
+	for part := range slices.Chunk(ids[first:], deadLettersPerCommand) {
 		var dead []job.ID
 		size := 0
 		for _, id := range part {
@@ -416,7 +416,7 @@ func (a *API) eachDeadID(ctx context.Context, s *selection, after job.ID, change
 					return err
 				}
 				dead = append(dead, id)
-				size += jobSize(j)
+				size += jobJSONSize(j)
 			}
 			if size >= maxPageBytes {
 				if err := change(dead); err != nil {
@@ -432,14 +432,14 @@ func (a *API) eachDeadID(ctx context.Context, s *selection, after job.ID, change
 	return nil
 }
 
-// eachDead hands everything that the filter selects behind after to change. Jobs that
+// forEachDeadLetterByFilter hands everything that the filter selects behind after to change. Jobs that
 // die in the meantime are not in it.
-func (a *API) eachDead(ctx context.Context, s *selection, after job.ID, change func([]job.ID) error) error {
+func (a *API) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterSelection, after job.ID, change func([]job.ID) error) error {
 	if err := a.machine.Flush(ctx); err != nil {
 		return err
 	}
 	for {
-		jobs, next, err := a.machine.Jobs(ctx, s.filter, after, deadChunk)
+		jobs, next, err := a.machine.Jobs(ctx, s.filter, after, deadLettersPerCommand)
 		if err != nil {
 			return err
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/orrery-io/orrery/internal/spelling"
 )
 
-// path is the place of a field: the JSON pointer of what holds it, and its name.
+// fieldPath is the place of a field: the JSON pointer of what holds it, and its name.
 // It becomes text only when there is something to say about it.
-type path struct{ parent, name string }
+type fieldPath struct{ parent, name string }
 
 // String returns the JSON pointer (RFC 6901).
-func (p path) String() string {
+func (p fieldPath) String() string {
 	if p.name == "" {
 		return p.parent
 	}
@@ -27,83 +27,83 @@ func (p path) String() string {
 	if strings.ContainsAny(name, "~/") {
 		name = strings.ReplaceAll(strings.ReplaceAll(name, "~", "~0"), "/", "~1")
 	}
-	return p.parent + "/" + clip(name)
+	return p.parent + "/" + truncate(name)
 }
 
 // decoder reads a body of which checkJSON has said that it is valid JSON, and
 // collects everything that is wrong with it. The zero decoder is ready to use.
 type decoder struct {
-	fields []job.FieldError
-	code   string
-	// noun is what the fields of the object are for people; "" means a field.
-	noun string
+	fieldErrors []job.FieldError
+	errorCode   string
+	// fieldNoun is what the fields of the object are for people; "" means a field.
+	fieldNoun string
 }
 
 // maxFieldErrors bounds what one answer says; the rest is seldom news.
 const maxFieldErrors = 20
 
-// suggestion returns a spelling hint for the next error after those reported. It skips the search if
+// spellingHint returns a spelling hint for the next error after those reported. It skips the search if
 // that error will be dropped.
-func suggestion(reported []job.FieldError, name string, known []string) string {
+func spellingHint(reported []job.FieldError, name string, known []string) string {
 	if len(reported) >= maxFieldErrors {
 		return ""
 	}
 	return spelling.DidYouMean(name, known)
 }
 
-func (d *decoder) fail(code string, p path, format string, args ...any) {
-	d.add(code, job.FieldError{Pointer: p.String(), Detail: fmt.Sprintf(format, args...)})
+func (d *decoder) fail(code string, p fieldPath, format string, args ...any) {
+	d.addError(code, job.FieldError{Pointer: p.String(), Detail: fmt.Sprintf(format, args...)})
 }
 
-// add notes what somebody else has found.
-func (d *decoder) add(code string, e job.FieldError) {
+// addError notes what somebody else has found.
+func (d *decoder) addError(code string, e job.FieldError) {
 	switch {
-	case d.code == "":
-		d.code = code
-	case d.code != code:
-		d.code = "invalid_request"
+	case d.errorCode == "":
+		d.errorCode = code
+	case d.errorCode != code:
+		d.errorCode = "invalid_request"
 	}
-	if len(d.fields) < maxFieldErrors {
-		d.fields = append(d.fields, e)
+	if len(d.fieldErrors) < maxFieldErrors {
+		d.fieldErrors = append(d.fieldErrors, e)
 	}
 }
 
-func (d *decoder) wrong(p path, want string, raw []byte) {
-	d.fail("wrong_type", p, "must be %s, not %s", want, kindOf(raw))
+func (d *decoder) wrongType(p fieldPath, want string, raw []byte) {
+	d.fail("wrong_type", p, "must be %s, not %s", want, jsonTypeName(raw))
 }
 
 // err returns what is wrong, nil when nothing is.
 func (d *decoder) err() error {
-	if len(d.fields) == 0 {
+	if len(d.fieldErrors) == 0 {
 		return nil
 	}
-	return invalidFields(d.code, d.fields)
+	return errInvalidFields(d.errorCode, d.fieldErrors)
 }
 
 // object hands every field of the object at p to set, by its index in names.
 // Unknown and repeated fields are refused; null is as if the field were absent.
-func (d *decoder) object(p path, raw []byte, names []string, set func(name int, value []byte)) {
+func (d *decoder) object(p fieldPath, raw []byte, names []string, set func(name int, value []byte)) {
 	raw = jsonscan.Trim(raw)
 	if len(raw) == 0 || raw[0] != '{' {
-		d.wrong(p, "an object", raw)
+		d.wrongType(p, "an object", raw)
 		return
 	}
 	var seen uint64
 	parent := ""
 	for key, value := range jsonscan.Members(raw) {
-		n := find(names, key)
+		n := indexOfQuoted(names, key)
 		if n < 0 {
 			name, err := jsonscan.Unquote(key)
 			if n = indexOf(names, name); n < 0 || err != nil {
 				if parent == "" {
 					parent = p.String()
 				}
-				d.fail("unknown_field", path{parent, name}, "%s", d.unknown(name, names))
+				d.fail("unknown_field", fieldPath{parent, name}, "%s", d.unknownFieldMessage(name, names))
 				continue
 			}
 		}
 		if seen&(1<<n) != 0 {
-			d.fail("duplicate_field", path{p.String(), names[n]}, "is there twice")
+			d.fail("duplicate_field", fieldPath{p.String(), names[n]}, "is there twice")
 			continue
 		}
 		seen |= 1 << n
@@ -113,21 +113,21 @@ func (d *decoder) object(p path, raw []byte, names []string, set func(name int, 
 	}
 }
 
-// unknown says that there is no field of a name. Of those that have a word of their own
+// unknownFieldMessage says that there is no field of a name. Of those that have a word of their own
 // all are named when none is near.
-func (d *decoder) unknown(name string, names []string) string {
-	near := suggestion(d.fields, name, names)
+func (d *decoder) unknownFieldMessage(name string, names []string) string {
+	near := spellingHint(d.fieldErrors, name, names)
 	switch {
-	case d.noun == "":
+	case d.fieldNoun == "":
 		return "is not a field here" + near
 	case near == "":
-		near = fmt.Sprintf("; the %ss are %s", d.noun, strings.Join(names, ", "))
+		near = fmt.Sprintf("; the %ss are %s", d.fieldNoun, strings.Join(names, ", "))
 	}
-	return "is not a " + d.noun + near
+	return "is not a " + d.fieldNoun + near
 }
 
-// find looks for a key that still has its quotes.
-func find(names []string, quoted []byte) int {
+// indexOfQuoted looks for a key that still has its quotes.
+func indexOfQuoted(names []string, quoted []byte) int {
 	if len(quoted) < 2 {
 		return -1
 	}
@@ -149,10 +149,10 @@ func indexOf(names []string, name string) int {
 	return -1
 }
 
-// text reads a string.
-func (d *decoder) text(p path, raw []byte) string {
+// string reads a string.
+func (d *decoder) string(p fieldPath, raw []byte) string {
 	if raw[0] != '"' {
-		d.wrong(p, "a string", raw)
+		d.wrongType(p, "a string", raw)
 		return ""
 	}
 	s, err := jsonscan.Unquote(raw)
@@ -162,10 +162,10 @@ func (d *decoder) text(p path, raw []byte) string {
 	return s
 }
 
-// number reads a whole number from least to most.
-func (d *decoder) number(p path, raw []byte, least, most int64) int64 {
-	if kindOf(raw) != "a number" {
-		d.wrong(p, "a whole number", raw)
+// integer reads a whole number from least to most.
+func (d *decoder) integer(p fieldPath, raw []byte, least, most int64) int64 {
+	if jsonTypeName(raw) != "a number" {
+		d.wrongType(p, "a whole number", raw)
 		return least
 	}
 	n, err := strconv.ParseInt(string(raw), 10, 64)
@@ -173,10 +173,10 @@ func (d *decoder) number(p path, raw []byte, least, most int64) int64 {
 		f, ferr := strconv.ParseFloat(string(raw), 64)
 		switch {
 		case ferr == nil && f != math.Trunc(f):
-			d.fail("wrong_type", p, "is %s; it must be a whole number", clip(string(raw)))
+			d.fail("wrong_type", p, "is %s; it must be a whole number", truncate(string(raw)))
 			return least
 		case ferr != nil || f < float64(least) || f > float64(most):
-			d.fail("out_of_range", p, "is %s; it must be %d to %d", clip(string(raw)), least, most)
+			d.fail("out_of_range", p, "is %s; it must be %d to %d", truncate(string(raw)), least, most)
 			return least
 		}
 		n = int64(f) // 1e2, 4.0
@@ -189,22 +189,22 @@ func (d *decoder) number(p path, raw []byte, least, most int64) int64 {
 }
 
 // float reads a number.
-func (d *decoder) float(p path, raw []byte) float64 {
-	if kindOf(raw) != "a number" {
-		d.wrong(p, "a number", raw)
+func (d *decoder) float(p fieldPath, raw []byte) float64 {
+	if jsonTypeName(raw) != "a number" {
+		d.wrongType(p, "a number", raw)
 		return 0
 	}
 	f, err := strconv.ParseFloat(string(raw), 64)
 	if err != nil {
-		d.fail("out_of_range", p, "is %s, which is too large", clip(string(raw)))
+		d.fail("out_of_range", p, "is %s, which is too large", truncate(string(raw)))
 	}
 	return f
 }
 
 // boolean reads true or false.
-func (d *decoder) boolean(p path, raw []byte) bool {
-	if kindOf(raw) != "a boolean" {
-		d.wrong(p, "true or false", raw)
+func (d *decoder) boolean(p fieldPath, raw []byte) bool {
+	if jsonTypeName(raw) != "a boolean" {
+		d.wrongType(p, "true or false", raw)
 		return false
 	}
 	return raw[0] == 't'
@@ -212,12 +212,12 @@ func (d *decoder) boolean(p path, raw []byte) bool {
 
 // duration reads text such as "1h30m". It must be longer than zero unless zero is
 // allowed.
-func (d *decoder) duration(p path, raw []byte, zero bool) job.Duration {
+func (d *decoder) duration(p fieldPath, raw []byte, zero bool) job.Duration {
 	if raw[0] != '"' {
-		d.wrong(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
+		d.wrongType(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
 		return 0
 	}
-	v, err := job.ParseDuration(d.text(p, raw))
+	v, err := job.ParseDuration(d.string(p, raw))
 	switch {
 	case err != nil:
 		d.fail("invalid_value", p, "%v", err)
@@ -227,43 +227,43 @@ func (d *decoder) duration(p path, raw []byte, zero bool) job.Duration {
 	return v
 }
 
-// moment reads an RFC 3339 time.
-func (d *decoder) moment(p path, raw []byte) job.Time {
+// timestamp reads an RFC 3339 time.
+func (d *decoder) timestamp(p fieldPath, raw []byte) job.Time {
 	if raw[0] != '"' {
-		d.wrong(p, `a time such as "2027-01-31T08:00:00Z"`, raw)
+		d.wrongType(p, `a time such as "2027-01-31T08:00:00Z"`, raw)
 		return 0
 	}
 	var t job.Time
-	d.parse(p, raw, &t)
+	d.unmarshalText(p, raw, &t)
 	return t
 }
 
-// parse reads a string that its type understands.
-func (d *decoder) parse(p path, raw []byte, to encoding.TextUnmarshaler) {
+// unmarshalText reads a string that its type understands.
+func (d *decoder) unmarshalText(p fieldPath, raw []byte, to encoding.TextUnmarshaler) {
 	if raw[0] != '"' {
-		d.wrong(p, "a string", raw)
+		d.wrongType(p, "a string", raw)
 		return
 	}
-	if err := to.UnmarshalText([]byte(d.text(p, raw))); err != nil {
-		d.fail("invalid_value", p, "%s", wordText(err))
+	if err := to.UnmarshalText([]byte(d.string(p, raw))); err != nil {
+		d.fail("invalid_value", p, "%s", errorWithSuggestion(err))
 	}
 }
 
-// wordText says what is wrong with a value, and which word was probably meant.
-func wordText(err error) string {
+// errorWithSuggestion says what is wrong with a value, and which word was probably meant.
+func errorWithSuggestion(err error) string {
 	if e, ok := errors.AsType[*job.EnumError](err); ok {
 		return e.MessageWithSuggestion(spelling.Nearest(e.Value, e.Known))
 	}
 	return err.Error()
 }
 
-// bytes reads base64.
-func (d *decoder) bytes(p path, raw []byte) []byte {
+// base64 reads base64.
+func (d *decoder) base64(p fieldPath, raw []byte) []byte {
 	if raw[0] != '"' {
-		d.wrong(p, "a string of base64", raw)
+		d.wrongType(p, "a string of base64", raw)
 		return nil
 	}
-	text := d.text(p, raw)
+	text := d.string(p, raw)
 	b, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
 		d.fail("invalid_value", p, "is not base64 with padding (RFC 4648)")
@@ -271,10 +271,10 @@ func (d *decoder) bytes(p path, raw []byte) []byte {
 	return b
 }
 
-// list hands every element of an array to each, up to most of them.
-func (d *decoder) list(p path, raw []byte, what string, most int, each func(p path, raw []byte)) {
+// array hands every element of an array to each, up to most of them.
+func (d *decoder) array(p fieldPath, raw []byte, what string, most int, each func(p fieldPath, raw []byte)) {
 	if raw[0] != '[' {
-		d.wrong(p, "an array of "+what, raw)
+		d.wrongType(p, "an array of "+what, raw)
 		return
 	}
 	count := 0
@@ -287,26 +287,26 @@ func (d *decoder) list(p path, raw []byte, what string, most int, each func(p pa
 	}
 	parent := p.String()
 	for n, value := range jsonscan.Elements(raw) {
-		at := path{parent, strconv.Itoa(n)}
+		at := fieldPath{parent, strconv.Itoa(n)}
 		if isNull(value) {
-			d.wrong(at, "one of the "+what, value)
+			d.wrongType(at, "one of the "+what, value)
 			continue
 		}
 		each(at, value)
 	}
 }
 
-// texts reads an array of strings.
-func (d *decoder) texts(p path, raw []byte, most int) []string {
+// strings reads an array of strings.
+func (d *decoder) strings(p fieldPath, raw []byte, most int) []string {
 	var out []string
-	d.list(p, raw, "strings", most, func(p path, raw []byte) { out = append(out, d.text(p, raw)) })
+	d.array(p, raw, "strings", most, func(p fieldPath, raw []byte) { out = append(out, d.string(p, raw)) })
 	return out
 }
 
 // labels reads an object whose values are strings.
-func (d *decoder) labels(p path, raw []byte) job.Labels {
+func (d *decoder) labels(p fieldPath, raw []byte) job.Labels {
 	if raw[0] != '{' {
-		d.wrong(p, "an object whose values are strings", raw)
+		d.wrongType(p, "an object whose values are strings", raw)
 		return nil
 	}
 	count := 0
@@ -325,12 +325,12 @@ func (d *decoder) labels(p path, raw []byte) job.Labels {
 			d.fail("wrong_type", p, "has a key that is not a valid string")
 			continue
 		}
-		at := path{parent, name}
+		at := fieldPath{parent, name}
 		if _, twice := m[name]; twice {
 			d.fail("duplicate_field", at, "is there twice")
 			continue
 		}
-		m[name] = d.text(at, value)
+		m[name] = d.string(at, value)
 	}
 	return job.LabelsOf(m)
 }

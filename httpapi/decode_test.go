@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-func TestSubmit_bad_input(t *testing.T) {
+func TestSubmitRejectsBadInput(t *testing.T) {
 	t.Parallel()
 	labels := func(n int) string {
 		var b strings.Builder
@@ -97,7 +97,7 @@ func TestSubmit_bad_input(t *testing.T) {
 		{"key with a control character", `{"type":"echo","idempotency_key":"a\u0000b"}`, 400, "invalid_value", "/idempotency_key", "printable"},
 		{"traceparent", `{"type":"echo","traceparent":"` + repeat("x", 100) + `"}`, 400, "invalid_value", "/traceparent", "W3C"},
 	}
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			r := b.post("/v1/jobs", tt.body, "Content-Type", "application/json")
@@ -126,9 +126,9 @@ func TestSubmit_bad_input(t *testing.T) {
 	}
 }
 
-func TestSubmit_says_everything_that_is_wrong(t *testing.T) {
+func TestSubmitReportsAllFieldErrors(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	p := b.post("/v1/jobs", `{"typ":"echo","priority":-1,"tags":7}`).problem(400, "invalid_request")
 	var got []string
 	for _, e := range p.Errors {
@@ -139,9 +139,9 @@ func TestSubmit_says_everything_that_is_wrong(t *testing.T) {
 	}
 }
 
-func TestSubmit_bad_headers(t *testing.T) {
+func TestSubmitRejectsBadHeaders(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	const good = `{"type":"echo"}`
 	tests := []struct {
 		name, header, value string
@@ -170,18 +170,18 @@ func TestSubmit_bad_headers(t *testing.T) {
 		t.Errorf("%d commands were proposed", n)
 	}
 	for _, ok := range []string{"application/json", "application/json; charset=utf-8", "application/json;charset=UTF-8"} {
-		b.post("/v1/jobs", good, "Content-Type", ok).want(201)
+		b.post("/v1/jobs", good, "Content-Type", ok).wantStatus(201)
 	}
 	for _, ok := range []string{"*/*", "application/*", "text/html, application/json;q=0.5", "application/json"} {
-		b.post("/v1/jobs", good, "Accept", ok).want(201)
+		b.post("/v1/jobs", good, "Accept", ok).wantStatus(201)
 	}
 }
 
-// TestSubmission_fields gives every field of the table a value that it takes, and finds it
+// TestSubmissionFields gives every field of the table a value that it takes, and finds it
 // in what is read, in the OpenAPI document, and among the flags of the CLI.
-func TestSubmission_fields(t *testing.T) {
+func TestSubmissionFields(t *testing.T) {
 	t.Parallel()
-	doc, _ := document(t, setup(t))
+	doc, _ := loadOpenAPI(t, newTestAPI(t))
 	values := map[reflect.Type]string{
 		typeOf[string](): `"x"`, typeOf[int](): `1`, typeOf[job.Duration](): `"1h"`, typeOf[job.Time](): `"2100-01-01T00:00:00Z"`, typeOf[job.JSON](): `{}`,
 		typeOf[[]byte](): `"AA=="`, typeOf[[]string](): `["x"]`, typeOf[job.Labels](): `{"k":"v"}`, typeOf[job.Retry](): `{"initial":"1s"}`, typeOf[job.ID](): `1`,
@@ -190,17 +190,17 @@ func TestSubmission_fields(t *testing.T) {
 	}
 	for i := range submissionFields {
 		f := &submissionFields[i]
-		empty := reflect.ValueOf(f.at(new(submission))).Elem()
-		s, err := decodeSubmission(path{}, []byte(`{"`+f.Name+`":`+values[empty.Type()]+`}`))
+		empty := reflect.ValueOf(f.target(new(submission))).Elem()
+		s, err := decodeSubmission(fieldPath{}, []byte(`{"`+f.Name+`":`+values[empty.Type()]+`}`))
 		if err != nil {
 			t.Errorf("%s: %v", f.Name, err)
-		} else if got := reflect.ValueOf(f.at(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
+		} else if got := reflect.ValueOf(f.target(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
 			t.Errorf("%s is not read", f.Name)
 		}
 		if _, ok := doc.Components.Schemas["Submission"].Properties[f.Name]; !ok || f.doc == "" {
 			t.Errorf("%s is not documented", f.Name)
 		}
-		if _, ok := doc.Components.Schemas["ScheduleTemplate"].Properties[f.Name]; ok == f.Once {
+		if _, ok := doc.Components.Schemas["ScheduleTemplate"].Properties[f.Name]; ok == f.NotInTemplate {
 			t.Errorf("%s is documented for templates: %v", f.Name, ok)
 		}
 		if (f.Flag == "") == (f.NoFlag == "") || (f.Flag == "") != (f.Usage == "") {
@@ -208,9 +208,9 @@ func TestSubmission_fields(t *testing.T) {
 		}
 	}
 	for documented, read := range map[reflect.Type][]string{
-		typeOf[RetryPolicy](): retryNames[:], typeOf[UniquePolicy](): uniqueNames[:], typeOf[DebouncePolicy](): debounceNames[:],
-		typeOf[CollectPolicy](): collectNames[:], typeOf[Dependencies](): dependNames[:],
-		typeOf[job.Concurrency](): concurrencyNames, typeOf[job.Rate](): rateNames, typeOf[job.RateLimit](): paceNames,
+		typeOf[RetryPolicy](): retryFields[:], typeOf[UniquePolicy](): uniqueFields[:], typeOf[DebouncePolicy](): debounceFields[:],
+		typeOf[CollectPolicy](): collectFields[:], typeOf[Dependencies](): dependsOnFields[:],
+		typeOf[job.Concurrency](): concurrencyFields, typeOf[job.Rate](): rateFields, typeOf[job.RateLimit](): paceFields,
 	} {
 		if got := fieldNames(documented); !slices.Equal(got, read) {
 			t.Errorf("%s has %q, read are %q", documented, got, read)
@@ -229,9 +229,9 @@ func FuzzDecodeSubmission(f *testing.F) {
 		if checkJSON("the body", raw) != nil {
 			return
 		}
-		s, err := decodeSubmission(path{}, raw)
+		s, err := decodeSubmission(fieldPath{}, raw)
 		if err != nil {
-			if p, ok := problemOf(err); !ok || p.Status >= 500 {
+			if p, ok := publicProblem(err); !ok || p.Status >= 500 {
 				t.Fatalf("%q: %v", raw, err)
 			}
 			return
@@ -291,7 +291,7 @@ func FuzzScan(f *testing.F) {
 
 func TestUnknownRoutes(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	tests := []struct {
 		method, path string
 		status       int
@@ -325,7 +325,7 @@ func TestUnknownRoutes(t *testing.T) {
 
 func TestUnknownParameters(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	tests := []struct{ target, code, pointer, detail string }{
 		{"/v1/jobs?stat=failed", "unknown_parameter", "?stat", `did you mean "state"?`},
 		{"/v1/jobs?meta.=x", "unknown_parameter", "?meta.", ""},

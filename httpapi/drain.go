@@ -11,23 +11,23 @@ import (
 // all before it reads anything never sees why it was refused. So the answer is sent, and
 // what is still coming is read and thrown away, for as much and as long as this.
 const (
-	// drainBytes lets the largest body through that a client sends in good faith.
-	drainBytes = maxBatch + 1<<20
-	// drainTime is also how long a client may hold its connection by announcing a body
+	// maxDrainBytes lets the largest body through that a client sends in good faith.
+	maxDrainBytes = maxBatchBody + 1<<20
+	// defaultDrainTimeout is also how long a client may hold its connection by announcing a body
 	// that does not come.
-	drainTime = 5 * time.Second
+	defaultDrainTimeout = 5 * time.Second
 )
 
-// drain is called with the answer written. Before, the read deadline was set; the server
+// drainBody is called with the answer written. Before, the read deadline was set; the server
 // sets it anew for the next request.
-func (w *response) drain(r *http.Request) {
-	w.endBody()
+func (w *response) drainBody(r *http.Request) {
+	w.releaseBody()
 	_ = http.NewResponseController(w.ResponseWriter).Flush()
-	_, _ = io.CopyN(io.Discard, r.Body, drainBytes)
+	_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
 }
 
-// unread reports whether there may be something of the body that was not read and that the
+// hasUnreadBody reports whether there may be something of the body that was not read and that the
 // client sends without being told to.
-func (w *response) unread(r *http.Request) bool {
+func (w *response) hasUnreadBody(r *http.Request) bool {
 	return !w.bodyRead && r.Body != nil && r.Body != http.NoBody && r.Header.Get("Expect") == ""
 }

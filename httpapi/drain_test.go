@@ -15,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
-// writesFirst sends a request and all of its body, and only then reads the answer, as simple
+// postBeforeReading sends a request and all of its body, and only then reads the answer, as simple
 // clients do.
-func writesFirst(t *testing.T, addr, path string, body int) (*http.Response, Problem, error) {
+func postBeforeReading(t *testing.T, addr, path string, body int) (*http.Response, Problem, error) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -40,9 +40,9 @@ func writesFirst(t *testing.T, addr, path string, body int) (*http.Response, Pro
 	return resp, p, json.NewDecoder(resp.Body).Decode(&p)
 }
 
-func TestRefusal_of_a_body_that_is_not_read(t *testing.T) {
+func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Room.Bodies = memory.NewPool("bodies", 1<<20) })
+	b := newTestAPI(t, func(c *Config) { c.Memory.Bodies = memory.NewPool("bodies", 1<<20) })
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
 	addr := srv.Listener.Addr().String()
@@ -52,12 +52,12 @@ func TestRefusal_of_a_body_that_is_not_read(t *testing.T) {
 		status int
 		code   string
 	}{
-		{"/v1/jobs/batch", maxBatch, 429, "memory_full"}, // while it is read
-		{"/v1/jobs", maxBatch, 413, "too_large"},         // by its length
-		{"/v1/nothing", maxBatch, 404, "not_found"},      // whatever it is
+		{"/v1/jobs/batch", maxBatchBody, 429, "memory_full"}, // while it is read
+		{"/v1/jobs", maxBatchBody, 413, "too_large"},         // by its length
+		{"/v1/nothing", maxBatchBody, 404, "not_found"},      // whatever it is
 		{"/v1/nothing", 100, 404, "not_found"},
 	} {
-		resp, p, err := writesFirst(t, addr, test.path, test.body)
+		resp, p, err := postBeforeReading(t, addr, test.path, test.body)
 		if err != nil {
 			t.Errorf("%s with %d bytes: %v", test.path, test.body, err)
 			continue
@@ -70,13 +70,13 @@ func TestRefusal_of_a_body_that_is_not_read(t *testing.T) {
 
 // A client that announces a body and does not send it is answered, and does not hold its
 // connection for long.
-func TestRefusal_of_a_body_that_does_not_come(t *testing.T) {
+func TestDrainTimesOut(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.drainTime = 50 * time.Millisecond
+	b := newTestAPI(t)
+	b.drainTimeout = 50 * time.Millisecond
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
-	for _, size := range []int{1000, maxBatch} {
+	for _, size := range []int{1000, maxBatchBody} {
 		conn, err := net.Dial("tcp", srv.Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -93,26 +93,26 @@ func TestRefusal_of_a_body_that_does_not_come(t *testing.T) {
 	}
 }
 
-// endless is a body without an end.
-type endless struct{ read int64 }
+// endlessBody is a body without an end.
+type endlessBody struct{ read int64 }
 
-func (e *endless) Read(p []byte) (int, error) {
+func (e *endlessBody) Read(p []byte) (int, error) {
 	e.read += int64(len(p))
 	return len(p), nil
 }
 
-func (*endless) Close() error { return nil }
+func (*endlessBody) Close() error { return nil }
 
-func TestRefusal_reads_a_bounded_part(t *testing.T) {
+func TestDrainIsBounded(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	body := new(endless)
+	b := newTestAPI(t)
+	body := new(endlessBody)
 	r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", body)
 	b.API.ServeHTTP(httptest.NewRecorder(), r)
-	if body.read < maxBatch || body.read > maxBatch+2<<20 {
+	if body.read < maxBatchBody || body.read > maxBatchBody+2<<20 {
 		t.Errorf("%d bytes were read", body.read)
 	}
-	waits := new(endless)
+	waits := new(endlessBody)
 	r = httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", waits)
 	r.Header.Set("Expect", "100-continue")
 	if b.API.ServeHTTP(httptest.NewRecorder(), r); waits.read != 0 {

@@ -41,10 +41,10 @@ func problemDocs() fieldDocs {
 	}
 }
 
-// fault is an error that knows more than a job.Error: which fields are wrong, or
+// httpError is an error that knows more than a job.Error: which fields are wrong, or
 // a status that belongs to HTTP alone.
-type fault struct {
-	public *job.Error
+type httpError struct {
+	cause *job.Error
 	// status overrides the one of the kind; zero means that of the kind.
 	status int
 	fields []job.FieldError
@@ -56,13 +56,13 @@ type fault struct {
 }
 
 // Error returns the message.
-func (f *fault) Error() string { return f.public.Error() }
+func (f *httpError) Error() string { return f.cause.Error() }
 
 // Unwrap makes errors.As find the job.Error.
-func (f *fault) Unwrap() error { return f.public }
+func (f *httpError) Unwrap() error { return f.cause }
 
-// statusOf is the only place where kinds become HTTP statuses.
-func statusOf(k job.ErrorKind) int {
+// statusForKind is the only place where kinds become HTTP statuses.
+func statusForKind(k job.ErrorKind) int {
 	switch k {
 	case job.Invalid:
 		return http.StatusBadRequest
@@ -89,9 +89,9 @@ func statusOf(k job.ErrorKind) int {
 	return http.StatusInternalServerError
 }
 
-// hintOf is what to do next about codes that come from further down, where the
+// defaultHint is what to do next about codes that come from further down, where the
 // API is not known.
-func hintOf(code string) string {
+func defaultHint(code string) string {
 	switch code {
 	case job.ErrJobNotFound.Code:
 		return "jobs are deleted some time after they ended; GET /v1/jobs lists those that there are"
@@ -113,14 +113,14 @@ func hintOf(code string) string {
 	return ""
 }
 
-// invalid is a request that can never succeed as it is.
-func invalid(code, format string, args ...any) *fault {
-	return &fault{public: job.Errorf(job.Invalid, code, format, args...)}
+// errInvalid is a request that can never succeed as it is.
+func errInvalid(code, format string, args ...any) *httpError {
+	return &httpError{cause: job.Errorf(job.Invalid, code, format, args...)}
 }
 
-// invalidFields is a request with mistakes in it. There must be at least one.
-func invalidFields(code string, fields []job.FieldError) *fault {
-	detail := sentence(fields[0])
+// errInvalidFields is a request with mistakes in it. There must be at least one.
+func errInvalidFields(code string, fields []job.FieldError) *httpError {
+	detail := formatFieldError(fields[0])
 	switch n := len(fields) - 1; {
 	case len(fields) == maxFieldErrors:
 		detail += fmt.Sprintf(" (and at least %d more faults)", n) // the decoder says no more
@@ -129,11 +129,11 @@ func invalidFields(code string, fields []job.FieldError) *fault {
 	case n > 1:
 		detail += fmt.Sprintf(" (and %d more faults)", n)
 	}
-	return &fault{public: job.Errorf(job.Invalid, code, "%s", detail), fields: fields}
+	return &httpError{cause: job.Errorf(job.Invalid, code, "%s", detail), fields: fields}
 }
 
-// sentence is a fault together with where it is: "priority is 10; it must be 0 to 9".
-func sentence(e job.FieldError) string {
+// formatFieldError is a fault together with where it is: "priority is 10; it must be 0 to 9".
+func formatFieldError(e job.FieldError) string {
 	switch place := strings.TrimLeft(e.Pointer, "/?"); {
 	case place != "":
 		return place + " " + e.Detail
@@ -143,61 +143,61 @@ func sentence(e job.FieldError) string {
 	return e.Detail
 }
 
-func errTooLarge(pointer, detail string) *fault {
-	return &fault{
-		public: job.Errorf(job.TooLarge, "too_large", "%s", sentence(job.FieldError{Pointer: pointer, Detail: detail})),
+func errTooLarge(pointer, detail string) *httpError {
+	return &httpError{
+		cause:  job.Errorf(job.TooLarge, "too_large", "%s", formatFieldError(job.FieldError{Pointer: pointer, Detail: detail})),
 		fields: []job.FieldError{{Pointer: pointer, Detail: detail}},
 	}
 }
 
-func errNoRoute(method, path, near string) *fault {
-	e := job.Errorf(job.NotFound, "no_such_route", "there is no %s %s", method, clip(path))
+func errNoRoute(method, path, near string) *httpError {
+	e := job.Errorf(job.NotFound, "no_such_route", "there is no %s %s", method, truncate(path))
 	if near != "" {
 		e = e.WithHint("did you mean %s? GET /openapi.json lists every route", near)
 	} else {
 		e = e.WithHint("GET /openapi.json lists every route, /docs shows them")
 	}
-	return &fault{public: e}
+	return &httpError{cause: e}
 }
 
-func errMethod(method, path, allow string) *fault {
-	return &fault{
-		public: job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", clip(method), clip(path)).WithHint("allowed: %s", allow),
+func errMethodNotAllowed(method, path, allow string) *httpError {
+	return &httpError{
+		cause:  job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", truncate(method), truncate(path)).WithHint("allowed: %s", allow),
 		status: http.StatusMethodNotAllowed,
 		allow:  allow,
 	}
 }
 
-func errNotAcceptable(offers []string) *fault {
-	return &fault{
-		public: job.Errorf(job.Invalid, "not_acceptable", "this is not available in any format of the Accept header").WithHint("available: %s", strings.Join(offers, ", ")),
+func errNotAcceptable(offers []string) *httpError {
+	return &httpError{
+		cause:  job.Errorf(job.Invalid, "not_acceptable", "this is not available in any format of the Accept header").WithHint("available: %s", strings.Join(offers, ", ")),
 		status: http.StatusNotAcceptable,
 	}
 }
 
-func errMediaType(got string, want []string) *fault {
-	detail := fmt.Sprintf("a body of type %s is not understood here", clip(got))
+func errMediaType(got string, want []string) *httpError {
+	detail := fmt.Sprintf("a body of type %s is not understood here", truncate(got))
 	if got == "" {
 		detail = "the request does not say what type its body has"
 	}
-	return &fault{
-		public: job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or ")),
+	return &httpError{
+		cause:  job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or ")),
 		status: http.StatusUnsupportedMediaType,
 	}
 }
 
-func errEncoding(got string) *fault {
-	return &fault{
-		public: job.Errorf(job.Invalid, "unsupported_content_encoding", "a body in the encoding %s is not understood", clip(got)).WithHint("send it without Content-Encoding"),
+func errEncoding(got string) *httpError {
+	return &httpError{
+		cause:  job.Errorf(job.Invalid, "unsupported_content_encoding", "a body in the encoding %s is not understood", truncate(got)).WithHint("send it without Content-Encoding"),
 		status: http.StatusUnsupportedMediaType,
 	}
 }
 
-// problemOf makes the public form of err. The second result is false for a fault
+// publicProblem makes the public form of err. The second result is false for a fault
 // of our own, whose text must not reach a client.
-func problemOf(err error) (*Problem, bool) {
+func publicProblem(err error) (*Problem, bool) {
 	p := &Problem{}
-	f, isFault := errors.AsType[*fault](err)
+	f, isFault := errors.AsType[*httpError](err)
 	e, ok := errors.AsType[*job.Error](err)
 	switch {
 	case ok:
@@ -209,7 +209,7 @@ func problemOf(err error) (*Problem, bool) {
 	if e.Kind == job.Internal {
 		return nil, false
 	}
-	p.Status, p.Code, p.Detail, p.Hint, p.Job = statusOf(e.Kind), e.Code, e.Message, e.Hint, e.Job
+	p.Status, p.Code, p.Detail, p.Hint, p.Job = statusForKind(e.Kind), e.Code, e.Message, e.Hint, e.Job
 	if isFault {
 		p.Errors = f.fields
 		if f.status != 0 {
@@ -220,43 +220,43 @@ func problemOf(err error) (*Problem, bool) {
 		p.Code = "error"
 	}
 	if p.Hint == "" {
-		p.Hint = hintOf(p.Code)
+		p.Hint = defaultHint(p.Code)
 	}
-	p.fill()
+	p.setTypeAndTitle()
 	return p, true
 }
 
-func (p *Problem) fill() {
+func (p *Problem) setTypeAndTitle() {
 	p.Type = "urn:orrery:problem:" + p.Code
 	p.Title = http.StatusText(p.Status)
 }
 
-// conceal logs err under a new reference and returns what the client is told.
-func (a *API) conceal(ctx context.Context, err error, attrs ...any) *Problem {
+// internalProblem logs err under a new reference and returns what the client is told.
+func (a *API) internalProblem(ctx context.Context, err error, attrs ...any) *Problem {
 	p := &Problem{
 		Status:    http.StatusInternalServerError,
 		Code:      "internal",
 		Reference: strings.ToLower(rand.Text()[:10]),
 	}
 	p.Detail = "something went wrong inside the node; its log says more under reference " + p.Reference
-	p.fill()
-	a.log.ErrorContext(ctx, "request failed", append([]any{reference(p.Reference), obs.Err(err)}, attrs...)...)
+	p.setTypeAndTitle()
+	a.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err)}, attrs...)...)
 	return p
 }
 
-// problem makes the public form of any error.
-func (a *API) problem(ctx context.Context, err error) *Problem {
-	if p, ok := problemOf(err); ok {
+// toProblem makes the public form of any error.
+func (a *API) toProblem(ctx context.Context, err error) *Problem {
+	if p, ok := publicProblem(err); ok {
 		return p
 	}
-	return a.conceal(ctx, err)
+	return a.internalProblem(ctx, err)
 }
 
-// retryAfter is how many seconds a client is asked to wait before it tries again.
-const retryAfter = "1"
+// retryAfterSeconds is how many seconds a client is asked to wait before it tries again.
+const retryAfterSeconds = "1"
 
-// refuse answers with err.
-func (a *API) refuse(w *response, r *http.Request, err error) {
+// writeError answers with err.
+func (a *API) writeError(w *response, r *http.Request, err error) {
 	if r.Context().Err() != nil && errors.Is(err, context.Canceled) {
 		// The client is gone: nobody reads an answer.
 		w.status = statusClientGone
@@ -267,21 +267,21 @@ func (a *API) refuse(w *response, r *http.Request, err error) {
 		a.log.DebugContext(r.Context(), "answer broke off", obs.Err(err))
 		return
 	}
-	p, ok := problemOf(err)
+	p, ok := publicProblem(err)
 	if !ok {
-		p = a.conceal(r.Context(), err, method(r.Method), urlPath(r.URL.Path))
+		p = a.internalProblem(r.Context(), err, methodAttr(r.Method), urlPathAttr(r.URL.Path))
 	}
 	h := w.Header()
 	switch p.Status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		h.Set("Retry-After", retryAfter)
+		h.Set("Retry-After", retryAfterSeconds)
 	case http.StatusUnauthorized:
 		h.Set("WWW-Authenticate", `Bearer realm="orrery"`)
 	}
 	for _, name := range []string{"Content-Encoding", "Cache-Control", "ETag", "Last-Modified"} {
 		h.Del(name)
 	}
-	if f, isFault := errors.AsType[*fault](err); isFault {
+	if f, isFault := errors.AsType[*httpError](err); isFault {
 		if f.allow != "" {
 			h.Set("Allow", f.allow)
 		}
@@ -297,19 +297,19 @@ func (a *API) refuse(w *response, r *http.Request, err error) {
 	}
 	body = append(body, '\n')
 	h.Set("Content-Length", strconv.Itoa(len(body)))
-	unread := w.unread(r)
+	unread := w.hasUnreadBody(r)
 	if unread { // the server itself reads on before it sends the header
-		_ = http.NewResponseController(w.ResponseWriter).SetReadDeadline(time.Now().Add(a.drainTime))
+		_ = http.NewResponseController(w.ResponseWriter).SetReadDeadline(time.Now().Add(a.drainTimeout))
 	}
 	w.WriteHeader(p.Status)
 	_, _ = w.Write(body)
 	if unread {
-		w.drain(r)
+		w.drainBody(r)
 	}
 }
 
-// clip shortens what a user sent so that it can stand in a message.
-func clip(s string) string {
+// truncate shortens what a user sent so that it can stand in a message.
+func truncate(s string) string {
 	const most = 64
 	if len(s) > most {
 		s = s[:most] + "…"

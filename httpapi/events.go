@@ -28,11 +28,11 @@ func (a *API) eventResource() resource {
 		clusterwide: true,
 		tag:         "events", doc: "The ordered feed of everything that happens.",
 		routes: append(a.eventRoutes(), a.changesRoute()),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.EventType](): typeOf[eventTypeText](),
-			typeOf[job.EventID]():   typeOf[eventIDText](),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.EventType](): typeOf[eventTypeSchema](),
+			typeOf[job.EventID]():   typeOf[eventIDSchema](),
 		},
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Event": {
 				"id":       "The place in the feed, the same on every node.",
 				"time":     "The leader's clock.",
@@ -58,13 +58,13 @@ func (a *API) eventResource() resource {
 
 func (a *API) eventRoutes() []route {
 	return []route{{
-		method: http.MethodGet, path: "/v1/events", id: "listEvents", tag: "events", permission: access.View,
+		method: http.MethodGet, path: "/v1/events", operationID: "listEvents", tag: "events", permission: access.View,
 		summary: "Read or follow the feed of everything that happens",
 		doc:     "The order and the ids are the same on every node, so a listener resumes on any of them. With Accept: text/event-stream or application/x-ndjson it is a stream. Without after, a stream that is followed begins with what happens next, and a page with the oldest event that is kept.",
 		params: slices.Concat([]param{
 			{name: "after", kind: "string", doc: "Begin after this event; oldest or latest.", example: "1234.0"},
 			{name: "types", kind: "list", doc: "Only these types; job.* stands for all that begin so.", example: "job.completed,job.failed"},
-			{name: "kind", kind: "list", doc: "Only events about resources of these kinds.", values: job.EventKinds()},
+			{name: "kind", kind: "list", doc: "Only events about resources of these kinds.", enum: job.EventKinds()},
 			{name: "namespace", kind: "list", doc: "Only events about resources of these namespaces, which need not be there any more. What belongs to the whole cluster is in none."},
 			{name: "subject", kind: "list", doc: "Only events about the resources with these names or ids.", example: "nightly"},
 			{name: "queue", kind: "list", doc: "Only events of jobs of these queues, and of the queues themselves."},
@@ -74,14 +74,14 @@ func (a *API) eventRoutes() []route {
 			{name: "limit", kind: "integer", doc: "How many events a page has at most, 1 to 5000; 100 by default as JSON, all that there are as a stream."},
 			{name: "follow", kind: "boolean", doc: "Go on with what happens. By default only as text/event-stream."},
 			{name: "Last-Event-ID", in: "header", kind: "string", doc: "The same as after, as an EventSource sends it."},
-		}, readParams()),
-		answers: []answer{{
+		}, consistencyParams()),
+		responses: []responseSpec{{
 			status: http.StatusOK, doc: "The events.", body: typeOf[EventList](),
-			media: map[string]string{typeSSE: "One server-sent event each: id, event = its type, data = the event.", typeNDJSON: "One event on each line; empty lines keep the connection alive."},
+			media: map[string]string{mediaSSE: "One server-sent event each: id, event = its type, data = the event.", mediaNDJSON: "One event on each line; empty lines keep the connection alive."},
 		}},
-		refusals: []int{http.StatusNotFound},
-		curl:     `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
-		handle:   a.listEvents,
+		errorStatuses: []int{http.StatusNotFound},
+		curl:          `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
+		handle:        a.listEvents,
 	}}
 }
 
@@ -97,20 +97,20 @@ type eventFilter struct {
 	jobs       []job.ID
 }
 
-func (f *eventFilter) keeps(e *job.Event) bool {
+func (f *eventFilter) matches(e *job.Event) bool {
 	if f.types != nil && (int(e.Type) >= len(f.types) || !f.types[e.Type]) {
 		return false
 	}
 	return (len(f.jobs) == 0 || slices.Contains(f.jobs, e.Job)) &&
 		(len(f.jobTypes) == 0 || slices.Contains(f.jobTypes, e.JobType)) &&
-		(len(f.queues) == 0 || slices.Contains(f.queues, e.Queue) || isOneOf(&e.Subject, job.KindQueue, f.queues)) &&
-		(len(f.schedules) == 0 || isOneOf(&e.Subject, job.KindSchedule, f.schedules)) &&
+		(len(f.queues) == 0 || slices.Contains(f.queues, e.Queue) || subjectMatches(&e.Subject, job.KindQueue, f.queues)) &&
+		(len(f.schedules) == 0 || subjectMatches(&e.Subject, job.KindSchedule, f.schedules)) &&
 		(len(f.namespaces) == 0 || slices.Contains(f.namespaces, e.Subject.Namespace)) &&
 		(len(f.subjects) == 0 || slices.Contains(f.subjects, e.Subject.Name) || slices.Contains(f.ids, e.Subject.ID))
 }
 
-// isOneOf reports whether s is a resource of that kind with one of the names.
-func isOneOf(s *job.Subject, kind string, names []string) bool {
+// subjectMatches reports whether s is a resource of that kind with one of the names.
+func subjectMatches(s *job.Subject, kind string, names []string) bool {
 	return s.Kind == kind && slices.Contains(names, s.Name)
 }
 
@@ -127,7 +127,7 @@ func (q *query) eventFilter() eventFilter {
 	for _, text := range q.list("job") {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
-			q.fail("invalid_value", "job", "%q is not a job's id", clip(text))
+			q.fail("invalid_value", "job", "%q is not a job's id", truncate(text))
 		}
 		f.jobs = append(f.jobs, job.ID(id))
 	}
@@ -152,7 +152,7 @@ func (q *query) eventTypes() []bool {
 			}
 		}
 		if !found {
-			q.fail("invalid_value", "types", "%s", wordText(&job.EnumError{Value: text, Description: "an event type", Known: names}))
+			q.fail("invalid_value", "types", "%s", errorWithSuggestion(&job.EnumError{Value: text, Description: "an event type", Known: names}))
 		}
 	}
 	if len(kinds) == 0 {
@@ -160,7 +160,7 @@ func (q *query) eventTypes() []bool {
 	}
 	for _, kind := range kinds {
 		if known := job.EventKinds(); !slices.Contains(known, kind) {
-			q.fail("invalid_value", "kind", "%s", wordText(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
+			q.fail("invalid_value", "kind", "%s", errorWithSuggestion(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
 		}
 	}
 	all := types == nil
@@ -174,16 +174,16 @@ func (q *query) eventTypes() []bool {
 	return types
 }
 
-// eventsAfter reads where to begin.
-func (a *API) eventsAfter(r *http.Request, q *query, follow bool) (job.EventID, error) {
+// startPosition reads where to begin.
+func (a *API) startPosition(r *http.Request, q *query, follow bool) (job.EventID, error) {
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
 		id, err := job.ParseEventID(text)
 		if err != nil {
-			return id, headerInvalid("Last-Event-ID", err.Error())
+			return id, errInvalidHeader("Last-Event-ID", err.Error())
 		}
 		return id, nil
 	}
-	text, _ := q.text("after")
+	text, _ := q.string("after")
 	switch text {
 	case "latest":
 		return a.machine.LastEvent(), nil
@@ -203,81 +203,81 @@ func (a *API) eventsAfter(r *http.Request, q *query, follow bool) (job.EventID, 
 }
 
 func (a *API) listEvents(w *response, r *http.Request, q *query) error {
-	format, err := accept(r, typeJSON, typeSSE, typeNDJSON)
+	format, err := negotiate(r, mediaJSON, mediaSSE, mediaNDJSON)
 	if err != nil {
 		return err
 	}
-	follow := q.boolean("follow", format == typeSSE)
-	if follow && format == typeJSON {
-		q.fail("invalid_value", "follow", "needs Accept: %s or %s", typeSSE, typeNDJSON)
+	follow := q.boolean("follow", format == mediaSSE)
+	if follow && format == mediaJSON {
+		q.fail("invalid_value", "follow", "needs Accept: %s or %s", mediaSSE, mediaNDJSON)
 	}
 	filter := q.eventFilter()
-	limit := int(q.number("limit", 100, 1, 5000))
+	limit := int(q.integer("limit", 100, 1, 5000))
 	_, limited := q.values["limit"]
 	if follow && limited {
 		q.fail("invalid_value", "limit", "is for pages; a stream that is followed has none")
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	after, err := a.eventsAfter(r, q, follow)
+	after, err := a.startPosition(r, q, follow)
 	if err != nil {
 		return err
 	}
 	if err := q.err(); err != nil {
 		return err
 	}
-	if err := a.checkIssued(r.Context(), after); err != nil {
+	if err := a.checkEventID(r.Context(), after); err != nil {
 		return err
 	}
 	if follow {
 		return a.followEvents(w, r, format, after, filter)
 	}
-	if format == typeJSON {
+	if format == mediaJSON {
 		list := EventList{Events: []job.Event{}}
-		list.Next, err = a.eachEvent(r.Context(), after, filter, limit, func(e *job.Event) error {
+		list.Next, err = a.forEachEvent(r.Context(), after, filter, limit, func(e *job.Event) error {
 			list.Events = append(list.Events, *e)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		return a.reply(w, http.StatusOK, &list)
+		return a.writeJSON(w, http.StatusOK, &list)
 	}
 	if !limited {
 		limit = math.MaxInt
 	}
-	return a.storedEvents(w, r, format, after, filter, limit)
+	return a.streamStoredEvents(w, r, format, after, filter, limit)
 }
 
-// checkIssued rejects an event ID that is beyond the end of the log. Such an ID is from another
+// checkEventID rejects an event ID that is beyond the end of the log. Such an ID is from another
 // cluster, and a consumer that waited for it would silently miss events.
-func (a *API) checkIssued(ctx context.Context, after job.EventID) error {
+func (a *API) checkEventID(ctx context.Context, after job.EventID) error {
 	if applied, _ := a.machine.Applied(); after.Index <= applied {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := a.node.ReadIndex(ctx); err != nil {
 		return err
 	}
 	if applied, _ := a.machine.Applied(); after.Index > applied {
-		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster, whose log ends at %d", eventPlace(after), applied).
+		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster, whose log ends at %d", formatEventPosition(after), applied).
 			WithHint("read the current state, and begin again with after=oldest or after=latest")
 	}
 	return nil
 }
 
-// storedEvents streams what there is now.
-func (a *API) storedEvents(w *response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
-	ctx, stop, err := a.openStream(w, r, streamRoom)
+// streamStoredEvents streams what there is now.
+func (a *API) streamStoredEvents(w *response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
+	ctx, stop, err := a.openStream(w, r, streamMemory)
 	if err != nil {
 		return err
 	}
 	defer stop()
 	// Until the first event, an error can still be a problem.
 	var s *stream
-	next, err := a.eachEvent(ctx, after, filter, limit, func(e *job.Event) error {
+	next, err := a.forEachEvent(ctx, after, filter, limit, func(e *job.Event) error {
 		if s == nil {
 			if s = newStream(w, r, format); s == nil {
 				return errHeadersOnly
@@ -291,14 +291,14 @@ func (a *API) storedEvents(w *response, r *http.Request, format string, after jo
 	case err != nil && s == nil:
 		return err
 	case err != nil:
-		a.fail(ctx, s, err)
+		a.failStream(ctx, s, err)
 		return nil
 	case s == nil:
 		if s = newStream(w, r, format); s == nil {
 			return nil
 		}
 	}
-	if format == typeSSE {
+	if format == mediaSSE {
 		if err := s.event("", "end", struct {
 			Next string `json:"next"`
 		}{next}); err != nil {
@@ -312,7 +312,7 @@ var errHeadersOnly = errors.New("only headers were asked for")
 
 // followEvents streams until the client leaves or the API closes.
 func (a *API) followEvents(w *response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := a.openStream(w, r, streamRoom)
+	ctx, stop, err := a.openStream(w, r, streamMemory)
 	if err != nil {
 		return err
 	}
@@ -322,30 +322,30 @@ func (a *API) followEvents(w *response, r *http.Request, format string, after jo
 	if s == nil {
 		return nil
 	}
-	s.retry()
-	err = a.subscribed(ctx, s, sub, func(e *job.Event) (bool, error) {
-		if !filter.keeps(e) {
+	s.sendRetryHint()
+	err = a.streamSubscription(ctx, s, sub, func(e *job.Event) (bool, error) {
+		if !filter.matches(e) {
 			return true, nil
 		}
 		return true, s.event(e.ID.String(), e.Type.String(), e)
 	})
 	if err != nil {
-		a.fail(ctx, s, err)
+		a.failStream(ctx, s, err)
 	}
 	return nil
 }
 
-// pagePause bounds how long a page waits for an event that its end promises:
+// pageWaitTimeout bounds how long a page waits for an event that its end promises:
 // between two ids there may be none.
-const pagePause = 250 * time.Millisecond
+const pageWaitTimeout = 250 * time.Millisecond
 
-// eachEvent calls each for up to limit events that there are now, and returns where
+// forEachEvent calls each for up to limit events that there are now, and returns where
 // to go on.
-func (a *API) eachEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (place string, err error) {
+func (a *API) forEachEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (place string, err error) {
 	end := a.machine.LastEvent()
 	sub := a.machine.SubscribeLight(after)
 	for n := 0; after.Less(end); {
-		next, cancel := context.WithTimeout(ctx, pagePause)
+		next, cancel := context.WithTimeout(ctx, pageWaitTimeout)
 		events, err := sub.Next(next)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
@@ -356,39 +356,39 @@ func (a *API) eachEvent(ctx context.Context, after job.EventID, filter eventFilt
 		}
 		for i := range events {
 			after = events[i].ID
-			if !filter.keeps(&events[i]) {
+			if !filter.matches(&events[i]) {
 				continue
 			}
 			if err := each(&events[i]); err != nil {
 				return "", err
 			}
 			if n++; n == limit {
-				return eventPlace(after), nil
+				return formatEventPosition(after), nil
 			}
 		}
 	}
-	return eventPlace(after), nil
+	return formatEventPosition(after), nil
 }
 
-// eventPlace writes an id; one that is behind all events of its entry as the
+// formatEventPosition writes an id; one that is behind all events of its entry as the
 // entry's index alone, which ParseEventID takes for just that.
-func eventPlace(id job.EventID) string {
+func formatEventPosition(id job.EventID) string {
 	if id.N == math.MaxUint32 {
 		return strconv.FormatUint(id.Index, 10)
 	}
 	return id.String()
 }
 
-// eventTypeText is what happened.
-type eventTypeText struct{}
+// eventTypeSchema is what happened.
+type eventTypeSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (eventTypeText) Schema(huma.Registry) *huma.Schema { return oneOf(job.EventTypes()) }
+func (eventTypeSchema) Schema(huma.Registry) *huma.Schema { return enumSchema(job.EventTypes()) }
 
-// eventIDText is the place of an event in the feed.
-type eventIDText struct{}
+// eventIDSchema is the place of an event in the feed.
+type eventIDSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (eventIDText) Schema(huma.Registry) *huma.Schema {
+func (eventIDSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Examples: []any{"1234.0"}, Description: "The index of the log entry, and which of its events it is."}
 }

@@ -18,39 +18,39 @@ const expansionFactor = 2
 // emptySubmitSize is the fixed part of Submit.Msgsize. Most of it is omitted from the encoding.
 var emptySubmitSize = new(command.Submit).Msgsize()
 
-// expansion bounds the memory and work that a batch request causes. The body limit is not enough,
+// expansionBudget bounds the memory and work that a batch request causes. The body limit is not enough,
 // because each item receives its own copy of stored defaults and is validated by stored schemas.
-type expansion struct {
-	api   *API
-	w     *response
-	noun  string // "jobs" or "runs"
-	limit int64
+type expansionBudget struct {
+	api      *API
+	w        *response
+	itemNoun string // "jobs" or "runs"
+	limit    int64
 
 	size  int64
 	items int
 
-	// pools has the distinct selectors so far, and members estimates the agents that they match.
-	pools   map[poolKey]bool
-	members int
-	// agents counts the namespace's agents by fact. The zero fact counts all of them.
-	agents map[selector.IndexKey]int
+	// selectors has the distinct selectors so far, and members estimates the agents that they match.
+	selectors  map[selectorKey]bool
+	matchCount int
+	// agentsByFact counts the namespace's agents by fact. The zero fact counts all of them.
+	agentsByFact map[selector.IndexKey]int
 }
 
-// maxPoolMembers limits the matches of agents and distinct selectors in one request. The scheduler
+// maxSelectorMatches limits the matches of agents and distinct selectors in one request. The scheduler
 // keeps about 100 bytes for each match while the jobs are pending.
-const maxPoolMembers = 500_000
+const maxSelectorMatches = 500_000
 
-// poolKey identifies the jobs for which the scheduler keeps one set of matching agents.
-type poolKey struct{ queue, jobType, requires string }
+// selectorKey identifies the jobs for which the scheduler keeps one set of matching agents.
+type selectorKey struct{ queue, jobType, requires string }
 
-// newExpansion also sets w.work, which ends when ctx is canceled.
-func (a *API) newExpansion(ctx context.Context, w *response, noun string, bodyLimit int64) *expansion {
-	w.work = budget.New(ctx, admission.MaxRequestSteps)
-	return &expansion{api: a, w: w, noun: noun, limit: expansionFactor * bodyLimit}
+// newExpansionBudget also sets w.work, which ends when ctx is canceled.
+func (a *API) newExpansionBudget(ctx context.Context, w *response, noun string, bodyLimit int64) *expansionBudget {
+	w.workBudget = budget.New(ctx, admission.MaxRequestSteps)
+	return &expansionBudget{api: a, w: w, itemNoun: noun, limit: expansionFactor * bodyLimit}
 }
 
 // addJob counts one job. Either c or rejection may be nil.
-func (e *expansion) addJob(c *command.Submit, rejection error) error {
+func (e *expansionBudget) addJob(c *command.Submit, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize() - emptySubmitSize
@@ -60,37 +60,37 @@ func (e *expansion) addJob(c *command.Submit, rejection error) error {
 }
 
 // addSelector counts the agents that a job's selector can match, judging by its equality tests.
-func (e *expansion) addSelector(spec *job.Spec) {
-	key := poolKey{spec.Queue, spec.Type, spec.Requires}
-	if spec.Requires == "" || e.pools[key] {
+func (e *expansionBudget) addSelector(spec *job.Spec) {
+	key := selectorKey{spec.Queue, spec.Type, spec.Requires}
+	if spec.Requires == "" || e.selectors[key] {
 		return
 	}
-	if e.pools == nil {
-		e.pools = make(map[poolKey]bool)
+	if e.selectors == nil {
+		e.selectors = make(map[selectorKey]bool)
 	}
-	if e.pools[key] = true; len(e.pools) == 1 {
+	if e.selectors[key] = true; len(e.selectors) == 1 {
 		return // the common case of one selector does not need the agents
 	}
-	if e.agents == nil {
-		agents := e.api.agentsIn(e.w.namespace)
-		e.agents = map[selector.IndexKey]int{{}: len(agents)}
+	if e.agentsByFact == nil {
+		agents := e.api.agentsInNamespace(e.w.namespace)
+		e.agentsByFact = map[selector.IndexKey]int{{}: len(agents)}
 		for _, agent := range agents {
-			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agents[f]++ })
+			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentsByFact[f]++ })
 		}
 	}
-	s, err := e.api.admitter.Within(e.w.work).Selector(spec.Requires)
+	s, err := e.api.admitter.Within(e.w.workBudget).Selector(spec.Requires)
 	if err != nil {
 		return // the budget is exhausted, which add reports
 	}
-	members := e.agents[selector.IndexKey{}]
+	members := e.agentsByFact[selector.IndexKey{}]
 	for _, f := range s.IndexKeys() {
-		members = min(members, e.agents[f])
+		members = min(members, e.agentsByFact[f])
 	}
-	e.members += members
+	e.matchCount += members
 }
 
 // addRun counts one run. Either c or rejection may be nil.
-func (e *expansion) addRun(c *command.StartRun, rejection error) error {
+func (e *expansionBudget) addRun(c *command.StartRun, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize()
@@ -100,39 +100,39 @@ func (e *expansion) addRun(c *command.StartRun, rejection error) error {
 
 // add counts one item and charges it to the node's memory for request bodies. An error rejects
 // the whole request. Rejections count too, because they can quote a stored schema.
-func (e *expansion) add(size int, rejection error) error {
-	if f, ok := errors.AsType[*fault](rejection); ok {
-		size += len(f.public.Message)
+func (e *expansionBudget) add(size int, rejection error) error {
+	if f, ok := errors.AsType[*httpError](rejection); ok {
+		size += len(f.cause.Message)
 		for _, field := range f.fields {
 			size += len(field.Pointer) + len(field.Detail)
 		}
 	}
 	e.items++
 	e.size += int64(size)
-	switch err := e.w.work.Err(); {
+	switch err := e.w.workBudget.Err(); {
 	case errors.Is(err, budget.ErrExceeded):
 		return e.tooLarge(fmt.Sprintf("%d work units for one request", admission.MaxRequestSteps), "simplify their schemas, key expressions and selectors")
 	case err != nil:
 		return err
-	case e.members > maxPoolMembers:
-		return e.tooLarge(fmt.Sprintf("%d matches of agents and distinct selectors for one request", maxPoolMembers), "use fewer distinct selectors")
+	case e.matchCount > maxSelectorMatches:
+		return e.tooLarge(fmt.Sprintf("%d matches of agents and distinct selectors for one request", maxSelectorMatches), "use fewer distinct selectors")
 	case e.size > e.limit:
 		return e.tooLarge(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.limit>>20), "make the defaults smaller")
-	case e.size > freeBody && !e.w.growBody(e.size):
+	case e.size > unmeteredBodyBytes && !e.w.reserveBody(e.size):
 		return errNoMemory
 	}
 	return nil
 }
 
-func (e *expansion) tooLarge(limit, fix string) error {
-	f := errTooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.items, e.noun, limit))
-	f.public = f.public.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.items-1), e.noun, fix)
+func (e *expansionBudget) tooLarge(limit, fix string) error {
+	f := errTooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.items, e.itemNoun, limit))
+	f.cause = f.cause.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.items-1), e.itemNoun, fix)
 	return f
 }
 
-// startedBytes returns the size of the runs and scheduled jobs that items start. A request with an
+// startedRunBytes returns the size of the runs and scheduled jobs that items start. A request with an
 // empty body can start megabytes of them, so they are charged to the memory for request bodies.
-func (a *API) startedBytes(items []command.Item) (size int64) {
+func (a *API) startedRunBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.RunSchedule:

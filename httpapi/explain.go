@@ -25,41 +25,41 @@ type Explanation struct {
 
 func (a *API) explainRoutes() []route {
 	return []route{{
-		method: http.MethodGet, path: "/v1/jobs/{id}/explain", id: "explainJob", tag: "jobs", permission: access.View,
-		summary: "Say why a job is not running",
-		doc:     "Any node answers. Why a job that is ready is not dispatched the leader says: what holds up its queue, and for each agent that could have it why it does not get it.",
-		params:  readParams(),
-		answers: []answer{{status: http.StatusOK, doc: "In sentences.", body: typeOf[Explanation]()}}, refusals: []int{http.StatusNotFound},
+		method: http.MethodGet, path: "/v1/jobs/{id}/explain", operationID: "explainJob", tag: "jobs", permission: access.View,
+		summary:   "Say why a job is not running",
+		doc:       "Any node answers. Why a job that is ready is not dispatched the leader says: what holds up its queue, and for each agent that could have it why it does not get it.",
+		params:    consistencyParams(),
+		responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[Explanation]()}}, errorStatuses: []int{http.StatusNotFound},
 		curl:   `$ORRERY/v1/jobs/42/explain`,
 		handle: a.explainJob,
 	}}
 }
 
 func (a *API) explainJob(w *response, r *http.Request, q *query) error {
-	id, err := pathID(r)
+	id, err := pathJobID(r)
 	if err != nil {
 		return err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	j, err := a.jobNow(r.Context(), w, id)
+	j, err := a.findJob(r.Context(), w, id)
 	if err != nil {
-		return unknownJob(id, err)
+		return wrapJobNotFound(id, err)
 	}
 	x := &Explanation{Job: id, State: j.State, Reasons: []string{}, Next: []string{}}
-	a.explain(r.Context(), x, j, job.TimeOf(time.Now()))
-	return a.reply(w, http.StatusOK, x)
+	a.explainJobState(r.Context(), x, j, job.TimeOf(time.Now()))
+	return a.writeJSON(w, http.StatusOK, x)
 }
 
-func (x *Explanation) because(format string, args ...any) {
+func (x *Explanation) addReason(format string, args ...any) {
 	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
 }
 
-func (x *Explanation) then(format string, args ...any) {
+func (x *Explanation) addNextStep(format string, args ...any) {
 	x.Next = append(x.Next, fmt.Sprintf(format, args...))
 }
 
@@ -70,29 +70,29 @@ func (x *Explanation) explainStep(j *job.Job, now job.Time) {
 		until = fmt.Sprintf(" until %s, for %s", j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
 	if w.Signal == "" {
-		x.because("its handler sleeps%s", until)
+		x.addReason("its handler sleeps%s", until)
 	} else {
-		x.because("its handler waits for the signal %s%s", w.Signal, until)
-		x.then("POST /v1/jobs/%d/signals/%s sends it", j.ID, w.Signal)
+		x.addReason("its handler waits for the signal %s%s", w.Signal, until)
+		x.addNextStep("POST /v1/jobs/%d/signals/%s sends it", j.ID, w.Signal)
 	}
-	x.act(j, "promote", "runs it now, without waiting")
+	x.suggestAction(j, "promote", "runs it now, without waiting")
 }
 
-func (a *API) explain(ctx context.Context, x *Explanation, j *job.Job, now job.Time) {
+func (a *API) explainJobState(ctx context.Context, x *Explanation, j *job.Job, now job.Time) {
 	switch {
 	case j.State.Terminal():
-		x.because("it has ended as %s", j.State)
+		x.addReason("it has ended as %s", j.State)
 		if j.State.DeadLetter() {
-			x.act(j, "retry", "runs it again")
+			x.suggestAction(j, "retry", "runs it again")
 		}
 	case j.State.Active() && j.CancelRequested:
-		x.because("agent %s was asked to stop it", j.Agent)
+		x.addReason("agent %s was asked to stop it", j.Agent)
 	case j.State.Active():
-		x.because("agent %s has it, in attempt %d, for %s", j.Agent, j.Attempt(), now.Sub(j.StartedAt))
+		x.addReason("agent %s has it, in attempt %d, for %s", j.Agent, j.Attempt(), now.Sub(j.StartedAt))
 		if a.diskLow != nil && a.diskLow() {
 			reasons, _ := a.scheduler.Explain(ctx, j.ID) // the reasons are optional
 			for i := range reasons {
-				x.because("%s", reasons[i].Text)
+				x.addReason("%s", reasons[i].Text)
 			}
 		}
 	case j.Paused != nil:
@@ -102,17 +102,17 @@ func (a *API) explain(ctx context.Context, x *Explanation, j *job.Job, now job.T
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		a.explainDependencies(ctx, x, j)
 	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.Attempt() == 0:
-		explainGathering(x, j, now)
+		explainDebounceOrCollect(x, j, now)
 	case j.State == job.Scheduled && j.ReadyAt > now:
 		what := "its time has not come"
 		if j.Attempt() > 0 {
-			what = lastAttempt(j) + ", and the next one has not come"
+			what = describeLastAttempt(j) + ", and the next one has not come"
 		}
-		x.because("%s: it is ready at %s, in %s", what, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		x.addReason("%s: it is ready at %s, in %s", what, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 		if j.Attempt() > 0 {
-			x.act(j, "retry", "runs it now")
+			x.suggestAction(j, "retry", "runs it now")
 		} else {
-			x.act(j, "promote", "runs it now")
+			x.suggestAction(j, "promote", "runs it now")
 		}
 	default:
 		// The leader knows why it is not dispatched.
@@ -121,15 +121,15 @@ func (a *API) explain(ctx context.Context, x *Explanation, j *job.Job, now job.T
 	}
 }
 
-// act names what can be done to the job; that is nothing for one which is not there yet.
-func (x *Explanation) act(j *job.Job, verb, what string) {
+// suggestAction names what can be done to the job; that is nothing for one which is not there yet.
+func (x *Explanation) suggestAction(j *job.Job, verb, what string) {
 	if j.ID != 0 {
-		x.then("POST /v1/jobs/%d/%s %s", j.ID, verb, what)
+		x.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, what)
 	}
 }
 
-// lastAttempt says what became of it.
-func lastAttempt(j *job.Job) string {
+// describeLastAttempt says what became of it.
+func describeLastAttempt(j *job.Job) string {
 	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
 		text := fmt.Sprintf("attempt %d was put off, as %d have been so far", j.Attempt(), j.Snoozed)
 		if e := j.Attempts[n-1].Error; e != nil {
@@ -152,8 +152,8 @@ func (x *Explanation) explainPause(j *job.Job) {
 	if j.Paused.Reason != "" {
 		text += ": " + j.Paused.Reason
 	}
-	x.because("%s", text)
-	x.act(j, "resume", "lets it go on")
+	x.addReason("%s", text)
+	x.suggestAction(j, "resume", "lets it go on")
 	x.Stuck = j.Paused.Until == 0
 }
 
@@ -161,43 +161,43 @@ func (x *Explanation) explainPause(j *job.Job) {
 func (x *Explanation) explainWaiting(j *job.Job, reasons []scheduler.Reason, err error) {
 	switch {
 	case err != nil && job.KindOf(err) == job.Invalid:
-		x.because("the cause can't be determined: %s", err)
+		x.addReason("the cause can't be determined: %s", err)
 		return
 	case err != nil:
-		x.because("there is no leader to ask, and without one no job is dispatched")
+		x.addReason("there is no leader to ask, and without one no job is dispatched")
 		return
 	case len(reasons) == 0:
-		x.because("an agent is free: it is about to be dispatched")
+		x.addReason("an agent is free: it is about to be dispatched")
 		return
 	}
 	start, wait := false, false
 	for _, r := range reasons {
-		x.because("%s", r.Text)
+		x.addReason("%s", r.Text)
 		switch r.Kind {
 		case scheduler.QueuePaused:
 			x.Stuck = x.Stuck || r.Until == 0
-			x.then("POST /v1/queues/%s/resume lets its jobs go on", j.Queue)
+			x.addNextStep("POST /v1/queues/%s/resume lets its jobs go on", j.Queue)
 		case scheduler.LimitFull:
 			wait = true
-			x.then(`PATCH /v1/limits/%s {"concurrency":N} lets more run at once`, url.PathEscape(r.Key))
+			x.addNextStep(`PATCH /v1/limits/%s {"concurrency":N} lets more run at once`, url.PathEscape(r.Key))
 		case scheduler.RateFull:
 			wait = true
-			x.then(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} lets more start`, url.PathEscape(r.Key))
+			x.addNextStep(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} lets more start`, url.PathEscape(r.Key))
 		case scheduler.OthersTurn:
 			wait = true
-			x.then(`PATCH /v1/limits/%s {"weight":N} gives it more turns`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
+			x.addNextStep(`PATCH /v1/limits/%s {"weight":N} gives it more turns`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
 		case scheduler.TypePaused:
 			x.Stuck = x.Stuck || r.Until == 0
-			x.then("POST /v1/types/%s/resume lets its jobs go on", j.Type)
+			x.addNextStep("POST /v1/types/%s/resume lets its jobs go on", j.Type)
 		case scheduler.KeyPaused:
 			x.Stuck = x.Stuck || r.Until == 0
-			x.then("POST /v1/limits/%s/resume lets its jobs go on", url.PathEscape(r.Key))
+			x.addNextStep("POST /v1/limits/%s/resume lets its jobs go on", url.PathEscape(r.Key))
 		case scheduler.AgentCordoned:
 			start, wait = start || r.Until == 0, wait || r.Until != 0
-			x.then("POST /v1/agents/%s/uncordon gives it jobs again", r.Agent)
+			x.addNextStep("POST /v1/agents/%s/uncordon gives it jobs again", r.Agent)
 		case scheduler.InvalidSelector:
 			x.Stuck = true
-			x.act(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
+			x.suggestAction(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
 		case scheduler.NoAgent, scheduler.AgentDraining:
 			start = true
 		default:
@@ -207,11 +207,11 @@ func (x *Explanation) explainWaiting(j *job.Job, reasons []scheduler.Reason, err
 	switch {
 	case start && !wait:
 		x.Stuck = true
-		x.then("start an agent that handles %s and takes jobs of queue %s", j.Type, j.Queue)
+		x.addNextStep("start an agent that handles %s and takes jobs of queue %s", j.Type, j.Queue)
 		if j.Requires != "" {
-			x.then("PATCH /v1/agents/ID gives an agent labels, should that be what it lacks")
+			x.addNextStep("PATCH /v1/agents/ID gives an agent labels, should that be what it lacks")
 		}
 	case !x.Stuck && len(x.Next) == 0:
-		x.then("it begins when a slot is free and those ahead of it have begun; more slots or more agents help")
+		x.addNextStep("it begins when a slot is free and those ahead of it have begun; more slots or more agents help")
 	}
 }

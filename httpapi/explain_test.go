@@ -13,11 +13,11 @@ import (
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	explain := func(id job.ID) Explanation {
 		t.Helper()
 		var x Explanation
-		b.get("/v1/jobs/" + id.String() + "/explain").want(http.StatusOK).into(&x)
+		b.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
 	says := func(x Explanation, stuck bool, want string) {
@@ -44,7 +44,7 @@ func TestExplain(t *testing.T) {
 		{[]scheduler.Reason{{Kind: scheduler.AgentBusy, Text: busy}, {Kind: scheduler.AgentDraining, Text: drains}}, false, busy + "; " + drains, "it begins when a slot is free"},
 		{[]scheduler.Reason{{Kind: scheduler.QueuePaused, Text: "paused"}, {Kind: scheduler.AgentBusy, Text: busy}}, true, "paused; " + busy, "POST /v1/queues/default/resume"},
 	} {
-		b.waits[id] = tt.reasons
+		b.explainer[id] = tt.reasons
 		x := explain(id)
 		says(x, tt.stuck, tt.want)
 		if next := strings.Join(x.Next, "; "); !strings.HasPrefix(next, tt.next) || tt.next == "" && next != "" {
@@ -61,7 +61,7 @@ func TestExplain(t *testing.T) {
 	if x := explain(far); !regexp.MustCompile(`it is ready at 2500-01-01T00:00:00.000Z, in 1[0-9]{5}d$`).MatchString(x.Reasons[0]) {
 		t.Errorf("%+v", x)
 	}
-	dead := b.die()
+	dead := b.deadLetter()
 	if x := explain(dead); x.Stuck || x.Reasons[0] != "it has ended as failed" || len(x.Next) != 1 {
 		t.Errorf("%+v", x)
 	}
@@ -81,7 +81,7 @@ func TestExplainRescheduledJob(t *testing.T) {
 	} {
 		j.State, j.ReadyAt = job.Scheduled, later
 		var x Explanation
-		new(API).explain(t.Context(), &x, j, now)
+		new(API).explainJobState(t.Context(), &x, j, now)
 		if got := strings.Join(x.Reasons, "; "); !strings.Contains(got, later.String()) {
 			t.Errorf("%s: %q does not mention %s", name, got, later)
 		}

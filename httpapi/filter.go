@@ -22,37 +22,37 @@ import (
 // metaPrefix leads the names that select by metadata.
 const metaPrefix = job.MetaPrefix
 
-// filterNames are the names of the grammar; one that ends in * stands for all that
+// jobFilterNames are the names of the grammar; one that ends in * stands for all that
 // begin so.
-func filterNames() []string {
-	names := make([]string, 0, len(filterParams()))
-	for _, p := range filterParams() {
+func jobFilterNames() []string {
+	names := make([]string, 0, len(jobFilterParams()))
+	for _, p := range jobFilterParams() {
 		names = append(names, p.name)
 	}
 	return names
 }
 
-// noIndex ends the documentation of what no index answers.
-const noIndex = " No index answers for it: jobs are looked at one by one, see scanned in the answer."
+// noIndexNote ends the documentation of what no index answers.
+const noIndexNote = " No index answers for it: jobs are looked at one by one, see scanned in the answer."
 
-func filterParams() []param {
+func jobFilterParams() []param {
 	return []param{
-		{name: "state", kind: "list", doc: "Only jobs in one of these states.", values: stateNames(), example: "failed,timed_out"},
+		{name: "state", kind: "list", doc: "Only jobs in one of these states.", enum: stateNames(), example: "failed,timed_out"},
 		{name: "queue", kind: "list", doc: "Only jobs of one of these queues."},
 		{name: "type", kind: "list", doc: "Only jobs of one of these types."},
-		{name: "tag", kind: "list", doc: "Only jobs with all of these tags." + noIndex},
-		{name: "agent", kind: "list", doc: "Only jobs that one of these agents has, or had last." + noIndex},
+		{name: "tag", kind: "list", doc: "Only jobs with all of these tags." + noIndexNote},
+		{name: "agent", kind: "list", doc: "Only jobs that one of these agents has, or had last." + noIndexNote},
 		{name: "schedule", kind: "list", doc: "Only jobs that one of these schedules made."},
 		{name: "batch", kind: "list", doc: "Only jobs that one of these batches counts."},
-		{name: "error_kind", kind: "list", doc: "Only jobs whose last error is of one of these kinds." + noIndex},
+		{name: "error_kind", kind: "list", doc: "Only jobs whose last error is of one of these kinds." + noIndexNote},
 		{name: "error_group", kind: "string", doc: "Only dead letters that failed alike: error_group of one of them, as GET /v1/dead-letters has it for each group."},
-		{name: metaPrefix + "*", kind: "string", doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + noIndex},
+		{name: metaPrefix + "*", kind: "string", doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + noIndexNote},
 		{name: "correlation_id", kind: "string", doc: "Only jobs with this correlation id."},
-		{name: "text", kind: "string", doc: "Only jobs in which this text occurs: in type, queue, tags, metadata, correlation id, error or payload." + noIndex},
+		{name: "text", kind: "string", doc: "Only jobs in which this text occurs: in type, queue, tags, metadata, correlation id, error or payload." + noIndexNote},
 		{name: "created_after", kind: "moment", doc: "Only jobs submitted at or after this time; a duration such as 24h counts back from now."},
 		{name: "created_before", kind: "moment", doc: "Only jobs submitted before this time."},
-		{name: "finished_after", kind: "moment", doc: "Only jobs that ended at or after this time." + noIndex},
-		{name: "finished_before", kind: "moment", doc: "Only jobs that ended before this time." + noIndex},
+		{name: "finished_after", kind: "moment", doc: "Only jobs that ended at or after this time." + noIndexNote},
+		{name: "finished_before", kind: "moment", doc: "Only jobs that ended before this time." + noIndexNote},
 	}
 }
 
@@ -64,15 +64,15 @@ func stateNames() []string {
 	return names
 }
 
-// maxText bounds the text that is searched for, in bytes.
-const maxText = 200
+// maxSearchText bounds the text that is searched for, in bytes.
+const maxSearchText = 200
 
-// filter reads the filter among a request's parameters.
-func (q *query) filter(now job.Time) (f fsm.JobFilter) {
+// jobFilter reads the filter among a request's parameters.
+func (q *query) jobFilter(now job.Time) (f fsm.JobFilter) {
 	for _, s := range q.list("state") {
 		v, err := job.ParseState(s)
 		if err != nil {
-			q.fail("invalid_value", "state", "%s", wordText(err))
+			q.fail("invalid_value", "state", "%s", errorWithSuggestion(err))
 			continue
 		}
 		f.States = append(f.States, v)
@@ -84,14 +84,14 @@ func (q *query) filter(now job.Time) (f fsm.JobFilter) {
 	f.Batches = q.ids("batch", "a batch")
 	f.Tags = q.list("tag")
 	f.ErrorKinds = q.list("error_kind")
-	f.Metadata = q.meta()
-	f.ErrorGroup = q.value("error_group", job.MaxKeyBytes)
-	f.CorrelationID = q.value("correlation_id", job.MaxKeyBytes)
-	f.Text = q.value("text", maxText)
-	f.CreatedAfter = q.moment("created_after", now)
-	f.CreatedBefore = q.moment("created_before", now)
-	f.FinishedAfter = q.moment("finished_after", now)
-	f.FinishedBefore = q.moment("finished_before", now)
+	f.Metadata = q.metadata()
+	f.ErrorGroup = q.nonEmptyString("error_group", job.MaxKeyBytes)
+	f.CorrelationID = q.nonEmptyString("correlation_id", job.MaxKeyBytes)
+	f.Text = q.nonEmptyString("text", maxSearchText)
+	f.CreatedAfter = q.timestamp("created_after", now)
+	f.CreatedBefore = q.timestamp("created_before", now)
+	f.FinishedAfter = q.timestamp("finished_after", now)
+	f.FinishedBefore = q.timestamp("finished_before", now)
 	return f
 }
 
@@ -100,7 +100,7 @@ func (q *query) names(name string) []string {
 	all := q.list(name)
 	for _, v := range all {
 		if detail := job.ValidateName(v); detail != "" {
-			q.fail("invalid_value", name, "%q %s", clip(v), detail)
+			q.fail("invalid_value", name, "%q %s", truncate(v), detail)
 			return nil
 		}
 	}
@@ -112,7 +112,7 @@ func (q *query) ids(name, what string) (ids []job.ID) {
 	for _, text := range q.list(name) {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
-			q.fail("invalid_value", name, "%q is not the id of %s", clip(text), what)
+			q.fail("invalid_value", name, "%q is not the id of %s", truncate(text), what)
 			return nil
 		}
 		ids = append(ids, job.ID(id))
@@ -120,9 +120,9 @@ func (q *query) ids(name, what string) (ids []job.ID) {
 	return ids
 }
 
-// value returns a text that is not empty when it is given.
-func (q *query) value(name string, most int) string {
-	v, ok := q.text(name)
+// nonEmptyString returns a text that is not empty when it is given.
+func (q *query) nonEmptyString(name string, most int) string {
+	v, ok := q.string(name)
 	switch {
 	case ok && v == "":
 		q.fail("invalid_value", name, "is empty")
@@ -133,9 +133,9 @@ func (q *query) value(name string, most int) string {
 	return v
 }
 
-// moment returns a time: RFC 3339, or how long before now.
-func (q *query) moment(name string, now job.Time) job.Time {
-	v, ok := q.text(name)
+// timestamp returns a time: RFC 3339, or how long before now.
+func (q *query) timestamp(name string, now job.Time) job.Time {
+	v, ok := q.string(name)
 	if !ok {
 		return 0
 	}
@@ -145,20 +145,20 @@ func (q *query) moment(name string, now job.Time) job.Time {
 	var t job.Time
 	// A + in a query is a blank to the parser, and part of a time zone to people.
 	if err := t.UnmarshalText([]byte(strings.Replace(v, " ", "+", 1))); err != nil || t == 0 {
-		q.fail("invalid_value", name, "%q is neither a time such as 2027-01-31T08:00:00Z nor a duration such as 24h", clip(v))
+		q.fail("invalid_value", name, "%q is neither a time such as 2027-01-31T08:00:00Z nor a duration such as 24h", truncate(v))
 		return 0
 	}
 	return t
 }
 
-func (q *query) meta() job.Labels {
+func (q *query) metadata() job.Labels {
 	m := map[string]string{}
 	for name := range q.values {
 		key, ok := strings.CutPrefix(name, metaPrefix)
 		if !ok || key == "" {
 			continue
 		}
-		if v, ok := q.text(name); ok {
+		if v, ok := q.string(name); ok {
 			m[key] = v
 		}
 	}
@@ -169,9 +169,9 @@ func (q *query) meta() job.Labels {
 	return labels
 }
 
-// scope names what a cursor belongs to: the parameters that make the list what it
+// cursorScope names what a cursor belongs to: the parameters that make the list what it
 // is, without where in it the reader stands.
-func (q *query) scope(list string) string {
+func (q *query) cursorScope(list string) string {
 	v := url.Values{}
 	for name, values := range q.values {
 		switch name {

@@ -61,7 +61,7 @@ func TestParseFilter(t *testing.T) {
 	}
 	for _, tt := range bad {
 		_, err := parseFilter(tt.text, now)
-		p, ok := problemOf(err)
+		p, ok := publicProblem(err)
 		if err == nil || !ok || p.Status != http.StatusBadRequest || len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer {
 			t.Errorf("%q: %+v", tt.text, p)
 		}
@@ -75,7 +75,7 @@ func FuzzParseFilter(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		filter, err := parseFilter(text, 1_800_000_000_000)
 		if err != nil {
-			if p, ok := problemOf(err); !ok || p.Status != http.StatusBadRequest {
+			if p, ok := publicProblem(err); !ok || p.Status != http.StatusBadRequest {
 				t.Fatalf("%q: %v", text, err)
 			}
 			return
@@ -138,9 +138,9 @@ func FuzzDecodeCursor(f *testing.F) {
 
 func TestListJobs(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var list JobList
-	b.get("/v1/jobs").want(200).into(&list)
+	b.get("/v1/jobs").wantStatus(200).decode(&list)
 	if list.Jobs == nil || len(list.Jobs) != 0 || list.NextCursor != "" {
 		t.Errorf("an empty list is %+v", list)
 	}
@@ -153,9 +153,9 @@ func TestListJobs(t *testing.T) {
 	var seen []job.ID
 	target := "/v1/jobs?queue=q1&limit=5&consistency=linearizable"
 	for pages := 0; ; pages++ {
-		r := b.get(target).want(200)
+		r := b.get(target).wantStatus(200)
 		var page JobList
-		r.into(&page)
+		r.decode(&page)
 		for _, j := range page.Jobs {
 			if j.Queue != "q1" {
 				t.Errorf("job %d is in %s", j.ID, j.Queue)
@@ -187,30 +187,30 @@ func TestListJobs(t *testing.T) {
 		t.Error("a linearizable list did not ask for the index")
 	}
 	// A cursor goes with its parameters.
-	b.get("/v1/jobs?queue=q0&limit=5&consistency=linearizable").want(200).into(&list)
+	b.get("/v1/jobs?queue=q0&limit=5&consistency=linearizable").wantStatus(200).decode(&list)
 	b.get("/v1/jobs?queue=q1&cursor="+list.NextCursor).problem(400, "invalid_cursor")
 	b.get("/v1/dead-letters?queue=q0&cursor="+list.NextCursor).problem(400, "invalid_cursor")
-	b.get("/v1/jobs?meta.n=7&consistency=linearizable").want(200).into(&list)
+	b.get("/v1/jobs?meta.n=7&consistency=linearizable").wantStatus(200).decode(&list)
 	if len(list.Jobs) != 1 {
 		t.Errorf("%d jobs have the metadata", len(list.Jobs))
 	}
 }
 
-func TestListJobs_large_payloads(t *testing.T) {
+func TestListJobsLargePayloads(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	large := job.JSON(`"` + strings.Repeat("x", 1_000_000) + `"`)
 	for range 8 {
 		b.submit(func(s *job.Spec) { s.Payload = large })
 	}
 	seen, cursor := 0, ""
 	for {
-		r := b.get("/v1/jobs?consistency=linearizable" + cursor).want(200)
+		r := b.get("/v1/jobs?consistency=linearizable" + cursor).wantStatus(200)
 		if len(r.body) > 6<<20 {
 			t.Errorf("a page has %d bytes", len(r.body))
 		}
 		var page JobList
-		r.into(&page)
+		r.decode(&page)
 		seen += len(page.Jobs)
 		if page.NextCursor == "" {
 			break
@@ -224,10 +224,10 @@ func TestListJobs_large_payloads(t *testing.T) {
 
 // parseFilter reads a filter that is a text of its own.
 func parseFilter(text string, now job.Time) (fsm.JobFilter, error) {
-	q, err := parseQuery(text, filterNames())
+	q, err := parseQuery(text, jobFilterNames())
 	if err != nil {
 		return fsm.JobFilter{}, err
 	}
-	f := q.filter(now)
+	f := q.jobFilter(now)
 	return f, q.err()
 }

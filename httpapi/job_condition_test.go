@@ -8,22 +8,22 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// TestJobActions_if_match: an action is done only on the revision that the client has seen.
-func TestJobActions_if_match(t *testing.T) {
+// TestJobActionsIfMatch: an action is done only on the revision that the client has seen.
+func TestJobActionsIfMatch(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	path := "/v1/jobs/" + id.String()
-	tag := b.get(path).want(200).header.Get("ETag")
-	rev, _ := revisionOf(tag)
+	tag := b.get(path).wantStatus(200).header.Get("ETag")
+	rev, _ := parseETag(tag)
 	other := fmt.Sprintf(`"%d"`, rev+1)
 
 	p := b.post(path+"/cancel", "", "If-Match", other)
 	said := p.problem(412, "precondition_failed")
-	if got, ok := revisionOf(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(said.Detail, fmt.Sprint(rev)) {
+	if got, ok := parseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(said.Detail, fmt.Sprint(rev)) {
 		t.Errorf("ETag %s, %+v", p.header.Get("ETag"), said)
 	}
-	if j := b.get(path).want(200).job(); j.State != job.Pending {
+	if j := b.get(path).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("it is %s", j.State)
 	}
 	b.post(path+"/promote", "", "If-Match", other).problem(412, "precondition_failed")
@@ -33,11 +33,11 @@ func TestJobActions_if_match(t *testing.T) {
 	b.post(path+"/cancel", "", "If-None-Match", "*").problem(400, "invalid_header")
 	b.post("/v1/jobs/999/cancel", "", "If-Match", "*").problem(404, "job_not_found")
 
-	r := b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").want(200)
-	b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").want(200)
+	r := b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
+	b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
 	b.post(path+"/retry", "", "If-Match", tag).problem(412, "precondition_failed")
-	if again := b.post(path+"/retry", "", "If-Match", r.header.Get("ETag")).want(200).job(); again.State != job.Pending {
+	if again := b.post(path+"/retry", "", "If-Match", r.header.Get("ETag")).wantStatus(200).job(); again.State != job.Pending {
 		t.Errorf("it is %s", again.State)
 	}
-	b.post(path+"/cancel", "", "If-Match", "*").want(200)
+	b.post(path+"/cancel", "", "If-Match", "*").wantStatus(200)
 }

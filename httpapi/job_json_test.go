@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// fillIn sets everything in v.
-func fillIn(v reflect.Value) {
+// fillAllFields sets everything in v.
+func fillAllFields(v reflect.Value) {
 	switch {
 	case !v.CanSet():
 	case v.Type() == reflect.TypeFor[job.JSON]():
@@ -26,14 +26,14 @@ func fillIn(v reflect.Value) {
 		v.SetString("<grüße> \"\\\n\x01")
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fillIn(v.Elem())
+		fillAllFields(v.Elem())
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
-		fillIn(v.Index(0))
-		fillIn(v.Index(1))
+		fillAllFields(v.Index(0))
+		fillAllFields(v.Index(1))
 	case v.Kind() == reflect.Struct:
 		for _, field := range v.Fields() {
-			fillIn(field)
+			fillAllFields(field)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestAppendJSON(t *testing.T) {
 			if err := enc.Encode(v); err != nil {
 				t.Fatal(err)
 			}
-			if err := encode(&got, v); err != nil || got.String() != want.String() {
+			if err := encodeJSON(&got, v); err != nil || got.String() != want.String() {
 				t.Errorf("got  %swant %serror %v", &got, &want, err)
 			}
 		}
@@ -61,17 +61,17 @@ func TestAppendJSON(t *testing.T) {
 	for _, part := range []any{j, j.Spec, &j.Retry, answer, &answer.Items[0]} {
 		for _, field := range reflect.ValueOf(part).Elem().Fields() {
 			before := reflect.ValueOf(field.Interface())
-			fillIn(field)
+			fillAllFields(field)
 			check()
 			field.Set(before)
 		}
 	}
-	fillIn(reflect.ValueOf(j).Elem())
+	fillAllFields(reflect.ValueOf(j).Elem())
 	j.Priority = -1
 	check()
 
 	j.Result, answer.Items[0].Job = job.JSON("{"), j
-	if err := encode(new(bytes.Buffer), answer); err == nil {
+	if err := encodeJSON(new(bytes.Buffer), answer); err == nil {
 		t.Error("a result that is not JSON was written")
 	}
 }

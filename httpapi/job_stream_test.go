@@ -11,10 +11,10 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestJobStream_missingEnd reads the stream of a job whose output nobody has any more.
-func TestJobStream_missingEnd(t *testing.T) {
+// TestJobStreamReportsMissingTail reads the stream of a job whose output nobody has any more.
+func TestJobStreamReportsMissingTail(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), Next: job.Completed, Outcome: job.OutcomeCompleted, Sent: 500})
 	for _, tt := range []struct{ after, want string }{
@@ -42,14 +42,14 @@ func (h *busyHub) Output(_ context.Context, _ string, _ agentconn.OutputOptions,
 	return each(&wire.Chunk{Bytes: []byte("all of it")})
 }
 
-// TestJobStream_busy reads the end of an output from a node that is asked for many at once.
-func TestJobStream_busy(t *testing.T) {
+// TestJobStreamRetriesBusyNode reads the end of an output from a node that is asked for many at once.
+func TestJobStreamRetriesBusyNode(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.API.hub = &busyHub{localHub: localHub{b.hub}}
 	id := b.submit()
 	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), Next: job.Completed, Outcome: job.OutcomeCompleted, Sent: 9})
-	if got := b.send("GET", "/v1/jobs/1/stream", "", "Accept", typeBinary); string(got.body) != "all of it" {
+	if got := b.send("GET", "/v1/jobs/1/stream", "", "Accept", mediaBinary); string(got.body) != "all of it" {
 		t.Errorf("%d %s", got.status, got.body)
 	}
 }

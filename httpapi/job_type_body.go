@@ -15,21 +15,21 @@ import (
 // what the OpenAPI document says of it, and a test compares the two.
 type JobTypeBody struct {
 	Description string            `json:"description,omitempty" doc:"For people." maxLength:"1000"`
-	Schema      schemaText        `json:"schema,omitzero" doc:"The JSON Schema of the payload (draft 4 to 2020-12), up to 64 KiB. It can refer only to itself. Jobs that don't fit are refused."`
+	Schema      jsonSchemaSchema  `json:"schema,omitzero" doc:"The JSON Schema of the payload (draft 4 to 2020-12), up to 64 KiB. It can refer only to itself. Jobs that don't fit are refused."`
 	Defaults    TypeDefaults      `json:"defaults,omitzero" doc:"What jobs of the type get that don't say it themselves."`
 	Errors      []ErrorPolicyBody `json:"errors,omitempty" doc:"What follows certain failures; the first that matches counts." maxItems:"50"`
-	Retention   retentionText     `json:"retention,omitzero" doc:"How long jobs of the type are kept after they ended."`
+	Retention   retentionSchema   `json:"retention,omitzero" doc:"How long jobs of the type are kept after they ended."`
 }
 
 // TypeDefaults are the fields of a submission for which a type may have a default.
 type TypeDefaults struct {
-	Queue       string       `json:"queue,omitempty" maxLength:"200"`
-	Priority    *int         `json:"priority,omitempty" minimum:"0" maximum:"9"`
-	MaxAttempts int          `json:"max_attempts,omitempty" minimum:"1" maximum:"100"`
-	Retry       RetryPolicy  `json:"retry,omitzero"`
-	Timeout     durationText `json:"timeout,omitzero"`
-	Lease       durationText `json:"lease,omitzero"`
-	Tags        []string     `json:"tags,omitempty" maxItems:"32"`
+	Queue       string         `json:"queue,omitempty" maxLength:"200"`
+	Priority    *int           `json:"priority,omitempty" minimum:"0" maximum:"9"`
+	MaxAttempts int            `json:"max_attempts,omitempty" minimum:"1" maximum:"100"`
+	Retry       RetryPolicy    `json:"retry,omitzero"`
+	Timeout     durationSchema `json:"timeout,omitzero"`
+	Lease       durationSchema `json:"lease,omitzero"`
+	Tags        []string       `json:"tags,omitempty" maxItems:"32"`
 
 	Concurrency     []job.Concurrency `json:"concurrency,omitempty" maxItems:"8"`
 	Rate            []job.Rate        `json:"rate,omitempty" maxItems:"8"`
@@ -41,9 +41,9 @@ type TypeDefaults struct {
 
 // ErrorPolicyBody says what follows certain failures.
 type ErrorPolicyBody struct {
-	Match string       `json:"match" doc:"A kind of error such as timeout; or a pattern, in which * is any text, for the kind or for kind and message as \"kind: message\"." example:"smtp: 4*"`
-	Do    actionText   `json:"do" doc:"retry counts the failure and tries again after delay; fail ends the job; snooze counts no failure and tries again after delay."`
-	Delay durationText `json:"delay,omitzero" doc:"Until the next attempt; without it the job's retry policy says."`
+	Match string            `json:"match" doc:"A kind of error such as timeout; or a pattern, in which * is any text, for the kind or for kind and message as \"kind: message\"." example:"smtp: 4*"`
+	Do    errorActionSchema `json:"do" doc:"retry counts the failure and tries again after delay; fail ends the job; snooze counts no failure and tries again after delay."`
+	Delay durationSchema    `json:"delay,omitzero" doc:"Until the next attempt; without it the job's retry policy says."`
 }
 
 func errorPolicyDocs() map[string]string {
@@ -54,20 +54,20 @@ func errorPolicyDocs() map[string]string {
 	}
 }
 
-// schemaText is a JSON Schema.
-type schemaText struct{}
+// jsonSchemaSchema is a JSON Schema.
+type jsonSchemaSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (schemaText) Schema(huma.Registry) *huma.Schema {
+func (jsonSchemaSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{{Type: huma.TypeObject}, {Type: huma.TypeBoolean}}}
 }
 
-func jobTypeNames() []string {
+func jobTypeFields() []string {
 	return []string{"description", "schema", "defaults", "errors", "retention"}
 }
 
-// shownTypeNames are fields that only answers have: see shownNames.
-func shownTypeNames() []string {
+// readOnlyTypeFields are fields that only answers have: see readOnlyScheduleFields.
+func readOnlyTypeFields() []string {
 	return []string{
 		"namespace", "name", "revision", "created_at", "updated_at", "updated_by", "paused", "pause_reason", "paused_at", "paused_by", "paused_until", "agents",
 	}
@@ -75,10 +75,10 @@ func shownTypeNames() []string {
 
 // readType reads what is said of a type.
 func (a *API) readType(w *response, r *http.Request) (*job.TypeSpec, error) {
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	b, err := a.read(w, r, 4*job.MaxSchema)
+	b, err := a.readBody(w, r, 4*job.MaxSchema)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (a *API) readType(w *response, r *http.Request) (*job.TypeSpec, error) {
 		return nil, err
 	}
 	if faults := a.admitter.CheckDefaults(s.Defaults); len(faults) > 0 {
-		return nil, invalidFields("invalid_value", below(path{parent: "/defaults"}, faults))
+		return nil, errInvalidFields("invalid_value", prefixPointers(fieldPath{parent: "/defaults"}, faults))
 	}
 	return s, nil
 }
@@ -101,75 +101,75 @@ func (a *API) readType(w *response, r *http.Request) (*job.TypeSpec, error) {
 func decodeType(raw []byte) (*job.TypeSpec, error) {
 	var d decoder
 	s := new(job.TypeSpec)
-	known := jobTypeNames()
-	names := append(known, shownTypeNames()...)
-	d.object(path{}, raw, names, func(n int, value []byte) {
-		p := path{"", names[n]}
+	known := jobTypeFields()
+	names := append(known, readOnlyTypeFields()...)
+	d.object(fieldPath{}, raw, names, func(n int, value []byte) {
+		p := fieldPath{"", names[n]}
 		switch names[n] {
 		case "description":
-			s.Description = d.text(p, value)
+			s.Description = d.string(p, value)
 		case "schema":
 			s.Schema = bytes.Clone(jsonscan.Trim(value))
 		case "defaults":
-			s.Defaults = d.defaults(p, value)
+			s.Defaults = d.typeDefaults(p, value)
 		case "errors":
-			d.list(p, value, "policies", job.MaxErrorPolicies, func(p path, raw []byte) { s.Errors = append(s.Errors, d.errorPolicy(p, raw)) })
+			d.array(p, value, "policies", job.MaxErrorPolicies, func(p fieldPath, raw []byte) { s.Errors = append(s.Errors, d.errorPolicy(p, raw)) })
 		case "retention":
 			s.Retention = d.retention(p, value)
 		default:
-			d.fail("read_only_field", p, "is not for you to set; leave it out%s", insteadOf(names[n]))
+			d.fail("read_only_field", p, "is not for you to set; leave it out%s", readOnlyFieldHint(names[n]))
 		}
 	})
-	if len(d.fields) == 0 {
+	if len(d.fieldErrors) == 0 {
 		for _, f := range s.Validate() {
-			d.add("invalid_value", f)
+			d.addError("invalid_value", f)
 		}
 	}
-	if len(d.fields) == 0 && len(s.Schema) > 0 {
+	if len(d.fieldErrors) == 0 && len(s.Schema) > 0 {
 		_, faults := schema.New(s.Schema)
 		for _, f := range faults {
-			d.add("invalid_schema", job.FieldError{Pointer: "/schema" + f.Pointer, Detail: f.Detail})
+			d.addError("invalid_schema", job.FieldError{Pointer: "/schema" + f.Pointer, Detail: f.Detail})
 		}
 	}
 	return s, d.err()
 }
 
-// typed are the fields of a submission for which a type may have a default.
-var typed, typedNames = func() (fields []*SubmissionField, names []string) {
+// typeDefaultFields are the fields of a submission for which a type may have a default.
+var typeDefaultFields, typeDefaultNames = func() (fields []*SubmissionField, names []string) {
 	for i := range submissionFields {
-		if f := &submissionFields[i]; f.typed != 0 {
+		if f := &submissionFields[i]; f.typeDefault != 0 {
 			fields, names = append(fields, f), append(names, f.Name)
 		}
 	}
 	return fields, names
 }()
 
-// defaults reads them with the decoders of submissions.
-func (d *decoder) defaults(p path, raw []byte) *job.Defaults {
+// typeDefaults reads them with the decoders of submissions.
+func (d *decoder) typeDefaults(p fieldPath, raw []byte) *job.Defaults {
 	var s submission
 	var named job.FieldSet
 	parent := p.String()
-	d.object(p, raw, typedNames, func(n int, value []byte) {
-		f := typed[n]
-		named |= f.typed
-		f.read(d, path{parent, f.Name}, value, f.at(&s))
+	d.object(p, raw, typeDefaultNames, func(n int, value []byte) {
+		f := typeDefaultFields[n]
+		named |= f.typeDefault
+		f.decode(d, fieldPath{parent, f.Name}, value, f.target(&s))
 	})
 	out := job.DefaultsOf(&s.spec, named)
 	if out != nil {
-		out.FairnessKeyFrom = s.fairnessFrom
+		out.FairnessKeyFrom = s.fairnessKeyFrom
 	}
 	return out
 }
 
-func (d *decoder) errorPolicy(p path, raw []byte) (e job.ErrorPolicy) {
+func (d *decoder) errorPolicy(p fieldPath, raw []byte) (e job.ErrorPolicy) {
 	names, parent := []string{"match", "do", "delay"}, p.String()
 	d.object(p, raw, names, func(n int, value []byte) {
-		at := path{parent, names[n]}
+		at := fieldPath{parent, names[n]}
 		switch names[n] {
 		case "match":
-			e.Match = d.text(at, value)
+			e.Match = d.string(at, value)
 		case "do":
-			d.parse(at, value, &e.Action)
+			d.unmarshalText(at, value, &e.Action)
 		case "delay":
 			e.Delay = d.duration(at, value, false)
 		}
@@ -177,46 +177,46 @@ func (d *decoder) errorPolicy(p path, raw []byte) (e job.ErrorPolicy) {
 	return e
 }
 
-// endStates are those in which jobs are kept for a while.
-var endStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}
+// terminalStates are those in which jobs are kept for a while.
+var terminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}
 
 // retention reads how long jobs are kept: one duration for all, or one for each end state.
-func (d *decoder) retention(p path, raw []byte) *job.Retention {
+func (d *decoder) retention(p fieldPath, raw []byte) *job.Retention {
 	r := new(job.Retention)
 	if raw[0] == '"' {
 		keep := d.duration(p, raw, false)
-		for _, s := range endStates {
+		for _, s := range terminalStates {
 			*r.Field(s) = keep
 		}
 		return r.OrNil()
 	}
-	names := make([]string, len(endStates))
-	for i, s := range endStates {
+	names := make([]string, len(terminalStates))
+	for i, s := range terminalStates {
 		names[i] = s.String()
 	}
 	parent := p.String()
 	d.object(p, raw, names, func(n int, value []byte) {
-		*r.Field(endStates[n]) = d.duration(path{parent, names[n]}, value, false)
+		*r.Field(terminalStates[n]) = d.duration(fieldPath{parent, names[n]}, value, false)
 	})
 	return r.OrNil()
 }
 
 func retentionDocs() map[string]string {
 	docs := map[string]string{}
-	for _, s := range endStates {
+	for _, s := range terminalStates {
 		docs[s.String()] = fmt.Sprintf("For jobs that ended as %s; absent for what is said less specifically.", s)
 	}
 	return docs
 }
 
-// retentionText is how long jobs are kept after they ended.
-type retentionText struct{}
+// retentionSchema is how long jobs are kept after they ended.
+type retentionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (retentionText) Schema(r huma.Registry) *huma.Schema {
-	one := durationText{}.Schema(r)
+func (retentionSchema) Schema(r huma.Registry) *huma.Schema {
+	one := durationSchema{}.Schema(r)
 	each := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{}, AdditionalProperties: false}
-	for _, s := range endStates {
+	for _, s := range terminalStates {
 		each.Properties[s.String()] = one
 	}
 	return &huma.Schema{OneOf: []*huma.Schema{one, each}, Examples: []any{map[string]any{"completed": "1h", "failed": "30d"}}}

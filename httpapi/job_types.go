@@ -27,22 +27,22 @@ type JobTypeList struct {
 	NextCursor string     `json:"next_cursor,omitempty" doc:"Where the next page begins; absent on the last one."`
 }
 
-// actionText is what can follow an error.
-type actionText struct{}
+// errorActionSchema is what can follow an error.
+type errorActionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (actionText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.ErrorRetry, job.ErrorSnooze))
+func (errorActionSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.ErrorRetry, job.ErrorSnooze))
 }
 
 // typeResource is all of the API that is about types of jobs.
 func (a *API) typeResource() resource {
 	return resource{
-		tag:    "types",
-		doc:    "What can be said of a type of jobs: what its payload looks like, defaults, what follows its errors. A type of which nothing is said is as good as any.",
-		routes: slices.Concat(a.typeRoutes(), a.typePauseRoutes()),
-		types:  map[reflect.Type]reflect.Type{typeOf[job.ErrorAction](): typeOf[actionText]()},
-		fields: fieldDocs{
+		tag:           "types",
+		doc:           "What can be said of a type of jobs: what its payload looks like, defaults, what follows its errors. A type of which nothing is said is as good as any.",
+		routes:        slices.Concat(a.typeRoutes(), a.typePauseRoutes()),
+		schemaAliases: map[reflect.Type]reflect.Type{typeOf[job.ErrorAction](): typeOf[errorActionSchema]()},
+		fieldDocs: fieldDocs{
 			"JobType": {
 				"namespace":    "Where it is; absent for the default one.",
 				"name":         "The type, as jobs name it.",
@@ -69,50 +69,50 @@ func (a *API) typeResource() resource {
 }
 
 func (a *API) typeRoutes() []route {
-	one := []answer{{status: http.StatusOK, doc: "The type as it is now. ETag begins with its revision.", body: typeOf[JobType]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The type as it is now. ETag begins with its revision.", body: typeOf[JobType]()}}
 	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/types", id: "listTypes", tag: "types", permission: access.View,
+			method: http.MethodGet, path: "/v1/types", operationID: "listTypes", tag: "types", permission: access.View,
 			summary: "List the types of which something is said, by name",
 			params: slices.Concat([]param{
 				{name: "prefix", kind: "string", doc: "Only types whose name begins so."},
 				{name: "paused", kind: "boolean", doc: "Only types that are paused, or only those that are not."},
-			}, pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[JobTypeList]()}},
-			curl:    `$ORRERY/v1/types`,
-			handle:  a.listTypes,
+			}, pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[JobTypeList]()}},
+			curl:      `$ORRERY/v1/types`,
+			handle:    a.listTypes,
 		},
 		{
-			method: http.MethodGet, path: "/v1/types/{name}", id: "getType", tag: "types", permission: access.View,
-			summary: "Get what is said of a type",
-			params:  append(readParams(), unlessParam()),
-			answers: append(slices.Clone(one), notModified()), refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/types/{name}", operationID: "getType", tag: "types", permission: access.View,
+			summary:   "Get what is said of a type",
+			params:    append(consistencyParams(), ifNoneMatchParam()),
+			responses: append(slices.Clone(one), notModifiedResponse()), errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/types/email.send`,
 			handle: a.getType,
 		},
 		{
-			method: http.MethodPut, path: "/v1/types/{name}", id: "putType", tag: "types", permission: access.Operate,
+			method: http.MethodPut, path: "/v1/types/{name}", operationID: "putType", tag: "types", permission: access.Operate,
 			summary: "Describe a type, or describe it anew",
 			doc: "What the body leaves out is said no longer; a pause stays. Schema and defaults count for jobs that are submitted from now on, and for the next ones of schedules; " +
 				"errors and retention for all that are there.",
 			params: []param{
-				typeMatchParam(),
-				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: of a type of which something is said nothing is changed.", values: []string{"*"}},
-				requestParam(),
+				typeIfMatchParam(),
+				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: of a type of which something is said nothing is changed.", enum: []string{"*"}},
+				requestIDParam(),
 			},
-			body:     typeOf[JobTypeBody](),
-			answers:  append([]answer{{status: http.StatusCreated, doc: "Nothing was said of it before.", body: typeOf[JobType]()}}, one...),
-			refusals: refusals,
-			curl:     `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
-			handle:   a.putType,
+			body:          typeOf[JobTypeBody](),
+			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "Nothing was said of it before.", body: typeOf[JobType]()}}, one...),
+			errorStatuses: refusals,
+			curl:          `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
+			handle:        a.putType,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/types/{name}", id: "deleteType", tag: "types", permission: access.Operate,
-			summary: "Forget what is said of a type",
-			doc:     "Its jobs stay, and there can be new ones. A pause of the type ends.",
-			params:  []param{typeMatchParam(), requestParam()},
-			answers: []answer{{status: http.StatusNoContent, doc: "Nothing is said of it any more."}}, refusals: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			method: http.MethodDelete, path: "/v1/types/{name}", operationID: "deleteType", tag: "types", permission: access.Operate,
+			summary:   "Forget what is said of a type",
+			doc:       "Its jobs stay, and there can be new ones. A pause of the type ends.",
+			params:    []param{typeIfMatchParam(), requestIDParam()},
+			responses: []responseSpec{{status: http.StatusNoContent, doc: "Nothing is said of it any more."}}, errorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			curl:   `-X DELETE $ORRERY/v1/types/email.send`,
 			handle: a.deleteType,
 		},
@@ -120,35 +120,35 @@ func (a *API) typeRoutes() []route {
 }
 
 func (a *API) typePauseRoutes() []route {
-	one := []answer{{status: http.StatusOK, doc: "The type as it is now.", body: typeOf[JobType]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The type as it is now.", body: typeOf[JobType]()}}
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/types/{name}/pause", id: "pauseType", tag: "types", permission: access.Operate,
+			method: http.MethodPost, path: "/v1/types/{name}/pause", operationID: "pauseType", tag: "types", permission: access.Operate,
 			summary: "Pause a type",
 			doc:     "No job of the type is given to an agent until it is resumed, or until the time that is given; what runs goes on. There need not be such jobs yet. Of one that is paused already, reason and end are changed.",
-			params:  []param{typeMatchParam(), requestParam()},
-			body:    typeOf[Pause](), optional: true,
-			answers: one, refusals: []int{http.StatusPreconditionFailed},
+			params:  []param{typeIfMatchParam(), requestIDParam()},
+			body:    typeOf[Pause](), bodyOptional: true,
+			responses: one, errorStatuses: []int{http.StatusPreconditionFailed},
 			curl:   `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
 			handle: a.pauseType,
 		},
 		{
-			method: http.MethodPost, path: "/v1/types/{name}/resume", id: "resumeType", tag: "types", permission: access.Operate,
-			summary: "Resume a type",
-			params:  []param{typeMatchParam(), requestParam()},
-			answers: one, refusals: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			method: http.MethodPost, path: "/v1/types/{name}/resume", operationID: "resumeType", tag: "types", permission: access.Operate,
+			summary:   "Resume a type",
+			params:    []param{typeIfMatchParam(), requestIDParam()},
+			responses: one, errorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			curl:   `-X POST $ORRERY/v1/types/email.send/resume`,
 			handle: a.resumeType,
 		},
 	}
 }
 
-func typeMatchParam() param {
+func typeIfMatchParam() param {
 	return param{name: "If-Match", in: "header", kind: "string", doc: "Only when the type has this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that it has.", example: `"1234"`}
 }
 
-// showType makes the public form of a row.
-func (a *API) showType(row *job.Type) *JobType {
+// typeView makes the public form of a row.
+func (a *API) typeView(row *job.Type) *JobType {
 	x := &JobType{Type: *row}
 	for _, g := range a.machine.Agents() {
 		if g.Namespace == row.Namespace && !g.Status.Offline() && slices.ContainsFunc(g.Capabilities, func(c job.Capability) bool { return c.Type == row.Name }) {
@@ -159,18 +159,18 @@ func (a *API) showType(row *job.Type) *JobType {
 }
 
 func (a *API) listTypes(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	prefix, limit, scope := q.value("prefix", job.MaxName), int(q.number("limit", 50, 1, maxPage)), q.scope("types")
-	_, only := q.text("paused")
+	prefix, limit, scope := q.nonEmptyString("prefix", job.MaxName), int(q.integer("limit", 50, 1, maxPageSize)), q.cursorScope("types")
+	_, only := q.string("paused")
 	paused, after := q.boolean("paused", false), ""
-	if text, ok := q.text("cursor"); ok {
+	if text, ok := q.string("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
 			q.badCursor()
 		}
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list, size := JobTypeList{Types: []*JobType{}}, 0
@@ -180,13 +180,13 @@ func (a *API) listTypes(w *response, r *http.Request, q *query) error {
 		}
 		if n := len(list.Types); n == limit || size >= maxPageBytes {
 			list.NextCursor = encodeNameCursor(list.Types[n-1].Name, scope)
-			link(w, r, list.NextCursor)
+			setNextLink(w, r, list.NextCursor)
 			break
 		}
-		list.Types = append(list.Types, a.showType(row))
+		list.Types = append(list.Types, a.typeView(row))
 		size += row.Msgsize()
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 func (a *API) getType(w *response, r *http.Request, q *query) error {
@@ -194,27 +194,27 @@ func (a *API) getType(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	if a.machine.Type(w.key(name)) == nil {
-		if err := a.caughtUp(r.Context()); err != nil {
+	if a.machine.Type(w.namespacedKey(name)) == nil {
+		if err := a.catchUp(r.Context()); err != nil {
 			return err
 		}
 	}
-	return a.replyType(w, http.StatusOK, name)
+	return a.writeType(w, http.StatusOK, name)
 }
 
-// replyType answers with a type as it is now.
-func (a *API) replyType(w *response, status int, name string) error {
-	row := a.machine.Type(w.key(name))
+// writeType answers with a type as it is now.
+func (a *API) writeType(w *response, status int, name string) error {
+	row := a.machine.Type(w.namespacedKey(name))
 	if row == nil {
 		return fsm.UnknownType(name)
 	}
 	applied, _ := a.machine.Applied()
-	w.coversAtLeast(applied)
-	w.tag(row.Rev)
-	return a.reply(w, status, a.showType(row))
+	w.raiseIndex(applied)
+	w.setRevision(row.Rev)
+	return a.writeJSON(w, status, a.typeView(row))
 }
 
 func (a *API) putType(w *response, r *http.Request, _ *query) error {
@@ -224,7 +224,7 @@ func (a *API) putType(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	c.Spec = *spec
-	res, name, err := a.changeType(w, r, func(name string, when command.Condition) command.Command {
+	res, name, err := a.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
 		c.Name, c.When = name, when
 		return c
 	})
@@ -234,16 +234,16 @@ func (a *API) putType(w *response, r *http.Request, _ *query) error {
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
-		w.Header().Set("Location", w.located("/v1/types/"+url.PathEscape(name)))
+		w.Header().Set("Location", w.namespacedURL("/v1/types/"+url.PathEscape(name)))
 	}
-	return a.replyType(w, status, name)
+	return a.writeType(w, status, name)
 }
 
 func (a *API) deleteType(w *response, r *http.Request, _ *query) error {
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
-	_, _, err := a.changeType(w, r, func(name string, when command.Condition) command.Command {
+	_, _, err := a.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
 		return &command.DeleteType{Name: name, When: when}
 	})
 	if err == nil {
@@ -261,58 +261,58 @@ func (a *API) pauseType(w *response, r *http.Request, _ *query) error {
 }
 
 func (a *API) resumeType(w *response, r *http.Request, _ *query) error {
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
 	return a.setTypePaused(w, r, new(command.PauseType))
 }
 
 func (a *API) setTypePaused(w *response, r *http.Request, c *command.PauseType) error {
-	_, name, err := a.changeType(w, r, func(name string, when command.Condition) command.Command {
+	_, name, err := a.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
 		c.Name, c.When = name, when
 		return c
 	})
 	if err != nil {
 		return err
 	}
-	return a.replyType(w, http.StatusOK, name)
+	return a.writeType(w, http.StatusOK, name)
 }
 
-// changeType proposes a command about the type that a request names, on the request's
+// proposeTypeChange proposes a command about the type that a request names, on the request's
 // condition.
-func (a *API) changeType(w *response, r *http.Request, make func(name string, when command.Condition) command.Command) (res command.Result, name string, err error) {
+func (a *API) proposeTypeChange(w *response, r *http.Request, make func(name string, when command.Condition) command.Command) (res command.Result, name string, err error) {
 	if name, err = pathName(r, "name", "a type"); err != nil {
 		return res, name, err
 	}
-	when, err := readCondition(r)
+	when, err := readPrecondition(r)
 	if err != nil {
 		return res, name, err
 	}
-	item, err := w.item(r, make(name, command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev}))
+	item, err := w.commandItem(r, make(name, command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev}))
 	if err != nil {
 		return res, name, err
 	}
 	res, err = a.proposeOne(r.Context(), w, item)
-	if isConflict(err) || when.exists && errors.Is(err, job.ErrTypeNotFound) {
+	if isRevisionConflict(err) || when.exists && errors.Is(err, job.ErrTypeNotFound) {
 		if err := a.machine.WaitApplied(r.Context(), res.Index); err != nil {
 			return res, name, err
 		}
-		err = typeIsOther(name, a.machine.Type(w.key(name)), when)
+		err = typePreconditionError(name, a.machine.Type(w.namespacedKey(name)), when)
 	}
 	return res, name, err
 }
 
-// typeIsOther refuses a change of a type that is not as the request wants it.
-func typeIsOther(name string, row *job.Type, when condition) error {
-	f := &fault{status: http.StatusPreconditionFailed}
+// typePreconditionError refuses a change of a type that is not as the request wants it.
+func typePreconditionError(name string, row *job.Type, when precondition) error {
+	f := &httpError{status: http.StatusPreconditionFailed}
 	switch {
 	case row == nil:
-		f.public = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
+		f.cause = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
 		return f
 	case when.absent:
-		f.public = job.Errorf(job.Conflict, "precondition_failed", "something is said of the type %s already", name).WithHint("leave If-None-Match out to replace it")
+		f.cause = job.Errorf(job.Conflict, "precondition_failed", "something is said of the type %s already", name).WithHint("leave If-None-Match out to replace it")
 	default:
-		f.public = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, when.rev).
+		f.cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, when.rev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
 	f.revision = row.Rev

@@ -14,23 +14,23 @@ import (
 
 func TestTypeResource(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	const body = `{"description":"mail","schema":{"type":"object","required":["to"]},"defaults":{"queue":"mail","priority":0,"timeout":"30s","tags":["m"]},` +
 		`"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}],"retention":{"failed":"90d"}}`
-	r := b.send("PUT", "/v1/types/email.send", body).want(http.StatusCreated)
+	r := b.send("PUT", "/v1/types/email.send", body).wantStatus(http.StatusCreated)
 	if at := r.header.Get("Location"); at != "/v1/types/email.send" {
 		t.Errorf("it is at %q", at)
 	}
 	var row JobType
-	r.into(&row)
+	r.decode(&row)
 	if row.Name != "email.send" || row.Defaults.Queue != "mail" || *row.Defaults.Priority != 0 || row.Defaults.Timeout != 30*job.Second ||
 		row.Errors[0].Action != job.ErrorSnooze || row.Retention.Failed != 90*job.Day || string(row.Schema) != `{"type":"object","required":["to"]}` {
 		t.Errorf("%s", r.body)
 	}
 	tag := r.header.Get("ETag")
-	b.get("/v1/types/email.send", "If-None-Match", tag).want(http.StatusNotModified)
+	b.get("/v1/types/email.send", "If-None-Match", tag).wantStatus(http.StatusNotModified)
 	b.send("PUT", "/v1/types/email.send", body, "If-None-Match", "*").problem(http.StatusPreconditionFailed, "precondition_failed")
-	b.send("PUT", "/v1/types/email.send", `{}`, "If-Match", tag).want(http.StatusOK)
+	b.send("PUT", "/v1/types/email.send", `{}`, "If-Match", tag).wantStatus(http.StatusOK)
 	p := b.send("PUT", "/v1/types/email.send", body, "If-Match", tag).problem(http.StatusPreconditionFailed, "precondition_failed")
 	if !strings.Contains(p.Detail, "was changed meanwhile") {
 		t.Errorf("%+v", p)
@@ -39,31 +39,31 @@ func TestTypeResource(t *testing.T) {
 	b.get("/v1/types/other").problem(http.StatusNotFound, "type_not_found")
 	b.send("DELETE", "/v1/types/other", "").problem(http.StatusNotFound, "type_not_found")
 
-	b.post("/v1/types/other/pause", `{"reason":"wrong","for":"1h"}`).want(http.StatusOK).into(&row)
+	b.post("/v1/types/other/pause", `{"reason":"wrong","for":"1h"}`).wantStatus(http.StatusOK).decode(&row)
 	if !row.Paused || row.PauseReason != "wrong" || row.PausedUntil == 0 {
 		t.Errorf("%+v", row)
 	}
 	var list JobTypeList
-	if b.get("/v1/types?paused=true").want(http.StatusOK).into(&list); len(list.Types) != 1 || list.Types[0].Name != "other" {
+	if b.get("/v1/types?paused=true").wantStatus(http.StatusOK).decode(&list); len(list.Types) != 1 || list.Types[0].Name != "other" {
 		t.Errorf("paused are %+v", list.Types)
 	}
-	r = b.get("/v1/types?limit=1").want(http.StatusOK)
-	r.into(&list)
+	r = b.get("/v1/types?limit=1").wantStatus(http.StatusOK)
+	r.decode(&list)
 	var second JobTypeList
-	if b.get("/v1/types?limit=1&cursor=" + list.NextCursor).want(http.StatusOK).into(&second); len(second.Types) != 1 || second.Types[0].Name != "other" || second.NextCursor != "" {
+	if b.get("/v1/types?limit=1&cursor=" + list.NextCursor).wantStatus(http.StatusOK).decode(&second); len(second.Types) != 1 || second.Types[0].Name != "other" || second.NextCursor != "" {
 		t.Errorf("the second page is %+v", second)
 	}
-	b.post("/v1/types/other/resume", "").want(http.StatusOK).into(&row)
+	b.post("/v1/types/other/resume", "").wantStatus(http.StatusOK).decode(&row)
 	if row.Paused {
 		t.Errorf("%+v", row)
 	}
-	b.send("DELETE", "/v1/types/other", "").want(http.StatusNoContent)
+	b.send("DELETE", "/v1/types/other", "").wantStatus(http.StatusNoContent)
 	b.get("/v1/types/other").problem(http.StatusNotFound, "type_not_found")
 }
 
-func TestTypeResource_refuses(t *testing.T) {
+func TestTypeResourceRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for body, want := range map[string]string{
 		`{"schema":{"type":"strin"}}`:                             "/schema/type",
 		`{"schema":{"$ref":"https://example.com"}}`:               "/schema",
@@ -76,7 +76,7 @@ func TestTypeResource_refuses(t *testing.T) {
 		`{"schema":"` + strings.Repeat("x", job.MaxSchema) + `"}`: "/schema",
 		`{"schema":7}`:                                            "/schema",
 	} {
-		if p := b.send("PUT", "/v1/types/a", body).want(http.StatusBadRequest); true {
+		if p := b.send("PUT", "/v1/types/a", body).wantStatus(http.StatusBadRequest); true {
 			var got Problem
 			if err := json.Unmarshal(p.body, &got); err != nil || len(got.Errors) == 0 || got.Errors[0].Pointer != want {
 				t.Errorf("%.60s: %s", body, p.body)
@@ -85,13 +85,13 @@ func TestTypeResource_refuses(t *testing.T) {
 	}
 }
 
-// TestTypes_decideOnSubmissions submits jobs of a type with a schema and defaults.
-func TestTypes_decideOnSubmissions(t *testing.T) {
+// TestTypeAppliesToSubmissions submits jobs of a type with a schema and defaults.
+func TestTypeAppliesToSubmissions(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.send("PUT", "/v1/types/email.send", `{"schema":{"type":"object","required":["to"],"properties":{"to":{"type":"string"}}},
-		"defaults":{"queue":"mail","max_attempts":3,"retry":{"backoff":"fixed","initial":"5s"}}}`).want(http.StatusCreated)
-	j := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).want(http.StatusCreated).job()
+		"defaults":{"queue":"mail","max_attempts":3,"retry":{"backoff":"fixed","initial":"5s"}}}`).wantStatus(http.StatusCreated)
+	j := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusCreated).job()
 	if j.Queue != "mail" || j.MaxAttempts != 5 || j.Retry.Initial != 5*job.Second || j.Priority != job.DefaultPriority {
 		t.Errorf("%+v", j.Spec)
 	}
@@ -105,7 +105,7 @@ func TestTypes_decideOnSubmissions(t *testing.T) {
 	b.post("/v1/jobs", `{"type":"email.send","payload_bytes":"AAEC"}`).problem(http.StatusBadRequest, "invalid_payload")
 
 	var batch BatchAnswer
-	b.post("/v1/jobs/batch", `[{"type":"email.send","payload":{}},{"type":"email.send","payload":{"to":"b"}}]`).want(http.StatusOK).into(&batch)
+	b.post("/v1/jobs/batch", `[{"type":"email.send","payload":{}},{"type":"email.send","payload":{"to":"b"}}]`).wantStatus(http.StatusOK).decode(&batch)
 	if batch.Accepted != 1 || batch.Items[0].Problem == nil || batch.Items[0].Problem.Errors[0].Pointer != "/payload/to" {
 		t.Errorf("%+v", batch)
 	}
@@ -115,19 +115,19 @@ func TestTypes_decideOnSubmissions(t *testing.T) {
 	}
 
 	// The first submission is found by its key although the type wants something else now.
-	b.send("PUT", "/v1/types/email.send", `{"schema":{"required":["cc"]},"defaults":{"queue":"other"}}`).want(http.StatusOK)
-	again := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).want(http.StatusOK).job()
+	b.send("PUT", "/v1/types/email.send", `{"schema":{"required":["cc"]},"defaults":{"queue":"other"}}`).wantStatus(http.StatusOK)
+	again := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusOK).job()
 	if again.ID != j.ID {
 		t.Errorf("it is job %d, not %d", again.ID, j.ID)
 	}
 	b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"}}`).problem(http.StatusBadRequest, "invalid_payload")
 }
 
-// TestTypes_decideOnSchedules compares the job of a schedule with its type.
-func TestTypes_decideOnSchedules(t *testing.T) {
+// TestTypeAppliesToSchedules compares the job of a schedule with its type.
+func TestTypeAppliesToSchedules(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.send("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).want(http.StatusCreated)
+	b := newTestAPI(t)
+	b.send("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).wantStatus(http.StatusCreated)
 	const bad = `{"expressions":"@daily","template":{"type":"report","payload":{}}}`
 	p := b.send("PUT", "/v1/schedules/nightly", bad).problem(http.StatusBadRequest, "invalid_payload")
 	if p.Errors[0].Pointer != "/template/payload/day" {
@@ -135,18 +135,18 @@ func TestTypes_decideOnSchedules(t *testing.T) {
 	}
 	b.post("/v1/schedules/preview", bad).problem(http.StatusBadRequest, "invalid_payload")
 	var s Schedule
-	b.send("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).want(http.StatusCreated).into(&s)
+	b.send("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).wantStatus(http.StatusCreated).decode(&s)
 	if s.Template.Queue != "slow" || s.Template.Priority != 1 {
 		t.Errorf("it shows %+v", s.Template)
 	}
 	// A patch of something else leaves it to the type, and one may give it back.
-	b.send("PATCH", "/v1/schedules/nightly", `{"jitter":"1m","template":{"priority":null}}`).want(http.StatusOK)
-	b.send("PUT", "/v1/types/report", `{"defaults":{"queue":"slower","priority":9}}`).want(http.StatusOK)
-	if j := b.post("/v1/schedules/nightly/run", "").want(http.StatusCreated).job(); j.Queue != "slower" || j.Priority != 9 {
+	b.send("PATCH", "/v1/schedules/nightly", `{"jitter":"1m","template":{"priority":null}}`).wantStatus(http.StatusOK)
+	b.send("PUT", "/v1/types/report", `{"defaults":{"queue":"slower","priority":9}}`).wantStatus(http.StatusOK)
+	if j := b.post("/v1/schedules/nightly/run", "").wantStatus(http.StatusCreated).job(); j.Queue != "slower" || j.Priority != 9 {
 		t.Errorf("its job is %+v", j.Spec)
 	}
-	b.send("PUT", "/v1/types/report", `{"schema":{"required":["week"]}}`).want(http.StatusOK)
-	b.get("/v1/schedules/nightly").want(http.StatusOK).into(&s)
+	b.send("PUT", "/v1/types/report", `{"schema":{"required":["week"]}}`).wantStatus(http.StatusOK)
+	b.get("/v1/schedules/nightly").wantStatus(http.StatusOK).decode(&s)
 	if !slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "does not fit the schema of type report any more") }) {
 		t.Errorf("it warns of %q", s.Warnings)
 	}
@@ -162,31 +162,31 @@ func TestJobTypeBody(t *testing.T) {
 		}
 		return names
 	}
-	if got := fields(JobTypeBody{}); !slices.Equal(got, jobTypeNames()) {
-		t.Errorf("documented are %q, and read %q", got, jobTypeNames())
+	if got := fields(JobTypeBody{}); !slices.Equal(got, jobTypeFields()) {
+		t.Errorf("documented are %q, and read %q", got, jobTypeFields())
 	}
-	if got := fields(TypeDefaults{}); !slices.Equal(got, typedNames) {
-		t.Errorf("documented are %q, and read %q", got, typedNames)
+	if got := fields(TypeDefaults{}); !slices.Equal(got, typeDefaultNames) {
+		t.Errorf("documented are %q, and read %q", got, typeDefaultNames)
 	}
 }
 
 func TestPauseJobs(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	path := "/v1/jobs/" + id.String()
-	j := b.post(path+"/pause", `{"reason":"the customer asked"}`).want(http.StatusOK).job()
+	j := b.post(path+"/pause", `{"reason":"the customer asked"}`).wantStatus(http.StatusOK).job()
 	if j.State != job.Scheduled || j.Paused == nil || j.Paused.Reason != "the customer asked" {
 		t.Errorf("%+v", j)
 	}
 	var x Explanation
-	b.get(path + "/explain").want(http.StatusOK).into(&x)
+	b.get(path + "/explain").wantStatus(http.StatusOK).decode(&x)
 	if !x.Stuck || x.Reasons[0] != "it is paused since "+j.Paused.At.String()+": the customer asked" || x.Next[0] != "POST "+path+"/resume lets it go on" {
 		t.Errorf("%+v", x)
 	}
 	b.post(path+"/promote", "").problem(http.StatusConflict, "job_paused")
 	b.post(path+"/resume", "", "If-Match", `"99"`).problem(http.StatusPreconditionFailed, "precondition_failed")
-	if j := b.post(path+"/resume", "").want(http.StatusOK).job(); j.State != job.Pending || j.Paused != nil {
+	if j := b.post(path+"/resume", "").wantStatus(http.StatusOK).job(); j.State != job.Pending || j.Paused != nil {
 		t.Errorf("%+v", j)
 	}
 	b.dispatch(id)
@@ -198,18 +198,18 @@ func TestPauseJobs(t *testing.T) {
 
 func TestRetentionRoutes(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var q Queue
-	b.send("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).want(http.StatusOK).into(&q)
+	b.send("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).wantStatus(http.StatusOK).decode(&q)
 	if *q.Retention != (job.Retention{Completed: job.Hour}) {
 		t.Errorf("%+v", q)
 	}
-	b.send("PUT", "/v1/queues/mail/retention", `"7d"`).want(http.StatusOK).into(&q)
+	b.send("PUT", "/v1/queues/mail/retention", `"7d"`).wantStatus(http.StatusOK).decode(&q)
 	if q.Retention.Expired != 7*job.Day || q.Retention.Failed != 7*job.Day {
 		t.Errorf("%+v", q.Retention)
 	}
 	q.Retention = nil
-	if b.send("PUT", "/v1/queues/mail/retention", `{}`).want(http.StatusOK).into(&q); q.Retention != nil {
+	if b.send("PUT", "/v1/queues/mail/retention", `{}`).wantStatus(http.StatusOK).decode(&q); q.Retention != nil {
 		t.Errorf("%+v", q)
 	}
 	b.send("PUT", "/v1/queues/nowhere/retention", `{}`).problem(http.StatusNotFound, "queue_not_found")
@@ -218,16 +218,16 @@ func TestRetentionRoutes(t *testing.T) {
 	b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).problem(http.StatusNotFound, "namespace_not_found")
 	b.propose(&command.SetNamespace{Name: "team-a"})
 	var n Namespace
-	if b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).want(http.StatusOK).into(&n); n.Retention.Completed != 7*job.Day {
+	if b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantStatus(http.StatusOK).decode(&n); n.Retention.Completed != 7*job.Day {
 		t.Errorf("%+v", n)
 	}
 }
 
 func TestSystemLimits(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var all SystemLimits
-	b.get("/v1/limits/system").want(http.StatusOK).into(&all)
+	b.get("/v1/limits/system").wantStatus(http.StatusOK).decode(&all)
 	have := map[string]int64{}
 	for _, x := range all.Limits {
 		if _, twice := have[x.Name]; twice {
@@ -235,7 +235,7 @@ func TestSystemLimits(t *testing.T) {
 		}
 		have[x.Name] = x.Value
 	}
-	if have["payload"] != job.MaxPayload || have["page"] != maxPage || have["agent_queues"] == 0 {
+	if have["payload"] != job.MaxPayload || have["page"] != maxPageSize || have["agent_queues"] == 0 {
 		t.Errorf("%v", have)
 	}
 }

@@ -27,8 +27,8 @@ type Reason struct {
 	Reason string `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
 }
 
-// maxReason bounds a reason, in bytes.
-const maxReason = 500
+// maxReasonBytes bounds a reason, in bytes.
+const maxReasonBytes = 500
 
 // keyFromDoc documents key_from.
 const keyFromDoc = "An expression (CEL) that key is computed from when the request is taken, such as \"tenant:\" + payload.tenant. " +
@@ -37,20 +37,20 @@ const keyFromDoc = "An expression (CEL) that key is computed from when the reque
 // jobResource is all of the API that is about jobs.
 func (a *API) jobResource() resource {
 	return resource{
-		tag: "jobs", doc: "Submit, watch and control jobs. " + builtinPayloads,
-		routes: slices.Concat(a.submitRoutes(), a.jobRoutes(), a.changeRoutes(), a.jobPauseRoutes(), a.explainRoutes(), a.foreseeRoutes(), a.historyRoutes(), a.partRoutes(), a.signalRoutes()),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.State]():    typeOf[stateText](),
-			typeOf[job.Outcome]():  typeOf[outcomeText](),
+		tag: "jobs", doc: "Submit, watch and control jobs. " + builtinHandlersDoc,
+		routes: slices.Concat(a.submitRoutes(), a.jobRoutes(), a.jobEditRoutes(), a.jobPauseRoutes(), a.explainRoutes(), a.dryRunRoutes(), a.logRoutes(), a.blobRoutes(), a.signalRoutes()),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.State]():    typeOf[jobStateSchema](),
+			typeOf[job.Outcome]():  typeOf[outcomeSchema](),
 			typeOf[job.Retry]():    typeOf[RetryPolicy](),
-			typeOf[job.WhenFull](): typeOf[whenFullText](),
+			typeOf[job.WhenFull](): typeOf[whenFullSchema](),
 
 			typeOf[job.Unique]():    typeOf[UniquePolicy](),
 			typeOf[job.Debounce]():  typeOf[DebouncePolicy](),
 			typeOf[job.Collect]():   typeOf[CollectPolicy](),
 			typeOf[job.DependsOn](): typeOf[Dependencies](),
 		},
-		fields: jobDocs(),
+		fieldDocs: jobDocs(),
 	}
 }
 
@@ -158,10 +158,10 @@ func stepDocs() fieldDocs {
 
 func (a *API) submitRoutes() []route {
 	key := param{name: "Idempotency-Key", in: "header", kind: "string", doc: "The same as the field idempotency_key."}
-	request := requestParam()
+	request := requestIDParam()
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/jobs", id: "submitJob", tag: "jobs", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/jobs", operationID: "submitJob", tag: "jobs", permission: access.Submit,
 			summary: "Submit a job",
 			doc:     "The job is durable when the answer comes. With Prefer: wait=30, or wait=30s, the answer comes when the job has ended, or as it is when that takes longer.",
 			params: []param{
@@ -171,100 +171,100 @@ func (a *API) submitRoutes() []route {
 				{name: "traceparent", in: "header", kind: "string", doc: "W3C trace context, kept with the job and given to the handler."},
 			},
 			body: typeOf[Submission](),
-			answers: append([]answer{
+			responses: append([]responseSpec{
 				{status: http.StatusCreated, doc: "The job was recorded. Location says where it is.", body: typeOf[job.Job]()},
-			}, joinedAnswers()...),
-			refusals: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			curl:     `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
-			handle:   a.submitJob,
+			}, joinedResponses()...),
+			errorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
+			curl:          `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
+			handle:        a.submitJob,
 		},
 		{
-			method: http.MethodPost, path: "/v1/jobs/batch", id: "submitBatch", tag: "jobs", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/jobs/batch", operationID: "submitBatch", tag: "jobs", permission: access.Submit,
 			summary: "Submit many jobs",
 			doc:     "Send up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is accepted or rejected independently, and the response lists the results in request order. With atomic=true the limit is 4 MiB, and one rejected job rejects them all. With type defaults applied, the jobs may take twice these sizes. The whole request is rejected with 413 if its schemas, key expressions and selectors exceed the work limit of a request.",
 			params: []param{
-				{name: "atomic", kind: "boolean", def: false, doc: "All jobs or none."},
+				{name: "atomic", kind: "boolean", defaultValue: false, doc: "All jobs or none."},
 				{name: "Prefer", in: "header", kind: "string", doc: "return=representation has the jobs in the answer.", example: "return=representation"},
 				request,
 			},
-			body: typeOf[[]Submission](), bodyTypes: []string{typeJSON, typeNDJSON},
-			answers: []answer{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer](), media: map[string]string{
+			body: typeOf[[]Submission](), bodyTypes: []string{mediaJSON, mediaNDJSON},
+			responses: []responseSpec{{status: http.StatusOK, doc: "What became of each job.", body: typeOf[BatchAnswer](), media: map[string]string{
 				job.RowsMediaType: "Only the jobs, as the Go client reads them: when Accept lists this type first and JSON after it, Prefer asks for the jobs, and each submission has made a new one.",
 			}}},
-			refusals: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			curl:     `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
-			handle:   a.submitBatch,
+			errorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
+			curl:          `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
+			handle:        a.submitBatch,
 		},
 	}
 }
 
 func (a *API) jobRoutes() []route {
 	actRefusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
-	oneJob := []answer{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}}
+	oneJob := []responseSpec{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/jobs", id: "listJobs", tag: "jobs", permission: access.View,
+			method: http.MethodGet, path: "/v1/jobs", operationID: "listJobs", tag: "jobs", permission: access.View,
 			summary: "List jobs, newest first",
 			doc:     "All parameters of the filter must fit; values of one parameter, divided by commas, are alternatives.",
-			params: slices.Concat(filterParams(), []param{
-				{name: "brief", kind: "boolean", def: false, doc: "Leave out what is long: payloads, results, attempts, steps, and where errors happened."},
-			}, pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[JobList]()}},
-			curl:    `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
-			handle:  a.listJobs,
+			params: slices.Concat(jobFilterParams(), []param{
+				{name: "brief", kind: "boolean", defaultValue: false, doc: "Leave out what is long: payloads, results, attempts, steps, and where errors happened."},
+			}, pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[JobList]()}},
+			curl:      `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
+			handle:    a.listJobs,
 		},
 		{
-			method: http.MethodGet, path: "/v1/jobs/{id}", id: "getJob", tag: "jobs", permission: access.View,
+			method: http.MethodGet, path: "/v1/jobs/{id}", operationID: "getJob", tag: "jobs", permission: access.View,
 			summary: "Get a job, now or when something has happened to it",
 			doc:     "With wait alone, the answer comes when the job has ended. With wait and min_index, it comes when the job has changed at that log index or later, or has ended. When the time passes, it comes with the job as it is.",
 			params: slices.Concat([]param{
 				{name: "wait", kind: "duration", doc: "How long to wait, at most 10m.", example: "30s"},
-				unlessParam(),
-			}, readParams()),
-			answers: append(slices.Clone(oneJob), notModified()), refusals: []int{http.StatusNotFound},
+				ifNoneMatchParam(),
+			}, consistencyParams()),
+			responses: append(slices.Clone(oneJob), notModifiedResponse()), errorStatuses: []int{http.StatusNotFound},
 			curl:   `"$ORRERY/v1/jobs/42?wait=30s"`,
 			handle: a.getJob,
 		},
 		{
-			method: http.MethodPost, path: "/v1/jobs/{id}/cancel", id: "cancelJob", tag: "jobs", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/jobs/{id}/cancel", operationID: "cancelJob", tag: "jobs", permission: access.Submit,
 			summary: "Cancel a job",
 			doc:     "A waiting job is cancelled at once. For a running one the agent is asked to stop: cancel_requested is set, and the job ends as cancelled when the agent has stopped, or its time for that has passed.",
-			params:  []param{jobMatchParam(), requestParam()},
-			body:    typeOf[Reason](), optional: true,
-			answers: oneJob, refusals: actRefusals,
+			params:  []param{jobIfMatchParam(), requestIDParam()},
+			body:    typeOf[Reason](), bodyOptional: true,
+			responses: oneJob, errorStatuses: actRefusals,
 			curl:   `$ORRERY/v1/jobs/42/cancel --json '{"reason":"not needed any more"}'`,
 			handle: a.cancelJob,
 		},
 		{
-			method: http.MethodPost, path: "/v1/jobs/{id}/retry", id: "retryJob", tag: "jobs", permission: access.Submit,
-			summary: "Run an ended job again, or the next attempt now",
-			doc:     "A job that has exhausted its attempts gets a full set again. Returns 409 schedule_mismatch for a job of a local schedule whose type or payload differs from the schedule's template.",
-			params:  []param{jobMatchParam(), requestParam()},
-			answers: oneJob, refusals: actRefusals,
+			method: http.MethodPost, path: "/v1/jobs/{id}/retry", operationID: "retryJob", tag: "jobs", permission: access.Submit,
+			summary:   "Run an ended job again, or the next attempt now",
+			doc:       "A job that has exhausted its attempts gets a full set again. Returns 409 schedule_mismatch for a job of a local schedule whose type or payload differs from the schedule's template.",
+			params:    []param{jobIfMatchParam(), requestIDParam()},
+			responses: oneJob, errorStatuses: actRefusals,
 			curl:   `-X POST $ORRERY/v1/jobs/42/retry`,
-			handle: a.act(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, Rev: rev} }),
+			handle: a.jobAction(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, Rev: rev} }),
 		},
 		{
-			method: http.MethodPost, path: "/v1/jobs/{id}/promote", id: "promoteJob", tag: "jobs", permission: access.Submit,
-			summary: "Run a delayed job now",
-			params:  []param{jobMatchParam(), requestParam()},
-			answers: oneJob, refusals: actRefusals,
+			method: http.MethodPost, path: "/v1/jobs/{id}/promote", operationID: "promoteJob", tag: "jobs", permission: access.Submit,
+			summary:   "Run a delayed job now",
+			params:    []param{jobIfMatchParam(), requestIDParam()},
+			responses: oneJob, errorStatuses: actRefusals,
 			curl:   `-X POST $ORRERY/v1/jobs/42/promote`,
-			handle: a.act(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, Rev: rev} }),
+			handle: a.jobAction(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, Rev: rev} }),
 		},
 	}
 }
 
 func (a *API) getJob(w *response, r *http.Request, q *query) error {
-	id, err := pathID(r)
+	id, err := pathJobID(r)
 	if err != nil {
 		return err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
 	wait := q.wait()
-	least := uint64(q.number("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
+	least := uint64(q.integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
 	if err := q.err(); err != nil {
 		return err
 	}
@@ -272,46 +272,46 @@ func (a *API) getJob(w *response, r *http.Request, q *query) error {
 		// The wait is for the job's change, not for the node to catch up.
 		delete(q.values, "min_index")
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	j, err := a.jobNow(r.Context(), w, id)
+	j, err := a.findJob(r.Context(), w, id)
 	switch {
 	case err != nil:
 	case wait > 0 && least > 0:
-		j, err = a.await(r.Context(), id, wait, false, func(j *job.Job) (bool, error) {
-			return lastChange(j) >= least || j.State.Terminal(), nil
+		j, err = a.awaitJob(r.Context(), id, wait, false, func(j *job.Job) (bool, error) {
+			return lastChangeIndex(j) >= least || j.State.Terminal(), nil
 		})
 	case wait > 0 && !j.State.Terminal():
-		j, err = a.awaitEnd(r.Context(), id, wait)
+		j, err = a.awaitJobEnd(r.Context(), id, wait)
 	}
 	if err != nil {
-		return unknownJob(id, err)
+		return wrapJobNotFound(id, err)
 	}
-	if j, err = a.holdJob(r.Context(), w, j); err != nil {
-		return unknownJob(id, err)
+	if j, err = a.reserveJobResponse(r.Context(), w, j); err != nil {
+		return wrapJobNotFound(id, err)
 	}
 	if wait > 0 {
-		w.index(lastChange(j))
+		w.setIndex(lastChangeIndex(j))
 	}
-	w.tag(j.Rev)
-	return a.replyJob(r.Context(), w, http.StatusOK, j)
+	w.setRevision(j.Rev)
+	return a.writeJob(r.Context(), w, http.StatusOK, j)
 }
 
-// holdJob takes room for the answer with a row, and returns the row. While there is no
+// reserveJobResponse takes room for the answer with a row, and returns the row. While there is no
 // room the row is let go, and read again: it may be newer then.
-func (a *API) holdJob(ctx context.Context, w *response, j *job.Job) (*job.Job, error) {
+func (a *API) reserveJobResponse(ctx context.Context, w *response, j *job.Job) (*job.Job, error) {
 	for {
-		n := jobSize(j)
-		if n <= freeAnswer {
+		n := jobJSONSize(j)
+		if n <= unmeteredResponseBytes {
 			return j, nil
 		}
-		w.endBody()
-		if w.takeAnswer(3 * int64(n)) {
+		w.releaseBody()
+		if w.tryReserveResponse(3 * int64(n)) {
 			return j, nil
 		}
 		id := j.ID
-		if err := w.holdAnswer(ctx, 3*int64(n)); err != nil {
+		if err := w.waitForResponseMemory(ctx, 3*int64(n)); err != nil {
 			return nil, err
 		}
 		var err error
@@ -321,19 +321,19 @@ func (a *API) holdJob(ctx context.Context, w *response, j *job.Job) (*job.Job, e
 	}
 }
 
-// replyJob answers with a row. It may be newer than the index that the answer was to
+// writeJob answers with a row. It may be newer than the index that the answer was to
 // include: whoever reads on at Orrery-Index must not see an older one.
-func (a *API) replyJob(ctx context.Context, w *response, status int, j *job.Job) error {
-	j, err := a.holdJob(ctx, w, j)
+func (a *API) writeJob(ctx context.Context, w *response, status int, j *job.Job) error {
+	j, err := a.reserveJobResponse(ctx, w, j)
 	if err != nil {
 		return err
 	}
-	w.coversAtLeast(lastChange(j))
-	return a.reply(w, status, j)
+	w.raiseIndex(lastChangeIndex(j))
+	return a.writeJSON(w, status, j)
 }
 
-// lastChange is the log index at which the job changed last.
-func lastChange(j *job.Job) uint64 {
+// lastChangeIndex is the log index at which the job changed last.
+func lastChangeIndex(j *job.Job) uint64 {
 	if n := len(j.EventIndexes); n > 0 {
 		return j.EventIndexes[n-1]
 	}
@@ -341,37 +341,37 @@ func lastChange(j *job.Job) uint64 {
 }
 
 func (a *API) listJobs(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	f := q.filter(job.TimeOf(time.Now()))
+	f := q.jobFilter(job.TimeOf(time.Now()))
 	f.Namespace = w.namespace
 	brief := q.boolean("brief", false)
 	p := q.page("jobs")
-	if err := a.fresh(r.Context(), w, q, true); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, true); err != nil {
 		return err
 	}
 	began := time.Now()
-	found, err := a.machine.ListJobs(r.Context(), f, p.after, p.limit, listTime)
+	found, err := a.machine.ListJobs(r.Context(), f, p.after, p.limit, maxScanTime)
 	if err != nil {
 		return err
 	}
-	searchedSince(w, began)
+	setSearchTiming(w, began)
 	list := JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.Scanned}
 	if brief {
 		for i, j := range list.Jobs {
-			list.Jobs[i] = inBrief(j)
+			list.Jobs[i] = briefJob(j)
 		}
 	}
 	if found.Next != 0 {
 		list.NextCursor = encodeCursor(found.Next, p.scope)
-		link(w, r, list.NextCursor)
+		setNextLink(w, r, list.NextCursor)
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
-// inBrief returns the job without what may be long.
-func inBrief(j *job.Job) *job.Job {
+// briefJob returns the job without what may be long.
+func briefJob(j *job.Job) *job.Job {
 	short, spec := *j, *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
 	short.Spec, short.Result, short.ResultBytes = &spec, nil, nil
@@ -384,26 +384,26 @@ func inBrief(j *job.Job) *job.Job {
 	return &short
 }
 
-// listTime bounds how long a list looks at jobs one by one.
-const listTime = 500 * time.Millisecond
+// maxScanTime bounds how long a list looks at jobs one by one.
+const maxScanTime = 500 * time.Millisecond
 
-// searchedSince tells how many milliseconds a search has taken (W3C Server Timing), so that who repeats it can do so
+// setSearchTiming tells how many milliseconds a search has taken (W3C Server Timing), so that who repeats it can do so
 // the more seldom the more it costs.
-func searchedSince(w *response, began time.Time) {
+func setSearchTiming(w *response, began time.Time) {
 	w.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(began).Seconds()*1000))
 }
 
 // maxPageBytes ends a page early, so that large payloads don't add up.
 const maxPageBytes = 1 << 20
 
-// jobSize estimates the size of a job as JSON, in bytes.
-func jobSize(j *job.Job) int {
-	n := 512 + j.VariableSize() + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + failureSize(j.Error)
+// jobJSONSize estimates the size of a job as JSON, in bytes.
+func jobJSONSize(j *job.Job) int {
+	n := 512 + j.VariableSize() + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + failureJSONSize(j.Error)
 	for i := range j.Attempts {
-		n += 200 + failureSize(j.Attempts[i].Error)
+		n += 200 + failureJSONSize(j.Attempts[i].Error)
 	}
 	for i := range j.Metadata {
-		n += textSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // only the escapes
+		n += jsonStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // only the escapes
 	}
 	if j.Checkpoint != nil {
 		n += len(j.Checkpoint.Data) * 4 / 3
@@ -417,16 +417,16 @@ func jobSize(j *job.Job) int {
 	return n
 }
 
-// failureSize estimates the size of e, which may be nil, as JSON.
-func failureSize(e *job.Failure) int {
+// failureJSONSize estimates the size of e, which may be nil, as JSON.
+func failureJSONSize(e *job.Failure) int {
 	if e == nil {
 		return 0
 	}
-	return textSize(e.Message) + textSize(e.Stack)
+	return jsonStringSize(e.Message) + jsonStringSize(e.Stack)
 }
 
-// textSize estimates the size of s as a JSON string, in which a control character takes up to six bytes.
-func textSize(s string) int {
+// jsonStringSize estimates the size of s as a JSON string, in which a control character takes up to six bytes.
+func jsonStringSize(s string) int {
 	n := len(s)
 	for i := range len(s) {
 		if s[i] < ' ' {
@@ -438,32 +438,32 @@ func textSize(s string) int {
 
 // readReason reads an optional body of type Reason.
 func (a *API) readReason(w *response, r *http.Request) (reason string, err error) {
-	err = a.object(w, r, maxSmall, true, []string{"reason"}, func(d *decoder, p path, _ string, value []byte) {
+	err = a.decodeBody(w, r, maxSmallBody, true, []string{"reason"}, func(d *decoder, p fieldPath, _ string, value []byte) {
 		reason = d.reason(p, value)
 	})
 	return reason, err
 }
 
-// builtinPayloads tells what the handlers of the binary take, as docs/handlers.md has it.
-const builtinPayloads = `Agents that come with Orrery handle the type "echo", which returns its payload; "sleep", payload {"for":"2s"}; ` +
+// builtinHandlersDoc tells what the handlers of the binary take, as docs/handlers.md has it.
+const builtinHandlersDoc = `Agents that come with Orrery handle the type "echo", which returns its payload; "sleep", payload {"for":"2s"}; ` +
 	`"fail", payload {"message":"…","kind":"…","permanent":true,"snooze":"5s","times":2}, all optional; and with --exec also ` +
 	`"exec", payload {"argv":["sh","-c","…"],"env":{"A":"1"},"dir":"/tmp","stdin":"…","raw":false,"timeout":"30s","limits":{"memory":"1GiB"},"files":{"in.txt":"…"},"outputs":["out/*"]}, of which argv is required. ` +
 	"Other fields fail the job. docs/handlers.md says more."
 
-// stateText is a job's state.
-type stateText struct{}
+// jobStateSchema is a job's state.
+type jobStateSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (stateText) Schema(huma.Registry) *huma.Schema { return oneOf(stateNames()) }
+func (jobStateSchema) Schema(huma.Registry) *huma.Schema { return enumSchema(stateNames()) }
 
-// outcomeText is how an attempt ended.
-type outcomeText struct{}
+// outcomeSchema is how an attempt ended.
+type outcomeSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (outcomeText) Schema(huma.Registry) *huma.Schema {
+func (outcomeSchema) Schema(huma.Registry) *huma.Schema {
 	var names []string
 	for o := job.OutcomeCompleted; o <= job.OutcomeSnoozed; o++ {
 		names = append(names, o.String())
 	}
-	return oneOf(names)
+	return enumSchema(names)
 }

@@ -13,9 +13,9 @@ import (
 
 func TestGetJob(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
-	r := b.get("/v1/jobs/" + id.String()).want(200)
+	r := b.get("/v1/jobs/" + id.String()).wantStatus(200)
 	if j := r.job(); j.ID != id || j.State != job.Pending {
 		t.Errorf("%s", r.body)
 	}
@@ -31,22 +31,22 @@ func TestGetJob(t *testing.T) {
 	}
 }
 
-func TestGetJob_waits(t *testing.T) {
+func TestGetJobWaits(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
-	got := make(chan *reply, 1)
+	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=1m", id)) }()
 	b.finish(id, b.dispatch(id), job.Completed)
-	if j := (<-got).want(200).job(); j.State != job.Completed {
+	if j := (<-got).wantStatus(200).job(); j.State != job.Completed {
 		t.Errorf("state %v", j.State)
 	}
 	// One that has ended is answered at once.
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)).want(200).job(); j.State != job.Completed {
+	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)).wantStatus(200).job(); j.State != job.Completed {
 		t.Errorf("state %v", j.State)
 	}
 	b.get("/v1/jobs/99?wait=1m").problem(404, "job_not_found")
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=1ms", b.submit())).want(200).job(); j.State != job.Pending {
+	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=1ms", b.submit())).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}
 }
@@ -55,38 +55,38 @@ func TestGetJob_waits(t *testing.T) {
 // than its own command had made: the next read may not show an older one.
 func TestIndexCoversTheBody(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	again := func() (rev, index uint64) {
 		t.Helper()
-		r := b.send("POST", fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "Orrery-Request-Id", "the-same").want(200)
+		r := b.send("POST", fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "Orrery-Request-Id", "the-same").wantStatus(200)
 		if _, err := fmt.Sscan(r.header.Get("Orrery-Index"), &index); err != nil {
 			t.Fatal(err)
 		}
 		return r.job().Rev, index
 	}
 	first, before := again()
-	b.send("POST", fmt.Sprintf("/v1/jobs/%d/retry", id), "").want(200)
+	b.send("POST", fmt.Sprintf("/v1/jobs/%d/retry", id), "").wantStatus(200)
 	newer, index := again()
 	if newer <= first || index <= before {
 		t.Errorf("revision %d at Orrery-Index %d, then revision %d at %d", first, before, newer, index)
 	}
 }
 
-func TestGetJob_waits_for_a_change(t *testing.T) {
+func TestGetJobWaitsForChange(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
-	r := b.get("/v1/jobs/" + id.String()).want(200)
+	r := b.get("/v1/jobs/" + id.String()).wantStatus(200)
 	var index uint64
 	if _, err := fmt.Sscan(r.header.Get("Orrery-Index"), &index); err != nil {
 		t.Fatal(err)
 	}
 	b.submit() // something else happens
-	got := make(chan *reply, 1)
+	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=1m&min_index=%d", id, index+1)) }()
 	b.dispatch(id)
-	r = (<-got).want(200)
+	r = (<-got).wantStatus(200)
 	if j := r.job(); j.State != job.Dispatched {
 		t.Errorf("state %v", j.State)
 	}
@@ -101,7 +101,7 @@ func TestGetJob_waits_for_a_change(t *testing.T) {
 			b.submit()
 		}
 	}()
-	b.get(fmt.Sprintf("/v1/jobs/%d?min_index=%d", id, applied+3)).want(200)
+	b.get(fmt.Sprintf("/v1/jobs/%d?min_index=%d", id, applied+3)).wantStatus(200)
 	if p := b.get(fmt.Sprintf("/v1/jobs/%d?min_index=-1", id)).problem(400, "out_of_range"); len(p.Errors) != 1 {
 		t.Errorf("one mistake is said as %+v", p.Errors)
 	}
@@ -109,38 +109,38 @@ func TestGetJob_waits_for_a_change(t *testing.T) {
 	if p := b.post("/v1/jobs", many).problem(400, "unknown_field"); !strings.HasSuffix(p.Detail, "(and at least 19 more faults)") {
 		t.Error(p.Detail)
 	}
-	b.get(fmt.Sprintf("/v1/queues?min_index=%d", applied+3)).want(200)
+	b.get(fmt.Sprintf("/v1/queues?min_index=%d", applied+3)).wantStatus(200)
 }
 
-func TestClose_lets_waiting_requests_answer(t *testing.T) {
+func TestCloseReleasesWaitingRequests(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
-	got := make(chan *reply, 1)
+	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)) }()
-	b.waitOpen(1)
+	b.waitForOpenStreams(1)
 	b.Close()
-	if j := (<-got).want(200).job(); j.State != job.Pending {
+	if j := (<-got).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}
 }
 
 func TestJobActions(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	later := func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) }
 	id := b.submit(later)
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/promote", id), "").want(200).job(); j.State != job.Pending {
+	if j := b.post(fmt.Sprintf("/v1/jobs/%d/promote", id), "").wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("promoted: %v", j.State)
 	}
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"not needed"}`).want(200).job(); j.State != job.Cancelled || j.CancelReason != "not needed" {
+	if j := b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"not needed"}`).wantStatus(200).job(); j.State != job.Cancelled || j.CancelReason != "not needed" {
 		t.Errorf("cancelled: %v, %q", j.State, j.CancelReason)
 	}
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), "{}").want(200).job(); j.State != job.Pending {
+	if j := b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), "{}").wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("retried: %v", j.State)
 	}
 	b.dispatch(id)
-	if j := b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "").want(200).job(); j.State != job.Dispatched || !j.CancelRequested {
+	if j := b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "").wantStatus(200).job(); j.State != job.Dispatched || !j.CancelRequested {
 		t.Errorf("cancelled while active: %v, %v", j.State, j.CancelRequested)
 	}
 	done := b.submit()
@@ -168,26 +168,26 @@ func TestJobActions(t *testing.T) {
 
 func TestQueues(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.submit()
 	b.submit(func(s *job.Spec) { s.Queue = "mail/out:eu" })
 	var list QueueList
-	b.get("/v1/queues").want(200).into(&list)
+	b.get("/v1/queues").wantStatus(200).decode(&list)
 	if len(list.Queues) != 2 || list.Queues[0].Name != "default" || list.Queues[0].Counts["pending"] != 1 {
 		t.Errorf("%+v", list)
 	}
 	var q Queue
-	b.post("/v1/queues/default/pause", `{"reason":"maintenance"}`).want(200).into(&q)
+	b.post("/v1/queues/default/pause", `{"reason":"maintenance"}`).wantStatus(200).decode(&q)
 	if !q.Paused || q.Reason != "maintenance" || q.PausedAt == 0 {
 		t.Errorf("%+v", q)
 	}
-	b.post("/v1/queues/default/resume", "").want(200).into(&q)
-	b.get("/v1/queues/default").want(200).into(&q)
-	b.post("/v1/queues/mail%2Fout:eu/pause", "").want(200).into(&q)
+	b.post("/v1/queues/default/resume", "").wantStatus(200).decode(&q)
+	b.get("/v1/queues/default").wantStatus(200).decode(&q)
+	b.post("/v1/queues/mail%2Fout:eu/pause", "").wantStatus(200).decode(&q)
 	if q.Name != "mail/out:eu" || !q.Paused {
 		t.Errorf("%+v", q)
 	}
-	b.post("/v1/queues/later/pause", "").want(200) // it need not exist yet
+	b.post("/v1/queues/later/pause", "").wantStatus(200) // it need not exist yet
 	if p := b.get("/v1/queues/nowhere").problem(404, "queue_not_found"); p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
@@ -197,9 +197,9 @@ func TestQueues(t *testing.T) {
 
 func TestAgents(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var list AgentList
-	if b.get("/v1/agents").want(200).into(&list); list.Agents == nil || len(list.Agents) != 0 {
+	if b.get("/v1/agents").wantStatus(200).decode(&list); list.Agents == nil || len(list.Agents) != 0 {
 		t.Errorf("%+v", list)
 	}
 	b.propose(
@@ -207,54 +207,54 @@ func TestAgents(t *testing.T) {
 		&command.SetAgent{Agent: job.Agent{ID: "a2", Name: "two", Slots: 4, Status: job.AgentReady, Session: "t"}},
 	)
 	b.loads["a1"] = scheduler.AgentLoad{Held: 3}
-	b.get("/v1/agents").want(200).into(&list)
+	b.get("/v1/agents").wantStatus(200).decode(&list)
 	if len(list.Agents) != 2 || list.Agents[0].Load == nil || list.Agents[0].Load.Held != 3 || list.Agents[1].Load != nil {
 		t.Errorf("%+v", list)
 	}
 	var a AgentInfo
-	if b.get("/v1/agents/a2").want(200).into(&a); a.Name != "two" {
+	if b.get("/v1/agents/a2").wantStatus(200).decode(&a); a.Name != "two" {
 		t.Errorf("%+v", a)
 	}
 	if p := b.get("/v1/agents/zz").problem(404, "agent_not_found"); p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 	// The hub, which does not run here, answers for itself.
-	if r := b.get("/v1/agents/connect").want(503); r.header.Get("Content-Type") != "application/problem+json" {
+	if r := b.get("/v1/agents/connect").wantStatus(503); r.header.Get("Content-Type") != "application/problem+json" {
 		t.Errorf("%s", r.body)
 	}
 }
 
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	mail := func(s *job.Spec) { s.Type, s.Queue = "mail", "out" }
 	var ids []job.ID
 	for range 3 {
-		ids = append(ids, b.die(mail))
+		ids = append(ids, b.deadLetter(mail))
 	}
-	other := b.die()
+	other := b.deadLetter()
 	alive := b.submit()
 	var dead DeadLetters
-	b.get("/v1/dead-letters?consistency=linearizable&limit=2").want(200).into(&dead)
+	b.get("/v1/dead-letters?consistency=linearizable&limit=2").wantStatus(200).decode(&dead)
 	if dead.Total != 4 || len(dead.Groups) != 2 || dead.Groups[0].Type != "mail" || dead.Groups[0].Count != 3 || dead.Groups[0].Message != "it broke" ||
 		len(dead.Jobs) != 2 || dead.NextCursor == "" {
 		t.Errorf("%+v", dead)
 	}
-	b.get("/v1/dead-letters?consistency=linearizable&state=timed_out").want(200).into(&dead)
+	b.get("/v1/dead-letters?consistency=linearizable&state=timed_out").wantStatus(200).decode(&dead)
 	if dead.Total != 0 || len(dead.Groups) != 0 || len(dead.Jobs) != 0 {
 		t.Errorf("timed out: %+v", dead)
 	}
 	var a DeadAnswer
-	b.post("/v1/dead-letters/redrive?dry_run=true", `{"filter":{"type":"mail"}}`).want(200).into(&a)
+	b.post("/v1/dead-letters/redrive?dry_run=true", `{"filter":{"type":"mail"}}`).wantStatus(200).decode(&a)
 	if !a.DryRun || a.Matched != 3 || a.Changed != 0 || len(a.IDs) != 3 {
 		t.Errorf("%+v", a)
 	}
 	before := b.node.proposed()
-	b.post("/v1/dead-letters/purge", `{"filter":{},"dry_run":true}`).want(200).into(&a)
+	b.post("/v1/dead-letters/purge", `{"filter":{},"dry_run":true}`).wantStatus(200).decode(&a)
 	if a.Matched != 4 || b.node.proposed() != before {
 		t.Errorf("%+v", a)
 	}
-	b.post("/v1/dead-letters/redrive", fmt.Sprintf(`{"ids":[%d,%d,%d,%d,99],"queue":"again","payload":{"a":1}}`, ids[0], ids[1], ids[1], alive)).want(200).into(&a)
+	b.post("/v1/dead-letters/redrive", fmt.Sprintf(`{"ids":[%d,%d,%d,%d,99],"queue":"again","payload":{"a":1}}`, ids[0], ids[1], ids[1], alive)).wantStatus(200).decode(&a)
 	if a.Matched != 2 || a.Changed != 2 {
 		t.Errorf("%+v", a)
 	}
@@ -262,18 +262,18 @@ func TestDeadLetters(t *testing.T) {
 	if err != nil || j.State != job.Pending || j.Queue != "again" || string(j.Payload) != `{"a":1}` {
 		t.Errorf("%+v, %v", j, err)
 	}
-	b.post("/v1/dead-letters/purge", `{"filter":"type=mail&queue=out"}`).want(200).into(&a)
+	b.post("/v1/dead-letters/purge", `{"filter":"type=mail&queue=out"}`).wantStatus(200).decode(&a)
 	if a.Matched != 1 || a.Changed != 1 {
 		t.Errorf("%+v", a)
 	}
 	b.get(fmt.Sprintf("/v1/jobs/%d", ids[2])).problem(404, "job_not_found")
-	b.get(fmt.Sprintf("/v1/jobs/%d", other)).want(200)
+	b.get(fmt.Sprintf("/v1/jobs/%d", other)).wantStatus(200)
 }
 
-func TestDeadLetters_many(t *testing.T) {
+func TestDeadLettersInChunks(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	const n = deadChunk + 20
+	b := newTestAPI(t)
+	const n = deadLettersPerCommand + 20
 	agent := job.Agent{ID: "a1", Name: "a1", Slots: 9999, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}}, Status: job.AgentReady, Session: "s1", Node: "n1"}
 	b.propose(&command.SetAgent{Agent: agent})
 	for range n {
@@ -282,15 +282,15 @@ func TestDeadLetters_many(t *testing.T) {
 		b.finish(id, fence, job.Failed)
 	}
 	var a DeadAnswer
-	b.post("/v1/dead-letters/redrive", `{"filter":{}}`, "Orrery-Request-Id", "r").want(200).into(&a)
-	if a.Matched != n || a.Changed != n || len(a.IDs) != shownIDs {
+	b.post("/v1/dead-letters/redrive", `{"filter":{}}`, "Orrery-Request-Id", "r").wantStatus(200).decode(&a)
+	if a.Matched != n || a.Changed != n || len(a.IDs) != maxReportedIDs {
 		t.Errorf("matched %d, changed %d, %d ids", a.Matched, a.Changed, len(a.IDs))
 	}
 }
 
-func TestDeadLetters_bad_input(t *testing.T) {
+func TestDeadLettersBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	tests := []struct{ name, path, body, code, pointer string }{
 		{"nothing selected", "purge", `{}`, "invalid_value", ""},
 		{"both", "purge", `{"ids":[1],"filter":{}}`, "invalid_value", ""},
@@ -332,14 +332,14 @@ func TestDeadLetters_bad_input(t *testing.T) {
 	}
 }
 
-func TestListJobs_in_brief(t *testing.T) {
+func TestListJobsBrief(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 	b.finish(id, b.dispatch(id), job.Completed)
 	var full, brief JobList
-	b.get("/v1/jobs?consistency=linearizable").want(200).into(&full)
-	b.get("/v1/jobs?brief=true&consistency=linearizable").want(200).into(&brief)
+	b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&full)
+	b.get("/v1/jobs?brief=true&consistency=linearizable").wantStatus(200).decode(&brief)
 	if j := full.Jobs[0]; j.Payload == nil || j.Attempts == nil {
 		t.Fatalf("the job has nothing long: %+v", j)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func keysOf(s *job.Spec) (keys []string) {
+func computedKeys(s *job.Spec) (keys []string) {
 	for _, c := range s.Concurrency {
 		keys = append(keys, c.Key+c.KeyFrom)
 	}
@@ -21,9 +21,9 @@ func keysOf(s *job.Spec) (keys []string) {
 
 func TestKeyFrom(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	const tenant = `"\"tenant:\" + payload.tenant"`
-	keys := func(r *reply) []string { return keysOf(r.job().Spec) }
+	keys := func(r *testResponse) []string { return computedKeys(r.job().Spec) }
 	says := func(what string, got, want []string) {
 		t.Helper()
 		if !reflect.DeepEqual(got, want) {
@@ -31,39 +31,39 @@ func TestKeyFrom(t *testing.T) {
 		}
 	}
 	says("what a submission says", keys(b.post("/v1/jobs", `{"type":"x","payload":{"tenant":"a"},
-		"concurrency":[{"key_from":`+tenant+`,"limit":2},{"key":"plain"}],"rate":[{"key_from":"type"}],"fairness_key_from":`+tenant+`}`).want(201)),
+		"concurrency":[{"key_from":`+tenant+`,"limit":2},{"key":"plain"}],"rate":[{"key_from":"type"}],"fairness_key_from":`+tenant+`}`).wantStatus(201)),
 		[]string{"tenant:a", "plain", "x", "tenant:a"})
 
 	// An operator limits a type, and nobody else has to know.
-	b.put("/v1/types/mail", `{"defaults":{"concurrency":[{"key_from":`+tenant+`,"limit":2}],"rate":[{"key":"smtp","n":1,"per":"1s"}],"fairness_key_from":"payload.tenant"}}`).want(201)
-	says("the type's", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"}}`).want(201)), []string{"tenant:a", "smtp", "a"})
-	says("the type's beside its own", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"},"concurrency":[],"fairness_key":"own"}`).want(201)), []string{"smtp", "own"})
+	b.put("/v1/types/mail", `{"defaults":{"concurrency":[{"key_from":`+tenant+`,"limit":2}],"rate":[{"key":"smtp","n":1,"per":"1s"}],"fairness_key_from":"payload.tenant"}}`).wantStatus(201)
+	says("the type's", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(201)), []string{"tenant:a", "smtp", "a"})
+	says("the type's beside its own", keys(b.post("/v1/jobs", `{"type":"mail","payload":{"tenant":"a"},"concurrency":[],"fairness_key":"own"}`).wantStatus(201)), []string{"smtp", "own"})
 	var answer BatchAnswer
-	b.post("/v1/jobs/batch", `[{"type":"mail","payload":{"tenant":"b"}}]`, "Prefer", "return=representation").want(200).into(&answer)
-	says("in a request with many", keysOf(answer.Items[0].Job.Spec), []string{"tenant:b", "smtp", "b"})
+	b.post("/v1/jobs/batch", `[{"type":"mail","payload":{"tenant":"b"}}]`, "Prefer", "return=representation").wantStatus(200).decode(&answer)
+	says("in a request with many", computedKeys(answer.Items[0].Job.Spec), []string{"tenant:b", "smtp", "b"})
 	var made CreatedBatch
-	b.post("/v1/batches", `{"jobs":[{"type":"mail","payload":{"tenant":"c"}}],"on_complete":{"type":"mail","payload":{"tenant":"d"}}}`).want(201).into(&made)
+	b.post("/v1/batches", `{"jobs":[{"type":"mail","payload":{"tenant":"c"}}],"on_complete":{"type":"mail","payload":{"tenant":"d"}}}`).wantStatus(201).decode(&made)
 	j, err := b.machine.Job(t.Context(), made.JobIDs[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	says("in a new batch", keysOf(j.Spec), []string{"tenant:c", "smtp", "c"})
+	says("in a new batch", computedKeys(j.Spec), []string{"tenant:c", "smtp", "c"})
 	b.finish(j.ID, b.dispatch(j.ID), job.Completed)
 	if j, err = b.machine.Job(t.Context(), j.ID+1); err != nil {
 		t.Fatal(err)
 	}
-	says("the callback's", keysOf(j.Spec), []string{"tenant:d", "smtp", "d"})
-	if x := b.post("/v1/explain", `{"type":"mail","payload":{"tenant":"a"}}`).want(200); !strings.Contains(string(x.body), `"key":"tenant:a"`) {
+	says("the callback's", computedKeys(j.Spec), []string{"tenant:d", "smtp", "d"})
+	if x := b.post("/v1/explain", `{"type":"mail","payload":{"tenant":"a"}}`).wantStatus(200); !strings.Contains(string(x.body), `"key":"tenant:a"`) {
 		t.Errorf("foreseen is %s", x.body)
 	}
 }
 
-func TestKeyFrom_in_schedules(t *testing.T) {
+func TestKeyFromInSchedules(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	run := func() []string {
 		t.Helper()
-		return keysOf(b.post("/v1/schedules/s/run", "").want(201).job().Spec)
+		return computedKeys(b.post("/v1/schedules/s/run", "").wantStatus(201).job().Spec)
 	}
 	says := func(what string, want ...string) {
 		t.Helper()
@@ -71,22 +71,22 @@ func TestKeyFrom_in_schedules(t *testing.T) {
 			t.Errorf("%s: %q, want %q", what, got, want)
 		}
 	}
-	b.put("/v1/types/x", `{"defaults":{"rate":[{"key_from":"payload.tenant","n":1,"per":"1s"}]}}`).want(201)
-	b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"x","payload":{"tenant":"a"},"concurrency":[{"key_from":"payload.tenant","limit":1}]}}`).want(201)
+	b.put("/v1/types/x", `{"defaults":{"rate":[{"key_from":"payload.tenant","n":1,"per":"1s"}]}}`).wantStatus(201)
+	b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"x","payload":{"tenant":"a"},"concurrency":[{"key_from":"payload.tenant","limit":1}]}}`).wantStatus(201)
 	says("as it was set", "a", "a", "")
-	b.patch("/v1/schedules/s", `{"template":{"payload":{"tenant":"b"}}}`).want(200)
+	b.patch("/v1/schedules/s", `{"template":{"payload":{"tenant":"b"}}}`).wantStatus(200)
 	says("with another payload", "b", "b", "")
-	if s := b.get("/v1/schedules/s").want(200).schedule(); s.Template.Concurrency[0].KeyFrom != "payload.tenant" || s.Template.Rate[0].Key != "b" {
+	if s := b.get("/v1/schedules/s").wantStatus(200).schedule(); s.Template.Concurrency[0].KeyFrom != "payload.tenant" || s.Template.Rate[0].Key != "b" {
 		t.Errorf("it is shown as %+v", s.Template)
 	}
-	b.put("/v1/types/x", `{"defaults":{"rate":[{"key":"plain","n":1,"per":"1s"}]}}`).want(200)
+	b.put("/v1/types/x", `{"defaults":{"rate":[{"key":"plain","n":1,"per":"1s"}]}}`).wantStatus(200)
 	says("with other limits of the type", "b", "plain", "")
 	b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"x","concurrency":[{"key_from":"payload.tenant"}]}}`).problem(http.StatusBadRequest, "invalid_value")
 }
 
-func TestKeyFrom_refuses(t *testing.T) {
+func TestKeyFromRejectsBadExpressions(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tt := range []struct {
 		name, target, body, pointer, detail string
 		position                            int

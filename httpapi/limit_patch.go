@@ -10,11 +10,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// limitPatch is what the OpenAPI document says of the body of PATCH.
-type limitPatch struct{}
+// limitPatchSchema is what the OpenAPI document says of the body of PATCH.
+type limitPatchSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (limitPatch) Schema(huma.Registry) *huma.Schema {
+func (limitPatchSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{
 		Type:        huma.TypeObject,
 		Description: "A JSON merge patch on the body of PUT.",
@@ -22,22 +22,22 @@ func (limitPatch) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// patchTries is how often a patch is made anew when somebody else was faster.
-const patchTries = 5
+// maxPatchAttempts is how often a patch is made anew when somebody else was faster.
+const maxPatchAttempts = 5
 
 func (a *API) patchLimit(w *response, r *http.Request, _ *query) error {
-	if _, err := contentType(r, typeMergePatch, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaMergePatch, mediaJSON); err != nil {
 		return err
 	}
-	key, err := pathLimit(r)
+	key, err := pathLimitKey(r)
 	if err != nil {
 		return err
 	}
-	rev, err := limitMatch(r)
+	rev, err := limitIfMatch(r)
 	if err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxSmall)
+	b, err := a.readBody(w, r, maxSmallBody)
 	if err != nil {
 		return err
 	}
@@ -46,24 +46,24 @@ func (a *API) patchLimit(w *response, r *http.Request, _ *query) error {
 		return f
 	}
 	for try := 1; ; try++ {
-		if err := a.caughtUp(r.Context()); err != nil {
+		if err := a.catchUp(r.Context()); err != nil {
 			return err
 		}
-		c, err := a.patchedLimit(w.key(key), key, b.Bytes())
+		c, err := a.applyLimitPatch(w.namespacedKey(key), key, b.Bytes())
 		if err != nil {
 			return err
 		}
 		c.Rev = cmp.Or(rev, c.Rev)
-		if err := a.setLimit(w, r, c, rev); !isConflict(err) || rev != 0 || try == patchTries {
+		if err := a.setLimit(w, r, c, rev); !isRevisionConflict(err) || rev != 0 || try == maxPatchAttempts {
 			return err
 		}
 	}
 }
 
-// patchedLimit makes the command for what a limit becomes by a patch, in its revision.
-func (a *API) patchedLimit(id job.Key, key string, patch []byte) (*command.SetLimit, error) {
+// applyLimitPatch makes the command for what a limit becomes by a patch, in its revision.
+func (a *API) applyLimitPatch(id job.Key, key string, patch []byte) (*command.SetLimit, error) {
 	var d decoder
-	d.object(path{}, patch, limitNames, func(int, []byte) {}) // a null for what is no field would go unnoticed
+	d.object(fieldPath{}, patch, limitFields, func(int, []byte) {}) // a null for what is no field would go unnoticed
 	if err := d.err(); err != nil {
 		return nil, err
 	}
@@ -75,8 +75,8 @@ func (a *API) patchedLimit(id job.Key, key string, patch []byte) (*command.SetLi
 		}
 		c.Rev = l.Rev
 	}
-	d.object(path{}, job.JSON(said).MergePatch(patch), limitNames, func(n int, value []byte) {
-		decodeLimit(&d, path{"", limitNames[n]}, limitNames[n], value, &c.Limit)
+	d.object(fieldPath{}, job.JSON(said).MergePatch(patch), limitFields, func(n int, value []byte) {
+		decodeLimitField(&d, fieldPath{"", limitFields[n]}, limitFields[n], value, &c.Limit)
 	})
 	return c, d.err()
 }

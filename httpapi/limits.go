@@ -32,7 +32,7 @@ func (a *API) limitResource() resource {
 	return resource{
 		tag: "limits", doc: "What jobs share that name the same key: how many run at once, how many start per time, and the turns of tenants.",
 		routes: slices.Concat(a.limitRoutes(), a.limitPauseRoutes()),
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Limit": {
 				"namespace":   "Where it is; absent for the default one.",
 				"key":         "A key, or a pattern that ends with * for all keys that begin so, each counted for itself.",
@@ -93,61 +93,61 @@ type limitBody struct {
 	Weight      int            `json:"weight,omitempty" doc:"How many turns those have whose fairness key it is, where others have one." minimum:"1" maximum:"1000"`
 }
 
-func limitMatchParam() param {
+func limitIfMatchParam() param {
 	return param{name: "If-Match", in: "header", kind: "string", doc: "Only when the limit has this revision, as in the ETag of an answer.", example: `"1234"`}
 }
 
 func (a *API) limitRoutes() []route {
-	one := []answer{{status: http.StatusOK, doc: "The limit as it is now. ETag begins with the revision.", body: typeOf[Limit]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The limit as it is now. ETag begins with the revision.", body: typeOf[Limit]()}}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/limits", id: "listLimits", tag: "limits", permission: access.View,
+			method: http.MethodGet, path: "/v1/limits", operationID: "listLimits", tag: "limits", permission: access.View,
 			summary: "List limits, and the keys that jobs name",
 			doc:     "All that are declared or paused, and of the other keys in use those for which most jobs wait.",
 			params: append([]param{
 				{name: "prefix", kind: "string", doc: "Only keys that begin with it.", example: "tenant:"},
-				{name: "keys", kind: "integer", def: 100, doc: "How many keys that are not declared at most, 0 to 1000."},
-			}, readParams()...),
-			answers: []answer{{status: http.StatusOK, doc: "By key.", body: typeOf[LimitList]()}},
-			curl:    `"$ORRERY/v1/limits?prefix=tenant:"`,
-			handle:  a.listLimits,
+				{name: "keys", kind: "integer", defaultValue: 100, doc: "How many keys that are not declared at most, 0 to 1000."},
+			}, consistencyParams()...),
+			responses: []responseSpec{{status: http.StatusOK, doc: "By key.", body: typeOf[LimitList]()}},
+			curl:      `"$ORRERY/v1/limits?prefix=tenant:"`,
+			handle:    a.listLimits,
 		},
 		{
-			method: http.MethodGet, path: "/v1/limits/{key}", id: "getLimit", tag: "limits", permission: access.View,
-			summary: "See a limit, and what is going on with its key",
-			params:  append(readParams(), unlessParam()),
-			answers: append(slices.Clone(one), notModified()), refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/limits/{key}", operationID: "getLimit", tag: "limits", permission: access.View,
+			summary:   "See a limit, and what is going on with its key",
+			params:    append(consistencyParams(), ifNoneMatchParam()),
+			responses: append(slices.Clone(one), notModifiedResponse()), errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/limits/tenant:acme`,
 			handle: a.getLimit,
 		},
 		{
-			method: http.MethodPut, path: "/v1/limits/{key}", id: "putLimit", tag: "limits", permission: access.Operate,
-			summary:  "Declare a limit, or change it",
-			doc:      "It wins over what jobs carry, and is in force at once, for those that wait already too. A key that ends with * is a pattern: each key that begins so has the limit for itself.",
-			params:   []param{limitMatchParam(), requestParam()},
-			body:     typeOf[limitBody](),
-			answers:  append([]answer{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[Limit]()}}, one...),
-			refusals: []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			curl:     `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
-			handle:   a.putLimit,
+			method: http.MethodPut, path: "/v1/limits/{key}", operationID: "putLimit", tag: "limits", permission: access.Operate,
+			summary:       "Declare a limit, or change it",
+			doc:           "It wins over what jobs carry, and is in force at once, for those that wait already too. A key that ends with * is a pattern: each key that begins so has the limit for itself.",
+			params:        []param{limitIfMatchParam(), requestIDParam()},
+			body:          typeOf[limitBody](),
+			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[Limit]()}}, one...),
+			errorStatuses: []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
+			curl:          `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
+			handle:        a.putLimit,
 		},
 		{
-			method: http.MethodPatch, path: "/v1/limits/{key}", id: "patchLimit", tag: "limits", permission: access.Operate,
+			method: http.MethodPatch, path: "/v1/limits/{key}", operationID: "patchLimit", tag: "limits", permission: access.Operate,
 			summary: "Change parts of a limit",
 			doc:     "What is named is declared, null leaves it to the jobs again, and the rest stays. A limit that is not declared yet begins with what is named.",
-			params:  []param{limitMatchParam(), requestParam()},
-			body:    typeOf[limitPatch](), bodyTypes: []string{typeMergePatch, typeJSON},
-			answers:  append([]answer{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[Limit]()}}, one...),
-			refusals: []int{http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			curl:     `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
-			handle:   a.patchLimit,
+			params:  []param{limitIfMatchParam(), requestIDParam()},
+			body:    typeOf[limitPatchSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON},
+			responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was declared.", body: typeOf[Limit]()}}, one...),
+			errorStatuses: []int{http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
+			curl:          `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
+			handle:        a.patchLimit,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/limits/{key}", id: "deleteLimit", tag: "limits", permission: access.Operate,
-			summary: "Take back a declared limit",
-			doc:     "What jobs carry themselves counts again. A pause stays.",
-			params:  []param{limitMatchParam(), requestParam()},
-			answers: []answer{{status: http.StatusNoContent, doc: "It is gone."}}, refusals: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			method: http.MethodDelete, path: "/v1/limits/{key}", operationID: "deleteLimit", tag: "limits", permission: access.Operate,
+			summary:   "Take back a declared limit",
+			doc:       "What jobs carry themselves counts again. A pause stays.",
+			params:    []param{limitIfMatchParam(), requestIDParam()},
+			responses: []responseSpec{{status: http.StatusNoContent, doc: "It is gone."}}, errorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			curl:   `-X DELETE $ORRERY/v1/limits/tenant:acme`,
 			handle: a.deleteLimit,
 		},
@@ -155,12 +155,12 @@ func (a *API) limitRoutes() []route {
 }
 
 func (a *API) listLimits(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	prefix, _ := q.text("prefix")
-	most := int(q.number("keys", 100, 0, 1000))
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	prefix, _ := q.string("prefix")
+	most := int(q.integer("keys", 100, 0, 1000))
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list := LimitList{Limits: []Limit{}}
@@ -173,10 +173,10 @@ func (a *API) listLimits(w *response, r *http.Request, q *query) error {
 	size := 0
 	for _, l := range a.machine.Limits() {
 		if l.Namespace == w.namespace && strings.HasPrefix(l.Key, prefix) {
-			declared, size = append(declared, l), size+l.Msgsize()+textSize(l.Description)-len(l.Description)
+			declared, size = append(declared, l), size+l.Msgsize()+jsonStringSize(l.Description)-len(l.Description)
 		}
 	}
-	if err := w.reserveAnswer(r, size); err != nil {
+	if err := w.reserveResponse(r, size); err != nil {
 		return err
 	}
 	for _, l := range declared {
@@ -191,46 +191,46 @@ func (a *API) listLimits(w *response, r *http.Request, q *query) error {
 		list.Limits = append(list.Limits, Limit{Limit: job.Limit{Namespace: w.namespace, Key: u.Key}, Use: &u})
 	}
 	slices.SortFunc(list.Limits, func(a, b Limit) int { return strings.Compare(a.Key, b.Key) })
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
-// pathLimit reads a key or a pattern from the path.
-func pathLimit(r *http.Request) (string, error) {
+// pathLimitKey reads a key or a pattern from the path.
+func pathLimitKey(r *http.Request) (string, error) {
 	key := r.PathValue("key")
 	if key == "system" {
-		return "", invalid("invalid_name", "system is no key of a limit here: /v1/limits/system has the limits that nobody can change")
+		return "", errInvalid("invalid_name", "system is no key of a limit here: /v1/limits/system has the limits that nobody can change")
 	}
 	if faults := (&job.Limit{Key: key}).Validate(); len(faults) > 0 {
-		return "", invalid("invalid_name", "%q is not the key of a limit: it %s", clip(key), faults[0].Detail)
+		return "", errInvalid("invalid_name", "%q is not the key of a limit: it %s", truncate(key), faults[0].Detail)
 	}
 	return key, nil
 }
 
 func (a *API) getLimit(w *response, r *http.Request, q *query) error {
-	key, err := pathLimit(r)
+	key, err := pathLimitKey(r)
 	if err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	return a.replyLimit(r.Context(), w, http.StatusOK, key)
+	return a.writeLimit(r.Context(), w, http.StatusOK, key)
 }
 
-func (a *API) replyLimit(ctx context.Context, w *response, status int, key string) error {
-	view, err := a.limitNow(ctx, w, key)
+func (a *API) writeLimit(ctx context.Context, w *response, status int, key string) error {
+	view, err := a.limitView(ctx, w, key)
 	if err != nil {
 		return err
 	}
 	if !view.Declared && view.Paused == nil && view.Use == nil {
 		return fsm.ErrNoLimit(key)
 	}
-	w.tag(view.Rev)
-	return a.reply(w, status, view)
+	w.setRevision(view.Rev)
+	return a.writeJSON(w, status, view)
 }
 
-// limitNow is what there is to say of a key, were it nothing.
-func (a *API) limitNow(ctx context.Context, w *response, key string) (*Limit, error) {
+// limitView is what there is to say of a key, were it nothing.
+func (a *API) limitView(ctx context.Context, w *response, key string) (*Limit, error) {
 	view := &Limit{Limit: job.Limit{Namespace: w.namespace, Key: key}}
 	if l, ok := a.machine.Limit(job.KeyOf(w.namespace, key)); ok {
 		view.Limit, view.Declared = *l, l.Declared()
@@ -245,30 +245,30 @@ func (a *API) limitNow(ctx context.Context, w *response, key string) (*Limit, er
 	return view, nil
 }
 
-// limitMatch reads If-Match; zero means any revision.
-func limitMatch(r *http.Request) (uint64, error) {
+// limitIfMatch reads If-Match; zero means any revision.
+func limitIfMatch(r *http.Request) (uint64, error) {
 	match := r.Header.Values("If-Match")
 	if len(match) == 0 || len(match) == 1 && strings.TrimSpace(match[0]) == "*" {
 		return 0, nil
 	}
-	rev, ok := revisionOf(strings.TrimSpace(match[0]))
+	rev, ok := parseETag(strings.TrimSpace(match[0]))
 	if !ok || len(match) > 1 || rev == 0 {
-		return 0, headerInvalid("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
+		return 0, errInvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
 	}
 	return rev, nil
 }
 
 func (a *API) putLimit(w *response, r *http.Request, _ *query) error {
-	key, err := pathLimit(r)
+	key, err := pathLimitKey(r)
 	if err != nil {
 		return err
 	}
 	c := &command.SetLimit{Limit: job.Limit{Key: key}}
-	if c.Rev, err = limitMatch(r); err != nil {
+	if c.Rev, err = limitIfMatch(r); err != nil {
 		return err
 	}
-	err = a.object(w, r, maxSmall, false, limitNames, func(d *decoder, p path, name string, value []byte) {
-		decodeLimit(d, p, name, value, &c.Limit)
+	err = a.decodeBody(w, r, maxSmallBody, false, limitFields, func(d *decoder, p fieldPath, name string, value []byte) {
+		decodeLimitField(d, p, name, value, &c.Limit)
 	})
 	if err != nil {
 		return err
@@ -276,19 +276,19 @@ func (a *API) putLimit(w *response, r *http.Request, _ *query) error {
 	return a.setLimit(w, r, c, c.Rev)
 }
 
-// limitNames are the names of what is declared.
-var limitNames = []string{"description", "concurrency", "rate", "weight"}
+// limitFields are the names of what is declared.
+var limitFields = []string{"description", "concurrency", "rate", "weight"}
 
-func decodeLimit(d *decoder, p path, name string, value []byte, l *job.Limit) {
+func decodeLimitField(d *decoder, p fieldPath, name string, value []byte, l *job.Limit) {
 	switch name {
 	case "description":
-		l.Description = d.text(p, value)
+		l.Description = d.string(p, value)
 	case "concurrency":
-		l.Concurrency = int(d.number(p, value, 1, job.MaxUnits))
+		l.Concurrency = int(d.integer(p, value, 1, job.MaxUnits))
 	case "rate":
 		l.Rate = new(decodePace(d, p, value))
 	case "weight":
-		l.Weight = int(d.number(p, value, 1, job.MaxWeight))
+		l.Weight = int(d.integer(p, value, 1, job.MaxWeight))
 	}
 }
 
@@ -296,7 +296,7 @@ func decodeLimit(d *decoder, p path, name string, value []byte, l *job.Limit) {
 // request asked for, 0 for any.
 func (a *API) setLimit(w *response, r *http.Request, c *command.SetLimit, rev uint64) error {
 	if faults := c.Limit.Validate(); len(faults) > 0 {
-		return invalidFields("invalid_value", faults)
+		return errInvalidFields("invalid_value", faults)
 	}
 	res, err := a.proposeLimit(r, w, c, rev)
 	if err != nil {
@@ -306,19 +306,19 @@ func (a *API) setLimit(w *response, r *http.Request, c *command.SetLimit, rev ui
 	if res.Existing {
 		status = http.StatusOK
 	}
-	return a.replyLimit(r.Context(), w, status, c.Limit.Key)
+	return a.writeLimit(r.Context(), w, status, c.Limit.Key)
 }
 
 func (a *API) deleteLimit(w *response, r *http.Request, _ *query) error {
-	key, err := pathLimit(r)
+	key, err := pathLimitKey(r)
 	if err != nil {
 		return err
 	}
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
 	c := &command.DeleteLimit{Key: key}
-	if c.Rev, err = limitMatch(r); err != nil {
+	if c.Rev, err = limitIfMatch(r); err != nil {
 		return err
 	}
 	if _, err := a.proposeLimit(r, w, c, c.Rev); err != nil {
@@ -331,14 +331,14 @@ func (a *API) deleteLimit(w *response, r *http.Request, _ *query) error {
 // proposeLimit records a change; a revision that was asked for and isn't there is a
 // precondition that failed.
 func (a *API) proposeLimit(r *http.Request, w *response, c command.Command, rev uint64) (command.Result, error) {
-	item, err := w.item(r, c)
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return command.Result{}, err
 	}
 	res, err := a.proposeOne(r.Context(), w, item)
-	if rev != 0 && isConflict(err) {
+	if rev != 0 && isRevisionConflict(err) {
 		e, _ := errors.AsType[*job.Error](err)
-		return res, &fault{public: e, status: http.StatusPreconditionFailed}
+		return res, &httpError{cause: e, status: http.StatusPreconditionFailed}
 	}
 	return res, err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func lines(first int64, texts ...string) []job.LogLine {
+func logLines(first int64, texts ...string) []job.LogLine {
 	var out []job.LogLine
 	for i, text := range texts {
 		out = append(out, job.LogLine{Seq: first + int64(i), Time: 1_800_000_000_000, Level: "info", Text: text})
@@ -26,17 +26,17 @@ func lines(first int64, texts ...string) []job.LogLine {
 
 func TestLogs(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
 	var log JobLog
-	b.get(target).want(200).into(&log)
+	b.get(target).wantStatus(200).decode(&log)
 	if log.Attempt != 0 || log.Lines == nil || log.State != job.Pending {
 		t.Errorf("%+v", log)
 	}
 	fence := b.dispatch(id)
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: lines(1, "one", "two\nlines", "three", "four")})
-	b.get(target).want(200).into(&log)
+	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, "one", "two\nlines", "three", "four")})
+	b.get(target).wantStatus(200).decode(&log)
 	if len(log.Lines) != 4 || log.Lines[0].Text != "one" || log.Lines[3].Seq != 4 || log.Attempt != 1 || log.Lines[0].Attempt != 1 || log.Lines[0].Fence != fence {
 		t.Errorf("%+v", log)
 	}
@@ -44,7 +44,7 @@ func TestLogs(t *testing.T) {
 		"?tail=2": "3,4", "?after=3": "4", "?limit=3": "1,2,3", "?after=1&limit=2": "2,3", "?attempt=1&after=9": "", "?tail=1&limit=5": "4",
 	} {
 		log = JobLog{}
-		b.get(target + query).want(200).into(&log)
+		b.get(target + query).wantStatus(200).decode(&log)
 		var got []string
 		for _, l := range log.Lines {
 			got = append(got, fmt.Sprint(l.Seq))
@@ -53,20 +53,20 @@ func TestLogs(t *testing.T) {
 			t.Errorf("%s: %q", query, got)
 		}
 	}
-	b.get(target + "?limit=3").want(200).into(&log)
+	b.get(target + "?limit=3").wantStatus(200).decode(&log)
 	if log.NextAfter != 3 {
 		t.Errorf("next_after %d", log.NextAfter)
 	}
-	r := b.get(target, "Accept", "text/plain").want(200)
+	r := b.get(target, "Accept", "text/plain").wantStatus(200)
 	if want := "2027-01-15T08:00:00.000Z info   two\\nlines\n"; !strings.Contains(string(r.body), want) || strings.Count(string(r.body), "\n") != 4 {
 		t.Errorf("plain: %q", r.body)
 	}
-	if r = b.get(target, "Accept", "application/x-ndjson").want(200); strings.Count(string(r.body), "\n") != 4 {
+	if r = b.get(target, "Accept", "application/x-ndjson").wantStatus(200); strings.Count(string(r.body), "\n") != 4 {
 		t.Errorf("NDJSON: %q", r.body)
 	}
 	for query, want := range map[string]string{"?before=4&tail=2": "2,3", "?before=2&tail=2": "1", "?before=3": "1,2", "?before=1": ""} {
 		log = JobLog{}
-		b.get(target + query).want(200).into(&log)
+		b.get(target + query).wantStatus(200).decode(&log)
 		var got []string
 		for _, l := range log.Lines {
 			got = append(got, fmt.Sprint(l.Seq))
@@ -83,9 +83,9 @@ func TestLogs(t *testing.T) {
 	b.get(target+"?before=3", "Accept", "text/event-stream").problem(400, "invalid_value")
 }
 
-func TestLogs_cut(t *testing.T) {
+func TestLogsReportGaps(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
 	fence := b.dispatch(id)
@@ -94,28 +94,28 @@ func TestLogs_cut(t *testing.T) {
 	}
 	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{line(1, 0), line(5, 3), line(6, 0), line(9, 2)}})
 	var log JobLog
-	b.get(target).want(200).into(&log)
+	b.get(target).wantStatus(200).decode(&log)
 	if c := log.Cut; c == nil || c.Lines != 5 || c.Bytes != 50 || c.After != 1 || log.Lines[1].DroppedLines != 3 || log.Lines[3].DroppedBytes != 20 || !log.Lines[0].Continued {
 		t.Errorf("%+v, cut %+v", log, log.Cut)
 	}
 	log = JobLog{}
-	b.get(target + "?tail=2").want(200).into(&log)
+	b.get(target + "?tail=2").wantStatus(200).decode(&log)
 	if c := log.Cut; c == nil || c.Lines != 2 || c.After != 6 || c.Attempt != 1 {
 		t.Errorf("the tail: %+v", log.Cut)
 	}
-	r := b.get(target, "Accept", "text/plain").want(200)
+	r := b.get(target, "Accept", "text/plain").wantStatus(200)
 	if s := string(r.body); !strings.Contains(s, "text …\n… 3 lines of 30 bytes are missing here\n2027-") || strings.Count(s, "missing") != 2 {
 		t.Errorf("plain: %q", s)
 	}
 	b.finish(id, fence, job.Completed)
-	r = b.get(target, "Accept", "text/event-stream").want(200)
+	r = b.get(target, "Accept", "text/event-stream").wantStatus(200)
 	if s := string(r.body); !strings.Contains(s, "event: cut\ndata: {\"attempt\":1,\"lines\":3,\"bytes\":30,\"after\":1}\n\nid: 1.5\nevent: log\n") || strings.Count(s, "event: cut") != 2 {
 		t.Errorf("stream: %q", s)
 	}
 }
 
-// agent connects to the API as an agent does, and records what it logs.
-func (b *testBundle) agent(url string) *websocket.Conn {
+// connectTestAgent connects to the API as an agent does, and records what it logs.
+func (b *testAPI) connectTestAgent(url string) *websocket.Conn {
 	b.t.Helper()
 	ctx, stop := context.WithCancel(context.WithoutCancel(b.t.Context()))
 	done := make(chan error)
@@ -137,11 +137,11 @@ func (b *testBundle) agent(url string) *websocket.Conn {
 		}
 	}
 	b.t.Cleanup(func() { _ = c.CloseNow() })
-	b.say(c, wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
+	b.sendAgentMessage(c, wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
 	return c
 }
 
-func (b *testBundle) say(c *websocket.Conn, m wire.Message) {
+func (b *testAPI) sendAgentMessage(c *websocket.Conn, m wire.Message) {
 	b.t.Helper()
 	data, err := json.Marshal([]wire.Message{m})
 	if err != nil {
@@ -152,8 +152,8 @@ func (b *testBundle) say(c *websocket.Conn, m wire.Message) {
 	}
 }
 
-// give has the agent get an attempt, as from the leader, and waits until it has.
-func (b *testBundle) give(c *websocket.Conn, session string, id job.ID, fence job.Fence) {
+// dispatchToAgent has the agent get an attempt, as from the leader, and waits until it has.
+func (b *testAPI) dispatchToAgent(c *websocket.Conn, session string, id job.ID, fence job.Fence) {
 	b.t.Helper()
 	b.hub.Deliver([]wire.Envelope{{Session: session, Node: "n1", Agent: "a1", Messages: []wire.Message{
 		{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}},
@@ -170,9 +170,9 @@ func (b *testBundle) give(c *websocket.Conn, session string, id job.ID, fence jo
 	}
 }
 
-func TestLogs_follow(t *testing.T) {
+func TestLogsFollow(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Hub = nil })
+	b := newTestAPI(t, func(c *Config) { c.Hub = nil })
 	sessions := make(chan string, 10)
 	b.hub = agentconn.New(agentconn.Config{Node: "n1", ToLeader: func(envs []wire.Envelope) {
 		if envs[0].Up != nil {
@@ -181,15 +181,15 @@ func TestLogs_follow(t *testing.T) {
 	}})
 	b.API.hub = localHub{b.hub}
 	url := b.serve()
-	c := b.agent(url)
+	c := b.connectTestAgent(url)
 	id := b.submit()
 	fence := b.dispatch(id)
 	session := <-sessions
-	b.give(c, session, id, fence)
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: lines(1, "kept")})
+	b.dispatchToAgent(c, session, id, fence)
+	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, "kept")})
 	target := fmt.Sprintf("%s/v1/jobs/%d/logs", url, id)
-	l := listen(t, target, "Accept", "text/event-stream")
-	text := func(ev sse) string {
+	l := openStreamClient(t, target, "Accept", "text/event-stream")
+	text := func(ev sseEvent) string {
 		var line LogLine
 		if err := json.Unmarshal([]byte(ev.data), &line); err != nil {
 			t.Fatal(err)
@@ -200,20 +200,20 @@ func TestLogs_follow(t *testing.T) {
 		t.Errorf("%+v", ev)
 	}
 	logged := func(fence job.Fence, seq int64, text string) {
-		b.say(c, wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: seq, Time: 1, Level: "info", Text: text}}}})
+		b.sendAgentMessage(c, wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: seq, Time: 1, Level: "info", Text: text}}}})
 	}
 	logged(fence, 2, "live")
 	ev := l.want("log")
 	if text(ev) != "live" || ev.id != "1.2" {
 		t.Errorf("%+v", ev)
 	}
-	b.say(c, wire.Message{Progress: &wire.Progress{Job: id, Fence: fence, Percent: 50}})
+	b.sendAgentMessage(c, wire.Message{Progress: &wire.Progress{Job: id, Fence: fence, Percent: 50}})
 	if ev := l.want("progress"); !strings.Contains(ev.data, `"percent":50`) {
 		t.Errorf("%+v", ev)
 	}
 	// Line 3 was dropped on the way: what follows waits until it is kept.
 	logged(fence, 4, "four")
-	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: lines(2, "live", "three")})
+	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(2, "live", "three")})
 	if ev := l.want("log"); text(ev) != "three" {
 		t.Errorf("%+v", ev)
 	}
@@ -223,12 +223,12 @@ func TestLogs_follow(t *testing.T) {
 	// The next attempt is followed too.
 	b.propose(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, Next: job.Pending, Error: &job.Failure{Kind: "error"}})
 	second := b.dispatch(id)
-	b.give(c, session, id, second)
+	b.dispatchToAgent(c, session, id, second)
 	logged(second, 1, "again")
 	if ev := l.want("log"); text(ev) != "again" || ev.id != "2.1" {
 		t.Errorf("%+v", ev)
 	}
-	b.propose(&command.AppendLog{Job: id, Fence: second, Lines: lines(1, "again", "last")})
+	b.propose(&command.AppendLog{Job: id, Fence: second, Lines: logLines(1, "again", "last")})
 	b.finish(id, second, job.Completed)
 	if ev := l.want("log"); text(ev) != "last" {
 		t.Errorf("%+v", ev)
@@ -240,7 +240,7 @@ func TestLogs_follow(t *testing.T) {
 		t.Error("the stream goes on")
 	}
 	// Resumed, nothing comes again; in plain text, everything of one attempt.
-	l = listen(t, target, "Accept", "text/event-stream", "Last-Event-ID", "1.2")
+	l = openStreamClient(t, target, "Accept", "text/event-stream", "Last-Event-ID", "1.2")
 	var got []string
 	for ev, ok := l.next(); ok; ev, ok = l.next() {
 		got = append(got, ev.id+ev.name)
@@ -248,7 +248,7 @@ func TestLogs_follow(t *testing.T) {
 	if want := "1.3log 2.1log 2.2log 2.2end"; strings.Join(got, " ") != want && strings.Join(got, " ") != "1.3log 2.1log 2.2log end" {
 		t.Errorf("resumed: %q", got)
 	}
-	l = listen(t, target+"?attempt=1&follow=true", "Accept", "text/plain")
+	l = openStreamClient(t, target+"?attempt=1&follow=true", "Accept", "text/plain")
 	all, err := io.ReadAll(l.r)
 	if err != nil || strings.Count(string(all), "\n") != 3 {
 		t.Errorf("%q, %v", all, err)

@@ -22,7 +22,7 @@ type AgentMessage struct {
 
 // String is the message in plain text.
 func (m *AgentMessage) String() string {
-	text := oneLine(string(m.Data) + string(m.DataBytes))
+	text := escapeNewlines(string(m.Data) + string(m.DataBytes))
 	if m.Topic == "" {
 		return text
 	}
@@ -32,28 +32,28 @@ func (m *AgentMessage) String() string {
 func (a *API) messageRoutes() []route {
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/agents/{id}/messages", id: "sendMessage", tag: "calls", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/agents/{id}/messages", operationID: "sendMessage", tag: "calls", permission: access.Submit,
 			summary: "Send a message to an agent",
 			doc:     "The body is JSON or raw bytes, at most 1 MiB. Nobody answers, and nothing is kept: 202 means that the message is on its way over the agent's connection. An agent that is not there, or takes no messages, is an error.",
 			params:  []param{{name: "topic", kind: "string", doc: "What it is about."}},
-			body:    typeOf[job.JSON](), bodyTypes: []string{typeJSON, typeBinary},
-			answers:  []answer{{status: http.StatusAccepted, doc: "It is on its way."}},
-			refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
-			curl:     `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
-			handle:   a.sendMessage,
+			body:    typeOf[job.JSON](), bodyTypes: []string{mediaJSON, mediaBinary},
+			responses:     []responseSpec{{status: http.StatusAccepted, doc: "It is on its way."}},
+			errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
+			curl:          `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
+			handle:        a.sendMessage,
 		},
 		{
-			method: http.MethodGet, path: "/v1/agents/{id}/messages", id: "listenToAgent", tag: "calls", permission: access.View,
+			method: http.MethodGet, path: "/v1/agents/{id}/messages", operationID: "listenToAgent", tag: "calls", permission: access.View,
 			summary: "Listen to the messages of an agent",
 			doc:     "From now on, on whichever node the agent is and will be. What it sends while nobody listens is gone, and so is what it sends while it changes nodes.",
-			answers: []answer{{status: http.StatusOK, doc: "What it sends.", media: map[string]string{
-				typeNDJSON: "An AgentMessage on each line.",
-				typeSSE:    "Events: message.",
-				typeText:   "A line each.",
+			responses: []responseSpec{{status: http.StatusOK, doc: "What it sends.", media: map[string]string{
+				mediaNDJSON: "An AgentMessage on each line.",
+				mediaSSE:    "Events: message.",
+				mediaText:   "A line each.",
 			}}},
-			refusals: []int{http.StatusNotFound},
-			curl:     `-N "$ORRERY/v1/agents/laptop/messages"`,
-			handle:   a.listenToAgent,
+			errorStatuses: []int{http.StatusNotFound},
+			curl:          `-N "$ORRERY/v1/agents/laptop/messages"`,
+			handle:        a.listenToAgent,
 		},
 	}
 }
@@ -64,7 +64,7 @@ func (a *API) sendMessage(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	p := &wire.Post{}
-	if topic, ok := q.text("topic"); ok {
+	if topic, ok := q.string("topic"); ok {
 		if detail := job.ValidateName(topic); detail != "" {
 			q.fail("invalid_value", "topic", "%s", detail)
 		}
@@ -73,16 +73,16 @@ func (a *API) sendMessage(w *response, r *http.Request, q *query) error {
 	if err := q.err(); err != nil {
 		return err
 	}
-	media, err := contentType(r, typeJSON, typeBinary)
+	media, err := checkContentType(r, mediaJSON, mediaBinary)
 	if err != nil {
 		return err
 	}
-	b, err := a.read(w, r, job.MaxPayload)
+	b, err := a.readBody(w, r, job.MaxPayload)
 	if err != nil {
 		return err
 	}
 	defer a.buffers.put(b)
-	if body := bytes.Clone(b.Bytes()); media == typeBinary {
+	if body := bytes.Clone(b.Bytes()); media == mediaBinary {
 		p.Bytes = body
 	} else {
 		if f := checkJSON("the body", body); f != nil {
@@ -90,11 +90,11 @@ func (a *API) sendMessage(w *response, r *http.Request, q *query) error {
 		}
 		p.Data = jsonscan.Trim(body)
 	}
-	agent, err := a.machine.Agent(w.key(id))
+	agent, err := a.machine.Agent(w.namespacedKey(id))
 	if err != nil {
-		return unknownAgent(id, err)
+		return wrapAgentNotFound(id, err)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), proposeTime)
+	ctx, cancel := context.WithTimeout(r.Context(), proposeTimeout)
 	defer cancel()
 	if err := a.hub.Post(ctx, agent, p); err != nil {
 		return err
@@ -108,18 +108,18 @@ func (a *API) listenToAgent(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	format, err := accept(r, typeNDJSON, typeSSE, typeText)
+	format, err := negotiate(r, mediaNDJSON, mediaSSE, mediaText)
 	if err == nil {
 		err = q.err()
 	}
 	if err != nil {
 		return err
 	}
-	key := w.key(id)
+	key := w.namespacedKey(id)
 	if _, err := a.machine.Agent(key); err != nil {
-		return unknownAgent(id, err)
+		return wrapAgentNotFound(id, err)
 	}
-	ctx, stop, err := a.openStream(w, r, followRoom)
+	ctx, stop, err := a.openStream(w, r, followMemory)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (a *API) listenToAgent(w *response, r *http.Request, q *query) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		a.hear(ctx, key, messages)
+		a.forwardAgentMessages(ctx, key, messages)
 	}()
 	defer func() {
 		stop()
@@ -138,8 +138,8 @@ func (a *API) listenToAgent(w *response, r *http.Request, q *query) error {
 	if s == nil {
 		return nil
 	}
-	s.retry()
-	alive := newTicker()
+	s.sendRetryHint()
+	alive := newKeepAliveTicker()
 	defer alive.Stop()
 	for {
 		select {
@@ -151,7 +151,7 @@ func (a *API) listenToAgent(w *response, r *http.Request, q *query) error {
 				err = s.flush()
 			}
 		case <-alive.C:
-			err = s.alive("")
+			err = s.keepAlive("")
 		}
 		if err != nil {
 			return nil //nolint:nilerr // the client has gone
@@ -159,9 +159,9 @@ func (a *API) listenToAgent(w *response, r *http.Request, q *query) error {
 	}
 }
 
-// hear puts what an agent sends into messages, and follows it from node to node, until ctx ends.
-func (a *API) hear(ctx context.Context, key job.Key, messages chan<- AgentMessage) {
-	look := time.NewTicker(outputRetry)
+// forwardAgentMessages puts what an agent sends into messages, and follows it from node to node, until ctx ends.
+func (a *API) forwardAgentMessages(ctx context.Context, key job.Key, messages chan<- AgentMessage) {
+	look := time.NewTicker(outputRetryInterval)
 	defer look.Stop()
 	for ctx.Err() == nil {
 		node := ""

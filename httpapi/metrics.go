@@ -42,18 +42,18 @@ func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 	return m
 }
 
-// done counts an answered request.
-func (m *metrics) done(route string, w *response, took time.Duration) {
+// observe counts an answered request.
+func (m *metrics) observe(route string, w *response, took time.Duration) {
 	if route == "" || route == "/" {
 		route = "none"
 	}
-	m.requests.WithLabelValues(route, statusText(w.status)).Inc()
-	if !w.stream {
+	m.requests.WithLabelValues(route, statusLabel(w.status)).Inc()
+	if !w.streaming {
 		m.durations.WithLabelValues(route).Observe(took.Seconds())
 	}
 }
 
-func statusText(status int) string {
+func statusLabel(status int) string {
 	switch status {
 	case 0, 200:
 		return "200"

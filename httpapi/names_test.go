@@ -12,9 +12,9 @@ import (
 
 // Whatever may be made under a name can be reached by it afterwards, and what can't be
 // reached can't be made.
-func TestNames_that_are_accepted_can_be_reached(t *testing.T) {
+func TestValidNamesAreRoutable(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for name, good := range map[string]bool{
 		"plain": true, "a.b": true, "...": true, ".hidden": true, "team/app": true, "a/b/c": true, "x@y:z": true, "-": true,
 		"preview": true, "a..b": true, strings.Repeat("n", job.MaxName): true,
@@ -27,17 +27,17 @@ func TestNames_that_are_accepted_can_be_reached(t *testing.T) {
 			}
 			if !good {
 				text, _ := json.Marshal(name)
-				b.post("/v1/jobs", `{"type":`+string(text)+`}`).want(http.StatusBadRequest)
+				b.post("/v1/jobs", `{"type":`+string(text)+`}`).wantStatus(http.StatusBadRequest)
 				return
 			}
 			path := url.PathEscape(name)
-			b.put("/v1/schedules/"+path, `{"expressions":"@daily","template":{"type":"echo"}}`).want(http.StatusCreated)
-			if s := b.get("/v1/schedules/" + path).want(http.StatusOK).schedule(); s.Name != name {
+			b.put("/v1/schedules/"+path, `{"expressions":"@daily","template":{"type":"echo"}}`).wantStatus(http.StatusCreated)
+			if s := b.get("/v1/schedules/" + path).wantStatus(http.StatusOK).schedule(); s.Name != name {
 				t.Errorf("the schedule is called %q", s.Name)
 			}
 			var q Queue
-			b.post("/v1/queues/"+path+"/pause", "").want(http.StatusOK)
-			if b.get("/v1/queues/" + path).want(http.StatusOK).into(&q); q.Name != name {
+			b.post("/v1/queues/"+path+"/pause", "").wantStatus(http.StatusOK)
+			if b.get("/v1/queues/" + path).wantStatus(http.StatusOK).decode(&q); q.Name != name {
 				t.Errorf("the queue is called %q", q.Name)
 			}
 		})

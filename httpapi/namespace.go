@@ -11,17 +11,17 @@ import (
 // namespaceParams are those of every route about what belongs to a namespace.
 func namespaceParams() []param {
 	return []param{
-		{name: "namespace", kind: "string", def: job.DefaultNamespace, doc: "Where everything is that the request is about. Nothing reaches from one namespace into another."},
+		{name: "namespace", kind: "string", defaultValue: job.DefaultNamespace, doc: "Where everything is that the request is about. Nothing reaches from one namespace into another."},
 		{name: job.NamespaceHeader, in: "header", kind: "string", doc: "The same as the parameter namespace."},
 	}
 }
 
-// within finds out which namespace a request is about, and that there is one.
-func (a *API) within(ctx context.Context, r *http.Request, q *query) (string, error) {
-	name, given := q.text("namespace")
+// resolveNamespace finds out which namespace a request is about, and that there is one.
+func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *query) (string, error) {
+	name, given := q.string("namespace")
 	for _, header := range r.Header.Values(job.NamespaceHeader) {
 		if given && header != name {
-			return "", headerInvalid(job.NamespaceHeader, "names another namespace than the rest of the request: give one of them, or the same")
+			return "", errInvalidHeader(job.NamespaceHeader, "names another namespace than the rest of the request: give one of them, or the same")
 		}
 		name, given = header, true
 	}
@@ -29,13 +29,13 @@ func (a *API) within(ctx context.Context, r *http.Request, q *query) (string, er
 		return "", nil
 	}
 	if wrong := job.ValidateNamespace(name); wrong != "" {
-		return "", invalid("invalid_name", "%q is not the name of a namespace: it %s", clip(name), wrong)
+		return "", errInvalid("invalid_name", "%q is not the name of a namespace: it %s", truncate(name), wrong)
 	}
 	if a.machine.HasNamespace(name) {
 		return name, nil
 	}
 	// One that was just made at another node is found here too.
-	if err := a.caughtUp(ctx); err != nil {
+	if err := a.catchUp(ctx); err != nil {
 		return "", err
 	}
 	if !a.machine.HasNamespace(name) {
@@ -44,13 +44,13 @@ func (a *API) within(ctx context.Context, r *http.Request, q *query) (string, er
 	return name, nil
 }
 
-// located is a path with the namespace in which it means what the answer is about.
-func (w *response) located(path string) string {
+// namespacedURL is a path with the namespace in which it means what the answer is about.
+func (w *response) namespacedURL(path string) string {
 	if w.namespace == "" {
 		return path
 	}
 	return path + "?namespace=" + w.namespace
 }
 
-// key is that of something in the namespace that the request is about.
-func (w *response) key(name string) job.Key { return job.KeyOf(w.namespace, name) }
+// namespacedKey is that of something in the namespace that the request is about.
+func (w *response) namespacedKey(name string) job.Key { return job.KeyOf(w.namespace, name) }

@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func TestNamespaces_ofEveryRoute(t *testing.T) {
+func TestEveryRouteIsNamespaced(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, rt := range b.routes {
 		target := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.path)
 		kind, _, _ := strings.Cut(strings.TrimPrefix(rt.path, "/v1/"), "/")
@@ -26,13 +26,13 @@ func TestNamespaces_ofEveryRoute(t *testing.T) {
 	}
 }
 
-func TestNamespaces_default(t *testing.T) {
+func TestNamespacesDefault(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.post("/v1/jobs?namespace=default", `{"type":"echo"}`).want(201)
-	b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").want(201)
+	b := newTestAPI(t)
+	b.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
+	b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
 	var list JobList
-	if b.get("/v1/jobs?consistency=linearizable").want(200).into(&list); len(list.Jobs) != 2 {
+	if b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
 		t.Errorf("%+v", list)
 	}
 	if r := b.get("/v1/jobs/1"); strings.Contains(string(r.body), "namespace") {

@@ -31,49 +31,49 @@ type namespaceBody struct {
 
 // namespaceResource is all of the API that is about namespaces.
 func (a *API) namespaceResource() resource {
-	one := []answer{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[Namespace]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[Namespace]()}}
 	return resource{
 		tag: "namespaces", clusterwide: true,
 		doc: "What jobs, queues, schedules and agents belong to. Nothing reaches from one into another.",
-		fields: fieldDocs{"Namespace": {
+		fieldDocs: fieldDocs{"Namespace": {
 			"created_at": "When it was made; absent for the default one.",
 			"created_by": "The name of the token with which it was made.",
 			"retention":  "How long jobs in it are kept after they ended; what is absent is left to the settings of the cluster.",
 		}},
 		routes: append([]route{
 			{
-				method: http.MethodGet, path: "/v1/namespaces", id: "listNamespaces", tag: "namespaces", permission: access.View,
-				summary: "List namespaces with what they hold",
-				params:  readParams(),
-				answers: []answer{{status: http.StatusOK, doc: "All of them.", body: typeOf[NamespaceList]()}},
-				curl:    `$ORRERY/v1/namespaces`,
-				handle:  a.listNamespaces,
+				method: http.MethodGet, path: "/v1/namespaces", operationID: "listNamespaces", tag: "namespaces", permission: access.View,
+				summary:   "List namespaces with what they hold",
+				params:    consistencyParams(),
+				responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[NamespaceList]()}},
+				curl:      `$ORRERY/v1/namespaces`,
+				handle:    a.listNamespaces,
 			},
 			{
-				method: http.MethodGet, path: "/v1/namespaces/{name}", id: "getNamespace", tag: "namespaces", permission: access.View,
-				summary: "Get a namespace with what it holds",
-				params:  readParams(),
-				answers: one, refusals: []int{http.StatusNotFound},
+				method: http.MethodGet, path: "/v1/namespaces/{name}", operationID: "getNamespace", tag: "namespaces", permission: access.View,
+				summary:   "Get a namespace with what it holds",
+				params:    consistencyParams(),
+				responses: one, errorStatuses: []int{http.StatusNotFound},
 				curl:   `$ORRERY/v1/namespaces/default`,
 				handle: a.getNamespace,
 			},
 			{
-				method: http.MethodPut, path: "/v1/namespaces/{name}", id: "setNamespace", tag: "namespaces", permission: access.Admin,
+				method: http.MethodPut, path: "/v1/namespaces/{name}", operationID: "setNamespace", tag: "namespaces", permission: access.Admin,
 				summary: "Make a namespace, or describe it anew",
 				doc:     "Names are up to 63 lower case letters, digits and hyphens. A description that is left out stays as it is.",
-				params:  []param{requestParam()},
-				body:    typeOf[namespaceBody](), optional: true,
-				answers:  append([]answer{{status: http.StatusCreated, doc: "It was made.", body: typeOf[Namespace]()}}, one...),
-				refusals: []int{http.StatusConflict},
-				curl:     `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
-				handle:   a.setNamespace,
+				params:  []param{requestIDParam()},
+				body:    typeOf[namespaceBody](), bodyOptional: true,
+				responses:     append([]responseSpec{{status: http.StatusCreated, doc: "It was made.", body: typeOf[Namespace]()}}, one...),
+				errorStatuses: []int{http.StatusConflict},
+				curl:          `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
+				handle:        a.setNamespace,
 			},
 			{
-				method: http.MethodDelete, path: "/v1/namespaces/{name}", id: "deleteNamespace", tag: "namespaces", permission: access.Admin,
-				summary: "Remove an empty namespace",
-				doc:     "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, workflows, types, or agents that are connected.",
-				params:  []param{requestParam()},
-				answers: []answer{{status: http.StatusNoContent, doc: "It is gone."}}, refusals: []int{http.StatusNotFound, http.StatusConflict},
+				method: http.MethodDelete, path: "/v1/namespaces/{name}", operationID: "deleteNamespace", tag: "namespaces", permission: access.Admin,
+				summary:   "Remove an empty namespace",
+				doc:       "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, workflows, types, or agents that are connected.",
+				params:    []param{requestIDParam()},
+				responses: []responseSpec{{status: http.StatusNoContent, doc: "It is gone."}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 				curl:   `-X DELETE $ORRERY/v1/namespaces/team-a`,
 				handle: a.deleteNamespace,
 			},
@@ -81,7 +81,7 @@ func (a *API) namespaceResource() resource {
 	}
 }
 
-func showNamespace(n *fsm.Namespace) Namespace {
+func namespaceView(n *fsm.Namespace) Namespace {
 	s := Namespace{Namespace: n.Namespace, Jobs: map[string]int64{}, Schedules: n.Schedules, Types: n.Types, Agents: n.Agents}
 	for _, state := range job.States {
 		if count := n.Jobs[state]; count != 0 {
@@ -92,17 +92,17 @@ func showNamespace(n *fsm.Namespace) Namespace {
 }
 
 func (a *API) listNamespaces(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list := NamespaceList{Namespaces: []Namespace{}}
 	for _, n := range a.machine.Namespaces() {
-		list.Namespaces = append(list.Namespaces, showNamespace(&n))
+		list.Namespaces = append(list.Namespaces, namespaceView(&n))
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 func (a *API) getNamespace(w *response, r *http.Request, q *query) error {
@@ -110,27 +110,27 @@ func (a *API) getNamespace(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	return a.replyNamespace(w, http.StatusOK, name)
+	return a.writeNamespace(w, http.StatusOK, name)
 }
 
 func pathNamespace(r *http.Request) (string, error) {
 	name := r.PathValue("name")
 	if wrong := job.ValidateNamespace(name); wrong != "" {
-		return "", invalid("invalid_name", "%q is not the name of a namespace: it %s", clip(name), wrong)
+		return "", errInvalid("invalid_name", "%q is not the name of a namespace: it %s", truncate(name), wrong)
 	}
 	return name, nil
 }
 
-func (a *API) replyNamespace(w *response, status int, name string) error {
+func (a *API) writeNamespace(w *response, status int, name string) error {
 	all := a.machine.Namespaces()
 	i := slices.IndexFunc(all, func(n fsm.Namespace) bool { return n.Name == name })
 	if i < 0 {
 		return fsm.ErrNoNamespace(name)
 	}
-	return a.reply(w, status, showNamespace(&all[i]))
+	return a.writeJSON(w, status, namespaceView(&all[i]))
 }
 
 func (a *API) setNamespace(w *response, r *http.Request, _ *query) error {
@@ -144,15 +144,15 @@ func (a *API) setNamespace(w *response, r *http.Request, _ *query) error {
 			c.Description = n.Description // unless another one is given
 		}
 	}
-	err = a.object(w, r, maxSmall, true, []string{"description"}, func(d *decoder, p path, _ string, value []byte) {
-		if c.Description = d.text(p, value); len(c.Description) > job.MaxDescription {
+	err = a.decodeBody(w, r, maxSmallBody, true, []string{"description"}, func(d *decoder, p fieldPath, _ string, value []byte) {
+		if c.Description = d.string(p, value); len(c.Description) > job.MaxDescription {
 			d.fail("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescription)
 		}
 	})
 	if err != nil {
 		return err
 	}
-	item, err := w.item(r, c)
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (a *API) setNamespace(w *response, r *http.Request, _ *query) error {
 	if res.Existing {
 		status = http.StatusOK
 	}
-	return a.replyNamespace(w, status, name)
+	return a.writeNamespace(w, status, name)
 }
 
 func (a *API) deleteNamespace(w *response, r *http.Request, _ *query) error {
@@ -172,10 +172,10 @@ func (a *API) deleteNamespace(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.DeleteNamespace{Name: name})
+	item, err := w.commandItem(r, &command.DeleteNamespace{Name: name})
 	if err != nil {
 		return err
 	}

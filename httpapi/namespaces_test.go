@@ -10,43 +10,43 @@ import (
 
 func TestNamespaceResource(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var n Namespace
-	b.send("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).want(201).into(&n)
+	b.send("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).wantStatus(201).decode(&n)
 	if n.Name != "team-a" || n.Description != "of team A" || n.CreatedAt == 0 {
 		t.Errorf("%+v", n)
 	}
-	if b.send("PUT", "/v1/namespaces/team-a", "").want(200).into(&n); n.Description != "of team A" {
+	if b.send("PUT", "/v1/namespaces/team-a", "").wantStatus(200).decode(&n); n.Description != "of team A" {
 		t.Errorf("made again it has the description %q", n.Description)
 	}
 	b.send("PUT", "/v1/namespaces/Team", "").problem(400, "invalid_name")
 	b.send("PUT", "/v1/namespaces/default", "").problem(409, "default_namespace")
 	b.get("/v1/namespaces/nowhere").problem(404, "namespace_not_found")
 
-	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).want(201)
+	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
 	var list NamespaceList
-	b.get("/v1/namespaces").want(200).into(&list)
+	b.get("/v1/namespaces").wantStatus(200).decode(&list)
 	if len(list.Namespaces) != 2 || list.Namespaces[0].Name != "default" || list.Namespaces[1].Jobs["pending"] != 1 {
 		t.Errorf("%+v", list)
 	}
 	b.send("DELETE", "/v1/namespaces/team-a", "").problem(409, "namespace_not_empty")
 	b.propose(&command.Delete{Jobs: []job.ID{1}}) // waits: it stays
-	b.post("/v1/jobs/1/cancel?namespace=team-a", "").want(200)
+	b.post("/v1/jobs/1/cancel?namespace=team-a", "").wantStatus(200)
 	b.propose(&command.Delete{Jobs: []job.ID{1}})
-	b.send("DELETE", "/v1/namespaces/team-a", "").want(204)
+	b.send("DELETE", "/v1/namespaces/team-a", "").wantStatus(204)
 	b.get("/v1/jobs?namespace=team-a").problem(404, "namespace_not_found")
 }
 
-// TestNamespaces_apart looks from one namespace for what is in another.
-func TestNamespaces_apart(t *testing.T) {
+// TestNamespacesAreIsolated looks from one namespace for what is in another.
+func TestNamespacesAreIsolated(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.send("PUT", "/v1/namespaces/team-a", "").want(201)
+	b := newTestAPI(t)
+	b.send("PUT", "/v1/namespaces/team-a", "").wantStatus(201)
 	const here, there = "", "?namespace=team-a"
 	schedule := `{"expressions":"@daily","template":{"type":"echo"}}`
 	for _, in := range []string{here, there} {
-		b.post("/v1/jobs"+in, `{"type":"echo","idempotency_key":"k"}`).want(201)
-		b.send("PUT", "/v1/schedules/nightly"+in, schedule).want(201)
+		b.post("/v1/jobs"+in, `{"type":"echo","idempotency_key":"k"}`).wantStatus(201)
+		b.send("PUT", "/v1/schedules/nightly"+in, schedule).wantStatus(201)
 	}
 	for id, other := range map[string]string{"1": there, "2": here} {
 		for _, path := range []string{"", "/logs", "/events", "/explain"} {
@@ -64,33 +64,33 @@ func TestNamespaces_apart(t *testing.T) {
 		if in != "" {
 			fresh = in + "&consistency=linearizable"
 		}
-		b.get("/v1/jobs" + fresh).want(200).into(&jobs)
-		b.get("/v1/queues" + fresh).want(200).into(&queues)
-		b.get("/v1/schedules" + fresh).want(200).into(&schedules)
+		b.get("/v1/jobs" + fresh).wantStatus(200).decode(&jobs)
+		b.get("/v1/queues" + fresh).wantStatus(200).decode(&queues)
+		b.get("/v1/schedules" + fresh).wantStatus(200).decode(&schedules)
 		if len(jobs.Jobs) != 1 || len(queues.Queues) != 1 || len(schedules.Schedules) != 1 {
 			t.Errorf("%q has %d jobs, %d queues, %d schedules", in, len(jobs.Jobs), len(queues.Queues), len(schedules.Schedules))
 		}
 	}
 	// What an answer leads to is in the namespace.
-	r := b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "team-a").want(201)
-	b.get(r.header.Get("Location")).want(200)
-	r = b.send("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").want(200)
+	r := b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "team-a").wantStatus(201)
+	b.get(r.header.Get("Location")).wantStatus(200)
+	r = b.send("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").wantStatus(200)
 	next, _, _ := strings.Cut(strings.TrimPrefix(r.header.Get("Link"), "<"), ">")
 	var page JobList
-	if b.get(next).want(200).into(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {
+	if b.get(next).wantStatus(200).decode(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {
 		t.Errorf("%s leads to %+v", next, page)
 	}
 	b.send("GET", "/v1/jobs"+there, "", job.NamespaceHeader, "default").problem(400, "invalid_header")
-	b.send("DELETE", "/v1/schedules/nightly", "").want(204)
-	b.get("/v1/schedules/nightly" + there).want(200)
+	b.send("DELETE", "/v1/schedules/nightly", "").wantStatus(204)
+	b.get("/v1/schedules/nightly" + there).wantStatus(200)
 
 	// The same id of a request is another request there, however the namespace is named.
-	first := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r").want(201).job().ID
-	second := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r", job.NamespaceHeader, "team-a").want(201).job().ID
-	if r := b.send("POST", "/v1/jobs"+there, `{"type":"echo"}`, "Orrery-Request-Id", "r").want(201); first == second || r.job().ID != second {
+	first := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201).job().ID
+	second := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r", job.NamespaceHeader, "team-a").wantStatus(201).job().ID
+	if r := b.send("POST", "/v1/jobs"+there, `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); first == second || r.job().ID != second {
 		t.Errorf("jobs %d, %d, and again %s", first, second, r.body)
 	}
-	if r := b.send("POST", "/v1/jobs?namespace=default", `{"type":"echo"}`, "Orrery-Request-Id", "r").want(201); r.job().ID != first {
+	if r := b.send("POST", "/v1/jobs?namespace=default", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); r.job().ID != first {
 		t.Errorf("job %d, and again %s", first, r.body)
 	}
 	p := b.send("POST", "/v1/jobs"+there, `{"type":"sleep"}`, "Orrery-Request-Id", "r").problem(422, "request_id_reused")

@@ -36,59 +36,59 @@ func (a *API) nodeResource() resource {
 }
 
 func (a *API) nodeRoutes() []route {
-	metrics := promhttp.HandlerFor(a.gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
+	metrics := promhttp.HandlerFor(a.gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
 	return []route{
 		{
-			method: http.MethodGet, path: "/healthz", id: "health", tag: "node", permission: access.Public, always: true,
-			summary: "Ask whether the process lives",
-			answers: []answer{{status: http.StatusOK, doc: "It does.", body: typeOf[Health]()}},
-			curl:    `$ORRERY/healthz`,
+			method: http.MethodGet, path: "/healthz", operationID: "health", tag: "node", permission: access.Public, servedWithoutCluster: true,
+			summary:   "Ask whether the process lives",
+			responses: []responseSpec{{status: http.StatusOK, doc: "It does.", body: typeOf[Health]()}},
+			curl:      `$ORRERY/healthz`,
 			handle: func(w *response, _ *http.Request, _ *query) error {
-				return a.reply(w, http.StatusOK, &Health{Status: "ok", Version: a.version})
+				return a.writeJSON(w, http.StatusOK, &Health{Status: "ok", Version: a.version})
 			},
 		},
 		{
-			method: http.MethodGet, path: "/readyz", id: "readiness", tag: "node", permission: access.Public, always: true,
-			summary: "Ask whether the node can do its work",
-			doc:     "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
-			answers: []answer{{status: http.StatusOK, doc: "It can.", body: typeOf[Health]()}}, refusals: []int{http.StatusServiceUnavailable},
+			method: http.MethodGet, path: "/readyz", operationID: "readiness", tag: "node", permission: access.Public, servedWithoutCluster: true,
+			summary:   "Ask whether the node can do its work",
+			doc:       "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
+			responses: []responseSpec{{status: http.StatusOK, doc: "It can.", body: typeOf[Health]()}}, errorStatuses: []int{http.StatusServiceUnavailable},
 			curl:   `$ORRERY/readyz`,
-			handle: a.ready,
+			handle: a.checkReadiness,
 		},
 		{
-			method: http.MethodGet, path: "/metrics", id: "metrics", tag: "node", permission: access.View, always: true,
-			summary: "Get metrics for Prometheus",
-			answers: []answer{{status: http.StatusOK, doc: "All metrics of the node.", media: map[string]string{typeText: "The text format of Prometheus."}}},
-			curl:    `$ORRERY/metrics`,
+			method: http.MethodGet, path: "/metrics", operationID: "metrics", tag: "node", permission: access.View, servedWithoutCluster: true,
+			summary:   "Get metrics for Prometheus",
+			responses: []responseSpec{{status: http.StatusOK, doc: "All metrics of the node.", media: map[string]string{mediaText: "The text format of Prometheus."}}},
+			curl:      `$ORRERY/metrics`,
 			handle: func(w *response, r *http.Request, _ *query) error {
 				metrics.ServeHTTP(w, r)
 				return nil
 			},
 		},
 		{
-			method: http.MethodGet, path: "/openapi.json", id: "openapi", tag: "node", permission: access.Public, always: true,
-			summary: "Get this document",
-			answers: []answer{{status: http.StatusOK, doc: "OpenAPI 3.1.", body: typeOf[map[string]any]()}, notModified()},
-			curl:    `$ORRERY/openapi.json`,
+			method: http.MethodGet, path: "/openapi.json", operationID: "openapi", tag: "node", permission: access.Public, servedWithoutCluster: true,
+			summary:   "Get this document",
+			responses: []responseSpec{{status: http.StatusOK, doc: "OpenAPI 3.1.", body: typeOf[map[string]any]()}, notModifiedResponse()},
+			curl:      `$ORRERY/openapi.json`,
 			handle: func(w *response, _ *http.Request, _ *query) error {
-				b, err := a.document()
+				b, err := a.openAPIDocument()
 				if err != nil {
 					return err
 				}
-				if !w.unchanged(b) {
-					w.Header().Set("Content-Type", typeJSON)
+				if !w.writeNotModified(b) {
+					w.Header().Set("Content-Type", mediaJSON)
 					_, _ = w.Write(b)
 				}
 				return nil
 			},
 		},
 		{
-			method: http.MethodGet, path: "/docs", id: "docs", tag: "node", permission: access.Public, always: true,
-			summary: "Read this document in a browser",
-			answers: []answer{{status: http.StatusOK, doc: "A page that needs no network.", media: map[string]string{"text/html": "The page."}}, notModified()},
+			method: http.MethodGet, path: "/docs", operationID: "docs", tag: "node", permission: access.Public, servedWithoutCluster: true,
+			summary:   "Read this document in a browser",
+			responses: []responseSpec{{status: http.StatusOK, doc: "A page that needs no network.", media: map[string]string{"text/html": "The page."}}, notModifiedResponse()},
 			handle: func(w *response, _ *http.Request, _ *query) error {
 				h := w.Header()
-				if w.unchanged(docsPage) {
+				if w.writeNotModified(docsPage) {
 					return nil
 				}
 				h.Set("Content-Type", "text/html; charset=utf-8")
@@ -100,14 +100,14 @@ func (a *API) nodeRoutes() []route {
 	}
 }
 
-// readyTime bounds how long this node may need to catch up with the leader when it
+// readinessTimeout bounds how long this node may need to catch up with the leader when it
 // is asked whether it is ready.
-const readyTime = 2 * time.Second
+const readinessTimeout = 2 * time.Second
 
-// ready says whether requests should be sent here: whether this node knows a leader
+// checkReadiness says whether requests should be sent here: whether this node knows a leader
 // that a majority follows, and is abreast of it.
-func (a *API) ready(w *response, r *http.Request, _ *query) error {
-	if a.lasting.isClosed() {
+func (a *API) checkReadiness(w *response, r *http.Request, _ *query) error {
+	if a.longRequests.isClosed() {
 		return job.ErrClosed
 	}
 	st := a.node.Status()
@@ -116,7 +116,7 @@ func (a *API) ready(w *response, r *http.Request, _ *query) error {
 		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.Stuck).
 			WithHint("use another node; the log of this one has goroutine stacks; restart it if it does not recover")
 	case st.Installing != nil, st.Leader == "" && st.Refetching, st.Leader == "" && st.ClusterID == "":
-		return a.nothingYet(&st)
+		return a.errNoState(&st)
 	case st.Leader == "":
 		return job.ErrNotLeader
 	case st.Joining != "":
@@ -128,24 +128,24 @@ func (a *API) ready(w *response, r *http.Request, _ *query) error {
 	if err := a.checkWritable(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readyTime)
+	ctx, cancel := context.WithTimeout(r.Context(), readinessTimeout)
 	defer cancel()
 	if _, err := a.node.ReadIndex(ctx); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-			return job.Errorf(job.Unavailable, "behind", "this node could not catch up with the leader within %s; it has applied %d", readyTime, st.Applied).
+			return job.Errorf(job.Unavailable, "behind", "this node could not catch up with the leader within %s; it has applied %d", readinessTimeout, st.Applied).
 				WithHint("use another node meanwhile")
 		}
 		return err
 	}
-	return a.reply(w, http.StatusOK, &Health{Status: "ready", Version: a.version})
+	return a.writeJSON(w, http.StatusOK, &Health{Status: "ready", Version: a.version})
 }
 
-// unavailable returns why this node cannot serve a route now, or nil if it can.
-func (a *API) unavailable(rt *route) error {
-	if rt.always {
+// checkAvailable returns why this node cannot serve a route now, or nil if it can.
+func (a *API) checkAvailable(rt *route) error {
+	if rt.servedWithoutCluster {
 		return nil
 	}
-	if err := a.stateless(); err != nil || rt.method == http.MethodGet || rt.tag == "cluster" {
+	if err := a.checkHasState(); err != nil || rt.method == http.MethodGet || rt.tag == "cluster" {
 		return err
 	}
 	return a.checkWritable()
@@ -158,48 +158,48 @@ func (a *API) checkWritable() error {
 	return a.readOnly()
 }
 
-// stateless returns why this node has nothing to show or to change, nil when it has: a
+// checkHasState returns why this node has nothing to show or to change, nil when it has: a
 // node that belongs to no cluster yet must not say that there is nothing.
-func (a *API) stateless() error {
-	if a.waiting == nil || a.machine.ClusterID() != "" {
+func (a *API) checkHasState() error {
+	if a.bootstrapStatus == nil || a.machine.ClusterID() != "" {
 		return nil // a node alone begins its cluster by itself
 	}
 	st := a.node.Status()
 	if st.ClusterID != "" {
 		return nil
 	}
-	return a.nothingYet(&st)
+	return a.errNoState(&st)
 }
 
-// nothingYet says what a node waits for that has no database.
-func (a *API) nothingYet(st *cluster.Status) error {
+// errNoState says what a node waits for that has no database.
+func (a *API) errNoState(st *cluster.Status) error {
 	switch {
 	case st.Installing != nil:
-		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s", progressText(st.Installing)).
+		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s", formatInstallProgress(st.Installing)).
 			WithHint("use another node meanwhile")
 	case st.Refetching:
 		return job.Errorf(job.Unavailable, "database_lost", "this node has lost its database, and waits for the leader to send it a copy").
 			WithHint("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
 	}
-	return job.Errorf(job.Unavailable, "no_cluster", "this node belongs to no cluster yet: %s", cmp.Or(a.waitsFor(), "it waits for the other nodes")).
+	return job.Errorf(job.Unavailable, "no_cluster", "this node belongs to no cluster yet: %s", cmp.Or(a.bootstrapMessage(), "it waits for the other nodes")).
 		WithHint("start the other nodes; its log says more")
 }
 
-// waitsFor is what this node waits for while it belongs to no cluster, "" for nothing.
-func (a *API) waitsFor() string {
-	if a.waiting == nil {
+// bootstrapMessage is what this node waits for while it belongs to no cluster, "" for nothing.
+func (a *API) bootstrapMessage() string {
+	if a.bootstrapStatus == nil {
 		return ""
 	}
-	return a.waiting()
+	return a.bootstrapStatus()
 }
 
-// progressText is how far a copy of the database has come, for people.
-func progressText(in *cluster.Installing) string {
+// formatInstallProgress is how far a copy of the database has come, for people.
+func formatInstallProgress(in *cluster.Installing) string {
 	if in.Size <= 0 {
-		return byteText(in.Bytes)
+		return formatBytes(in.Bytes)
 	}
-	return fmt.Sprintf("%s of %s (%d %%)", byteText(in.Bytes), byteText(in.Size), 100*in.Bytes/in.Size)
+	return fmt.Sprintf("%s of %s (%d %%)", formatBytes(in.Bytes), formatBytes(in.Size), 100*in.Bytes/in.Size)
 }
 
-// maxScrapes limits concurrent requests for /metrics, each of which reads all queues. More get 503.
-const maxScrapes = 4
+// maxConcurrentScrapes limits concurrent requests for /metrics, each of which reads all queues. More get 503.
+const maxConcurrentScrapes = 4

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
-// openAPI makes the document (OpenAPI 3.1, JSON) of all resources.
-func openAPI(version string, resources []resource) ([]byte, error) {
-	reg := newRegistry(resources)
+// buildOpenAPI makes the document (OpenAPI 3.1, JSON) of all resources.
+func buildOpenAPI(version string, resources []resource) ([]byte, error) {
+	reg := newSchemaRegistry(resources)
 	doc := &huma.OpenAPI{
 		OpenAPI: "3.1.0",
 		Info: &huma.Info{
@@ -37,14 +37,14 @@ func openAPI(version string, resources []resource) ([]byte, error) {
 	docs := problemDocs()
 	for _, res := range resources {
 		doc.Tags = append(doc.Tags, &huma.Tag{Name: res.tag, Description: res.doc})
-		maps.Copy(docs, res.fields)
+		maps.Copy(docs, res.fieldDocs)
 		for i := range res.routes {
-			doc.AddOperation(operation(reg, &res.routes[i], requests))
+			doc.AddOperation(buildOperation(reg, &res.routes[i], requests))
 		}
 	}
 	schemas := reg.Map()
 	doc.Components.Schemas = reg
-	describe(schemas, requests, docs)
+	annotateSchemas(schemas, requests, docs)
 	b, err := json.MarshalIndent(doc, "", " ")
 	if err != nil {
 		return nil, fmt.Errorf("make the OpenAPI document: %w", err)
@@ -52,11 +52,11 @@ func openAPI(version string, resources []resource) ([]byte, error) {
 	return append(b, '\n'), nil
 }
 
-// operation makes the documentation of a route. The names of schemas that stand in
+// buildOperation makes the documentation of a route. The names of schemas that stand in
 // requests are added to requests.
-func operation(reg huma.Registry, rt *route, requests map[string]bool) *huma.Operation {
+func buildOperation(reg huma.Registry, rt *route, requests map[string]bool) *huma.Operation {
 	op := &huma.Operation{
-		Method: rt.method, Path: rt.path, OperationID: rt.id,
+		Method: rt.method, Path: rt.path, OperationID: rt.operationID,
 		Summary: rt.summary, Description: rt.doc, Tags: []string{rt.tag},
 		Responses:  map[string]*huma.Response{},
 		Extensions: map[string]any{},
@@ -76,31 +76,31 @@ func operation(reg huma.Registry, rt *route, requests map[string]bool) *huma.Ope
 		op.Parameters = append(op.Parameters, &huma.Param{Name: name, In: "path", Required: true, Schema: s})
 	}
 	for _, p := range rt.params {
-		op.Parameters = append(op.Parameters, p.document())
+		op.Parameters = append(op.Parameters, p.toOpenAPI())
 	}
 	if rt.body != nil {
 		media := rt.bodyTypes
 		if len(media) == 0 {
-			media = []string{typeJSON}
+			media = []string{mediaJSON}
 		}
-		before := mapNames(reg.Map())
-		s := reg.Schema(rt.body, true, rt.id+"Request")
+		before := schemaNames(reg.Map())
+		s := reg.Schema(rt.body, true, rt.operationID+"Request")
 		for name := range reg.Map() {
 			if !before[name] {
 				requests[name] = true
 			}
 		}
-		op.RequestBody = &huma.RequestBody{Required: !rt.optional, Content: map[string]*huma.MediaType{}}
+		op.RequestBody = &huma.RequestBody{Required: !rt.bodyOptional, Content: map[string]*huma.MediaType{}}
 		for _, m := range media {
 			one := s
-			if m == typeNDJSON && s.Items != nil {
+			if m == mediaNDJSON && s.Items != nil {
 				one = s.Items // one job on each line
 			}
 			op.RequestBody.Content[m] = &huma.MediaType{Schema: one}
 		}
 	}
-	repeatable := slices.ContainsFunc(rt.params, func(p param) bool { return p.name == requestHeader })
-	for _, ans := range rt.answers {
+	repeatable := slices.ContainsFunc(rt.params, func(p param) bool { return p.name == requestIDHeader })
+	for _, ans := range rt.responses {
 		r := &huma.Response{Description: ans.doc}
 		if rt.tag != "node" {
 			r.Headers = map[string]*huma.Header{"Orrery-Index": {Description: "A log index that the answer includes.", Schema: &huma.Schema{Type: huma.TypeInteger, Format: "int64"}}}
@@ -112,11 +112,11 @@ func operation(reg huma.Registry, rt *route, requests map[string]bool) *huma.Ope
 			r.Content = map[string]*huma.MediaType{}
 		}
 		if ans.body != nil {
-			r.Content[typeJSON] = &huma.MediaType{Schema: reg.Schema(ans.body, true, rt.id+"Answer")}
+			r.Content[mediaJSON] = &huma.MediaType{Schema: reg.Schema(ans.body, true, rt.operationID+"Answer")}
 		}
 		for m, what := range ans.media {
 			s := &huma.Schema{Type: huma.TypeString, Description: what}
-			if m == typeJSON {
+			if m == mediaJSON {
 				s.Type = "" // any JSON value, such as a payload
 			}
 			r.Content[m] = &huma.MediaType{Schema: s}
@@ -131,34 +131,34 @@ func operation(reg huma.Registry, rt *route, requests map[string]bool) *huma.Ope
 		}
 	}
 	refuse("default", "What went wrong.")
-	for _, status := range rt.mayRefuse() {
-		refuse(strconv.Itoa(status), refusalText(status))
+	for _, status := range rt.allErrorStatuses() {
+		refuse(strconv.Itoa(status), errorDescription(status))
 	}
 	return op
 }
 
-// mayRefuse are the statuses of the problems that a route may answer with: its own, and
+// allErrorStatuses are the statuses of the problems that a route may answer with: its own, and
 // those that follow from what it takes.
-func (rt *route) mayRefuse() []int {
-	all := append([]int{http.StatusBadRequest, http.StatusForbidden}, rt.refusals...)
+func (rt *route) allErrorStatuses() []int {
+	all := append([]int{http.StatusBadRequest, http.StatusForbidden}, rt.errorStatuses...)
 	if rt.permission != access.Public {
 		all = append(all, http.StatusUnauthorized)
 	}
-	if !rt.always {
+	if !rt.servedWithoutCluster {
 		all = append(all, http.StatusServiceUnavailable)
 	}
-	if slices.ContainsFunc(rt.params, func(p param) bool { return p.name == requestHeader }) {
+	if slices.ContainsFunc(rt.params, func(p param) bool { return p.name == requestIDHeader }) {
 		all = append(all, http.StatusUnprocessableEntity, http.StatusTooManyRequests)
 	}
-	if slices.ContainsFunc(rt.answers, func(a answer) bool { return a.body != nil }) && rt.method == http.MethodGet && rt.permission != access.Public {
+	if slices.ContainsFunc(rt.responses, func(a responseSpec) bool { return a.body != nil }) && rt.method == http.MethodGet && rt.permission != access.Public {
 		all = append(all, http.StatusNotAcceptable)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// refusalText says when a status is the answer.
-func refusalText(status int) string {
+// errorDescription says when a status is the answer.
+func errorDescription(status int) string {
 	switch status {
 	case http.StatusBadRequest:
 		return "The request is wrong; errors names each fault."
@@ -190,7 +190,7 @@ func refusalText(status int) string {
 	return http.StatusText(status)
 }
 
-func mapNames(m map[string]*huma.Schema) map[string]bool {
+func schemaNames(m map[string]*huma.Schema) map[string]bool {
 	names := make(map[string]bool, len(m))
 	for n := range m {
 		names[n] = true
@@ -198,13 +198,13 @@ func mapNames(m map[string]*huma.Schema) map[string]bool {
 	return names
 }
 
-func (p *param) document() *huma.Param {
+func (p *param) toOpenAPI() *huma.Param {
 	in := p.in
 	if in == "" {
 		in = "query"
 	}
 	d := &huma.Param{Name: p.name, In: in, Description: p.doc, Example: p.example}
-	s := &huma.Schema{Type: huma.TypeString, Default: p.def}
+	s := &huma.Schema{Type: huma.TypeString, Default: p.defaultValue}
 	switch p.kind {
 	case "integer":
 		s.Type, s.Format = huma.TypeInteger, "int64"
@@ -221,9 +221,9 @@ func (p *param) document() *huma.Param {
 	if prefix, ok := strings.CutSuffix(p.name, ".*"); ok {
 		// Each field of the object is a parameter: meta[env]=prod, or meta.env=prod.
 		d.Name, d.Style, d.Explode = prefix, "deepObject", new(true)
-		s = labelsObject{}.Schema(nil)
+		s = labelsSchema{}.Schema(nil)
 	}
-	for _, v := range p.values {
+	for _, v := range p.enum {
 		if s.Items != nil {
 			s.Items.Enum = append(s.Items.Enum, v)
 		} else {
@@ -234,8 +234,8 @@ func (p *param) document() *huma.Param {
 	return d
 }
 
-// describe adds what the Go types do not say.
-func describe(schemas map[string]*huma.Schema, requests map[string]bool, docs fieldDocs) {
+// annotateSchemas adds what the Go types do not say.
+func annotateSchemas(schemas map[string]*huma.Schema, requests map[string]bool, docs fieldDocs) {
 	for name, s := range schemas {
 		if !requests[name] {
 			// Answers may get more fields in later versions.
@@ -246,7 +246,7 @@ func describe(schemas map[string]*huma.Schema, requests map[string]bool, docs fi
 				f.Description = text
 			}
 			if requests[name] {
-				f.Description, f.Default = withDefault(f.Description, f.Default), nil
+				f.Description, f.Default = describeDefault(f.Description, f.Default), nil
 			}
 			// Empty lists are [], never null.
 			if f.Type == huma.TypeArray {
@@ -257,9 +257,9 @@ func describe(schemas map[string]*huma.Schema, requests map[string]bool, docs fi
 	}
 }
 
-// withDefault tells the default in words: generators of clients take a field with one for
+// describeDefault tells the default in words: generators of clients take a field with one for
 // one that is always there, and want it in requests.
-func withDefault(text string, def any) string {
+func describeDefault(text string, def any) string {
 	if def == nil {
 		return text
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // ServeHTTP serves a request and fails the test if the response does not match the OpenAPI document.
-func (b *testBundle) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *testAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if _, benchmark := b.t.(*testing.B); benchmark {
 		b.API.ServeHTTP(w, r)
 		return
@@ -61,7 +61,7 @@ func (c *responseCopy) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func isJSONMedia(media string) bool { return media == typeJSON || strings.HasSuffix(media, "+json") }
+func isJSONMedia(media string) bool { return media == mediaJSON || strings.HasSuffix(media, "+json") }
 
 // contract validates responses. It loads the document once and compiles each schema on first use.
 type contract struct {
@@ -82,7 +82,7 @@ func lookup(v any, keys ...string) map[string]any {
 }
 
 func (c *contract) load(a *API) error {
-	text, err := a.document()
+	text, err := a.openAPIDocument()
 	if err != nil {
 		return err
 	}
@@ -153,18 +153,18 @@ func (c *contract) check(a *API, pattern string, status int, media string, body 
 
 func TestContractRejectsWrongResponses(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tt := range []struct {
 		status      int
 		media, body string
 		valid       bool
 	}{
-		{200, typeJSON, `{"operations":[]}`, true},
-		{200, typeJSON, `{"operations":null}`, false},
-		{200, typeJSON, `{}`, false},
-		{200, typeJSON, `{"operations":[],"extra":1}`, false},
-		{200, typeText, ``, false},
-		{201, typeJSON, `{"operations":[]}`, false},
+		{200, mediaJSON, `{"operations":[]}`, true},
+		{200, mediaJSON, `{"operations":null}`, false},
+		{200, mediaJSON, `{}`, false},
+		{200, mediaJSON, `{"operations":[],"extra":1}`, false},
+		{200, mediaText, ``, false},
+		{201, mediaJSON, `{"operations":[]}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
 		if err := sharedContract.check(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {

@@ -50,20 +50,20 @@ type openAPIDocument struct {
 	Tags []struct{ Name string }
 }
 
-func document(t *testing.T, b *testBundle) (*openAPIDocument, []byte) {
+func loadOpenAPI(t *testing.T, b *testAPI) (*openAPIDocument, []byte) {
 	t.Helper()
-	r := b.get("/openapi.json").want(200)
+	r := b.get("/openapi.json").wantStatus(200)
 	doc := new(openAPIDocument)
-	r.into(doc)
+	r.decode(doc)
 	return doc, r.body
 }
 
-// TestOpenAPI_lists_every_route compares the mux with the document, in both
+// TestOpenAPIListsEveryRoute compares the mux with the document, in both
 // directions.
-func TestOpenAPI_lists_every_route(t *testing.T) {
+func TestOpenAPIListsEveryRoute(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	doc, _ := document(t, b)
+	b := newTestAPI(t)
+	doc, _ := loadOpenAPI(t, b)
 	var listed []string
 	for path, item := range doc.Paths {
 		for method := range item {
@@ -108,10 +108,10 @@ func TestOpenAPI_lists_every_route(t *testing.T) {
 	}
 }
 
-func TestOpenAPI_is_valid(t *testing.T) {
+func TestOpenAPIIsValid(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	doc, raw := document(t, b)
+	b := newTestAPI(t)
+	doc, raw := loadOpenAPI(t, b)
 	if doc.OpenAPI != "3.1.0" || doc.Info.Title == "" || doc.Info.Version != "1.2.3" {
 		t.Errorf("%+v", doc)
 	}
@@ -183,12 +183,12 @@ func checkDocumented(t *testing.T, at, path string, op *openAPIOperation) {
 	}
 }
 
-// TestOpenAPI_describes_what_is_sent holds answers against their schemas.
-func TestOpenAPI_describes_what_is_sent(t *testing.T) {
+// TestOpenAPIMatchesResponses holds answers against their schemas.
+func TestOpenAPIMatchesResponses(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Cluster = newTestCluster() })
-	doc, _ := document(t, b)
-	id := b.die(func(s *job.Spec) {
+	b := newTestAPI(t, func(c *Config) { c.Cluster = newTestCluster() })
+	doc, _ := loadOpenAPI(t, b)
+	id := b.deadLetter(func(s *job.Spec) {
 		s.Payload, s.Tags, s.Metadata, s.Timeout = job.JSON(`{}`), []string{"a"}, job.Labels{{Key: "k", Value: "v"}}, job.Second
 		s.Retry = job.Retry{Backoff: job.BackoffFixed, Initial: job.Second}
 	})
@@ -217,7 +217,7 @@ func TestOpenAPI_describes_what_is_sent(t *testing.T) {
 	}
 	get := func(target string) map[string]any {
 		var v map[string]any
-		b.get(target).want(200).into(&v)
+		b.get(target).wantStatus(200).decode(&v)
 		return v
 	}
 	j := get(fmt.Sprintf("/v1/jobs/%d", id))
@@ -225,23 +225,23 @@ func TestOpenAPI_describes_what_is_sent(t *testing.T) {
 	check("Attempt", j["attempts"].([]any)[0])
 	check("Failure", j["error"])
 	check("QueueList", get("/v1/queues"))
-	b.waits[0] = nil
+	b.explainer[0] = nil
 	var foreseen map[string]any
-	b.post("/v1/explain", `{"type":"x","concurrency":[{"key":"k","limit":1}]}`).want(200).into(&foreseen)
+	b.post("/v1/explain", `{"type":"x","concurrency":[{"key":"k","limit":1}]}`).wantStatus(200).decode(&foreseen)
 	check("Foreseen", foreseen)
 	check("Spec", foreseen["submission"])
-	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).want(201)
+	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
 	b.keys.uses = []scheduler.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []scheduler.TenantUse{{Queue: "q", Weight: 2}}}}
 	limit := get("/v1/limits/k")
 	check("Limit", limit)
 	check("KeyUse", limit["use"])
 	check("LimitList", get("/v1/limits"))
-	b.put("/v1/types/t", `{"description":"d","schema":{},"defaults":{"rate":[{"key_from":"queue","n":1,"per":"1s"}]},"errors":[{"match":"a","do":"fail"}],"retention":"1h"}`).want(201)
+	b.put("/v1/types/t", `{"description":"d","schema":{},"defaults":{"rate":[{"key_from":"queue","n":1,"per":"1s"}]},"errors":[{"match":"a","do":"fail"}],"retention":"1h"}`).wantStatus(201)
 	typ := get("/v1/types/t")
 	check("JobType", typ)
 	check("Defaults", typ["defaults"])
 	var made map[string]any
-	b.post("/v1/batches", `{"description":"d","tags":["a"],"metadata":{"k":"v"},"on_complete":{"type":"x"}}`).want(201).into(&made)
+	b.post("/v1/batches", `{"description":"d","tags":["a"],"metadata":{"k":"v"},"on_complete":{"type":"x"}}`).wantStatus(201).decode(&made)
 	check("CreatedBatch", made)
 	check("Callbacks", made["callbacks"])
 	batches := get("/v1/batches?consistency=linearizable")
@@ -252,13 +252,13 @@ func TestOpenAPI_describes_what_is_sent(t *testing.T) {
 	check("Stats", get("/v1/stats"))
 	check("Overview", get("/v1/overview"))
 	var o map[string]any
-	b.post("/v1/operations", `{"action":"set","filter":{"state":"pending"},"set":{"priority":1,"queue":"q"},"per_second":5}`).want(202).into(&o)
+	b.post("/v1/operations", `{"action":"set","filter":{"state":"pending"},"set":{"priority":1,"queue":"q"},"per_second":5}`).wantStatus(202).decode(&o)
 	check("Operation", o)
 	check("OperationList", get("/v1/operations"))
 	check("AgentList", get("/v1/agents"))
 	check("AgentInfo", get("/v1/agents/a1"))
 	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), Seen: 1, Error: "e"})
-	b.send("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).want(200)
+	b.send("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
 	twin := get("/v1/agents/a1/twin")
 	check("Twin", twin)
 	check("TwinState", twin["desired"])
@@ -272,7 +272,7 @@ func TestOpenAPI_describes_what_is_sent(t *testing.T) {
 	check("Member", info["members"].([]any)[1])
 	check("Installing", info["members"].([]any)[1].(map[string]any)["installing"])
 	var v map[string]any
-	b.send("POST", "/v1/cluster/verify", "").want(200).into(&v)
+	b.send("POST", "/v1/cluster/verify", "").wantStatus(200).decode(&v)
 	check("Verification", v)
 	events := get("/v1/events")
 	check("EventList", events)
@@ -307,12 +307,12 @@ func TestOpenAPI_describes_what_is_sent(t *testing.T) {
 }
 
 // checkSchedules holds what is answered about schedules against the schemas.
-func checkSchedules(b *testBundle, get func(string) map[string]any, check func(string, any)) {
+func checkSchedules(b *testAPI, get func(string) map[string]any, check func(string, any)) {
 	b.put("/v1/schedules/s", `{"description":"d","expressions":["@hourly"],"start":"2020-01-01T00:00:00Z","end":"2100-01-01T00:00:00Z","exclude":["12-24"],"jitter":"1m",`+
-		`"template":{"type":"x","delay":"1s","expires_in":"1h","payload_bytes":"AA==","tags":["a"],"metadata":{"k":"v"},"retry":{"initial":"1s"}}}`).want(201)
-	b.post("/v1/schedules/s/run", `{"reason":"r"}`).want(201)
-	b.post("/v1/schedules/s/pause", `{"reason":"r","for":"1h"}`).want(200)
-	b.patch("/v1/schedules/s", `{"timezone":"Europe/Berlin"}`).want(200)
+		`"template":{"type":"x","delay":"1s","expires_in":"1h","payload_bytes":"AA==","tags":["a"],"metadata":{"k":"v"},"retry":{"initial":"1s"}}}`).wantStatus(201)
+	b.post("/v1/schedules/s/run", `{"reason":"r"}`).wantStatus(201)
+	b.post("/v1/schedules/s/pause", `{"reason":"r","for":"1h"}`).wantStatus(200)
+	b.patch("/v1/schedules/s", `{"timezone":"Europe/Berlin"}`).wantStatus(200)
 	s := get("/v1/schedules/s")
 	check("Schedule", s)
 	check("CatchUp", s["catch_up"])
@@ -328,10 +328,10 @@ func checkSchedules(b *testBundle, get func(string) map[string]any, check func(s
 	check("TickList", ticks)
 	check("TickEntry", ticks["ticks"].([]any)[0])
 	var v map[string]any
-	b.post("/v1/schedules/preview", nightly).want(200).into(&v)
+	b.post("/v1/schedules/preview", nightlySchedule).wantStatus(200).decode(&v)
 	check("PreviewAnswer", v)
 	v = nil
-	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-01T02:00:00Z"}`).want(200).into(&v)
+	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-01T02:00:00Z"}`).wantStatus(200).decode(&v)
 	check("BackfillAnswer", v)
 	v = nil
 	if err := json.Unmarshal(b.put("/v1/schedules/s", `{"expressions":"x","template":{"type":"x"}}`).body, &v); err != nil {
@@ -359,10 +359,10 @@ func typeOfJSON(v any) string {
 	return "null"
 }
 
-func TestDocs_need_no_network(t *testing.T) {
+func TestDocsNeedNoNetwork(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	r := b.get("/docs").want(200)
+	b := newTestAPI(t)
+	r := b.get("/docs").wantStatus(200)
 	page := string(r.body)
 	if !strings.Contains(page, `fetch("openapi.json")`) || regexp.MustCompile(`(?i)(src|href)\s*=\s*["']?(https?:)?//`).MatchString(page) || strings.Contains(page, "@import") {
 		t.Error("the page loads something from elsewhere, or not the document")

@@ -37,12 +37,12 @@ type OperationPreview struct {
 
 // operationBody is the body of POST.
 type operationBody struct {
-	Action    job.BulkAction `json:"action" doc:"What is done to each job. cancel also asks running ones to stop; retry and redrive are for dead letters unless the filter names other states; delete is for jobs that have ended; set changes those that wait."`
-	Filter    filterBody     `json:"filter" doc:"Which jobs; {} is all of them."`
-	Set       JobPatch       `json:"set,omitzero" doc:"What set changes. For redrive, payload and queue."`
-	Reason    string         `json:"reason,omitempty" doc:"Why; it is kept with jobs that are cancelled." maxLength:"500"`
-	PerSecond int            `json:"per_second,omitempty" doc:"How many jobs are changed in a second at most; by default as many as leave others their latency." minimum:"1" maximum:"1000000"`
-	DryRun    bool           `json:"dry_run,omitempty" doc:"Only count."`
+	Action    job.BulkAction  `json:"action" doc:"What is done to each job. cancel also asks running ones to stop; retry and redrive are for dead letters unless the filter names other states; delete is for jobs that have ended; set changes those that wait."`
+	Filter    jobFilterSchema `json:"filter" doc:"Which jobs; {} is all of them."`
+	Set       JobPatch        `json:"set,omitzero" doc:"What set changes. For redrive, payload and queue."`
+	Reason    string          `json:"reason,omitempty" doc:"Why; it is kept with jobs that are cancelled." maxLength:"500"`
+	PerSecond int             `json:"per_second,omitempty" doc:"How many jobs are changed in a second at most; by default as many as leave others their latency." minimum:"1" maximum:"1000000"`
+	DryRun    bool            `json:"dry_run,omitempty" doc:"Only count."`
 }
 
 // operationResource is all of the API that is about operations.
@@ -50,11 +50,11 @@ func (a *API) operationResource() resource {
 	return resource{
 		tag: "operations", doc: "What is done to many jobs: in the background, with progress, to the end.",
 		routes: a.operationRoutes(),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.BulkAction]():     typeOf[bulkActionText](),
-			typeOf[job.OperationState](): typeOf[operationStateText](),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.BulkAction]():     typeOf[bulkActionSchema](),
+			typeOf[job.OperationState](): typeOf[operationStateSchema](),
 		},
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Operation": {
 				"id":          "Of the same sequence as the ids of jobs.",
 				"namespace":   "Where its jobs are; absent for the default one.",
@@ -88,54 +88,54 @@ func (a *API) operationResource() resource {
 }
 
 func (a *API) operationRoutes() []route {
-	one := []answer{{status: http.StatusOK, doc: "The operation as it is now.", body: typeOf[Operation]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The operation as it is now.", body: typeOf[Operation]()}}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/operations", id: "listOperations", tag: "operations", permission: access.View,
-			summary: "List operations, newest first",
-			doc:     "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
-			params:  readParams(),
-			answers: []answer{{status: http.StatusOK, doc: "All of them.", body: typeOf[OperationList]()}},
-			curl:    `$ORRERY/v1/operations`,
-			handle:  a.listOperations,
+			method: http.MethodGet, path: "/v1/operations", operationID: "listOperations", tag: "operations", permission: access.View,
+			summary:   "List operations, newest first",
+			doc:       "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
+			params:    consistencyParams(),
+			responses: []responseSpec{{status: http.StatusOK, doc: "All of them.", body: typeOf[OperationList]()}},
+			curl:      `$ORRERY/v1/operations`,
+			handle:    a.listOperations,
 		},
 		{
-			method: http.MethodPost, path: "/v1/operations", id: "startOperation", tag: "operations", permission: access.Operate,
+			method: http.MethodPost, path: "/v1/operations", operationID: "startOperation", tag: "operations", permission: access.Operate,
 			summary: "Do something to all jobs that a filter selects",
 			doc: "The answer comes at once, and the leader does the work, also through changes of the leader. It is about the jobs that there are now, " +
 				"and changes those that fit when it comes to them, each of them once. With dry_run the answer is how many fit now. " +
 				"A job whose type's schema rejects the new payload is left unchanged and counted as failed.",
-			params: []param{{name: "dry_run", kind: "boolean", def: false, doc: "Only count."}, requestParam()},
+			params: []param{{name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only count."}, requestIDParam()},
 			body:   typeOf[operationBody](),
-			answers: []answer{
+			responses: []responseSpec{
 				{status: http.StatusAccepted, doc: "It has begun. Location says where it is.", body: typeOf[Operation]()},
 				{status: http.StatusOK, doc: "How many jobs fit, for dry_run.", body: typeOf[OperationPreview]()},
 			},
-			refusals: []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
-			curl:     `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
-			handle:   a.startOperation,
+			errorStatuses: []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
+			curl:          `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
+			handle:        a.startOperation,
 		},
 		{
-			method: http.MethodGet, path: "/v1/operations/{id}", id: "getOperation", tag: "operations", permission: access.View,
-			summary: "Get an operation, now or when it has ended",
-			params:  slices.Concat([]param{{name: "wait", kind: "duration", doc: "Wait for its end for up to this long, at most 10m.", example: "30s"}}, readParams()),
-			answers: one, refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/operations/{id}", operationID: "getOperation", tag: "operations", permission: access.View,
+			summary:   "Get an operation, now or when it has ended",
+			params:    slices.Concat([]param{{name: "wait", kind: "duration", doc: "Wait for its end for up to this long, at most 10m.", example: "30s"}}, consistencyParams()),
+			responses: one, errorStatuses: []int{http.StatusNotFound},
 			curl:   `"$ORRERY/v1/operations/42?wait=30s"`,
 			handle: a.getOperation,
 		},
 		{
-			method: http.MethodPost, path: "/v1/operations/{id}/cancel", id: "cancelOperation", tag: "operations", permission: access.Operate,
-			summary: "Stop an operation",
-			doc:     "What it has done stays done.",
-			params:  []param{requestParam()},
-			answers: one, refusals: []int{http.StatusNotFound, http.StatusConflict},
+			method: http.MethodPost, path: "/v1/operations/{id}/cancel", operationID: "cancelOperation", tag: "operations", permission: access.Operate,
+			summary:   "Stop an operation",
+			doc:       "What it has done stays done.",
+			params:    []param{requestIDParam()},
+			responses: one, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			curl:   `-X POST $ORRERY/v1/operations/42/cancel`,
 			handle: a.cancelOperation,
 		},
 	}
 }
 
-func showOperation(o *job.Operation) Operation {
+func operationView(o *job.Operation) Operation {
 	x := Operation{Operation: *o}
 	switch {
 	case o.State == job.OperationCompleted:
@@ -150,39 +150,39 @@ func showOperation(o *job.Operation) Operation {
 }
 
 func (a *API) listOperations(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list, size := OperationList{Operations: []Operation{}}, 0
 	for _, o := range a.machine.Operations() {
 		if o.Namespace == w.namespace {
-			shown := showOperation(o)
+			shown := operationView(o)
 			shown.Set.Payload, shown.Set.PayloadBytes = nil, nil
 			list.Operations, size = append(list.Operations, shown), size+shown.Msgsize()
 		}
 	}
-	if err := w.reserveAnswer(r, size); err != nil {
+	if err := w.reserveResponse(r, size); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 func (a *API) getOperation(w *response, r *http.Request, q *query) error {
-	id, err := pathOperation(r)
+	id, err := pathOperationID(r)
 	if err != nil {
 		return err
 	}
 	wait := q.wait()
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	o, err := a.machine.Operation(job.OperationKey(w.namespace, id))
 	if errors.Is(err, job.ErrOperationNotFound) {
 		// One that was just begun at another node is found here too.
-		if err := a.caughtUp(r.Context()); err != nil {
+		if err := a.catchUp(r.Context()); err != nil {
 			return err
 		}
 		o, err = a.machine.Operation(job.OperationKey(w.namespace, id))
@@ -191,19 +191,19 @@ func (a *API) getOperation(w *response, r *http.Request, q *query) error {
 		o, err = a.awaitOperation(r.Context(), o, wait)
 	}
 	if err != nil {
-		return unknownOperation(id, err)
+		return wrapOperationNotFound(id, err)
 	}
-	if err := w.reserveAnswer(r, o.Msgsize()); err != nil {
+	if err := w.reserveResponse(r, o.Msgsize()); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, showOperation(o))
+	return a.writeJSON(w, http.StatusOK, operationView(o))
 }
 
 // awaitOperation returns an operation once it has ended, or as it is when the time has
 // passed or the node closes.
 func (a *API) awaitOperation(ctx context.Context, o *job.Operation, d time.Duration) (*job.Operation, error) {
 	ended := a.machine.SubscribeTo(a.machine.LastEvent(), job.OperationEnded)
-	waiting, stop, err := a.open(ctx, waitRoom)
+	waiting, stop, err := a.openLongRequest(ctx, waitMemory)
 	if err != nil {
 		return nil, err
 	}
@@ -223,17 +223,17 @@ func (a *API) awaitOperation(ctx context.Context, o *job.Operation, d time.Durat
 	}
 }
 
-// pathOperation reads an operation's id from the path.
-func pathOperation(r *http.Request) (job.ID, error) {
-	id, err := pathID(r)
+// pathOperationID reads an operation's id from the path.
+func pathOperationID(r *http.Request) (job.ID, error) {
+	id, err := pathJobID(r)
 	if err != nil {
-		return 0, invalid("invalid_id", "%q is not the id of an operation; ids are whole numbers such as 42", clip(r.PathValue("id")))
+		return 0, errInvalid("invalid_id", "%q is not the id of an operation; ids are whole numbers such as 42", truncate(r.PathValue("id")))
 	}
 	return id, nil
 }
 
-// unknownOperation says which operation it is that does not exist.
-func unknownOperation(id job.ID, err error) error {
+// wrapOperationNotFound says which operation it is that does not exist.
+func wrapOperationNotFound(id job.ID, err error) error {
 	if errors.Is(err, job.ErrOperationNotFound) {
 		e := *job.ErrOperationNotFound
 		e.Message = fmt.Sprintf("there is no operation %d", id)
@@ -248,21 +248,21 @@ func (a *API) startOperation(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	return a.begin(w, r, c, f, dryRun)
+	return a.countAndStartOperation(w, r, c, f, dryRun)
 }
 
-// countTime bounds how long the jobs are counted that an operation is about.
-const countTime = 2 * time.Second
+// maxCountTime bounds how long the jobs are counted that an operation is about.
+const maxCountTime = 2 * time.Second
 
-// begin counts the jobs that an operation is about, and records it unless it is only asked.
-func (a *API) begin(w *response, r *http.Request, c *command.StartOperation, f *job.Filter, dryRun bool) error {
-	if err := a.caughtUp(r.Context()); err != nil {
+// countAndStartOperation counts the jobs that an operation is about, and records it unless it is only asked.
+func (a *API) countAndStartOperation(w *response, r *http.Request, c *command.StartOperation, f *job.Filter, dryRun bool) error {
+	if err := a.catchUp(r.Context()); err != nil {
 		return err
 	}
 	if err := a.machine.Flush(r.Context()); err != nil {
 		return err
 	}
-	n, all, err := a.machine.CountJobsFor(r.Context(), *f, countTime)
+	n, all, err := a.machine.CountJobsFor(r.Context(), *f, maxCountTime)
 	if err != nil {
 		return err
 	}
@@ -271,19 +271,19 @@ func (a *API) begin(w *response, r *http.Request, c *command.StartOperation, f *
 		return errTooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	}
 	if dryRun {
-		return a.reply(w, http.StatusOK, &OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, AtLeast: !all})
+		return a.writeJSON(w, http.StatusOK, &OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, AtLeast: !all})
 	}
 	o, err := a.proposeOperation(w, r, c)
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Location", w.located("/v1/operations/"+o.ID.String()))
-	return a.reply(w, http.StatusAccepted, showOperation(o))
+	w.Header().Set("Location", w.namespacedURL("/v1/operations/"+o.ID.String()))
+	return a.writeJSON(w, http.StatusAccepted, operationView(o))
 }
 
 // proposeOperation records a command that answers with an operation, and returns that.
 func (a *API) proposeOperation(w *response, r *http.Request, c command.Command) (*job.Operation, error) {
-	item, err := w.item(r, c)
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -292,7 +292,7 @@ func (a *API) proposeOperation(w *response, r *http.Request, c command.Command) 
 		return nil, err
 	}
 	o, err := a.machine.Operation(job.OperationKey(w.namespace, res.Job))
-	return o, unknownOperation(res.Job, err)
+	return o, wrapOperationNotFound(res.Job, err)
 }
 
 // readOperation reads the body of POST into c, and returns the filter.
@@ -303,22 +303,22 @@ func (a *API) readOperation(w *response, r *http.Request, q *query, c *command.S
 	}
 	now := job.TimeOf(time.Now())
 	// Bulk cancellations and deletions free memory, so a small body is read even when memory is full.
-	limit, full := int64(maxSubmission), a.full()
-	if full && r.ContentLength <= maxSmall {
-		limit = maxSmall
+	limit, full := int64(maxSubmissionBody), a.memoryExhausted()
+	if full && r.ContentLength <= maxSmallBody {
+		limit = maxSmallBody
 	}
-	err = a.object(w, r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *decoder, p path, name string, value []byte) {
+	err = a.decodeBody(w, r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *decoder, p fieldPath, name string, value []byte) {
 		switch name {
 		case "action":
-			d.parse(p, value, &c.Action)
+			d.unmarshalText(p, value, &c.Action)
 		case "filter":
-			f = new(d.filter(p, value, now))
+			f = new(d.jobFilter(p, value, now))
 		case "set":
-			c.Set = d.change(p, value)
+			c.Set = d.jobPatch(p, value)
 		case "reason":
 			c.Reason = d.reason(p, value)
 		case "per_second":
-			c.PerSecond = int(d.number(p, value, 1, job.MaxOperationRate))
+			c.PerSecond = int(d.integer(p, value, 1, job.MaxOperationRate))
 		case "dry_run":
 			dryRun = d.boolean(p, value) || dryRun
 		}
@@ -336,7 +336,7 @@ func (a *API) readOperation(w *response, r *http.Request, q *query, c *command.S
 // for which it is meant.
 func checkOperation(c *command.StartOperation, f *job.Filter, namespace string) error {
 	bad := func(pointer, format string, args ...any) error {
-		return invalidFields("invalid_value", []job.FieldError{{Pointer: pointer, Detail: fmt.Sprintf(format, args...)}})
+		return errInvalidFields("invalid_value", []job.FieldError{{Pointer: pointer, Detail: fmt.Sprintf(format, args...)}})
 	}
 	redriven := c.Set
 	redriven.Queue, redriven.Payload = "", nil
@@ -360,33 +360,33 @@ func checkOperation(c *command.StartOperation, f *job.Filter, namespace string) 
 }
 
 func (a *API) cancelOperation(w *response, r *http.Request, _ *query) error {
-	id, err := pathOperation(r)
+	id, err := pathOperationID(r)
 	if err != nil {
 		return err
 	}
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
 	o, err := a.proposeOperation(w, r, &command.EndOperation{Operation: id})
 	if err != nil {
-		return unknownOperation(id, err)
+		return wrapOperationNotFound(id, err)
 	}
-	if err := w.reserveAnswer(r, o.Msgsize()); err != nil {
+	if err := w.reserveResponse(r, o.Msgsize()); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, showOperation(o))
+	return a.writeJSON(w, http.StatusOK, operationView(o))
 }
 
-// bulkActionText is what is done to many jobs.
-type bulkActionText struct{}
+// bulkActionSchema is what is done to many jobs.
+type bulkActionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (bulkActionText) Schema(huma.Registry) *huma.Schema { return oneOf(job.BulkActions()) }
+func (bulkActionSchema) Schema(huma.Registry) *huma.Schema { return enumSchema(job.BulkActions()) }
 
-// operationStateText is where an operation stands.
-type operationStateText struct{}
+// operationStateSchema is where an operation stands.
+type operationStateSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (operationStateText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.OperationRunning, job.OperationFailed))
+func (operationStateSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.OperationRunning, job.OperationFailed))
 }

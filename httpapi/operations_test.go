@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
-// lead has the node carry out operations until the test ends, or stop is called.
-func (b *testBundle) lead() (stop func()) {
+// startBulkRunner has the node carry out operations until the test ends, or stop is called.
+func (b *testAPI) startBulkRunner() (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(b.t.Context()))
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -32,7 +32,7 @@ func (b *testBundle) lead() (stop func()) {
 
 func TestOperations(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for range 3 {
 		b.submit(func(s *job.Spec) { s.Type = "mail" })
 	}
@@ -40,45 +40,45 @@ func TestOperations(t *testing.T) {
 	const body = `{"action":"cancel","filter":{"type":"mail"},"reason":"not wanted"}`
 
 	var p OperationPreview
-	b.post("/v1/operations?dry_run=true", body).want(200).into(&p)
+	b.post("/v1/operations?dry_run=true", body).wantStatus(200).decode(&p)
 	if !p.DryRun || p.Matched != 3 || p.AtLeast || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || b.node.proposed() != 4 {
 		t.Errorf("%+v, and %d commands were proposed", p, b.node.proposed())
 	}
 
 	var o Operation
-	r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").want(202)
-	r.into(&o)
+	r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202)
+	r.decode(&o)
 	if o.State != job.OperationRunning || o.Total != 3 || o.Progress != 0 || r.header.Get("Location") != "/v1/operations/"+o.ID.String() {
 		t.Errorf("%s, %v", r.body, r.header)
 	}
 	var again Operation
-	if r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").want(202); r.header.Get("Orrery-Repeated") != "true" {
+	if r := b.post("/v1/operations", body, "Orrery-Request-Id", "a").wantStatus(202); r.header.Get("Orrery-Repeated") != "true" {
 		t.Errorf("%v", r.header)
-	} else if r.into(&again); again.ID != o.ID {
+	} else if r.decode(&again); again.ID != o.ID {
 		t.Errorf("repeated it is operation %d, first %d", again.ID, o.ID)
 	}
 
-	stop := b.lead()
-	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").want(200).into(&o)
+	stop := b.startBulkRunner()
+	b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 	if o.State != job.OperationCompleted || o.Done != 3 || o.Progress != 100 {
 		t.Errorf("it is %+v", o)
 	}
-	if j := b.get("/v1/jobs/1").want(200).job(); j.State != job.Cancelled || j.CancelReason != "not wanted" {
+	if j := b.get("/v1/jobs/1").wantStatus(200).job(); j.State != job.Cancelled || j.CancelReason != "not wanted" {
 		t.Errorf("the job is %+v", j)
 	}
-	if j := b.get("/v1/jobs/" + other.String()).want(200).job(); j.State != job.Pending {
+	if j := b.get("/v1/jobs/" + other.String()).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("the other job is %s", j.State)
 	}
 	stop()
 
 	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").problem(409, "operation_ended")
-	b.post("/v1/operations", `{"action":"set","filter":"queue=default","set":{"priority":9}}`).want(202).into(&o)
-	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").want(200).into(&o)
+	b.post("/v1/operations", `{"action":"set","filter":"queue=default","set":{"priority":9}}`).wantStatus(202).decode(&o)
+	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").wantStatus(200).decode(&o)
 	if o.State != job.OperationCancelled {
 		t.Errorf("it is %+v", o)
 	}
 	var list OperationList
-	b.get("/v1/operations").want(200).into(&list)
+	b.get("/v1/operations").wantStatus(200).decode(&list)
 	if len(list.Operations) != 2 || list.Operations[0].ID != o.ID {
 		t.Errorf("%+v", list)
 	}
@@ -86,9 +86,9 @@ func TestOperations(t *testing.T) {
 	b.get("/v1/operations/x").problem(400, "invalid_id")
 }
 
-func TestOperations_bad_input(t *testing.T) {
+func TestOperationsBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tt := range []struct{ name, body, code, pointer, detail string }{
 		{"no action", `{"filter":{}}`, "invalid_value", "/action", "is required"},
 		{"no filter", `{"action":"cancel"}`, "invalid_value", "/filter", "{} selects all"},
@@ -115,30 +115,30 @@ func TestOperations_bad_input(t *testing.T) {
 	}
 }
 
-// TestDeadLetters_background has more dead letters redriven than a request waits for.
-func TestDeadLetters_background(t *testing.T) {
+// TestDeadLettersBackground has more dead letters redriven than a request waits for.
+func TestDeadLettersBackground(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	for range deadMost + 1 {
-		b.die()
+	b := newTestAPI(t)
+	for range maxInlineDeadLetters + 1 {
+		b.deadLetter()
 	}
-	b.lead()
+	b.startBulkRunner()
 	const body = `{"filter":{"type":"echo"},"queue":"again"}`
 	var a, again DeadAnswer
-	b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").want(202).into(&a)
-	if a.Operation == nil || a.Matched != deadMost+1 || a.Changed != 0 {
+	b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&a)
+	if a.Operation == nil || a.Matched != maxInlineDeadLetters+1 || a.Changed != 0 {
 		t.Fatalf("%+v", a)
 	}
 	var o Operation
-	b.get("/v1/operations/" + a.Operation.ID.String() + "?wait=1m").want(200).into(&o)
-	if o.State != job.OperationCompleted || o.Done != deadMost+1 || b.machine.Stats().Jobs[job.Failed] != 0 {
+	b.get("/v1/operations/" + a.Operation.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
+	if o.State != job.OperationCompleted || o.Done != maxInlineDeadLetters+1 || b.machine.Stats().Jobs[job.Failed] != 0 {
 		t.Errorf("%+v", o)
 	}
-	if q, err := b.machine.Queue("again"); err != nil || q.Counts[job.Pending] != deadMost+1 {
+	if q, err := b.machine.Queue("again"); err != nil || q.Counts[job.Pending] != maxInlineDeadLetters+1 {
 		t.Errorf("the queue is %+v, %v", q, err)
 	}
 	// Repeated when there are none any more, it is the same operation.
-	b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").want(202).into(&again)
+	b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&again)
 	if again.Operation == nil || again.Operation.ID != a.Operation.ID {
 		t.Errorf("repeated it is %+v", again)
 	}
@@ -146,27 +146,29 @@ func TestDeadLetters_background(t *testing.T) {
 
 func TestPatchJob(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	path := "/v1/jobs/" + id.String()
-	patch := func(body string, headers ...string) *reply { return b.send(http.MethodPatch, path, body, headers...) }
+	patch := func(body string, headers ...string) *testResponse {
+		return b.send(http.MethodPatch, path, body, headers...)
+	}
 
-	r := patch(`{"priority":0,"queue":"mail","payload":{"a":[1, 2]},"delay":"1h"}`, "Content-Type", typeMergePatch).want(200)
+	r := patch(`{"priority":0,"queue":"mail","payload":{"a":[1, 2]},"delay":"1h"}`, "Content-Type", mediaMergePatch).wantStatus(200)
 	if j := r.job(); j.Priority != 0 || j.Queue != "mail" || j.State != job.Scheduled {
 		t.Errorf("%s", r.body)
 	}
 	if j, err := b.machine.Job(t.Context(), id); err != nil || string(j.Payload) != `{"a":[1, 2]}` { // as it was sent
 		t.Errorf("the payload is %s, %v", j.Payload, err)
 	}
-	if j := patch(`{"run_at":null}`).want(200).job(); j.State != job.Pending || j.Queue != "mail" {
+	if j := patch(`{"run_at":null}`).wantStatus(200).job(); j.State != job.Pending || j.Queue != "mail" {
 		t.Errorf("%+v", j)
 	}
-	if j := patch(`{"payload_bytes":"AA=="}`).want(200).job(); len(j.Payload) != 0 || len(j.PayloadBytes) != 1 {
+	if j := patch(`{"payload_bytes":"AA=="}`).wantStatus(200).job(); len(j.Payload) != 0 || len(j.PayloadBytes) != 1 {
 		t.Errorf("%+v", j)
 	}
-	rev, _ := revisionOf(b.get(path).header.Get("ETag"))
+	rev, _ := parseETag(b.get(path).header.Get("ETag"))
 	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev-1)).problem(412, "precondition_failed")
-	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev)).want(200)
+	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev)).wantStatus(200)
 
 	for _, tt := range []struct{ body, code, pointer string }{
 		{`{"priority":null}`, "invalid_value", "/priority"},
@@ -187,16 +189,16 @@ func TestPatchJob(t *testing.T) {
 
 	b.send(http.MethodDelete, path, "").problem(409, "wrong_state")
 	b.finish(id, fence, job.Failed)
-	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").want(204)
-	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").want(204)
+	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
+	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
 	b.send(http.MethodDelete, path, "").problem(404, "job_not_found")
 }
 
 func TestStats(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for range 2 {
-		b.die(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })
+		b.deadLetter(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })
 	}
 	b.submit()
 	waiting := b.submit(func(s *job.Spec) { s.Type = "mail" })
@@ -204,8 +206,8 @@ func TestStats(t *testing.T) {
 		t.Fatal(err)
 	}
 	var s Stats
-	b.get("/v1/stats").want(200).into(&s)
-	since := b.get("/v1/jobs/" + waiting.String()).want(200).job().ReadyAt
+	b.get("/v1/stats").wantStatus(200).decode(&s)
+	since := b.get("/v1/jobs/" + waiting.String()).wantStatus(200).job().ReadyAt
 	if s.Counts["failed"] != 2 || s.Counts["pending"] != 2 || s.Queues != 2 || len(s.Types) != 2 || s.Uncounted != 0 || s.OldestWaitingAt == 0 {
 		t.Errorf("%+v", s)
 	}
@@ -215,7 +217,7 @@ func TestStats(t *testing.T) {
 		}
 	}
 	var q Queue
-	b.get("/v1/queues/out").want(200).into(&q)
+	b.get("/v1/queues/out").wantStatus(200).decode(&q)
 	if len(q.Types) != 1 || q.Types[0].Type != "mail" || q.Types[0].Counts["failed"] != 2 || q.OldestWaitingAt != 0 {
 		t.Errorf("%+v", q)
 	}
@@ -223,14 +225,14 @@ func TestStats(t *testing.T) {
 
 func TestOperationsDoNotAccumulatePayloads(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var o Operation
-	b.post("/v1/operations", `{"action":"set","filter":"type=x","set":{"payload":"`+strings.Repeat("x", 100_000)+`"}}`).want(202).into(&o)
+	b.post("/v1/operations", `{"action":"set","filter":"type=x","set":{"payload":"`+strings.Repeat("x", 100_000)+`"}}`).wantStatus(202).decode(&o)
 	path := "/v1/operations/" + o.ID.String()
-	if one, list := len(b.get(path).want(200).body), len(b.get("/v1/operations").want(200).body); one < 100_000 || list > 1000 {
+	if one, list := len(b.get(path).wantStatus(200).body), len(b.get("/v1/operations").wantStatus(200).body); one < 100_000 || list > 1000 {
 		t.Errorf("the running operation has %d bytes, and the list %d", one, list)
 	}
-	if n := len(b.post(path+"/cancel", "").want(200).body); n > 1000 {
+	if n := len(b.post(path+"/cancel", "").wantStatus(200).body); n > 1000 {
 		t.Errorf("the cancelled operation has %d bytes", n)
 	}
 }

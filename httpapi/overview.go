@@ -50,29 +50,29 @@ type Attention struct {
 	Since    job.Time `json:"since,omitempty,omitzero" doc:"Since when, where that is known."`
 }
 
-// mostAttention bounds the list.
-const mostAttention = 100
+// maxAttentionItems bounds the list.
+const maxAttentionItems = 100
 
-// certificateWarning is how long before its expiry a certificate needs attention.
-const certificateWarning = 14 * 24 * time.Hour
+// certificateWarningPeriod is how long before its expiry a certificate needs attention.
+const certificateWarningPeriod = 14 * 24 * time.Hour
 
 func (a *API) overviewRoute() route {
 	return route{
-		method: http.MethodGet, path: "/v1/overview", id: "getOverview", tag: "stats", permission: access.View,
-		summary: "See the last hour, and what needs a person",
-		doc:     "It costs the same however many jobs there are.",
-		params:  readParams(),
-		answers: []answer{{status: http.StatusOK, doc: "How things stand.", body: typeOf[Overview]()}},
-		curl:    `$ORRERY/v1/overview`,
-		handle:  a.getOverview,
+		method: http.MethodGet, path: "/v1/overview", operationID: "getOverview", tag: "stats", permission: access.View,
+		summary:   "See the last hour, and what needs a person",
+		doc:       "It costs the same however many jobs there are.",
+		params:    consistencyParams(),
+		responses: []responseSpec{{status: http.StatusOK, doc: "How things stand.", body: typeOf[Overview]()}},
+		curl:      `$ORRERY/v1/overview`,
+		handle:    a.getOverview,
 	}
 }
 
 func (a *API) getOverview(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	o := Overview{Attention: []Attention{}}
@@ -83,28 +83,28 @@ func (a *API) getOverview(w *response, r *http.Request, q *query) error {
 		}
 		o.Minutes = append(o.Minutes, one)
 	}
-	agents := a.agentsIn(w.namespace)
-	o.Agents = totalsOf(agents)
+	agents := a.agentsInNamespace(w.namespace)
+	o.Agents = agentTotals(agents)
 	if o.Agents.Away > 0 {
 		o.Attention = append(o.Attention, Attention{Kind: "agents_away", Count: int64(o.Agents.Away)})
 	}
-	o.Attention = append(o.Attention, a.heldUp(w.namespace, agents)...)
+	o.Attention = append(o.Attention, a.blockedWork(w.namespace, agents)...)
 	approvals, err := a.pendingApprovals(r.Context(), w.namespace)
 	if err != nil {
 		return err
 	}
 	o.Attention = append(o.Attention, approvals...)
-	if a.expiry != nil && time.Until(a.expiry()) < certificateWarning {
-		o.Attention = append(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.TimeOf(a.expiry())})
+	if a.certificateExpiry != nil && time.Until(a.certificateExpiry()) < certificateWarningPeriod {
+		o.Attention = append(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.TimeOf(a.certificateExpiry())})
 	}
 	slices.SortFunc(o.Attention, func(x, y Attention) int {
 		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(y.Count, x.Count), cmp.Compare(x.Queue+x.Type+x.Workflow, y.Queue+y.Type+y.Workflow))
 	})
-	o.Attention = o.Attention[:min(len(o.Attention), mostAttention)]
-	return a.reply(w, http.StatusOK, &o)
+	o.Attention = o.Attention[:min(len(o.Attention), maxAttentionItems)]
+	return a.writeJSON(w, http.StatusOK, &o)
 }
 
-func totalsOf(agents []*job.Agent) (t AgentTotals) {
+func agentTotals(agents []*job.Agent) (t AgentTotals) {
 	for _, x := range agents {
 		switch x.Status {
 		case job.AgentReady:
@@ -124,8 +124,8 @@ func totalsOf(agents []*job.Agent) (t AgentTotals) {
 	return t
 }
 
-// heldUp lists what keeps the jobs of a namespace from being done.
-func (a *API) heldUp(namespace string, agents []*job.Agent) []Attention {
+// blockedWork lists what keeps the jobs of a namespace from being done.
+func (a *API) blockedWork(namespace string, agents []*job.Agent) []Attention {
 	var dead int64
 	var list []Attention
 	paused := map[string]bool{}
@@ -141,10 +141,10 @@ func (a *API) heldUp(namespace string, agents []*job.Agent) []Attention {
 	if dead > 0 {
 		list = append(list, Attention{Kind: "dead_letters", Count: dead})
 	}
-	waiting := map[work]int64{}
+	waiting := map[queueAndType]int64{}
 	for _, x := range a.machine.TypeCounts(namespace) {
 		if n := x.Counts[job.Pending]; n > 0 && !paused[x.Queue] {
-			waiting[work{x.Queue, x.Type}] = n
+			waiting[queueAndType{x.Queue, x.Type}] = n
 		}
 	}
 	for _, t := range a.machine.Types() {
@@ -162,17 +162,17 @@ func (a *API) heldUp(namespace string, agents []*job.Agent) []Attention {
 			list = append(list, Attention{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
 		}
 	}
-	for w, n := range unserved(waiting, agents) {
+	for w, n := range withoutAgent(waiting, agents) {
 		list = append(list, Attention{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
 	}
 	return list
 }
 
-// work is what agents offer: to take jobs of a type from a queue.
-type work struct{ queue, typ string }
+// queueAndType is what agents offer: to take jobs of a type from a queue.
+type queueAndType struct{ queue, typ string }
 
-// unserved leaves of what waits what no connected agent takes.
-func unserved(waiting map[work]int64, agents []*job.Agent) map[work]int64 {
+// withoutAgent leaves of what waits what no connected agent takes.
+func withoutAgent(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
 	for _, x := range agents {
 		if len(waiting) == 0 {
 			break
@@ -182,7 +182,7 @@ func unserved(waiting map[work]int64, agents []*job.Agent) map[work]int64 {
 		}
 		for _, queue := range x.Queues {
 			for i := range x.Capabilities {
-				delete(waiting, work{queue, x.Capabilities[i].Type})
+				delete(waiting, queueAndType{queue, x.Capabilities[i].Type})
 			}
 		}
 	}

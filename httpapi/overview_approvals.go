@@ -13,10 +13,10 @@ import (
 
 // No index knows which runs wait for an approval, so the running ones are scanned.
 const (
-	// approvalScanRuns is how many of them, newest first.
-	approvalScanRuns = 2000
-	// approvalScanRest is how long a result is used for each run that was read: 20 s after the longest scan.
-	approvalScanRest = 10 * time.Millisecond
+	// maxApprovalScanRuns is how many of them, newest first.
+	maxApprovalScanRuns = 2000
+	// approvalCacheTimePerRun is how long a result is used for each run that was read: 20 s after the longest scan.
+	approvalCacheTimePerRun = 10 * time.Millisecond
 )
 
 // approvalCache has the latest scan of each namespace until it expires or the state is replaced.
@@ -46,7 +46,7 @@ func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]Attenti
 		return s.found, nil
 	}
 	filter := fsm.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}}
-	running, next, err := a.machine.Runs(ctx, filter, 0, approvalScanRuns)
+	running, next, err := a.machine.Runs(ctx, filter, 0, maxApprovalScanRuns)
 	if err != nil {
 		return nil, err
 	}
@@ -58,13 +58,13 @@ func (a *API) pendingApprovals(ctx context.Context, namespace string) ([]Attenti
 	}
 	read := len(running)
 	if next != 0 {
-		read = approvalScanRuns
+		read = maxApprovalScanRuns
 	}
 	if c.scans == nil {
 		c.scans = map[string]approvalScan{}
 	}
 	found := slices.Collect(maps.Values(byWorkflow))
-	c.scans[namespace] = approvalScan{found: found, expires: now.Add(time.Duration(read) * approvalScanRest)}
+	c.scans[namespace] = approvalScan{found: found, expires: now.Add(time.Duration(read) * approvalCacheTimePerRun)}
 	return found, nil
 }
 

@@ -11,7 +11,7 @@ import (
 
 func TestRestoreDropsCachedApprovals(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.submit()
 	ctx, m := t.Context(), b.API.machine
 	wantApprovals := func(when string, want int) {

@@ -10,17 +10,17 @@ import (
 
 func TestOverview(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	b.finish(id, b.dispatch(id), job.Completed)
 	id = b.submit()
 	b.finish(id, b.dispatch(id), job.Failed)
-	b.post("/v1/jobs", `{"type":"video.encode","queue":"media"}`).want(201)
-	b.post("/v1/jobs", `{"type":"echo","queue":"slow"}`).want(201)
-	b.post("/v1/queues/slow/pause", `{}`).want(200)
+	b.post("/v1/jobs", `{"type":"video.encode","queue":"media"}`).wantStatus(201)
+	b.post("/v1/jobs", `{"type":"echo","queue":"slow"}`).wantStatus(201)
+	b.post("/v1/queues/slow/pause", `{}`).wantStatus(200)
 
 	var o Overview
-	b.get("/v1/overview").want(200).into(&o)
+	b.get("/v1/overview").wantStatus(200).decode(&o)
 	var sum MinuteStats
 	for _, m := range o.Minutes {
 		sum.Submitted += m.Submitted
@@ -45,13 +45,13 @@ func TestOverview(t *testing.T) {
 	}
 }
 
-func TestOverview_warns_of_an_expiring_certificate(t *testing.T) {
+func TestOverviewWarnsOfExpiringCertificate(t *testing.T) {
 	t.Parallel()
-	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * certificateWarning: false} {
+	for left, want := range map[time.Duration]bool{-time.Hour: true, 24 * time.Hour: true, 2 * certificateWarningPeriod: false} {
 		end := time.Now().Add(left)
-		b := setup(t, func(c *Config) { c.Expiry = func() time.Time { return end } })
+		b := newTestAPI(t, func(c *Config) { c.CertificateExpiry = func() time.Time { return end } })
 		var o Overview
-		b.get("/v1/overview").want(200).into(&o)
+		b.get("/v1/overview").wantStatus(200).decode(&o)
 		if slices.Contains(o.Attention, Attention{Kind: "certificate", Count: 1, Until: job.TimeOf(end)}) != want {
 			t.Errorf("with %s left: %+v", left, o.Attention)
 		}

@@ -11,28 +11,28 @@ import (
 
 // Pause is the body of POST …/pause.
 type Pause struct {
-	Reason string       `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-	Until  momentText   `json:"until,omitzero" doc:"When it goes on by itself; without it, and without for, never."`
-	For    durationText `json:"for,omitzero" doc:"For how long from now, instead of until."`
+	Reason string          `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
+	Until  timestampSchema `json:"until,omitzero" doc:"When it goes on by itself; without it, and without for, never."`
+	For    durationSchema  `json:"for,omitzero" doc:"For how long from now, instead of until."`
 }
 
-// pausing is a decoded one.
-type pausing struct {
+// pauseRequest is a decoded one.
+type pauseRequest struct {
 	reason string
 	until  job.Time // zero is never
 }
 
 // readPause reads a body of that kind, which may be missing.
-func (a *API) readPause(w *response, r *http.Request) (x pausing, err error) {
+func (a *API) readPause(w *response, r *http.Request) (x pauseRequest, err error) {
 	now, late := job.TimeOf(time.Now()), false
-	err = a.object(w, r, maxSmall, true, []string{"reason", "until", "for"}, func(d *decoder, p path, name string, value []byte) {
+	err = a.decodeBody(w, r, maxSmallBody, true, []string{"reason", "until", "for"}, func(d *decoder, p fieldPath, name string, value []byte) {
 		before := x.until
 		switch name {
 		case "reason":
 			x.reason = d.reason(p, value)
 			return
 		case "until":
-			x.until = d.moment(p, value)
+			x.until = d.timestamp(p, value)
 			late = x.until != 0 && x.until <= now
 		case "for":
 			x.until = now.Add(d.duration(p, value, false))
@@ -41,34 +41,34 @@ func (a *API) readPause(w *response, r *http.Request) (x pausing, err error) {
 			d.fail("invalid_value", p, "can't stand beside the other: give until or for, not both")
 		}
 	})
-	if err == nil && late && !a.knew(w, r, 0, "") {
-		err = invalidFields("invalid_value", []job.FieldError{{Pointer: "/until", Detail: "is in the past"}})
+	if err == nil && late && !a.alreadyRecorded(w, r, 0, "") {
+		err = errInvalidFields("invalid_value", []job.FieldError{{Pointer: "/until", Detail: "is in the past"}})
 	}
 	return x, err
 }
 
 func (a *API) jobPauseRoutes() []route {
 	refusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
-	one := []answer{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}}
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/jobs/{id}/pause", id: "pauseJob", tag: "jobs", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/jobs/{id}/pause", operationID: "pauseJob", tag: "jobs", permission: access.Submit,
 			summary: "Keep a waiting job from being started",
 			doc: "It is scheduled then, with paused, until it is resumed or until the time that is given, and gets its place in the queue back. " +
 				"Its deadline for the first start goes on. A running job is refused: cancel it, or pause its queue or its type.",
-			params: []param{jobMatchParam(), requestParam()},
-			body:   typeOf[Pause](), optional: true,
-			answers: one, refusals: refusals,
+			params: []param{jobIfMatchParam(), requestIDParam()},
+			body:   typeOf[Pause](), bodyOptional: true,
+			responses: one, errorStatuses: refusals,
 			curl:   `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
 			handle: a.pauseJob,
 		},
 		{
-			method: http.MethodPost, path: "/v1/jobs/{id}/resume", id: "resumeJob", tag: "jobs", permission: access.Submit,
-			summary: "End the pause of a job",
-			params:  []param{jobMatchParam(), requestParam()},
-			answers: one, refusals: refusals,
+			method: http.MethodPost, path: "/v1/jobs/{id}/resume", operationID: "resumeJob", tag: "jobs", permission: access.Submit,
+			summary:   "End the pause of a job",
+			params:    []param{jobIfMatchParam(), requestIDParam()},
+			responses: one, errorStatuses: refusals,
 			curl:   `-X POST $ORRERY/v1/jobs/42/resume`,
-			handle: a.act(func(id job.ID, rev uint64) command.Command { return &command.PauseJob{Job: id, Rev: rev} }),
+			handle: a.jobAction(func(id job.ID, rev uint64) command.Command { return &command.PauseJob{Job: id, Rev: rev} }),
 		},
 	}
 }
@@ -78,7 +78,7 @@ func (a *API) pauseJob(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.actOn(w, r, func(id job.ID, rev uint64) command.Command {
+	return a.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
 		return &command.PauseJob{Job: id, Paused: true, Reason: p.reason, Until: p.until, Rev: rev}
 	})
 }

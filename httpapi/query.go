@@ -16,10 +16,10 @@ import (
 // wrong; err returns that.
 type query struct {
 	// namespace is the one that the request is about, however it was named.
-	namespace string
-	values    url.Values
-	fields    []job.FieldError
-	code      string
+	namespace   string
+	values      url.Values
+	fieldErrors []job.FieldError
+	errorCode   string
 }
 
 // parseQuery refuses parameters that the route does not know. A known name that
@@ -30,20 +30,20 @@ func parseQuery(raw string, known []string) (*query, error) {
 	}
 	values, err := url.ParseQuery(raw)
 	if err != nil {
-		return nil, invalid("invalid_query", "the query is not well formed: %s", clip(err.Error()))
+		return nil, errInvalid("invalid_query", "the query is not well formed: %s", truncate(err.Error()))
 	}
-	q := &query{values: dotted(values, known)}
+	q := &query{values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(mapKeys(values)) {
-		if !knows(known, name) {
-			q.fail("unknown_parameter", name, "is not a parameter here%s", suggestion(q.fields, name, known))
+		if !isKnownName(known, name) {
+			q.fail("unknown_parameter", name, "is not a parameter here%s", spellingHint(q.fieldErrors, name, known))
 		}
 	}
 	return q, q.err()
 }
 
-// dotted writes meta[env], which is how clients made from the OpenAPI document say it, as
+// normalizeDeepObjects writes meta[env], which is how clients made from the OpenAPI document say it, as
 // meta.env.
-func dotted(values url.Values, known []string) url.Values {
+func normalizeDeepObjects(values url.Values, known []string) url.Values {
 	for name, all := range values {
 		object, key, ok := strings.Cut(strings.TrimSuffix(name, "]"), "[")
 		if ok && strings.HasSuffix(name, "]") && slices.Contains(known, object+".*") {
@@ -65,7 +65,7 @@ func mapKeys(v url.Values) func(func(string) bool) {
 	}
 }
 
-func knows(known []string, name string) bool {
+func isKnownName(known []string, name string) bool {
 	for _, k := range known {
 		if k == name {
 			return true
@@ -80,27 +80,27 @@ func knows(known []string, name string) bool {
 // fail notes what is wrong with a parameter. In the answer its place is "?name".
 func (q *query) fail(code, name, format string, args ...any) {
 	var d decoder
-	d.fail(code, path{}, format, args...)
+	d.fail(code, fieldPath{}, format, args...)
 	switch {
-	case q.code == "":
-		q.code = code
-	case q.code != code:
-		q.code = "invalid_request"
+	case q.errorCode == "":
+		q.errorCode = code
+	case q.errorCode != code:
+		q.errorCode = "invalid_request"
 	}
-	if len(q.fields) < maxFieldErrors {
-		q.fields = append(q.fields, job.FieldError{Pointer: "?" + clip(name), Detail: d.fields[0].Detail})
+	if len(q.fieldErrors) < maxFieldErrors {
+		q.fieldErrors = append(q.fieldErrors, job.FieldError{Pointer: "?" + truncate(name), Detail: d.fieldErrors[0].Detail})
 	}
 }
 
 func (q *query) err() error {
-	if len(q.fields) == 0 {
+	if len(q.fieldErrors) == 0 {
 		return nil
 	}
-	return invalidFields(q.code, q.fields)
+	return errInvalidFields(q.errorCode, q.fieldErrors)
 }
 
-// text returns a parameter that may be given once.
-func (q *query) text(name string) (string, bool) {
+// string returns a parameter that may be given once.
+func (q *query) string(name string) (string, bool) {
 	all, ok := q.values[name]
 	if !ok {
 		return "", false
@@ -125,25 +125,25 @@ func (q *query) list(name string) []string {
 			}
 		}
 	}
-	if len(out) > maxListed {
-		q.fail("out_of_range", name, "has %d entries; the limit is %d", len(out), maxListed)
+	if len(out) > maxListValues {
+		q.fail("out_of_range", name, "has %d entries; the limit is %d", len(out), maxListValues)
 		return nil
 	}
 	return out
 }
 
-// maxListed bounds the values of one parameter.
-const maxListed = 100
+// maxListValues bounds the values of one parameter.
+const maxListValues = 100
 
-// number returns a whole number from least to most; or, when it is not given.
-func (q *query) number(name string, or, least, most int64) int64 {
-	v, ok := q.text(name)
+// integer returns a whole number from least to most; or, when it is not given.
+func (q *query) integer(name string, or, least, most int64) int64 {
+	v, ok := q.string(name)
 	if !ok {
 		return or
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil || n < least || n > most {
-		q.fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", clip(v), least, most)
+		q.fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", truncate(v), least, most)
 		return or
 	}
 	return n
@@ -151,7 +151,7 @@ func (q *query) number(name string, or, least, most int64) int64 {
 
 // boolean returns true or false; "?name" alone is true.
 func (q *query) boolean(name string, or bool) bool {
-	v, ok := q.text(name)
+	v, ok := q.string(name)
 	if !ok {
 		return or
 	}
@@ -161,7 +161,7 @@ func (q *query) boolean(name string, or bool) bool {
 	case "false", "0":
 		return false
 	}
-	q.fail("invalid_value", name, "is %q; it must be true or false", clip(v))
+	q.fail("invalid_value", name, "is %q; it must be true or false", truncate(v))
 	return or
 }
 
@@ -170,7 +170,7 @@ const maxWait = 10 * time.Minute
 
 // wait returns how long the request may wait: text such as "30s", or seconds.
 func (q *query) wait() time.Duration {
-	v, ok := q.text("wait")
+	v, ok := q.string("wait")
 	if !ok {
 		return 0
 	}
@@ -185,9 +185,9 @@ func (q *query) wait() time.Duration {
 	return min(d.Duration(), maxWait)
 }
 
-// prefersWait reads "Prefer: wait=30" (RFC 7240), in seconds or as a duration.
+// preferredWait reads "Prefer: wait=30" (RFC 7240), in seconds or as a duration.
 // What cannot be understood is not honoured, as the RFC wants it.
-func prefersWait(r *http.Request) (time.Duration, bool) {
+func preferredWait(r *http.Request) (time.Duration, bool) {
 	for name, value := range preferences(r) {
 		if !strings.EqualFold(name, "wait") {
 			continue
@@ -226,9 +226,9 @@ func preferences(r *http.Request) iter.Seq2[string, string] {
 	}
 }
 
-// accept returns which of the offers the client wants most; the first one is
+// negotiate returns which of the offers the client wants most; the first one is
 // taken when it does not mind.
-func accept(r *http.Request, offers ...string) (string, error) {
+func negotiate(r *http.Request, offers ...string) (string, error) {
 	lines := r.Header["Accept"]
 	if len(lines) == 0 {
 		return offers[0], nil
@@ -241,8 +241,8 @@ func accept(r *http.Request, offers ...string) (string, error) {
 		quality, specific := 0.0, -1
 		for _, line := range lines {
 			for part := range strings.SplitSeq(line, ",") {
-				media, weight := mediaRange(part)
-				s := matches(media, offer)
+				media, weight := parseMediaRange(part)
+				s := mediaSpecificity(media, offer)
 				if s > specific {
 					quality, specific = weight, s
 				}
@@ -258,8 +258,8 @@ func accept(r *http.Request, offers ...string) (string, error) {
 	return best, nil
 }
 
-// mediaRange splits "text/html;q=0.8".
-func mediaRange(part string) (media string, quality float64) {
+// parseMediaRange splits "text/html;q=0.8".
+func parseMediaRange(part string) (media string, quality float64) {
 	media, params, _ := strings.Cut(part, ";")
 	quality = 1
 	for p := range strings.SplitSeq(params, ";") {
@@ -273,8 +273,8 @@ func mediaRange(part string) (media string, quality float64) {
 	return strings.ToLower(strings.TrimSpace(media)), quality
 }
 
-// matches says how exactly a media range names offer: -1 is not at all.
-func matches(media, offer string) int {
+// mediaSpecificity says how exactly a media range names offer: -1 is not at all.
+func mediaSpecificity(media, offer string) int {
 	switch {
 	case media == offer:
 		return 2

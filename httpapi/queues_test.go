@@ -11,7 +11,7 @@ import (
 
 func TestDeleteQueue(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	mail := func(s *job.Spec) { s.Queue = "mail/eu" }
 	id := b.submit(mail)
 	p := b.send("DELETE", "/v1/queues/mail%2Feu", "").problem(409, "queue_not_empty")
@@ -19,24 +19,24 @@ func TestDeleteQueue(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	b.propose(&command.Cancel{Job: id})
-	r := b.send("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").want(204)
+	r := b.send("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204)
 	if len(r.body) != 0 || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("%v %s", r.header, r.body)
 	}
-	if again := b.send("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").want(204); again.header.Get("Orrery-Repeated") != "true" {
+	if again := b.send("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204); again.header.Get("Orrery-Repeated") != "true" {
 		t.Errorf("%v", again.header)
 	}
 	var list QueueList
-	if b.get("/v1/queues").want(200).into(&list); len(list.Queues) != 0 {
+	if b.get("/v1/queues").wantStatus(200).decode(&list); len(list.Queues) != 0 {
 		t.Errorf("%+v", list)
 	}
 	b.get("/v1/queues/mail%2Feu").problem(404, "queue_not_found")
 	if p := b.send("DELETE", "/v1/queues/mail%2Feu", "").problem(404, "queue_not_found"); p.Detail != `there is no queue "mail/eu"` || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
-	b.get("/v1/jobs?queue=mail/eu").want(200)
+	b.get("/v1/jobs?queue=mail/eu").wantStatus(200)
 	b.submit(mail)
-	b.get("/v1/queues/mail%2Feu").want(200)
+	b.get("/v1/queues/mail%2Feu").wantStatus(200)
 	b.send("DELETE", "/v1/queues/a%20b", "").problem(400, "invalid_name")
 	b.send("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).problem(400, "unknown_field")
 }
@@ -45,19 +45,19 @@ func TestDeleteQueue(t *testing.T) {
 // include the finished jobs of a deleted queue.
 func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.propose(&command.Cancel{Job: b.submit(func(s *job.Spec) { s.Queue = "mail" })})
-	b.send("DELETE", "/v1/queues/mail", "").want(204)
+	b.send("DELETE", "/v1/queues/mail", "").wantStatus(204)
 	var s Stats
-	b.get("/v1/stats").want(200).into(&s)
+	b.get("/v1/stats").wantStatus(200).decode(&s)
 	if s.Counts["cancelled"] != 1 || s.Queues != 0 || len(s.Types) != 1 || s.Types[0].Counts["cancelled"] != 1 {
 		t.Errorf("%+v", s)
 	}
 }
 
-func TestResumeQueue_unknown(t *testing.T) {
+func TestResumeQueueUnknown(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	p := b.post("/v1/queues/nowhere/resume", "").problem(404, "queue_not_found")
 	if p.Detail != `there is no queue "nowhere"` {
 		t.Errorf("%+v", p)
@@ -76,9 +76,9 @@ func (n removingNode) Propose(ctx context.Context, items ...command.Item) ([]com
 	return results, err
 }
 
-func TestPauseQueue_removedMeanwhile(t *testing.T) {
+func TestPauseQueueRemovedMeanwhile(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Node = removingNode{c.Node.(*testNode)} })
+	b := newTestAPI(t, func(c *Config) { c.Node = removingNode{c.Node.(*testNode)} })
 	p := b.post("/v1/queues/mail/pause", "").problem(404, "queue_not_found")
 	if !strings.Contains(p.Detail, "was paused, and has been removed since") {
 		t.Errorf("%+v", p)

@@ -22,32 +22,32 @@ import (
 // It belongs to the request's goroutine.
 type response struct {
 	http.ResponseWriter
-	holds
+	reservation
 	// status is 0 until the answer begins.
 	status int
 	size   int64
-	// stream means that how long the request took says nothing.
-	stream bool
-	// covers is the index that was stated last; zero for none.
-	covers uint64
-	// body is the digest of the request's body, if the request has an id.
-	body [32]byte
-	// who is whom the request comes from, and grant the token that says so; nil means none.
-	who access.Principal
+	// streaming means that how long the request took says nothing.
+	streaming bool
+	// appliedIndex is the index that was stated last; zero for none.
+	appliedIndex uint64
+	// bodyDigest is the digest of the request's body, if the request has an id.
+	bodyDigest [32]byte
+	// principal is whom the request comes from, and grant the token that says so; nil means none.
+	principal access.Principal
 	// namespace is the one that the request is about; "" is the default one.
 	namespace string
 	grant     *token.Grant
 	// revision stands in the ETag, which only a tagged answer has; unless is If-None-Match
 	// of a GET.
-	revision uint64
-	tagged   bool
-	unless   []string
+	revision    uint64
+	hasRevision bool
+	ifNoneMatch []string
 	// bodyRead means that the request's body was read to its end.
 	bodyRead bool
-	// current means that this node knows what was acknowledged before the request.
-	current bool
-	// work is the budget for admitting the items of a batch request. It is nil for other requests.
-	work *budget.Budget
+	// caughtUp means that this node knows what was acknowledged before the request.
+	caughtUp bool
+	// workBudget is the budget for admitting the items of a batch request. It is nil for other requests.
+	workBudget *budget.Budget
 }
 
 // statusClientGone is what is counted when the client left before the answer. It
@@ -80,15 +80,15 @@ func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 func (w *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil && w.grant != nil {
-		c := &granted{Conn: conn, valid: w.grant.Valid}
+		c := &revocableConn{Conn: conn, valid: w.grant.Valid}
 		c.stop = context.AfterFunc(w.grant.Valid, func() { _ = c.Conn.Close() })
 		conn = c
 	}
 	return conn, rw, err
 }
 
-// granted is a connection that is closed when its token is withdrawn.
-type granted struct {
+// revocableConn is a connection that is closed when its token is withdrawn.
+type revocableConn struct {
 	net.Conn
 	valid context.Context //nolint:containedctx // it is the life of the token
 	stop  func() bool
@@ -96,7 +96,7 @@ type granted struct {
 
 // Read implements net.Conn. Its error is token.ErrRevoked when that is why nothing more
 // comes.
-func (c *granted) Read(b []byte) (int, error) {
+func (c *revocableConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil && c.valid.Err() != nil {
 		err = context.Cause(c.valid)
@@ -105,95 +105,95 @@ func (c *granted) Read(b []byte) (int, error) {
 }
 
 // Close implements net.Conn.
-func (c *granted) Close() error {
+func (c *revocableConn) Close() error {
 	c.stop()
 	return c.Conn.Close()
 }
 
 // NetConn returns the connection below, for its options.
-func (c *granted) NetConn() net.Conn { return c.Conn }
+func (c *revocableConn) NetConn() net.Conn { return c.Conn }
 
-// index states how fresh the answer is: the log index that it includes at least.
-func (w *response) index(i uint64) {
-	w.covers = i
+// setIndex states how fresh the answer is: the log index that it includes at least.
+func (w *response) setIndex(i uint64) {
+	w.appliedIndex = i
 	w.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
 }
 
-// coversAtLeast raises the index that index has stated.
-func (w *response) coversAtLeast(i uint64) {
-	if i > w.covers {
-		w.index(i)
+// raiseIndex raises the index that index has stated.
+func (w *response) raiseIndex(i uint64) {
+	if i > w.appliedIndex {
+		w.setIndex(i)
 	}
 }
 
-// buffers are for bodies, both ways. Those that grew large are dropped.
-type buffers struct{ pool sync.Pool }
+// bufferPool are for bodies, both ways. Those that grew large are dropped.
+type bufferPool struct{ pool sync.Pool }
 
-const keepBuffer = 256 << 10
+const maxPooledBuffer = 256 << 10
 
-func (p *buffers) get() *bytes.Buffer {
+func (p *bufferPool) get() *bytes.Buffer {
 	if b, ok := p.pool.Get().(*bytes.Buffer); ok {
 		return b
 	}
 	return bytes.NewBuffer(make([]byte, 0, 2048))
 }
 
-func (p *buffers) put(b *bytes.Buffer) {
-	if b.Cap() <= keepBuffer {
+func (p *bufferPool) put(b *bytes.Buffer) {
+	if b.Cap() <= maxPooledBuffer {
 		b.Reset()
 		p.pool.Put(b)
 	}
 }
 
-// reply answers with v as JSON.
-func (a *API) reply(w *response, status int, v any) error {
+// writeJSON answers with v as JSON.
+func (a *API) writeJSON(w *response, status int, v any) error {
 	b := a.buffers.get()
 	defer a.buffers.put(b)
-	if err := encode(b, v); err != nil {
+	if err := encodeJSON(b, v); err != nil {
 		return err
 	}
-	w.send(status, typeJSON, b)
+	w.writeBody(status, mediaJSON, b)
 	return nil
 }
 
-// send answers with a whole body.
-func (w *response) send(status int, media string, b *bytes.Buffer) {
-	w.endBody()
-	w.keepAnswer(int64(b.Cap()))
+// writeBody answers with a whole body.
+func (w *response) writeBody(status int, media string, b *bytes.Buffer) {
+	w.releaseBody()
+	w.shrinkResponse(int64(b.Cap()))
 	h := w.Header()
-	if w.tagged && w.unchanged(b.Bytes()) {
+	if w.hasRevision && w.writeNotModified(b.Bytes()) {
 		return
 	}
 	h.Set("Content-Type", media)
 	h.Set("Content-Length", strconv.Itoa(b.Len()))
 	w.WriteHeader(status)
-	if b.Len() <= socketBuffer {
+	if b.Len() <= socketBufferBytes {
 		_, _ = w.Write(b.Bytes())
 		return
 	}
 	rc := http.NewResponseController(w.ResponseWriter)
-	_ = rc.SetWriteDeadline(time.Now().Add(answerTime))
+	_ = rc.SetWriteDeadline(time.Now().Add(responseTimeout))
 	_, _ = w.Write(b.Bytes())
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 
 const (
-	// socketBuffer is what the kernel takes without the client reading, in bytes.
-	socketBuffer = 32 << 10
-	// answerTime bounds how long a client may take to read an answer that is larger.
-	answerTime = time.Minute
+	// socketBufferBytes is what the kernel takes without the client reading, in bytes.
+	socketBufferBytes = 32 << 10
+	// responseTimeout bounds how long a client may take to read an answer that is larger.
+	responseTimeout = time.Minute
 )
 
-// encode appends v as JSON and a newline, without turning <, > and & into
+// encodeJSON appends v as JSON and a newline, without turning <, > and & into
 // escapes: payloads stay as users wrote them.
-func encode(b *bytes.Buffer, v any) (err error) {
+func encodeJSON(b *bytes.Buffer, v any) (err error) {
 	line := func(text []byte, err error) error {
 		b.Write(append(text, '\n'))
 		return err
 	}
 	switch v := v.(type) {
 	case *job.Job:
-		b.Grow(jobSize(v))
+		b.Grow(jobJSONSize(v))
 		err = line(appendJob(b.AvailableBuffer(), v))
 	case *BatchAnswer:
 		err = line(appendBatchAnswer(b.AvailableBuffer(), v))

@@ -12,21 +12,21 @@ import (
 
 func TestLogPagesAreLimitedInBytes(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	// The text is 400 KB, and 2.4 MB as JSON.
 	texts := slices.Repeat([]string{strings.Repeat("\x01", 4000)}, 100)
-	b.propose(&command.AppendLog{Job: id, Fence: b.dispatch(id), Lines: lines(1, texts...)})
+	b.propose(&command.AppendLog{Job: id, Fence: b.dispatch(id), Lines: logLines(1, texts...)})
 	path := "/v1/jobs/" + id.String() + "/logs"
 	for query, first := range map[string]int64{"": 1, "?tail=90": 11, "?tail=60&before=71": 11} {
 		var page JobLog
-		b.get(path + query).want(200).into(&page)
+		b.get(path + query).wantStatus(200).decode(&page)
 		if n := int64(len(page.Lines)); n == 0 || n > 50 || page.Lines[0].Seq != first || page.NextAfter != first+n-1 {
 			t.Errorf("%q returns %d lines and next_after %d", query, n, page.NextAfter)
 		}
 	}
 	for query, want := range map[string]int{"": 100, "?tail=90": 90, "?limit=70": 70, "?tail=60&before=71": 60} {
-		if n := strings.Count(string(b.get(path+query, "Accept", typeText).want(200).body), "\n"); n != want {
+		if n := strings.Count(string(b.get(path+query, "Accept", mediaText).wantStatus(200).body), "\n"); n != want {
 			t.Errorf("%q returns %d lines of text, want %d", query, n, want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestJobSizeCountsLargeFields(t *testing.T) {
 		"error":      {Error: &job.Failure{Stack: strings.Repeat("\x01", 20_000)}},
 	} {
 		j.Spec = new(job.Spec)
-		if size := jobSize(j); size < len(value) {
+		if size := jobJSONSize(j); size < len(value) {
 			t.Errorf("a job with a large %s is estimated at %d bytes", name, size)
 		}
 	}
@@ -49,16 +49,16 @@ func TestJobSizeCountsLargeFields(t *testing.T) {
 
 func TestStreamedCallsReserveTheirPayload(t *testing.T) {
 	t.Parallel()
-	pool := memory.NewPool("streams", 3*callStream)
+	pool := memory.NewPool("streams", 3*callBaseBytes)
 	pool.Acquire(1) // an empty pool accepts any size
-	b := callBundleIn(t, Room{Streams: pool})
-	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callStream)+`"`, "Accept", typeNDJSON).problem(503, "too_many_streams")
-	b.post("/v1/call/echo", `"x"`, "Accept", typeNDJSON).want(200)
+	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: pool})
+	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callBaseBytes)+`"`, "Accept", mediaNDJSON).problem(503, "too_many_streams")
+	b.post("/v1/call/echo", `"x"`, "Accept", mediaNDJSON).wantStatus(200)
 }
 
 func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	input := job.JSON(`{"text":"` + strings.Repeat("x", 600_000) + `"}`)
 	for _, name := range []string{"a", "b", "c"} {
 		spec, err := decodeSchedule([]byte(`{"expressions":"0 3 * * *","workflow":"w"}`))
@@ -66,7 +66,7 @@ func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 			t.Fatal(err)
 		}
 		spec.Input = input
-		c, err := setCommand(name, nil, spec, 1_000_000)
+		c, err := newSetScheduleCommand(name, nil, spec, 1_000_000)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestSchedulePagesCountWorkflowInputs(t *testing.T) {
 		b.propose(c)
 	}
 	var list ScheduleList
-	b.get("/v1/schedules").want(200).into(&list)
+	b.get("/v1/schedules").wantStatus(200).decode(&list)
 	if len(list.Schedules) != 2 || list.NextCursor == "" {
 		t.Errorf("the page has %d schedules and the cursor %q", len(list.Schedules), list.NextCursor)
 	}

@@ -9,17 +9,17 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// keepingDoc is what both routes have in common.
-const keepingDoc = "It counts for jobs that don't say it themselves, also for those that have ended already. The most specific one counts: that of the job, of its type, of its queue, of its namespace, of the cluster (the settings retention_completed and so on). What the body leaves out is said no longer."
+// retentionDoc is what both routes have in common.
+const retentionDoc = "It counts for jobs that don't say it themselves, also for those that have ended already. The most specific one counts: that of the job, of its type, of its queue, of its namespace, of the cluster (the settings retention_completed and so on). What the body leaves out is said no longer."
 
 func (a *API) queueRetentionRoutes() []route {
 	return []route{{
-		method: http.MethodPut, path: "/v1/queues/{name}/retention", id: "setQueueRetention", tag: "queues", permission: access.Operate,
-		summary: "Say how long jobs of a queue are kept after they ended",
-		doc:     keepingDoc,
-		params:  []param{requestParam()},
-		body:    typeOf[retentionText](),
-		answers: []answer{{status: http.StatusOK, doc: "The queue as it is now.", body: typeOf[Queue]()}}, refusals: []int{http.StatusNotFound},
+		method: http.MethodPut, path: "/v1/queues/{name}/retention", operationID: "setQueueRetention", tag: "queues", permission: access.Operate,
+		summary:   "Say how long jobs of a queue are kept after they ended",
+		doc:       retentionDoc,
+		params:    []param{requestIDParam()},
+		body:      typeOf[retentionSchema](),
+		responses: []responseSpec{{status: http.StatusOK, doc: "The queue as it is now.", body: typeOf[Queue]()}}, errorStatuses: []int{http.StatusNotFound},
 		curl:   `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
 		handle: a.setQueueRetention,
 	}}
@@ -27,12 +27,12 @@ func (a *API) queueRetentionRoutes() []route {
 
 func (a *API) namespaceRetentionRoutes() []route {
 	return []route{{
-		method: http.MethodPut, path: "/v1/namespaces/{name}/retention", id: "setNamespaceRetention", tag: "namespaces", permission: access.Admin,
-		summary: "Say how long jobs of a namespace are kept after they ended",
-		doc:     keepingDoc + " For the default namespace the settings say it.",
-		params:  []param{requestParam()},
-		body:    typeOf[retentionText](),
-		answers: []answer{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[Namespace]()}}, refusals: []int{http.StatusNotFound, http.StatusConflict},
+		method: http.MethodPut, path: "/v1/namespaces/{name}/retention", operationID: "setNamespaceRetention", tag: "namespaces", permission: access.Admin,
+		summary:   "Say how long jobs of a namespace are kept after they ended",
+		doc:       retentionDoc + " For the default namespace the settings say it.",
+		params:    []param{requestIDParam()},
+		body:      typeOf[retentionSchema](),
+		responses: []responseSpec{{status: http.StatusOK, doc: "The namespace as it is now.", body: typeOf[Namespace]()}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		curl:   `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
 		handle: a.setNamespaceRetention,
 	}}
@@ -40,10 +40,10 @@ func (a *API) namespaceRetentionRoutes() []route {
 
 // readRetention reads a body that says how long jobs are kept.
 func (a *API) readRetention(w *response, r *http.Request) (*job.Retention, error) {
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	b, err := a.read(w, r, maxSmall)
+	b, err := a.readBody(w, r, maxSmallBody)
 	if err != nil {
 		return nil, err
 	}
@@ -52,9 +52,9 @@ func (a *API) readRetention(w *response, r *http.Request) (*job.Retention, error
 		return nil, f
 	}
 	var d decoder
-	keep := d.retention(path{}, jsonscan.Trim(b.Bytes()))
+	keep := d.retention(fieldPath{}, jsonscan.Trim(b.Bytes()))
 	for _, f := range keep.Validate("") {
-		d.add("invalid_value", f)
+		d.addError("invalid_value", f)
 	}
 	return keep, d.err()
 }
@@ -68,18 +68,18 @@ func (a *API) setQueueRetention(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.SetRetention{Queue: name, Retention: keep})
+	item, err := w.commandItem(r, &command.SetRetention{Queue: name, Retention: keep})
 	if err != nil {
 		return err
 	}
 	if _, err := a.proposeOne(r.Context(), w, item); err != nil {
 		return err
 	}
-	info, err := a.machine.Queue(w.key(name))
+	info, err := a.machine.Queue(w.namespacedKey(name))
 	if err != nil {
-		return noQueue("queue %q was changed, and has been removed since", name)
+		return errQueueNotFound("queue %q was changed, and has been removed since", name)
 	}
-	return a.reply(w, http.StatusOK, showQueue(&info))
+	return a.writeJSON(w, http.StatusOK, queueView(&info))
 }
 
 func (a *API) setNamespaceRetention(w *response, r *http.Request, _ *query) error {
@@ -91,7 +91,7 @@ func (a *API) setNamespaceRetention(w *response, r *http.Request, _ *query) erro
 	if err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.SetRetention{Retention: keep})
+	item, err := w.commandItem(r, &command.SetRetention{Retention: keep})
 	if err != nil {
 		return err
 	}
@@ -102,5 +102,5 @@ func (a *API) setNamespaceRetention(w *response, r *http.Request, _ *query) erro
 	if _, err := a.proposeOne(r.Context(), w, item); err != nil {
 		return err
 	}
-	return a.replyNamespace(w, http.StatusOK, name)
+	return a.writeNamespace(w, http.StatusOK, name)
 }

@@ -14,14 +14,14 @@ import (
 // are made from the same value, see the package comment.
 type route struct {
 	method, path string
-	// id names the operation in the OpenAPI document, summary and doc describe it,
+	// operationID names the operation in the OpenAPI document, summary and doc describe it,
 	// tag groups it.
-	id, summary, doc, tag string
+	operationID, summary, doc, tag string
 	// permission is what it takes to use the route; without one nobody may.
 	permission access.Permission
-	// always means that a node answers that belongs to no cluster yet: what is asked is
+	// servedWithoutCluster means that a node answers that belongs to no cluster yet: what is asked is
 	// about the node itself.
-	always bool
+	servedWithoutCluster bool
 	// namespaced is set for the routes of a resource that belongs to namespaces.
 	namespaced bool
 	// params are the query and header parameters, and those of the path. A query
@@ -29,17 +29,17 @@ type route struct {
 	params []param
 	// body is the type of the request's body, nil for none; bodyTypes are its media
 	// types, application/json when empty.
-	body      reflect.Type
-	bodyTypes []string
-	optional  bool
-	// answers are the successes; refusals are the statuses of problems besides
+	body         reflect.Type
+	bodyTypes    []string
+	bodyOptional bool
+	// responses are the successes; refusals are the statuses of problems besides
 	// those that every route may answer with.
-	answers  []answer
-	refusals []int
+	responses     []responseSpec
+	errorStatuses []int
 	// curl is an example: what follows "curl" and a blank, with $ORRERY for the
 	// node's address.
 	curl   string
-	handle handler
+	handle handlerFunc
 }
 
 // resource is everything that the API has of one kind of thing. A new one is one more line
@@ -50,30 +50,30 @@ type resource struct {
 	// clusterwide means that it belongs to the whole cluster instead of to a namespace.
 	clusterwide bool
 	routes      []route
-	fields      fieldDocs
-	// types stand in the document for types of other packages that encode themselves.
-	types map[reflect.Type]reflect.Type
+	fieldDocs   fieldDocs
+	// schemaAliases stand in the document for types of other packages that encode themselves.
+	schemaAliases map[reflect.Type]reflect.Type
 }
 
 // fieldDocs are what the document says of the fields of types of other packages: by
 // schema, then by field. Types of this package say it in their tags.
 type fieldDocs map[string]map[string]string
 
-// handler answers a request. An error that it returns becomes a problem.
-type handler func(w *response, r *http.Request, q *query) error
+// handlerFunc answers a request. An error that it returns becomes a problem.
+type handlerFunc func(w *response, r *http.Request, q *query) error
 
 // param is one parameter. The zero in means query.
 type param struct {
 	name, in, doc string
 	// kind is string, integer, boolean, moment, duration or list.
-	kind    string
-	values  []string
-	def     any
-	example any
+	kind         string
+	enum         []string
+	defaultValue any
+	example      any
 }
 
-// answer is one success.
-type answer struct {
+// responseSpec is one success.
+type responseSpec struct {
 	status int
 	doc    string
 	// body is the type of the JSON body; nil for none. media are other media types
@@ -95,18 +95,18 @@ func (rt *route) queryNames() []string {
 	return names
 }
 
-// reservesMemory reports whether a request gets listRoom before its handler runs. That is the default
+// reservesMemory reports whether a request gets listMemory before its handler runs. That is the default
 // for reads, so that a new route cannot forget it. A route that can wait or stream would hold the
-// memory for too long, so it must call reserveAnswer or takeAnswer itself.
+// memory for too long, so it must call reserveResponse or tryReserveResponse itself.
 func (rt *route) reservesMemory() bool {
 	names := rt.queryNames()
 	switch {
-	case rt.method != http.MethodGet || rt.always || slices.Contains(names, "wait"):
+	case rt.method != http.MethodGet || rt.servedWithoutCluster || slices.Contains(names, "wait"):
 		return false
 	case slices.Contains(names, "limit"):
 		return true
 	}
-	return len(rt.answers) > 0 && rt.answers[0].body != nil && len(rt.answers[0].media) == 0
+	return len(rt.responses) > 0 && rt.responses[0].body != nil && len(rt.responses[0].media) == 0
 }
 
 // pathParams are the names in braces.
@@ -120,8 +120,8 @@ func (rt *route) pathParams() []string {
 	return names
 }
 
-// register puts the routes on the mux.
-func (a *API) register(mux *http.ServeMux, routes []route) {
+// registerRoutes puts the routes on the mux.
+func (a *API) registerRoutes(mux *http.ServeMux, routes []route) {
 	for i := range routes {
 		rt := &routes[i]
 		names := rt.queryNames()
@@ -131,40 +131,40 @@ func (a *API) register(mux *http.ServeMux, routes []route) {
 			if !ok {
 				w = &response{ResponseWriter: rw}
 			}
-			if err := a.guard.admit(w, r, rt.permission); err != nil {
-				a.refuse(w, r, err)
+			if err := a.auth.authorize(w, r, rt.permission); err != nil {
+				a.writeError(w, r, err)
 				return
 			}
-			if err := a.unavailable(rt); err != nil {
-				a.refuse(w, r, err)
+			if err := a.checkAvailable(rt); err != nil {
+				a.writeError(w, r, err)
 				return
 			}
 			if rt.method == http.MethodGet {
-				w.unless = r.Header["If-None-Match"]
+				w.ifNoneMatch = r.Header["If-None-Match"]
 			}
 			q, err := parseQuery(r.URL.RawQuery, names)
 			if err == nil && rt.namespaced {
-				w.namespace, err = a.within(r.Context(), r, q)
+				w.namespace, err = a.resolveNamespace(r.Context(), r, q)
 				q.namespace = w.namespace
 			}
 			if err == nil && reserves {
-				err = w.holdAnswer(r.Context(), listRoom)
+				err = w.waitForResponseMemory(r.Context(), listMemory)
 			}
 			if err == nil {
 				err = rt.handle(w, r, q)
 			}
 			if err != nil {
-				a.refuse(w, r, err)
+				a.writeError(w, r, err)
 			}
 		})
 	}
 }
 
-// unrouted answers what no route takes: 405 when another method would do, else
+// unmatchedRouteError answers what no route takes: 405 when another method would do, else
 // 404.
-func (a *API) unrouted(w *response, r *http.Request) error {
+func (a *API) unmatchedRouteError(w *response, r *http.Request) error {
 	// What is refused must not tell a stranger which routes there are.
-	if err := a.guard.admit(w, r, access.View); err != nil {
+	if err := a.auth.authorize(w, r, access.View); err != nil {
 		return err
 	}
 	var allow []string
@@ -176,16 +176,16 @@ func (a *API) unrouted(w *response, r *http.Request) error {
 		}
 	}
 	if len(allow) > 0 {
-		return errMethod(r.Method, r.URL.Path, strings.Join(allow, ", "))
+		return errMethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
-	return errNoRoute(clip(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
+	return errNoRoute(truncate(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
 }
 
 func (a *API) nearestRoute(path string) string {
 	path = "/" + strings.Trim(path, "/")
 	var known, alike []string // alike have as many parts
 	for i := range a.routes {
-		like := filled(a.routes[i].path, path)
+		like := fillPathParams(a.routes[i].path, path)
 		known = append(known, like)
 		if strings.Count(like, "/") == strings.Count(path, "/") {
 			alike = append(alike, like)
@@ -203,9 +203,9 @@ func (a *API) nearestRoute(path string) string {
 	return ""
 }
 
-// filled puts the ids and names of a path that was asked for into a route's path, so that
+// fillPathParams puts the ids and names of a path that was asked for into a route's path, so that
 // what is near to /v1/jobs/42/log is /v1/jobs/42/logs.
-func filled(route, asked string) string {
+func fillPathParams(route, asked string) string {
 	parts, given := strings.Split(route, "/"), strings.Split(asked, "/")
 	if len(given) == len(parts)-1 && parts[1] == "v1" {
 		given = append([]string{"", "v1"}, given[1:]...) // the prefix is what people forget

@@ -28,35 +28,35 @@ type RunBody struct {
 	IdempotencyKey string `json:"idempotency_key,omitempty" doc:"The same key with the same body returns the first run for as long as that is kept. May be sent as the header Idempotency-Key." maxLength:"256"`
 }
 
-var runNames = []string{"input", "version", "tags", "idempotency_key"}
+var runFields = []string{"input", "version", "tags", "idempotency_key"}
 
 func (a *API) runWriteRoutes() []route {
 	return []route{
-		a.runManyRoute(), a.hookRoute(),
+		a.runBatchRoute(), a.webhookRoute(),
 		{
-			method: http.MethodPost, path: "/v1/workflows/{name}/runs", id: "startRun", tag: "runs", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/workflows/{name}/runs", operationID: "startRun", tag: "runs", permission: access.Submit,
 			summary: "Begin a run of a workflow",
 			params: []param{
 				{name: "wait", kind: "duration", doc: "Answer when the run has ended, or after this long, at most 10m.", example: "30s"},
 				{name: "Prefer", in: "header", kind: "string", doc: "wait=30 is the same in seconds.", example: "wait=30"},
 				{name: "Idempotency-Key", in: "header", kind: "string", doc: "The same key with the same body returns the first run for as long as that is kept.", example: "order-17"},
-				requestParam(),
+				requestIDParam(),
 			},
-			body: typeOf[RunBody](), optional: true,
-			answers: []answer{
+			body: typeOf[RunBody](), bodyOptional: true,
+			responses: []responseSpec{
 				{status: http.StatusCreated, doc: "The run was recorded. Location says where it is.", body: typeOf[Run]()},
 				{status: http.StatusOK, doc: "The run that the idempotency key stands for.", body: typeOf[Run]()},
 			},
-			refusals: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			curl:     `$ORRERY/v1/workflows/deploy-app/runs --json '{"input":{"version":"1.4.2"}}'`,
-			handle:   a.startRun,
+			errorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
+			curl:          `$ORRERY/v1/workflows/deploy-app/runs --json '{"input":{"version":"1.4.2"}}'`,
+			handle:        a.startRun,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/runs/{id}", id: "deleteRun", tag: "runs", permission: access.Operate,
-			summary: "Delete a run that has ended",
-			doc:     "Its child runs and their descendants are deleted in the background. Its jobs stay. A child run cannot be deleted while its parent exists.",
-			params:  []param{requestParam()},
-			answers: []answer{{status: http.StatusNoContent, doc: "It is there no more."}}, refusals: []int{http.StatusNotFound, http.StatusConflict},
+			method: http.MethodDelete, path: "/v1/runs/{id}", operationID: "deleteRun", tag: "runs", permission: access.Operate,
+			summary:   "Delete a run that has ended",
+			doc:       "Its child runs and their descendants are deleted in the background. Its jobs stay. A child run cannot be deleted while its parent exists.",
+			params:    []param{requestIDParam()},
+			responses: []responseSpec{{status: http.StatusNoContent, doc: "It is there no more."}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			curl:   `-X DELETE $ORRERY/v1/runs/42`,
 			handle: a.deleteRun,
 		},
@@ -64,34 +64,34 @@ func (a *API) runWriteRoutes() []route {
 }
 
 // decodeRun reads what a run is asked for with, at p; nothing is as good as an empty object.
-func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, raw []byte) (*command.StartRun, error) {
+func (a *API) decodeRun(ctx context.Context, w *response, name string, p fieldPath, raw []byte) (*command.StartRun, error) {
 	c, version, parent := new(command.StartRun), 0, p.String()
 	var input job.JSON
 	var tags []string
 	var d decoder
 	if len(raw) > 0 {
-		d.object(p, raw, runNames, func(n int, value []byte) {
-			switch at := (path{parent, runNames[n]}); runNames[n] {
+		d.object(p, raw, runFields, func(n int, value []byte) {
+			switch at := (fieldPath{parent, runFields[n]}); runFields[n] {
 			case "input":
 				input = bytes.Clone(value)
 			case "version":
-				version = int(d.number(at, value, 1, job.HighestVersion))
+				version = int(d.integer(at, value, 1, job.HighestVersion))
 			case "tags":
-				tags = d.texts(at, value, job.MaxTags)
+				tags = d.strings(at, value, job.MaxTags)
 			case "idempotency_key":
-				c.IdempotencyKey = d.text(at, value)
+				c.IdempotencyKey = d.string(at, value)
 			}
 		})
 	}
 	for _, f := range job.ValidateTags(tags) {
-		d.add("invalid_value", job.FieldError{Pointer: parent + f.Pointer, Detail: f.Detail})
+		d.addError("invalid_value", job.FieldError{Pointer: parent + f.Pointer, Detail: f.Detail})
 	}
 	if err := d.err(); err != nil {
 		return nil, err
 	}
-	spec, err := a.definitions.BeginWithin(ctx, w.namespace, name, version, input, w.work)
+	spec, err := a.definitions.BeginWithin(ctx, w.namespace, name, version, input, w.workBudget)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, invalidFields("invalid_input", below(path{parent, "input"}, wrong.Fields))
+		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{parent, "input"}, wrong.Fields))
 	}
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, r
 	spec.Tags = tags
 	c.Spec = *spec
 	if len(c.IdempotencyKey) > job.MaxKeyBytes {
-		return nil, invalidFields("invalid_value", []job.FieldError{{Pointer: parent + "/idempotency_key", Detail: "is too long"}})
+		return nil, errInvalidFields("invalid_value", []job.FieldError{{Pointer: parent + "/idempotency_key", Detail: "is too long"}})
 	}
 	if c.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
@@ -112,10 +112,10 @@ func (a *API) decodeRun(ctx context.Context, w *response, name string, p path, r
 func (a *API) readRun(w *response, r *http.Request, name string) (*command.StartRun, error) {
 	var raw []byte
 	if r.ContentLength != 0 {
-		if _, err := contentType(r, typeJSON); err != nil {
+		if _, err := checkContentType(r, mediaJSON); err != nil {
 			return nil, err
 		}
-		b, err := a.read(w, r, maxSubmission)
+		b, err := a.readBody(w, r, maxSubmissionBody)
 		if err != nil {
 			return nil, err
 		}
@@ -130,15 +130,15 @@ func (a *API) readRun(w *response, r *http.Request, name string) (*command.Start
 	if key != "" {
 		text, err := json.Marshal(key)
 		if err != nil || len(raw) > 0 && raw[0] != '{' {
-			return nil, headerInvalid("Idempotency-Key", "goes with a body that is an object")
+			return nil, errInvalidHeader("Idempotency-Key", "goes with a body that is an object")
 		}
-		raw = withField(raw, "idempotency_key", text)
+		raw = prependField(raw, "idempotency_key", text)
 	}
-	return a.decodeRun(r.Context(), w, name, path{}, raw)
+	return a.decodeRun(r.Context(), w, name, fieldPath{}, raw)
 }
 
-// withField adds a field to an object, or makes one.
-func withField(raw []byte, name string, value []byte) []byte {
+// prependField adds a field to an object, or makes one.
+func prependField(raw []byte, name string, value []byte) []byte {
 	rest := bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("{")))
 	out := slices.Concat([]byte(`{"`), []byte(name), []byte(`":`), value)
 	if len(rest) == 0 || rest[0] == '}' {
@@ -147,24 +147,24 @@ func withField(raw []byte, name string, value []byte) []byte {
 	return slices.Concat(out, []byte(","), rest)
 }
 
-// workflowToRun returns the name of the workflow that a request wants to run.
-func (a *API) workflowToRun(w *response, r *http.Request) (string, error) {
+// pathWorkflowName returns the name of the workflow that a request wants to run.
+func (a *API) pathWorkflowName(w *response, r *http.Request) (string, error) {
 	name, err := pathName(r, "name", "a workflow")
-	if err == nil && a.machine.Workflow(w.key(name)) == nil {
-		err = a.caughtUp(r.Context())
+	if err == nil && a.machine.Workflow(w.namespacedKey(name)) == nil {
+		err = a.catchUp(r.Context())
 	}
 	return name, err
 }
 
 func (a *API) startRun(w *response, r *http.Request, q *query) error {
-	wait, prefer := prefersWait(r)
+	wait, prefer := preferredWait(r)
 	if d := q.wait(); d > 0 {
 		wait, prefer = d, false
 	}
 	if err := q.err(); err != nil {
 		return err
 	}
-	name, err := a.workflowToRun(w, r)
+	name, err := a.pathWorkflowName(w, r)
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (a *API) startRun(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	item, err := w.item(r, c)
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func (a *API) startRun(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	w.endBody()
+	w.releaseBody()
 	var run *job.Run
 	if wait > 0 {
 		run, err = a.awaitRun(r.Context(), w, res.Job, wait)
@@ -193,25 +193,25 @@ func (a *API) startRun(w *response, r *http.Request, q *query) error {
 	if prefer {
 		w.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 	}
-	location, status := w.located("/v1/runs/"+res.Job.String()), http.StatusCreated
+	location, status := w.namespacedURL("/v1/runs/"+res.Job.String()), http.StatusCreated
 	if res.Existing {
 		status = http.StatusOK
 		w.Header().Set("Content-Location", location)
 	} else {
 		w.Header().Set("Location", location)
 	}
-	return a.replyRun(w, r, status, run, false)
+	return a.writeRun(w, r, status, run, false)
 }
 
 func (a *API) deleteRun(w *response, r *http.Request, _ *query) error {
-	id, err := pathRun(r)
+	id, err := pathRunID(r)
 	if err == nil {
-		err = a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+		err = a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 	}
 	if err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.DeleteRuns{Runs: []job.ID{id}})
+	item, err := w.commandItem(r, &command.DeleteRuns{Runs: []job.ID{id}})
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (a *API) deleteRun(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	if res.Count == 0 {
-		run, err := a.runNow(r.Context(), w, id)
+		run, err := a.findRun(r.Context(), w, id)
 		if err != nil {
 			return err
 		}

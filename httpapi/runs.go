@@ -20,8 +20,8 @@ type Run struct {
 	Graph []WorkflowStep `json:"graph,omitempty" doc:"All steps of the definition, when graph asks for them."`
 }
 
-// shownRun returns the run with the input that counts.
-func shownRun(r *job.Run) *Run {
+// runView returns the run with the input that counts.
+func runView(r *job.Run) *Run {
 	shown := &Run{Run: *r}
 	shown.RunSpec.Input = r.EffectiveInput()
 	return shown
@@ -46,97 +46,97 @@ type RunExplanation struct {
 }
 
 type (
-	runStateText     struct{}
-	runStepStateText struct{}
+	runStateSchema     struct{}
+	runStepStateSchema struct{}
 )
 
 // Schema implements huma.SchemaProvider.
-func (runStateText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.RunPending, job.RunTimedOut))
+func (runStateSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.RunPending, job.RunTimedOut))
 }
 
 // Schema implements huma.SchemaProvider.
-func (runStepStateText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.StepRunning, job.StepTimedOut))
+func (runStepStateSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.StepRunning, job.StepTimedOut))
 }
 
 // runResource is all of the API that is about runs.
 func (a *API) runResource() resource {
 	return resource{
 		tag: "runs", doc: "Executions of workflows.",
-		routes: slices.Concat(a.runReadRoutes(), a.runWriteRoutes(), a.runToldRoutes()),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.RunState]():     typeOf[runStateText](),
-			typeOf[job.RunStepState](): typeOf[runStepStateText](),
+		routes: slices.Concat(a.runReadRoutes(), a.runWriteRoutes(), a.runControlRoutes()),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.RunState]():     typeOf[runStateSchema](),
+			typeOf[job.RunStepState](): typeOf[runStepStateSchema](),
 		},
-		fields: runDocs(),
+		fieldDocs: runDocs(),
 	}
 }
 
 func (a *API) runReadRoutes() []route {
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/runs", id: "listRuns", tag: "runs", permission: access.View,
+			method: http.MethodGet, path: "/v1/runs", operationID: "listRuns", tag: "runs", permission: access.View,
 			summary: "List runs, newest first",
 			doc:     "Runs that are a part of another one are only listed with parent.",
 			params: slices.Concat([]param{
 				{name: "workflow", kind: "string", doc: "Only runs of this workflow."},
-				{name: "state", kind: "list", doc: "Only runs in one of these states.", values: wordsOf(job.RunPending, job.RunTimedOut)},
+				{name: "state", kind: "list", doc: "Only runs in one of these states.", enum: enumNames(job.RunPending, job.RunTimedOut)},
 				{name: "tag", kind: "list", doc: "Only runs with all of these tags."},
 				{name: "parent", kind: "integer", doc: "Only runs that this run has begun."},
-			}, pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[RunList]()}},
-			curl:    `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
-			handle:  a.listRuns,
+			}, pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[RunList]()}},
+			curl:      `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
+			handle:    a.listRuns,
 		},
 		{
-			method: http.MethodGet, path: "/v1/runs/{id}", id: "getRun", tag: "runs", permission: access.View,
+			method: http.MethodGet, path: "/v1/runs/{id}", operationID: "getRun", tag: "runs", permission: access.View,
 			summary: "Get a run with its steps, now or when it has ended",
 			params: slices.Concat([]param{
 				{name: "wait", kind: "duration", doc: "Wait for the end of the run for up to this long, at most 10m; then it comes as it is.", example: "30s"},
-				{name: "graph", kind: "boolean", def: false, doc: "With all steps of the definition, also those that have not begun."},
-			}, readParams()),
-			answers: oneRun(), refusals: []int{http.StatusNotFound},
+				{name: "graph", kind: "boolean", defaultValue: false, doc: "With all steps of the definition, also those that have not begun."},
+			}, consistencyParams()),
+			responses: runResponses(), errorStatuses: []int{http.StatusNotFound},
 			curl:   `"$ORRERY/v1/runs/42?wait=30s"`,
 			handle: a.getRun,
 		},
 		{
-			method: http.MethodGet, path: "/v1/runs/{id}/steps/{step}/items", id: "listRunItems", tag: "runs", permission: access.View,
+			method: http.MethodGet, path: "/v1/runs/{id}/steps/{step}/items", operationID: "listRunItems", tag: "runs", permission: access.View,
 			summary: "List the items of a step that does something for many",
 			params: slices.Concat([]param{
-				{name: "state", kind: "list", doc: "Only items in one of these states.", values: wordsOf(job.StepRunning, job.StepTimedOut)},
+				{name: "state", kind: "list", doc: "Only items in one of these states.", enum: enumNames(job.StepRunning, job.StepTimedOut)},
 				{name: "after", kind: "integer", doc: "Begin after this item."},
 				{name: "limit", kind: "integer", doc: "How many items a page has at most, 1 to 1000; 50 by default."},
-			}, readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page, in the order of the items.", body: typeOf[RunItems]()}}, refusals: []int{http.StatusNotFound},
+			}, consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page, in the order of the items.", body: typeOf[RunItems]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `"$ORRERY/v1/runs/42/steps/install/items?state=failed"`,
 			handle: a.listRunItems,
 		},
 		{
-			method: http.MethodGet, path: "/v1/runs/{id}/explain", id: "explainRun", tag: "runs", permission: access.View,
-			summary: "Say why a run has not ended",
-			params:  readParams(),
-			answers: []answer{{status: http.StatusOK, doc: "In sentences.", body: typeOf[RunExplanation]()}}, refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/runs/{id}/explain", operationID: "explainRun", tag: "runs", permission: access.View,
+			summary:   "Say why a run has not ended",
+			params:    consistencyParams(),
+			responses: []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[RunExplanation]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/runs/42/explain`,
 			handle: a.explainRun,
 		},
 	}
 }
 
-func oneRun() []answer {
-	return []answer{{status: http.StatusOK, doc: "The run as it is now.", body: typeOf[Run]()}}
+func runResponses() []responseSpec {
+	return []responseSpec{{status: http.StatusOK, doc: "The run as it is now.", body: typeOf[Run]()}}
 }
 
 func (a *API) listRuns(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
 	f := fsm.RunFilter{
-		Namespace: w.namespace, Workflow: q.value("workflow", job.MaxName), Parent: job.ID(q.number("parent", 0, 1, 1<<62)), Tags: q.list("tag"),
+		Namespace: w.namespace, Workflow: q.nonEmptyString("workflow", job.MaxName), Parent: job.ID(q.integer("parent", 0, 1, 1<<62)), Tags: q.list("tag"),
 	}
-	f.States = words[job.RunState](q, "state")
+	f.States = enumList[job.RunState](q, "state")
 	p := q.page("runs")
-	if err := a.fresh(r.Context(), w, q, true); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, true); err != nil {
 		return err
 	}
 	rows, next, err := a.machine.Runs(r.Context(), f, p.after, p.limit)
@@ -145,18 +145,18 @@ func (a *API) listRuns(w *response, r *http.Request, q *query) error {
 	}
 	list := RunList{Runs: make([]*Run, len(rows))}
 	for i, row := range rows {
-		list.Runs[i] = shownRun(row)
-		list.Runs[i].Steps = shortSteps(row.Steps)
+		list.Runs[i] = runView(row)
+		list.Runs[i].Steps = briefSteps(row.Steps)
 	}
 	if next != 0 {
 		list.NextCursor = encodeCursor(next, p.scope)
-		link(w, r, list.NextCursor)
+		setNextLink(w, r, list.NextCursor)
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
-// shortSteps returns the steps without their outputs and forms, for lists.
-func shortSteps(steps []job.RunStep) []job.RunStep {
+// briefSteps returns the steps without their outputs and forms, for lists.
+func briefSteps(steps []job.RunStep) []job.RunStep {
 	short := append([]job.RunStep{}, steps...) // never nil, which would be encoded as null
 	for i := range short {
 		short[i].Output, short[i].Votes = nil, slices.Clone(short[i].Votes)
@@ -167,15 +167,15 @@ func shortSteps(steps []job.RunStep) []job.RunStep {
 	return short
 }
 
-// words reads a parameter with states; the first that is none is a fault of the query.
-func words[S any, P interface {
+// enumList reads a parameter with states; the first that is none is a fault of the query.
+func enumList[S any, P interface {
 	*S
 	UnmarshalText(text []byte) error
 }](q *query, name string) (list []S) {
 	for _, text := range q.list(name) {
 		var s S
 		if err := P(&s).UnmarshalText([]byte(text)); err != nil {
-			q.fail("invalid_value", name, "%s", wordText(err))
+			q.fail("invalid_value", name, "%s", errorWithSuggestion(err))
 			continue
 		}
 		list = append(list, s)
@@ -183,19 +183,19 @@ func words[S any, P interface {
 	return list
 }
 
-// pathRun reads a run's id from the path.
-func pathRun(r *http.Request) (job.ID, error) {
+// pathRunID reads a run's id from the path.
+func pathRunID(r *http.Request) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, invalid("invalid_id", "%q is not a run's id; ids are whole numbers such as 42", clip(text))
+		return 0, errInvalid("invalid_id", "%q is not a run's id; ids are whole numbers such as 42", truncate(text))
 	}
 	return job.ID(id), nil
 }
 
-// runNow returns a run as this node knows it. That there is none is said only after the leader was
+// findRun returns a run as this node knows it. That there is none is said only after the leader was
 // asked how far the log has come.
-func (a *API) runNow(ctx context.Context, w *response, id job.ID) (*job.Run, error) {
+func (a *API) findRun(ctx context.Context, w *response, id job.ID) (*job.Run, error) {
 	for asked := false; ; asked = true {
 		run, err := a.machine.WorkflowRun(ctx, id)
 		if err == nil && run.Namespace != w.namespace {
@@ -204,54 +204,54 @@ func (a *API) runNow(ctx context.Context, w *response, id job.ID) (*job.Run, err
 		if job.KindOf(err) != job.NotFound || asked {
 			return run, err
 		}
-		if err := a.caughtUp(ctx); err != nil {
+		if err := a.catchUp(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// askedRun returns the run that a request to read names.
-func (a *API) askedRun(w *response, r *http.Request, q *query) (*job.Run, error) {
-	id, err := pathRun(r)
+// requestedRun returns the run that a request to read names.
+func (a *API) requestedRun(w *response, r *http.Request, q *query) (*job.Run, error) {
+	id, err := pathRunID(r)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return nil, err
 	}
-	return a.runNow(r.Context(), w, id)
+	return a.findRun(r.Context(), w, id)
 }
 
 func (a *API) getRun(w *response, r *http.Request, q *query) error {
 	wait, graph := q.wait(), q.boolean("graph", false)
-	run, err := a.askedRun(w, r, q)
+	run, err := a.requestedRun(w, r, q)
 	if err == nil && wait > 0 {
 		run, err = a.awaitRun(r.Context(), w, run.ID, wait)
 	}
 	if err != nil {
 		return err
 	}
-	return a.replyRun(w, r, http.StatusOK, run, graph)
+	return a.writeRun(w, r, http.StatusOK, run, graph)
 }
 
 // awaitRun returns a run once it has ended, or as it is when the time has passed.
 func (a *API) awaitRun(ctx context.Context, w *response, id job.ID, wait time.Duration) (*job.Run, error) {
 	run, err := awaitRow(ctx, a, id, wait, true, a.machine.WorkflowRun, func(r *job.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
 	applied, _ := a.machine.Applied()
-	w.index(applied)
+	w.setIndex(applied)
 	return run, err
 }
 
-func (a *API) replyRun(w *response, r *http.Request, status int, run *job.Run, graph bool) error {
-	x := shownRun(run)
-	x.Steps = a.withInner(run.Steps)
-	if size := x.Msgsize(); size > freeAnswer && !w.takeAnswer(3*int64(size)) {
+func (a *API) writeRun(w *response, r *http.Request, status int, run *job.Run, graph bool) error {
+	x := runView(run)
+	x.Steps = a.withDurableSteps(run.Steps)
+	if size := x.Msgsize(); size > unmeteredResponseBytes && !w.tryReserveResponse(3*int64(size)) {
 		// Drop the run while waiting and read it again, because any number of requests can wait.
 		id := run.ID
-		if err := w.reserveAnswer(r, size); err != nil {
+		if err := w.reserveResponse(r, size); err != nil {
 			return err
 		}
 		again, err := a.machine.WorkflowRun(r.Context(), id)
@@ -259,19 +259,19 @@ func (a *API) replyRun(w *response, r *http.Request, status int, run *job.Run, g
 			return err
 		}
 		applied, _ := a.machine.Applied()
-		w.coversAtLeast(applied)
-		return a.replyRun(w, r, status, again, graph)
+		w.raiseIndex(applied)
+		return a.writeRun(w, r, status, again, graph)
 	}
 	if graph {
 		if d, err := a.definitions.OfRun(r.Context(), run); err == nil {
-			x.Graph = graphOf(d)
+			x.Graph = stepGraph(d)
 		}
 	}
-	return a.reply(w, status, x)
+	return a.writeJSON(w, status, x)
 }
 
-// withInner returns the steps of a run, those that are being done with what their jobs have done in steps.
-func (a *API) withInner(steps []job.RunStep) []job.RunStep {
+// withDurableSteps returns the steps of a run, those that are being done with what their jobs have done in steps.
+func (a *API) withDurableSteps(steps []job.RunStep) []job.RunStep {
 	all := append(make([]job.RunStep, 0, len(steps)), steps...)
 	for i := range all {
 		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
@@ -285,8 +285,8 @@ func (a *API) withInner(steps []job.RunStep) []job.RunStep {
 
 func (a *API) listRunItems(w *response, r *http.Request, q *query) error {
 	step := r.PathValue("step")
-	states, after, limit := words[job.RunStepState](q, "state"), q.number("after", 0, 0, 1<<62), int(q.number("limit", 50, 1, 1000))
-	run, err := a.askedRun(w, r, q)
+	states, after, limit := enumList[job.RunStepState](q, "state"), q.integer("after", 0, 0, 1<<62), int(q.integer("limit", 50, 1, 1000))
+	run, err := a.requestedRun(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -304,16 +304,16 @@ func (a *API) listRunItems(w *response, r *http.Request, q *query) error {
 	if more {
 		list.Next = items[len(items)-1].Item
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 func errNoStep(run *job.Run, step string) error {
-	return job.Errorf(job.NotFound, "step_not_found", "no step %q has begun in run %d", clip(step), run.ID).
+	return job.Errorf(job.NotFound, "step_not_found", "no step %q has begun in run %d", truncate(step), run.ID).
 		WithHint("GET /v1/runs/%d?graph=true has all steps of the definition", run.ID)
 }
 
 func (a *API) explainRun(w *response, r *http.Request, q *query) error {
-	run, err := a.askedRun(w, r, q)
+	run, err := a.requestedRun(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -330,7 +330,7 @@ func (a *API) explainRun(w *response, r *http.Request, q *query) error {
 		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused with signals and results that it has not processed yet. "+
 			"Cancel and delete runs, delete finished jobs or add disk space; `orrery cluster status` names the nodes.")
 	}
-	return a.reply(w, http.StatusOK, &RunExplanation{State: run.State, Reasons: reasons})
+	return a.writeJSON(w, http.StatusOK, &RunExplanation{State: run.State, Reasons: reasons})
 }
 
 // runDocs documents the fields of runs.

@@ -8,10 +8,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func TestShownRun_has_the_input_with_which_it_went_on(t *testing.T) {
+func TestRunViewShowsRetryInput(t *testing.T) {
 	t.Parallel()
 	r := &job.Run{RunSpec: job.RunSpec{Input: job.JSON(`{"code":3}`)}, RunStatus: job.RunStatus{Input: job.JSON(`{"code":0}`)}}
-	text, err := json.Marshal(shownRun(r))
+	text, err := json.Marshal(runView(r))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,14 +26,14 @@ func TestShownRun_has_the_input_with_which_it_went_on(t *testing.T) {
 
 func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 	t.Parallel()
-	if text, err := json.Marshal(shortSteps(nil)); err != nil || string(text) != "[]" {
+	if text, err := json.Marshal(briefSteps(nil)); err != nil || string(text) != "[]" {
 		t.Errorf("steps = %s, %v; want []", text, err)
 	}
 }
 
 func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	deep := strings.Repeat("[", job.MaxDepth+1) + strings.Repeat("]", job.MaxDepth+1)
 	b.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).problem(400, "too_deep")
 	b.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).problem(400, "too_deep")

@@ -15,58 +15,58 @@ func (a *API) scheduleActionRoutes() []route {
 	refusals := []int{http.StatusNotFound, http.StatusPreconditionFailed}
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/schedules/preview", id: "previewSchedule", tag: "schedules", permission: access.View,
-			summary:  "See what a schedule would do, without saving it",
-			doc:      "Refuses what PUT refuses.",
-			body:     typeOf[Preview](),
-			answers:  []answer{{status: http.StatusOK, doc: "In words, with warnings, and the next planned times.", body: typeOf[PreviewAnswer]()}},
-			refusals: []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
-			curl:     `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
-			handle:   a.previewSchedule,
+			method: http.MethodPost, path: "/v1/schedules/preview", operationID: "previewSchedule", tag: "schedules", permission: access.View,
+			summary:       "See what a schedule would do, without saving it",
+			doc:           "Refuses what PUT refuses.",
+			body:          typeOf[Preview](),
+			responses:     []responseSpec{{status: http.StatusOK, doc: "In words, with warnings, and the next planned times.", body: typeOf[PreviewAnswer]()}},
+			errorStatuses: []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
+			curl:          `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
+			handle:        a.previewSchedule,
 		},
 		{
-			method: http.MethodPost, path: "/v1/schedules/{name}/run", id: "runSchedule", tag: "schedules", permission: access.Operate,
+			method: http.MethodPost, path: "/v1/schedules/{name}/run", operationID: "runSchedule", tag: "schedules", permission: access.Operate,
 			summary: "Make a job of a schedule now",
 			doc:     "Beside the planned ones, whatever the times and the overlap policy are, and also while it is paused. With Prefer: wait=30, or wait=30s, the answer comes when the job has ended.",
 			params: []param{
 				{name: "wait", kind: "duration", doc: "Wait for the end of the job for up to this long, at most 10m.", example: "30s"},
 				{name: "Prefer", in: "header", kind: "string", doc: "wait=30 waits for the end of the job for up to 30 seconds.", example: "wait=30"},
-				requestParam(),
+				requestIDParam(),
 			},
-			body: typeOf[Reason](), optional: true,
-			answers:  []answer{{status: http.StatusCreated, doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", body: typeOf[job.Job]()}},
-			refusals: []int{http.StatusNotFound, http.StatusConflict},
-			curl:     `-X POST $ORRERY/v1/schedules/nightly/run`,
-			handle:   a.runSchedule,
+			body: typeOf[Reason](), bodyOptional: true,
+			responses:     []responseSpec{{status: http.StatusCreated, doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", body: typeOf[job.Job]()}},
+			errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			curl:          `-X POST $ORRERY/v1/schedules/nightly/run`,
+			handle:        a.runSchedule,
 		},
 		{
-			method: http.MethodPost, path: "/v1/schedules/{name}/pause", id: "pauseSchedule", tag: "schedules", permission: access.Operate,
+			method: http.MethodPost, path: "/v1/schedules/{name}/pause", operationID: "pauseSchedule", tag: "schedules", permission: access.Operate,
 			summary: "Pause a schedule",
 			doc:     "Nothing fires until it is resumed, or until the time that is given. What was planned meanwhile does not fire afterwards; the history says how much that was. Of one that is paused already, reason and end are changed.",
-			params:  []param{matchParam(), requestParam()},
-			body:    typeOf[Pause](), optional: true,
-			answers: oneSchedule("The schedule as it is now."), refusals: refusals,
+			params:  []param{scheduleIfMatchParam(), requestIDParam()},
+			body:    typeOf[Pause](), bodyOptional: true,
+			responses: scheduleResponses("The schedule as it is now."), errorStatuses: refusals,
 			curl:   `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
 			handle: a.pauseSchedule,
 		},
 		{
-			method: http.MethodPost, path: "/v1/schedules/{name}/resume", id: "resumeSchedule", tag: "schedules", permission: access.Operate,
-			summary: "Resume a schedule",
-			params:  []param{matchParam(), requestParam()},
-			answers: oneSchedule("The schedule as it is now."), refusals: refusals,
+			method: http.MethodPost, path: "/v1/schedules/{name}/resume", operationID: "resumeSchedule", tag: "schedules", permission: access.Operate,
+			summary:   "Resume a schedule",
+			params:    []param{scheduleIfMatchParam(), requestIDParam()},
+			responses: scheduleResponses("The schedule as it is now."), errorStatuses: refusals,
 			curl:   `-X POST $ORRERY/v1/schedules/nightly/resume`,
 			handle: a.resumeSchedule,
 		},
 		{
-			method: http.MethodPost, path: "/v1/schedules/{name}/backfill", id: "backfillSchedule", tag: "schedules", permission: access.Operate,
-			summary:  "Make the jobs of a range of the past",
-			doc:      fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfill),
-			params:   []param{requestParam()},
-			body:     typeOf[Backfill](),
-			answers:  []answer{{status: http.StatusOK, doc: "How many, and which jobs.", body: typeOf[BackfillAnswer]()}},
-			refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
-			curl:     `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
-			handle:   a.backfill,
+			method: http.MethodPost, path: "/v1/schedules/{name}/backfill", operationID: "backfillSchedule", tag: "schedules", permission: access.Operate,
+			summary:       "Make the jobs of a range of the past",
+			doc:           fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfill),
+			params:        []param{requestIDParam()},
+			body:          typeOf[Backfill](),
+			responses:     []responseSpec{{status: http.StatusOK, doc: "How many, and which jobs.", body: typeOf[BackfillAnswer]()}},
+			errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
+			curl:          `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
+			handle:        a.backfill,
 		},
 	}
 }
@@ -76,7 +76,7 @@ func (a *API) runSchedule(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	wait, prefer := prefersWait(r)
+	wait, prefer := preferredWait(r)
 	if d := q.wait(); d > 0 {
 		wait, prefer = d, false
 	}
@@ -88,41 +88,41 @@ func (a *API) runSchedule(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	// The command is tied to the revision that is read here, so it must be the current one.
-	if err := a.caughtUp(r.Context()); err != nil {
+	if err := a.catchUp(r.Context()); err != nil {
 		return err
 	}
 	var c *command.RunSchedule
-	row, err := a.machine.Schedule(w.key(name))
+	row, err := a.machine.Schedule(w.namespacedKey(name))
 	if err == nil {
 		c, err = a.runScheduleCommand(r.Context(), w, row, reason)
 	}
 	if err != nil {
-		if !a.knew(w, r, 0, "") {
-			return unknownSchedule(name, err)
+		if !a.alreadyRecorded(w, r, 0, "") {
+			return wrapScheduleNotFound(name, err)
 		}
 		c = &command.RunSchedule{Schedule: name} // not applied: the request has a recorded result
 	}
 	res, err := a.proposeSchedule(w, r, c)
 	if err != nil {
-		return unknownSchedule(name, err)
+		return wrapScheduleNotFound(name, err)
 	}
 	// A repeated request may have created a job although the schedule now starts runs, or the reverse.
 	if _, err := a.machine.WorkflowRun(r.Context(), res.Job); err == nil {
-		return a.replyBegun(w, r, res.Job, wait)
+		return a.writeStartedRun(w, r, res.Job, wait)
 	}
 	j, err := a.machine.Job(r.Context(), res.Job)
 	if err == nil && wait > 0 {
-		j, err = a.awaitEnd(r.Context(), res.Job, wait)
+		j, err = a.awaitJobEnd(r.Context(), res.Job, wait)
 	}
 	if err != nil {
-		return gone(&res, err)
+		return wrapDeletedSince(&res, err)
 	}
 	h := w.Header()
 	if prefer {
 		h.Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 	}
-	h.Set("Location", w.located("/v1/jobs/"+res.Job.String()))
-	return a.replyJob(r.Context(), w, http.StatusCreated, j)
+	h.Set("Location", w.namespacedURL("/v1/jobs/"+res.Job.String()))
+	return a.writeJob(r.Context(), w, http.StatusCreated, j)
 }
 
 func (a *API) pauseSchedule(w *response, r *http.Request, _ *query) error {
@@ -130,33 +130,33 @@ func (a *API) pauseSchedule(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.setPaused(w, r, &command.PauseSchedule{Paused: true, Reason: p.reason, Until: p.until})
+	return a.setSchedulePaused(w, r, &command.PauseSchedule{Paused: true, Reason: p.reason, Until: p.until})
 }
 
 // reason reads why somebody does something.
-func (d *decoder) reason(p path, value []byte) string {
-	text := d.text(p, value)
-	if len(text) > maxReason {
-		d.fail("out_of_range", p, "is %d bytes long; the limit is %d", len(text), maxReason)
+func (d *decoder) reason(p fieldPath, value []byte) string {
+	text := d.string(p, value)
+	if len(text) > maxReasonBytes {
+		d.fail("out_of_range", p, "is %d bytes long; the limit is %d", len(text), maxReasonBytes)
 	}
 	return text
 }
 
 func (a *API) resumeSchedule(w *response, r *http.Request, _ *query) error {
-	err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+	err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 	if err != nil {
 		return err
 	}
-	return a.setPaused(w, r, &command.PauseSchedule{})
+	return a.setSchedulePaused(w, r, &command.PauseSchedule{})
 }
 
-func (a *API) setPaused(w *response, r *http.Request, c *command.PauseSchedule) error {
-	name, err := a.change(w, r, func(name string, rev uint64) command.Command {
+func (a *API) setSchedulePaused(w *response, r *http.Request, c *command.PauseSchedule) error {
+	name, err := a.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
 		c.Name, c.Rev = name, rev
 		return c
 	})
 	if err != nil {
 		return err
 	}
-	return a.replySchedule(w, r, http.StatusOK, name)
+	return a.writeSchedule(w, r, http.StatusOK, name)
 }

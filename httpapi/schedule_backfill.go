@@ -14,10 +14,10 @@ import (
 
 // Backfill is the body of POST …/backfill.
 type Backfill struct {
-	From   momentText `json:"from" doc:"The first planned time that counts."`
-	To     momentText `json:"to,omitzero" doc:"Up to here, itself not included; now by default, and not later."`
-	Reason string     `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
-	DryRun bool       `json:"dry_run,omitempty" doc:"Only count."`
+	From   timestampSchema `json:"from" doc:"The first planned time that counts."`
+	To     timestampSchema `json:"to,omitzero" doc:"Up to here, itself not included; now by default, and not later."`
+	Reason string          `json:"reason,omitempty" doc:"Why, in a sentence." maxLength:"500"`
+	DryRun bool            `json:"dry_run,omitempty" doc:"Only count."`
 }
 
 // BackfillAnswer says what a backfill did.
@@ -48,17 +48,17 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 		return err
 	}
 	// The times are those of the definition that everybody knows of.
-	if err := a.caughtUp(r.Context()); err != nil {
+	if err := a.catchUp(r.Context()); err != nil {
 		return err
 	}
-	if done, err := a.backfilled(w, r, b); done || err != nil {
+	if done, err := a.replayBackfill(w, r, b); done || err != nil {
 		return err
 	}
-	row, err := a.machine.Schedule(w.key(name))
+	row, err := a.machine.Schedule(w.namespacedKey(name))
 	if err != nil {
-		return unknownSchedule(name, err)
+		return wrapScheduleNotFound(name, err)
 	}
-	rule, err := ruleOf(row)
+	rule, err := cronRule(row)
 	if err != nil {
 		return err
 	}
@@ -69,10 +69,10 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 	size := row.Template.Msgsize()
 	if c.Run != nil {
 		size = c.Run.Msgsize()
-	} else if defaults := a.defaultsOf(w.namespace, row.Template.Type); defaults != nil {
+	} else if defaults := a.typeDefaults(w.namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
-	times, err := plannedBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfill, max(1, maxBackfillBytes/size)), maxBackfillSearch)
+	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfill, max(1, maxBackfillBytes/size)), maxBackfillSearch)
 	if err != nil {
 		return err
 	}
@@ -84,17 +84,17 @@ func (a *API) backfill(w *response, r *http.Request, _ *query) error {
 		c.Times = times
 		res, err := a.proposeSchedule(w, r, c)
 		if err != nil {
-			return unknownSchedule(name, err)
+			return wrapScheduleNotFound(name, err)
 		}
 		ans.Jobs = res.Jobs
 	}
-	return a.reply(w, http.StatusOK, &ans)
+	return a.writeJSON(w, http.StatusOK, &ans)
 }
 
-// backfilled answers a request that was recorded before: what is planned in its range
+// replayBackfill answers a request that was recorded before: what is planned in its range
 // may be more by now.
-func (a *API) backfilled(w *response, r *http.Request, b *backfillRange) (bool, error) {
-	request, err := w.request(r)
+func (a *API) replayBackfill(w *response, r *http.Request, b *backfillRequest) (bool, error) {
+	request, err := w.dedupRequest(r)
 	if request == nil || err != nil || b.dryRun {
 		return false, err
 	}
@@ -105,7 +105,7 @@ func (a *API) backfilled(w *response, r *http.Request, b *backfillRange) (bool, 
 	if err != nil || !found {
 		return false, err
 	}
-	w.repeated()
+	w.markRepeated()
 	ans := BackfillAnswer{Count: len(res.Jobs), Jobs: res.Jobs}
 	for _, id := range res.Jobs {
 		j, err := a.machine.Job(r.Context(), id)
@@ -120,26 +120,26 @@ func (a *API) backfilled(w *response, r *http.Request, b *backfillRange) (bool, 
 		}
 		ans.Last = j.Tick
 	}
-	return true, a.reply(w, http.StatusOK, &ans)
+	return true, a.writeJSON(w, http.StatusOK, &ans)
 }
 
-// backfillRange is a decoded body.
-type backfillRange struct {
+// backfillRequest is a decoded body.
+type backfillRequest struct {
 	from, to job.Time
 	reason   string
 	dryRun   bool
 }
 
-func (a *API) readBackfill(w *response, r *http.Request) (*backfillRange, error) {
+func (a *API) readBackfill(w *response, r *http.Request) (*backfillRequest, error) {
 	now := job.TimeOf(time.Now())
-	b := &backfillRange{to: now}
+	b := &backfillRequest{to: now}
 	names := []string{"from", "to", "reason", "dry_run"}
-	err := a.object(w, r, maxSmall, false, names, func(d *decoder, p path, name string, value []byte) {
+	err := a.decodeBody(w, r, maxSmallBody, false, names, func(d *decoder, p fieldPath, name string, value []byte) {
 		switch name {
 		case "from":
-			b.from = d.moment(p, value)
+			b.from = d.timestamp(p, value)
 		case "to":
-			if b.to = d.moment(p, value); b.to > now {
+			if b.to = d.timestamp(p, value); b.to > now {
 				d.fail("invalid_value", p, "is in the future; what is planned then fires by itself")
 			}
 		case "reason":
@@ -152,17 +152,17 @@ func (a *API) readBackfill(w *response, r *http.Request) (*backfillRange, error)
 	case err != nil:
 		return nil, err
 	case b.from == 0:
-		return nil, invalidFields("missing_field", []job.FieldError{{Pointer: "/from", Detail: "is required: the first planned time that counts"}})
+		return nil, errInvalidFields("missing_field", []job.FieldError{{Pointer: "/from", Detail: "is required: the first planned time that counts"}})
 	case b.from >= b.to:
-		return nil, invalidFields("invalid_value", []job.FieldError{{Pointer: "/from", Detail: "must be before to, which is " + b.to.String()}})
+		return nil, errInvalidFields("invalid_value", []job.FieldError{{Pointer: "/from", Detail: "must be before to, which is " + b.to.String()}})
 	}
 	return b, nil
 }
 
-// plannedBetween returns the planned times from one moment up to another, itself not
+// ticksBetween returns the planned times from one moment up to another, itself not
 // included. More than most of them are refused.
 // The search stops when ctx is canceled or after timeout.
-func plannedBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, most int, timeout time.Duration) ([]job.Time, error) {
+func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, most int, timeout time.Duration) ([]job.Time, error) {
 	var times []job.Time
 	n := 0
 	var over job.Time // the first one too many
@@ -173,8 +173,8 @@ func plannedBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, mos
 		}
 		late := n > 0 && time.Since(start) >= timeout
 		if late && over == 0 {
-			return nil, &fault{
-				public: job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
+			return nil, &httpError{
+				cause: job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
 					WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t),
 				status: http.StatusUnprocessableEntity,
 			}
@@ -197,8 +197,8 @@ func plannedBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, mos
 	if partial {
 		count = "more than " + count
 	}
-	return nil, &fault{
-		public: job.Errorf(job.Invalid, "too_many_ticks", "there are %s planned times in this range; one backfill makes at most %d jobs of this schedule", count, most).
+	return nil, &httpError{
+		cause: job.Errorf(job.Invalid, "too_many_ticks", "there are %s planned times in this range; one backfill makes at most %d jobs of this schedule", count, most).
 			WithHint("divide the range: with \"to\": %q it has %d, and the next one begins there", over, most),
 		status: http.StatusUnprocessableEntity,
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/orrery-io/orrery/internal/cron"
 )
 
-func (r *reply) backfill() *BackfillAnswer {
+func (r *testResponse) backfill() *BackfillAnswer {
 	r.t.Helper()
 	ans := new(BackfillAnswer)
-	r.into(ans)
+	r.decode(ans)
 	return ans
 }
 
@@ -25,8 +25,8 @@ const everyHour = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z","overlap
 
 func TestBackfill(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.put("/v1/schedules/s", everyHour).want(201)
+	b := newTestAPI(t)
+	b.put("/v1/schedules/s", everyHour).wantStatus(201)
 	at := func(hour int) job.Time { return job.TimeOf(time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC)) }
 	body := func(from, to job.Time, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, to, more)
@@ -43,13 +43,13 @@ func TestBackfill(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.within(t)
+			b.inNamespace(t)
 			before := b.node.proposed()
-			dry := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"dry_run":true`)).want(200).backfill()
+			dry := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"dry_run":true`)).wantStatus(200).backfill()
 			if dry.Count != tt.want || !dry.DryRun || len(dry.Jobs) != 0 || b.node.proposed() != before {
 				t.Fatalf("%+v", dry)
 			}
-			got := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"reason":"again"`)).want(200).backfill()
+			got := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"reason":"again"`)).wantStatus(200).backfill()
 			if got.Count != tt.want || len(got.Jobs) != tt.want || got.DryRun || got.First != dry.First || got.Last != dry.Last {
 				t.Fatalf("%+v", got)
 			}
@@ -61,19 +61,19 @@ func TestBackfill(t *testing.T) {
 			}
 		})
 	}
-	list := b.get("/v1/schedules/s/ticks?limit=1&consistency=linearizable").want(200).ticks()
+	list := b.get("/v1/schedules/s/ticks?limit=1&consistency=linearizable").wantStatus(200).ticks()
 	if x := list.Ticks[0]; x.Action != job.TickBackfilled || x.Planned != at(4) || x.Through != at(5) || x.Count != 2 || x.Job == 0 || x.Reason != "again" || x.Late != 0 {
 		t.Errorf("%+v", x)
 	}
 	t.Run("repeated, it happens once", func(t *testing.T) {
-		first := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").want(200).backfill()
-		again := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").want(200).backfill()
+		first := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).backfill()
+		again := b.post("/v1/schedules/s/backfill", body(at(3), at(5), ""), "Orrery-Request-Id", "r").wantStatus(200).backfill()
 		if fmt.Sprint(first.Jobs) != fmt.Sprint(again.Jobs) {
 			t.Errorf("jobs %v, then %v", first.Jobs, again.Jobs)
 		}
 	})
 	t.Run("without an end it goes up to now", func(t *testing.T) {
-		got := b.post("/v1/schedules/s/backfill", fmt.Sprintf(`{"from":%q,"dry_run":true}`, now().Add(-10*job.Hour))).want(200).backfill()
+		got := b.post("/v1/schedules/s/backfill", fmt.Sprintf(`{"from":%q,"dry_run":true}`, now().Add(-10*job.Hour))).wantStatus(200).backfill()
 		if got.Count != 10 {
 			t.Errorf("%+v", got)
 		}
@@ -87,7 +87,7 @@ func TestBackfill(t *testing.T) {
 		"an unknown field":   {`{"from":"2020-01-01T00:00:00Z","until":"x"}`, "unknown_field", "/until"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b.within(t)
+			b.inNamespace(t)
 			if p := b.post("/v1/schedules/s/backfill", x.body).problem(400, x.code); p.Errors[0].Pointer != x.pointer {
 				t.Errorf("%+v", p)
 			}
@@ -96,10 +96,10 @@ func TestBackfill(t *testing.T) {
 	b.post("/v1/schedules/none/backfill", body(at(3), at(5), "")).problem(404, "schedule_not_found")
 }
 
-func TestBackfill_limits(t *testing.T) {
+func TestBackfillLimits(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.put("/v1/schedules/s", strings.Replace(everyHour, "1h", "1s", 1)).want(201)
+	b := newTestAPI(t)
+	b.put("/v1/schedules/s", strings.Replace(everyHour, "1h", "1s", 1)).wantStatus(201)
 	from := job.TimeOf(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
 	body := func(n int, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, from.Add(job.Duration(n)*job.Second), more)
@@ -111,30 +111,30 @@ func TestBackfill_limits(t *testing.T) {
 	if p := b.post("/v1/schedules/s/backfill", body(2_000_000, "")).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 100000 planned times") {
 		t.Errorf("%+v", p)
 	}
-	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfill, "")).want(200).backfill()
-	if got.Count != job.MaxBackfill || len(got.Jobs) != job.MaxBackfill || b.row("s").Open != job.MaxBackfill {
-		t.Errorf("count %d, %d jobs, %d open", got.Count, len(got.Jobs), b.row("s").Open)
+	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfill, "")).wantStatus(200).backfill()
+	if got.Count != job.MaxBackfill || len(got.Jobs) != job.MaxBackfill || b.storedSchedule("s").Open != job.MaxBackfill {
+		t.Errorf("count %d, %d jobs, %d open", got.Count, len(got.Jobs), b.storedSchedule("s").Open)
 	}
 	// Large payloads are copied into each job: fewer fit.
 	payload, err := json.Marshal(strings.Repeat("x", 1<<20-2))
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.put("/v1/schedules/s", fmt.Sprintf(`{"expressions":"@every 1s from 2020-01-01T00:00:00Z","template":{"type":"echo","payload":%s}}`, payload)).want(200)
+	b.put("/v1/schedules/s", fmt.Sprintf(`{"expressions":"@every 1s from 2020-01-01T00:00:00Z","template":{"type":"echo","payload":%s}}`, payload)).wantStatus(200)
 	if p := b.post("/v1/schedules/s/backfill", body(65, `,"dry_run":true`)).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "at most 15 jobs of this schedule") {
 		t.Errorf("%+v", p)
 	}
 }
 
-// TestBackfill_fits_one_request holds the largest command and its answer against what
+// TestBackfillFitsOneRequest holds the largest command and its answer against what
 // a follower can hand to the leader at once.
-func TestBackfill_fits_one_request(t *testing.T) {
+func TestBackfillFitsOneRequest(t *testing.T) {
 	t.Parallel()
 	times, ids := make([]job.Time, job.MaxBackfill), make([]job.ID, job.MaxBackfill)
 	for i := range times {
 		times[i], ids[i] = 253402300799999, 1<<62
 	}
-	item := command.Item{Command: &command.RunSchedule{Schedule: strings.Repeat("x", job.MaxName), Times: times, Reason: strings.Repeat("x", maxReason)}}
+	item := command.Item{Command: &command.RunSchedule{Schedule: strings.Repeat("x", job.MaxName), Times: times, Reason: strings.Repeat("x", maxReasonBytes)}}
 	res := command.Result{Jobs: ids}
 	if n, m := item.Size(), res.Msgsize(); n > 512<<10 || m > 512<<10 {
 		t.Errorf("the command has %d bytes, its result %d", n, m)
@@ -158,14 +158,14 @@ func TestBackfillSearchIsBounded(t *testing.T) {
 	from := job.TimeOf(time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC))
 	to := job.TimeOf(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
 	for timeout, want := range map[time.Duration]string{time.Minute: "more than 100000 planned times", 0: "takes longer than"} {
-		_, err := plannedBetween(t.Context(), rule, from, to, job.MaxBackfill, timeout)
+		_, err := ticksBetween(t.Context(), rule, from, to, job.MaxBackfill, timeout)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("timeout %s: got %v, want %q", timeout, err, want)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := plannedBetween(ctx, rule, from, to, job.MaxBackfill, time.Minute); !errors.Is(err, context.Canceled) {
+	if _, err := ticksBetween(ctx, rule, from, to, job.MaxBackfill, time.Minute); !errors.Is(err, context.Canceled) {
 		t.Errorf("after a disconnect: got %v", err)
 	}
 }

@@ -11,43 +11,43 @@ import (
 // ScheduleBody is what a user says of a schedule. It is read by decodeSchedule; the
 // struct is what the OpenAPI document says of it, and a test compares the two.
 type ScheduleBody struct {
-	Description string           `json:"description,omitempty" doc:"For people." maxLength:"1000"`
-	Expressions expressionsText  `json:"expressions" doc:"When it fires: cron with 5 or 6 fields, @daily and the like, @every 90s, @at 2027-01-31T08:00:00Z. A moment that several name counts once."`
-	Timezone    string           `json:"timezone,omitempty" doc:"The IANA name of the zone in which they are read." default:"UTC" example:"Europe/Berlin"`
-	Start       momentText       `json:"start,omitzero" doc:"Nothing is planned before."`
-	End         momentText       `json:"end,omitzero" doc:"Nothing is planned at this time or later."`
-	Exclude     []string         `json:"exclude,omitempty" doc:"Dates and weekly windows to leave out." maxItems:"200" example:"12-24..12-26"`
-	Jitter      durationText     `json:"jitter,omitzero" doc:"Each tick fires later by something below this that is always the same for the same tick; at most 24h."`
-	CatchUp     CatchUpBody      `json:"catch_up,omitzero" doc:"What becomes of ticks that could not fire in their time. A policy alone may be given as text."`
-	Overlap     string           `json:"overlap,omitempty" doc:"What a tick does while jobs of the schedule have not ended: make another one, make none, wait until they have (one tick waits), or cancel them and wait." enum:"allow,skip,queue_one,cancel_running" default:"allow"`
-	Template    ScheduleTemplate `json:"template,omitzero" doc:"The job that each tick makes: the fields of POST /v1/jobs but those that fix a moment or make two jobs one. It is required without workflow."`
-	Workflow    string           `json:"workflow,omitempty" doc:"The workflow of which each tick begins a run, instead of making a job."`
-	Input       job.JSON         `json:"input,omitempty" doc:"The input of these runs."`
-	Agent       string           `json:"agent,omitempty" doc:"Makes the schedule local: this agent keeps it on its disk, executes the ticks with or without a connection, and reports them afterwards. It can't be changed."`
+	Description string            `json:"description,omitempty" doc:"For people." maxLength:"1000"`
+	Expressions expressionsSchema `json:"expressions" doc:"When it fires: cron with 5 or 6 fields, @daily and the like, @every 90s, @at 2027-01-31T08:00:00Z. A moment that several name counts once."`
+	Timezone    string            `json:"timezone,omitempty" doc:"The IANA name of the zone in which they are read." default:"UTC" example:"Europe/Berlin"`
+	Start       timestampSchema   `json:"start,omitzero" doc:"Nothing is planned before."`
+	End         timestampSchema   `json:"end,omitzero" doc:"Nothing is planned at this time or later."`
+	Exclude     []string          `json:"exclude,omitempty" doc:"Dates and weekly windows to leave out." maxItems:"200" example:"12-24..12-26"`
+	Jitter      durationSchema    `json:"jitter,omitzero" doc:"Each tick fires later by something below this that is always the same for the same tick; at most 24h."`
+	CatchUp     CatchUpBody       `json:"catch_up,omitzero" doc:"What becomes of ticks that could not fire in their time. A policy alone may be given as text."`
+	Overlap     string            `json:"overlap,omitempty" doc:"What a tick does while jobs of the schedule have not ended: make another one, make none, wait until they have (one tick waits), or cancel them and wait." enum:"allow,skip,queue_one,cancel_running" default:"allow"`
+	Template    ScheduleTemplate  `json:"template,omitzero" doc:"The job that each tick makes: the fields of POST /v1/jobs but those that fix a moment or make two jobs one. It is required without workflow."`
+	Workflow    string            `json:"workflow,omitempty" doc:"The workflow of which each tick begins a run, instead of making a job."`
+	Input       job.JSON          `json:"input,omitempty" doc:"The input of these runs."`
+	Agent       string            `json:"agent,omitempty" doc:"Makes the schedule local: this agent keeps it on its disk, executes the ticks with or without a connection, and reports them afterwards. It can't be changed."`
 }
 
 // CatchUpBody is what the OpenAPI document says of job.CatchUp.
 type CatchUpBody struct {
-	Policy string       `json:"policy,omitempty" doc:"last fires the newest one of them, none only one that is at most a minute late, all each of them in order." enum:"last,none,all" default:"last"`
-	Window durationText `json:"window,omitzero" doc:"How late a tick may be and still fire; 24h by default."`
-	Max    int          `json:"max,omitempty" doc:"How many fire at once with all: the newest." minimum:"1" maximum:"1000" default:"100"`
+	Policy string         `json:"policy,omitempty" doc:"last fires the newest one of them, none only one that is at most a minute late, all each of them in order." enum:"last,none,all" default:"last"`
+	Window durationSchema `json:"window,omitzero" doc:"How late a tick may be and still fire; 24h by default."`
+	Max    int            `json:"max,omitempty" doc:"How many fire at once with all: the newest." minimum:"1" maximum:"1000" default:"100"`
 }
 
-// scheduleNames are the fields of a schedule that a user gives.
-func scheduleNames() []string {
+// scheduleFields are the fields of a schedule that a user gives.
+func scheduleFields() []string {
 	return []string{"description", "expressions", "timezone", "start", "end", "exclude", "jitter", "catch_up", "overlap", "template", "workflow", "input", "agent"}
 }
 
-// shownNames are fields that only answers have. Who sends back what was read is told
+// readOnlyScheduleFields are fields that only answers have. Who sends back what was read is told
 // so, instead of being asked whether a near name was meant.
-func shownNames() []string {
+func readOnlyScheduleFields() []string {
 	return []string{
 		"id", "namespace", "name", "revision", "created_at", "updated_at", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
 		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "state", "summary", "warnings", "agent_revision",
 	}
 }
 
-func catchUpNames() []string { return []string{"policy", "window", "max"} }
+func catchUpFields() []string { return []string{"policy", "window", "max"} }
 
 // decodeSchedule reads what a user says of a schedule. What it returns is checked
 // and complete, but for what only package cron can tell, and shares no memory with
@@ -57,64 +57,64 @@ func decodeSchedule(raw []byte) (*job.ScheduleSpec, error) {
 }
 
 // decodeScheduleWith does the same with fields besides, which it hands to set.
-func decodeScheduleWith(raw []byte, more []string, set func(d *decoder, p path, value []byte)) (*job.ScheduleSpec, error) {
+func decodeScheduleWith(raw []byte, more []string, set func(d *decoder, p fieldPath, value []byte)) (*job.ScheduleSpec, error) {
 	var d decoder
 	s := &job.ScheduleSpec{}
 	var inner error // what is wrong with the template
-	known := append(scheduleNames(), more...)
-	names := append(known, shownNames()...)
+	known := append(scheduleFields(), more...)
+	names := append(known, readOnlyScheduleFields()...)
 	has := false
-	d.object(path{}, raw, names, func(n int, value []byte) {
-		p := path{"", names[n]}
+	d.object(fieldPath{}, raw, names, func(n int, value []byte) {
+		p := fieldPath{"", names[n]}
 		switch {
 		case slices.Contains(more, names[n]):
 			set(&d, p, value)
 		case n >= len(known):
-			d.fail("read_only_field", p, "is not for you to set; leave it out%s", insteadOf(names[n]))
+			d.fail("read_only_field", p, "is not for you to set; leave it out%s", readOnlyFieldHint(names[n]))
 		case names[n] == "template":
 			has = true
 			s.Template, inner = decodeTemplate(p, value)
 		default:
-			scheduleField(&d, s, p, value)
+			decodeScheduleField(&d, s, p, value)
 		}
 	})
-	if !has && s.Workflow == "" && (len(d.fields) == 0 || d.fields[0].Pointer != "") {
-		d.fail("missing_field", path{"", "template"}, "is required: the job that each tick makes, such as {\"type\":\"report\"}")
+	if !has && s.Workflow == "" && (len(d.fieldErrors) == 0 || d.fieldErrors[0].Pointer != "") {
+		d.fail("missing_field", fieldPath{"", "template"}, "is required: the job that each tick makes, such as {\"type\":\"report\"}")
 	}
 	s.Normalize()
-	if err := merge(&d, inner); err != nil {
+	if err := mergeFieldErrors(&d, inner); err != nil {
 		return nil, err
 	}
-	if len(d.fields) == 0 {
+	if len(d.fieldErrors) == 0 {
 		for _, f := range s.Validate() {
-			d.add("invalid_value", f)
+			d.addError("invalid_value", f)
 		}
 	}
-	d.times(s)
+	d.checkScheduleTimes(s)
 	return s, d.err()
 }
 
-// times adds what is wrong with the times of a schedule, but for fields of which
+// checkScheduleTimes adds what is wrong with the times of a schedule, but for fields of which
 // something is known already.
-func (d *decoder) times(s *job.ScheduleSpec) {
-	_, err := ruleOf(&job.Schedule{ScheduleSpec: *s})
-	wrong, ok := err.(*fault) //nolint:errorlint // made by ruleOf, never wrapped
+func (d *decoder) checkScheduleTimes(s *job.ScheduleSpec) {
+	_, err := cronRule(&job.Schedule{ScheduleSpec: *s})
+	wrong, ok := err.(*httpError) //nolint:errorlint // made by cronRule, never wrapped
 	if !ok {
 		return
 	}
-	before := d.fields
+	before := d.fieldErrors
 	for _, f := range wrong.fields {
 		known := slices.ContainsFunc(before, func(b job.FieldError) bool {
 			return b.Pointer == f.Pointer || strings.HasPrefix(b.Pointer, f.Pointer+"/") || strings.HasPrefix(f.Pointer, b.Pointer+"/")
 		})
 		if !known {
-			d.add(wrong.public.Code, f)
+			d.addError(wrong.cause.Code, f)
 		}
 	}
 }
 
-// insteadOf says which request sets a field that is no part of the definition.
-func insteadOf(name string) string {
+// readOnlyFieldHint says which request sets a field that is no part of the definition.
+func readOnlyFieldHint(name string) string {
 	switch name {
 	case "paused", "pause_reason", "paused_until":
 		return ", and POST …/pause or …/resume"
@@ -124,74 +124,74 @@ func insteadOf(name string) string {
 	return ""
 }
 
-// merge takes over what is wrong with the template. What is not about its fields is
+// mergeFieldErrors takes over what is wrong with the template. What is not about its fields is
 // returned.
-func merge(d *decoder, inner error) error {
-	f, ok := inner.(*fault) //nolint:errorlint // made by the decoder, never wrapped
-	if !ok || f.public.Kind != job.Invalid {
+func mergeFieldErrors(d *decoder, inner error) error {
+	f, ok := inner.(*httpError) //nolint:errorlint // made by the decoder, never wrapped
+	if !ok || f.cause.Kind != job.Invalid {
 		return inner
 	}
 	for _, e := range f.fields {
-		d.add(f.public.Code, e)
+		d.addError(f.cause.Code, e)
 	}
 	return nil
 }
 
-func scheduleField(d *decoder, s *job.ScheduleSpec, p path, value []byte) {
+func decodeScheduleField(d *decoder, s *job.ScheduleSpec, p fieldPath, value []byte) {
 	switch p.name {
 	case "description":
-		s.Description = d.text(p, value)
+		s.Description = d.string(p, value)
 	case "expressions":
 		if value[0] == '"' {
-			s.Expressions = []string{d.text(p, value)}
+			s.Expressions = []string{d.string(p, value)}
 			return
 		}
-		s.Expressions = d.texts(p, value, job.MaxExpressions)
+		s.Expressions = d.strings(p, value, job.MaxExpressions)
 	case "timezone":
-		s.Timezone = d.text(p, value)
+		s.Timezone = d.string(p, value)
 	case "start":
-		s.Start = d.moment(p, value)
+		s.Start = d.timestamp(p, value)
 	case "end":
-		s.End = d.moment(p, value)
+		s.End = d.timestamp(p, value)
 	case "exclude":
-		s.Exclude = d.texts(p, value, job.MaxExclusions)
+		s.Exclude = d.strings(p, value, job.MaxExclusions)
 	case "jitter":
 		s.Jitter = d.duration(p, value, true)
 	case "catch_up":
 		s.CatchUp = decodeCatchUp(d, p, value)
 	case "overlap":
-		d.parse(p, value, &s.Overlap)
+		d.unmarshalText(p, value, &s.Overlap)
 	case "workflow":
-		s.Workflow = d.text(p, value)
+		s.Workflow = d.string(p, value)
 	case "agent":
-		s.Agent = d.text(p, value)
+		s.Agent = d.string(p, value)
 	case "input":
 		s.Input = slices.Clone(job.JSON(value))
 	}
 }
 
-func decodeCatchUp(d *decoder, p path, raw []byte) (c job.CatchUp) {
+func decodeCatchUp(d *decoder, p fieldPath, raw []byte) (c job.CatchUp) {
 	if raw[0] == '"' {
-		d.parse(p, raw, &c.Policy)
+		d.unmarshalText(p, raw, &c.Policy)
 		return c
 	}
-	names, parent := catchUpNames(), p.String()
+	names, parent := catchUpFields(), p.String()
 	d.object(p, raw, names, func(n int, value []byte) {
-		at := path{parent, names[n]}
+		at := fieldPath{parent, names[n]}
 		switch names[n] {
 		case "policy":
-			d.parse(at, value, &c.Policy)
+			d.unmarshalText(at, value, &c.Policy)
 		case "window":
 			c.Window = d.duration(at, value, false)
 		case "max":
-			c.Max = int(d.number(at, value, 1, job.MaxCatchUp))
+			c.Max = int(d.integer(at, value, 1, job.MaxCatchUp))
 		}
 	})
 	return c
 }
 
 // decodeTemplate reads the job of each tick, with the decoder of submissions.
-func decodeTemplate(p path, raw []byte) (job.Template, error) {
+func decodeTemplate(p fieldPath, raw []byte) (job.Template, error) {
 	s, err := decodeSubmission(p, raw)
 	if err != nil {
 		return job.Template{}, err
@@ -201,10 +201,10 @@ func decodeTemplate(p path, raw []byte) (job.Template, error) {
 
 // readSchedule reads a body of that kind.
 func (a *API) readSchedule(w *response, r *http.Request) (*job.ScheduleSpec, error) {
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	b, err := a.read(w, r, maxSubmission)
+	b, err := a.readBody(w, r, maxSubmissionBody)
 	if err != nil {
 		return nil, err
 	}

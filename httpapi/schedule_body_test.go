@@ -25,28 +25,28 @@ func fieldNames(t reflect.Type) (names []string) {
 	return names
 }
 
-// TestSchedule_fields compares what the decoder reads with what the OpenAPI document
+// TestScheduleFields compares what the decoder reads with what the OpenAPI document
 // says, and with what answers have.
-func TestSchedule_fields(t *testing.T) {
+func TestScheduleFields(t *testing.T) {
 	t.Parallel()
-	if got := fieldNames(typeOf[ScheduleBody]()); !slices.Equal(got, scheduleNames()) {
-		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, scheduleNames())
+	if got := fieldNames(typeOf[ScheduleBody]()); !slices.Equal(got, scheduleFields()) {
+		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, scheduleFields())
 	}
-	if got := fieldNames(typeOf[CatchUpBody]()); !slices.Equal(got, catchUpNames()) {
-		t.Errorf("CatchUpBody has %q, the decoder reads %q", got, catchUpNames())
+	if got := fieldNames(typeOf[CatchUpBody]()); !slices.Equal(got, catchUpFields()) {
+		t.Errorf("CatchUpBody has %q, the decoder reads %q", got, catchUpFields())
 	}
 	shown := fieldNames(typeOf[Schedule]())
-	for _, name := range append(scheduleNames(), shownNames()...) {
+	for _, name := range append(scheduleFields(), readOnlyScheduleFields()...) {
 		if !slices.Contains(shown, name) {
 			t.Errorf("no answer has %s", name)
 		}
 	}
 	for _, name := range shown {
-		if !slices.Contains(append(scheduleNames(), shownNames()...), name) {
+		if !slices.Contains(append(scheduleFields(), readOnlyScheduleFields()...), name) {
 			t.Errorf("the decoder does not know %s, which answers have", name)
 		}
 	}
-	body, fields := fieldNames(typeOf[Preview]()), append(scheduleNames(), previewFields()...)
+	body, fields := fieldNames(typeOf[Preview]()), append(scheduleFields(), previewFields()...)
 	if !slices.Equal(body, fields) {
 		t.Errorf("Preview has %q, the decoder reads %q", body, fields)
 	}
@@ -54,7 +54,7 @@ func TestSchedule_fields(t *testing.T) {
 
 func FuzzDecodeSchedule(f *testing.F) {
 	for _, s := range []string{
-		nightly, everyHour, `{}`, `[]`, `{"expressions":["H H L * ?","@every 90s"],"exclude":["12-24..12-26","SAT,SUN"],"catch_up":"all","template":{"type":"a"}}`,
+		nightlySchedule, everyHour, `{}`, `[]`, `{"expressions":["H H L * ?","@every 90s"],"exclude":["12-24..12-26","SAT,SUN"],"catch_up":"all","template":{"type":"a"}}`,
 		`{"expressions":"0 0 30 2 *","timezone":"x","start":"2027-01-01T00:00:00Z","template":{"type":"a","retry":{"backoff":"list","delays":["1s"]}}}`,
 		`{"expressions":"ä ö ü","template":{"payload":{"a":"\u0000"}},"id":1}`,
 	} {
@@ -66,7 +66,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 		}
 		spec, err := decodeSchedule(raw)
 		if err != nil {
-			p, ok := problemOf(err)
+			p, ok := publicProblem(err)
 			if !ok || p.Status >= 500 || len(p.Errors) == 0 {
 				t.Fatalf("%q: %v", raw, err)
 			}
@@ -78,14 +78,14 @@ func FuzzDecodeSchedule(f *testing.F) {
 			return
 		}
 		// What was taken can be recorded, and comes back from its own document.
-		if _, err := setCommand("s", nil, spec, 1_800_000_000_000); err != nil {
+		if _, err := newSetScheduleCommand("s", nil, spec, 1_800_000_000_000); err != nil {
 			t.Fatalf("%q: %v", raw, err)
 		}
 		var b bytes.Buffer
-		if err := encode(&b, spec); err != nil {
+		if err := encodeJSON(&b, spec); err != nil {
 			t.Fatal(err)
 		}
-		again, err := decodeSchedule(job.JSON(b.Bytes()).MergePatch(withoutUnsaid(spec.Template.Omitted)))
+		again, err := decodeSchedule(job.JSON(b.Bytes()).MergePatch(clearInheritedPatch(spec.Template.Omitted)))
 		if err != nil {
 			t.Fatalf("%q: %v", b.Bytes(), err)
 		}
@@ -93,8 +93,8 @@ func FuzzDecodeSchedule(f *testing.F) {
 		if !spec.Equal(again) {
 			t.Fatalf("%q comes back as %q", raw, b.Bytes())
 		}
-		if checkJSON("the body", patch) == nil && checkPatch(patch) == nil {
-			if _, err := patched(spec, patch); err != nil && job.KindOf(err) != job.Invalid && job.KindOf(err) != job.TooLarge {
+		if checkJSON("the body", patch) == nil && checkSchedulePatch(patch) == nil {
+			if _, err := applySchedulePatch(spec, patch); err != nil && job.KindOf(err) != job.Invalid && job.KindOf(err) != job.TooLarge {
 				t.Fatalf("%q: %v", patch, err)
 			}
 		}
@@ -131,14 +131,14 @@ func TestNameCursor(t *testing.T) {
 
 // BenchmarkListSchedules is a page of 10,000 schedules, first and in the middle.
 func BenchmarkListSchedules(b *testing.B) {
-	t := setup(b)
+	t := newTestAPI(b)
 	for i := range 10_000 {
 		spec := job.ScheduleSpec{
 			Expressions: []string{fmt.Sprintf("%d %d * * MON-FRI", i%60, i/60%24)}, Timezone: "Europe/Berlin",
 			Template: job.Template{Spec: job.Spec{Type: "report", Payload: job.JSON(`{"a":1}`)}},
 		}
 		spec.Normalize()
-		c, err := setCommand(fmt.Sprintf("s%05d", i), nil, &spec, 1_800_000_000_000)
+		c, err := newSetScheduleCommand(fmt.Sprintf("s%05d", i), nil, &spec, 1_800_000_000_000)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -13,7 +13,7 @@ const (
 	workflowSchedule = `{"expressions":"@daily","overlap":"queue_one","workflow":"w"}`
 )
 
-func (b *testBundle) scheduleRow(name string) *job.Schedule {
+func (b *testAPI) scheduleRow(name string) *job.Schedule {
 	b.t.Helper()
 	row, err := b.machine.Schedule(job.Key(name))
 	if err != nil {
@@ -34,11 +34,11 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 		{"new input", workflowSchedule, `{"expressions":"@daily","overlap":"queue_one","workflow":"w","input":{"n":2}}`, `{"n":2}`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t)
-			b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).want(201)
-			b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).want(201)
-			open := b.post("/v1/schedules/s/run", "").want(201).job().ID
-			b.send(http.MethodPut, "/v1/schedules/s", tt.before).want(200)
+			b := newTestAPI(t)
+			b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).wantStatus(201)
+			b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
+			open := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
+			b.send(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
 			row := b.scheduleRow("s")
 			run, err := b.scheduledRun(t.Context(), "", &row.ScheduleSpec)
 			if err != nil {
@@ -46,7 +46,7 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 			}
 			b.propose(&command.Tick{Schedule: "s", Rev: row.Rev, Planned: row.Cursor + 1, Action: job.TickQueued, Run: run})
 
-			b.send(http.MethodPut, "/v1/schedules/s", tt.after).want(200)
+			b.send(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
 			b.propose(&command.Cancel{Job: open})
 
 			created := b.scheduleRow("s").OpenJobs
@@ -66,12 +66,12 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 
 func TestRepeatedRunNowAfterScheduleEdit(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).want(201)
-	b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).want(201)
-	first := b.post("/v1/schedules/s/run", "", requestHeader, "r1").want(201).job()
-	b.send(http.MethodPut, "/v1/schedules/s", workflowSchedule).want(200)
-	if again := b.post("/v1/schedules/s/run", "", requestHeader, "r1").want(201).job(); again.ID != first.ID {
+	b := newTestAPI(t)
+	b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
+	b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
+	first := b.post("/v1/schedules/s/run", "", requestIDHeader, "r1").wantStatus(201).job()
+	b.send(http.MethodPut, "/v1/schedules/s", workflowSchedule).wantStatus(200)
+	if again := b.post("/v1/schedules/s/run", "", requestIDHeader, "r1").wantStatus(201).job(); again.ID != first.ID {
 		t.Errorf("got job %d, want %d", again.ID, first.ID)
 	}
 }

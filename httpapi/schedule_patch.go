@@ -9,14 +9,14 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// typeMergePatch is RFC 7396.
-const typeMergePatch = "application/merge-patch+json"
+// mediaMergePatch is RFC 7396.
+const mediaMergePatch = "application/merge-patch+json"
 
-// schedulePatch is what the OpenAPI document says of the body of PATCH.
-type schedulePatch struct{}
+// schedulePatchSchema is what the OpenAPI document says of the body of PATCH.
+type schedulePatchSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (schedulePatch) Schema(huma.Registry) *huma.Schema {
+func (schedulePatchSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{
 		Type:        huma.TypeObject,
 		Description: "A JSON merge patch on a ScheduleBody: fields that are named are changed, null takes one away, lists are replaced as a whole.",
@@ -25,10 +25,10 @@ func (schedulePatch) Schema(huma.Registry) *huma.Schema {
 }
 
 func (a *API) patchSchedule(w *response, r *http.Request, _ *query) error {
-	if _, err := contentType(r, typeMergePatch, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaMergePatch, mediaJSON); err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxSubmission)
+	b, err := a.readBody(w, r, maxSubmissionBody)
 	if err != nil {
 		return err
 	}
@@ -37,44 +37,44 @@ func (a *API) patchSchedule(w *response, r *http.Request, _ *query) error {
 	if f := checkJSON("the body", patch); f != nil {
 		return f
 	}
-	if err := checkPatch(patch); err != nil {
+	if err := checkSchedulePatch(patch); err != nil {
 		return err
 	}
 	name := r.PathValue("name")
 	return a.setSchedule(w, r, func(old *job.Schedule) (*job.ScheduleSpec, error) {
 		if old == nil {
-			if err := a.caughtUp(r.Context()); err != nil {
+			if err := a.catchUp(r.Context()); err != nil {
 				return nil, err
 			}
-			if old, err = a.machine.Schedule(w.key(name)); err != nil {
-				return nil, unknownSchedule(name, err)
+			if old, err = a.machine.Schedule(w.namespacedKey(name)); err != nil {
+				return nil, wrapScheduleNotFound(name, err)
 			}
 		}
 		// Patching copies the whole schedule several times, however small the patch is.
-		if size := old.Msgsize(); size > freeBody && !w.growBody(int64(2*len(patch)+6*size)) {
+		if size := old.Msgsize(); size > unmeteredBodyBytes && !w.reserveBody(int64(2*len(patch)+6*size)) {
 			return nil, errNoMemory
 		}
-		return patched(&old.ScheduleSpec, patch)
+		return applySchedulePatch(&old.ScheduleSpec, patch)
 	})
 }
 
-// checkPatch refuses names that no schedule has: a null for one of them would go
+// checkSchedulePatch refuses names that no schedule has: a null for one of them would go
 // unnoticed otherwise.
-func checkPatch(patch []byte) error {
+func checkSchedulePatch(patch []byte) error {
 	var d decoder
-	top := scheduleNames()
+	top := scheduleFields()
 	none := func(int, []byte) {}
-	d.object(path{}, patch, append(top, shownNames()...), func(n int, value []byte) {
+	d.object(fieldPath{}, patch, append(top, readOnlyScheduleFields()...), func(n int, value []byte) {
 		if n >= len(top) || value[0] != '{' {
 			return // decodeSchedule says what is wrong with it
 		}
 		switch top[n] {
 		case "catch_up":
-			d.object(path{"", "catch_up"}, value, catchUpNames(), none)
+			d.object(fieldPath{"", "catch_up"}, value, catchUpFields(), none)
 		case "template":
-			d.object(path{"", "template"}, value, submissionNames, func(n int, value []byte) {
-				if names := nestedNames(submissionNames[n]); names != nil && value[0] == '{' {
-					d.object(path{"/template", submissionNames[n]}, value, names, none)
+			d.object(fieldPath{"", "template"}, value, submissionNames, func(n int, value []byte) {
+				if names := nestedFields(submissionNames[n]); names != nil && value[0] == '{' {
+					d.object(fieldPath{"/template", submissionNames[n]}, value, names, none)
 				}
 			})
 		}
@@ -82,13 +82,13 @@ func checkPatch(patch []byte) error {
 	return d.err()
 }
 
-// patched applies a merge patch to a definition.
-func patched(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec, error) {
+// applySchedulePatch applies a merge patch to a definition.
+func applySchedulePatch(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec, error) {
 	var b bytes.Buffer
-	if err := encode(&b, old); err != nil {
+	if err := encodeJSON(&b, old); err != nil {
 		return nil, err
 	}
-	said := job.JSON(b.Bytes()).MergePatch(withoutUnsaid(old.Template.Omitted))
+	said := job.JSON(b.Bytes()).MergePatch(clearInheritedPatch(old.Template.Omitted))
 	spec, err := decodeSchedule(said.MergePatch(patch))
 	if err != nil {
 		return nil, err
@@ -99,14 +99,14 @@ func patched(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec, error) {
 	return spec, nil
 }
 
-// withoutUnsaid is a patch that takes away what a template leaves to its type.
-func withoutUnsaid(fields job.FieldSet) []byte {
+// clearInheritedPatch is a patch that takes away what a template leaves to its type.
+func clearInheritedPatch(fields job.FieldSet) []byte {
 	if fields == 0 {
 		return []byte("{}")
 	}
 	patch := []byte(`{"template":{`)
-	for _, f := range typed {
-		if f.typed&fields != 0 {
+	for _, f := range typeDefaultFields {
+		if f.typeDefault&fields != 0 {
 			patch = append(patch, `"`+f.Name+`":null,`...)
 		}
 	}

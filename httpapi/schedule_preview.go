@@ -10,9 +10,9 @@ import (
 // Preview is the body of POST /v1/schedules/preview.
 type Preview struct {
 	ScheduleBody
-	Name string     `json:"name,omitempty" doc:"What it will be called: hashed expressions and jitter depend on it." maxLength:"200"`
-	N    int        `json:"n,omitempty" doc:"How many planned times at most." minimum:"1" maximum:"1000" default:"10"`
-	From momentText `json:"from,omitzero" doc:"Begin at this time instead of now."`
+	Name string          `json:"name,omitempty" doc:"What it will be called: hashed expressions and jitter depend on it." maxLength:"200"`
+	N    int             `json:"n,omitempty" doc:"How many planned times at most." minimum:"1" maximum:"1000" default:"10"`
+	From timestampSchema `json:"from,omitzero" doc:"Begin at this time instead of now."`
 }
 
 // PreviewAnswer says what a schedule would do.
@@ -27,10 +27,10 @@ type PreviewAnswer struct {
 func previewFields() []string { return []string{"name", "n", "from"} }
 
 func (a *API) previewSchedule(w *response, r *http.Request, _ *query) error {
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxSubmission)
+	b, err := a.readBody(w, r, maxSubmissionBody)
 	if err != nil {
 		return err
 	}
@@ -47,11 +47,11 @@ func (a *API) previewSchedule(w *response, r *http.Request, _ *query) error {
 	}
 	now := job.TimeOf(time.Now())
 	anchor := now - now%job.Time(job.Second)
-	if row, err := a.machine.Schedule(w.key(p.name)); err == nil {
+	if row, err := a.machine.Schedule(w.namespacedKey(p.name)); err == nil {
 		anchor = row.IntervalAnchor // what PUT would keep
 	}
 	preview := &job.Schedule{Namespace: w.namespace, Name: p.name, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
-	rule, err := ruleOf(preview)
+	rule, err := cronRule(preview)
 	if err != nil {
 		return err
 	}
@@ -59,38 +59,38 @@ func (a *API) previewSchedule(w *response, r *http.Request, _ *query) error {
 	if p.from != 0 {
 		after = p.from - 1 // a tick at this very time counts
 	}
-	ans := PreviewAnswer{Summary: rule.Describe(), Plain: rule.Expressions(), Warnings: a.warnings(rule, preview, now)}
+	ans := PreviewAnswer{Summary: rule.Describe(), Plain: rule.Expressions(), Warnings: a.scheduleWarnings(rule, preview, now)}
 	if ans.Warnings == nil {
 		ans.Warnings = []string{}
 	}
-	if ans.Next, err = planned(rule, preview.Key(), p.spec, after.Time(), p.n, maxPlannedSearch); err != nil {
+	if ans.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.n, maxPlannedSearch); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, &ans)
+	return a.writeJSON(w, http.StatusOK, &ans)
 }
 
-// preview is a decoded body.
-type preview struct {
+// previewRequest is a decoded body.
+type previewRequest struct {
 	spec *job.ScheduleSpec
 	name string
 	n    int
 	from job.Time
 }
 
-func decodePreview(raw []byte) (*preview, error) {
-	p := &preview{n: 10}
+func decodePreview(raw []byte) (*previewRequest, error) {
+	p := &previewRequest{n: 10}
 	var err error
-	p.spec, err = decodeScheduleWith(raw, previewFields(), func(d *decoder, at path, value []byte) {
+	p.spec, err = decodeScheduleWith(raw, previewFields(), func(d *decoder, at fieldPath, value []byte) {
 		switch at.name {
 		case "name":
-			p.name = d.text(at, value)
+			p.name = d.string(at, value)
 			if detail := job.ValidateName(p.name); detail != "" && value[0] == '"' {
 				d.fail("invalid_value", at, "%s", detail)
 			}
 		case "n":
-			p.n = int(d.number(at, value, 1, maxNext))
+			p.n = int(d.integer(at, value, 1, maxNextTicks))
 		case "from":
-			p.from = d.moment(at, value)
+			p.from = d.timestamp(at, value)
 		}
 	})
 	return p, err

@@ -13,11 +13,11 @@ import (
 
 func TestPreviewSchedule(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	preview := func(body string) *PreviewAnswer {
 		t.Helper()
 		ans := new(PreviewAnswer)
-		b.post("/v1/schedules/preview", body).want(200).into(ans)
+		b.post("/v1/schedules/preview", body).wantStatus(200).decode(ans)
 		return ans
 	}
 	got := preview(`{"expressions":["30 2 * * *"],"timezone":"Europe/Berlin","template":{"type":"x"},"n":2,"from":"2027-03-27T01:30:00Z"}`)
@@ -41,9 +41,9 @@ func TestPreviewSchedule(t *testing.T) {
 	if one.Plain[0] == two.Plain[0] || strings.Contains(one.Plain[0], "H") || one.Next[0].FiresAt < one.Next[0].PlannedAt {
 		t.Errorf("%+v, %+v", one, two)
 	}
-	b.put("/v1/schedules/one", `{"expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`).want(201)
+	b.put("/v1/schedules/one", `{"expressions":"H H * * *","jitter":"1h","template":{"type":"x"}}`).wantStatus(201)
 	next := new(NextTicks)
-	b.get("/v1/schedules/one/next").want(200).into(next)
+	b.get("/v1/schedules/one/next").wantStatus(200).decode(next)
 	if fmt.Sprint(next.Next) != fmt.Sprint(one.Next) {
 		t.Errorf("planned is\n%v, previewed was\n%v", next.Next, one.Next)
 	}
@@ -68,12 +68,12 @@ func TestPreviewSchedule(t *testing.T) {
 
 func TestNextTicks(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.put("/v1/schedules/s", strings.Replace(everyHour, `"overlap"`, `"jitter":"10m","overlap"`, 1)).want(201)
+	b := newTestAPI(t)
+	b.put("/v1/schedules/s", strings.Replace(everyHour, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
 	next := func(query string) *NextTicks {
 		t.Helper()
 		list := new(NextTicks)
-		b.get("/v1/schedules/s/next" + query).want(200).into(list)
+		b.get("/v1/schedules/s/next" + query).wantStatus(200).decode(list)
 		return list
 	}
 	first := func(query string) string {
@@ -99,11 +99,11 @@ func TestNextTicks(t *testing.T) {
 	if got := next("?from=24h&n=1").Next[0].PlannedAt; got < now().Add(23*job.Hour) {
 		t.Errorf("from tomorrow on: %s", got)
 	}
-	b.post("/v1/schedules/s/pause", `{"for":"30d"}`).want(200)
+	b.post("/v1/schedules/s/pause", `{"for":"30d"}`).wantStatus(200)
 	if list = next("?n=1"); !list.Paused || list.Next[0].PlannedAt <= list.PausedUntil || list.PausedUntil == 0 {
 		t.Errorf("%+v", list)
 	}
-	b.post("/v1/schedules/s/pause", "").want(200)
+	b.post("/v1/schedules/s/pause", "").wantStatus(200)
 	if list = next("?n=1"); !list.Paused || len(list.Next) != 1 || list.PausedUntil != 0 {
 		t.Errorf("%+v", list)
 	}

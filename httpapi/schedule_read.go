@@ -41,46 +41,46 @@ func (a *API) scheduleReadRoutes() []route {
 	notFound := []int{http.StatusNotFound}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/schedules", id: "listSchedules", tag: "schedules", permission: access.View,
+			method: http.MethodGet, path: "/v1/schedules", operationID: "listSchedules", tag: "schedules", permission: access.View,
 			summary: "List schedules, by name",
 			doc:     "All parameters of the filter must fit; values of one parameter, divided by commas, are alternatives.",
 			params: slices.Concat([]param{
-				{name: "state", kind: "list", doc: "Only schedules in one of these states.", values: scheduleStates(), example: "active,paused"},
+				{name: "state", kind: "list", doc: "Only schedules in one of these states.", enum: scheduleStates(), example: "active,paused"},
 				{name: "prefix", kind: "string", doc: "Only schedules whose name begins so."},
 				{name: "text", kind: "string", doc: "Only schedules in whose name, description or type of job this text occurs."},
 				{name: "type", kind: "list", doc: "Only schedules that make jobs of one of these types."},
 				{name: "queue", kind: "list", doc: "Only schedules that make jobs in one of these queues."},
 				{name: "tag", kind: "list", doc: "Only schedules whose jobs have all of these tags."},
-			}, pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[ScheduleList]()}},
-			curl:    `"$ORRERY/v1/schedules?state=paused"`,
-			handle:  a.listSchedules,
+			}, pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[ScheduleList]()}},
+			curl:      `"$ORRERY/v1/schedules?state=paused"`,
+			handle:    a.listSchedules,
 		},
 		{
-			method: http.MethodGet, path: "/v1/schedules/{name}", id: "getSchedule", tag: "schedules", permission: access.View,
-			summary: "Get a schedule",
-			params:  append(readParams(), unlessParam()),
-			answers: append(oneSchedule("The schedule. ETag begins with its revision."), notModified()), refusals: notFound,
+			method: http.MethodGet, path: "/v1/schedules/{name}", operationID: "getSchedule", tag: "schedules", permission: access.View,
+			summary:   "Get a schedule",
+			params:    append(consistencyParams(), ifNoneMatchParam()),
+			responses: append(scheduleResponses("The schedule. ETag begins with its revision."), notModifiedResponse()), errorStatuses: notFound,
 			curl:   `$ORRERY/v1/schedules/nightly`,
 			handle: a.getSchedule,
 		},
 		{
-			method: http.MethodGet, path: "/v1/schedules/{name}/next", id: "getNextTicks", tag: "schedules", permission: access.View,
+			method: http.MethodGet, path: "/v1/schedules/{name}/next", operationID: "getNextTicks", tag: "schedules", permission: access.View,
 			summary: "See when a schedule fires next",
 			params: slices.Concat([]param{
-				{name: "n", kind: "integer", def: 10, doc: "How many planned times at most, 1 to 1000."},
+				{name: "n", kind: "integer", defaultValue: 10, doc: "How many planned times at most, 1 to 1000."},
 				{name: "from", kind: "moment", doc: "Begin at this time instead of now; a duration such as 24h counts from now on.", example: "2027-03-27T00:00:00Z"},
-			}, readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "The planned times.", body: typeOf[NextTicks]()}}, refusals: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
+			}, consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "The planned times.", body: typeOf[NextTicks]()}}, errorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
 			curl:   `"$ORRERY/v1/schedules/nightly/next?n=3"`,
 			handle: a.getNextTicks,
 		},
 		{
-			method: http.MethodGet, path: "/v1/schedules/{name}/ticks", id: "listTicks", tag: "schedules", permission: access.View,
-			summary: "See what the ticks of a schedule did and why, newest first",
-			doc:     "The newest 200 entries are kept. Ticks in a row that came to the same are one entry.",
-			params:  slices.Concat(pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[TickList]()}}, refusals: notFound,
+			method: http.MethodGet, path: "/v1/schedules/{name}/ticks", operationID: "listTicks", tag: "schedules", permission: access.View,
+			summary:   "See what the ticks of a schedule did and why, newest first",
+			doc:       "The newest 200 entries are kept. Ticks in a row that came to the same are one entry.",
+			params:    slices.Concat(pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[TickList]()}}, errorStatuses: notFound,
 			curl:   `"$ORRERY/v1/schedules/nightly/ticks?limit=10"`,
 			handle: a.listTicks,
 		},
@@ -92,16 +92,16 @@ func (a *API) getSchedule(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	if _, err := a.scheduleNow(r.Context(), w, name); err != nil {
+	if _, err := a.findSchedule(r.Context(), w, name); err != nil {
 		return err
 	}
-	return a.replySchedule(w, r, http.StatusOK, name)
+	return a.writeSchedule(w, r, http.StatusOK, name)
 }
 
 // scheduleFilter selects schedules. The zero filter selects all.
@@ -114,17 +114,17 @@ type scheduleFilter struct {
 func (q *query) scheduleFilter() (f scheduleFilter) {
 	for _, s := range q.list("state") {
 		if !slices.Contains(scheduleStates(), s) {
-			q.fail("invalid_value", "state", "%s", wordText(&job.EnumError{Value: s, Description: "a state of a schedule", Known: scheduleStates()}))
+			q.fail("invalid_value", "state", "%s", errorWithSuggestion(&job.EnumError{Value: s, Description: "a state of a schedule", Known: scheduleStates()}))
 		}
 		f.states = append(f.states, s)
 	}
-	f.prefix = q.value("prefix", job.MaxName)
-	f.text = strings.ToLower(q.value("text", maxText))
+	f.prefix = q.nonEmptyString("prefix", job.MaxName)
+	f.text = strings.ToLower(q.nonEmptyString("text", maxSearchText))
 	f.types, f.queues, f.tags = q.names("type"), q.names("queue"), q.list("tag")
 	return f
 }
 
-func (f *scheduleFilter) keeps(s *job.Schedule) bool {
+func (f *scheduleFilter) matches(s *job.Schedule) bool {
 	t := &s.Template
 	any := func(list []string, v string) bool { return len(list) == 0 || slices.Contains(list, v) }
 	for _, tag := range f.tags {
@@ -142,39 +142,39 @@ func (f *scheduleFilter) keeps(s *job.Schedule) bool {
 var emptyScheduleSize = new(job.Schedule).Msgsize()
 
 func (a *API) listSchedules(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
 	f := q.scheduleFilter()
-	limit, scope := int(q.number("limit", 50, 1, maxPage)), q.scope("schedules")
+	limit, scope := int(q.integer("limit", 50, 1, maxPageSize)), q.cursorScope("schedules")
 	after := ""
-	if text, ok := q.text("cursor"); ok {
+	if text, ok := q.string("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
 			q.badCursor()
 		}
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list := ScheduleList{Schedules: []*Schedule{}}
 	now, size := job.TimeOf(time.Now()), 0
-	for row := range a.machine.SchedulesFrom(w.key(after)) {
+	for row := range a.machine.SchedulesFrom(w.namespacedKey(after)) {
 		if row.Namespace != w.namespace {
 			break
 		}
-		if row.Name == after || !f.keeps(row) {
+		if row.Name == after || !f.matches(row) {
 			continue
 		}
 		if n := len(list.Schedules); n == limit || size >= maxPageBytes {
 			list.NextCursor = encodeNameCursor(list.Schedules[n-1].Name, scope)
-			link(w, r, list.NextCursor)
+			setNextLink(w, r, list.NextCursor)
 			break
 		}
-		shown := a.show(row, now, false)
+		shown := a.scheduleView(row, now, false)
 		list.Schedules = append(list.Schedules, shown)
 		size += 1024 + shown.Msgsize() - emptyScheduleSize
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 // badCursor notes that a cursor belongs elsewhere.
@@ -182,8 +182,8 @@ func (q *query) badCursor() {
 	q.fail("invalid_cursor", "cursor", "is not a cursor of this list with these parameters; leave it out to begin at the top")
 }
 
-// maxNext bounds how many planned times one answer lists.
-const maxNext = 1000
+// maxNextTicks bounds how many planned times one answer lists.
+const maxNextTicks = 1000
 
 func (a *API) getNextTicks(w *response, r *http.Request, q *query) error {
 	name, err := pathName(r, "name", "a schedule")
@@ -191,15 +191,15 @@ func (a *API) getNextTicks(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	now := job.TimeOf(time.Now())
-	n, from := int(q.number("n", 10, 1, maxNext)), q.ahead("from", now)
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	n, from := int(q.integer("n", 10, 1, maxNextTicks)), q.futureTimestamp("from", now)
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	row, err := a.scheduleNow(r.Context(), w, name)
+	row, err := a.findSchedule(r.Context(), w, name)
 	if err != nil {
 		return err
 	}
-	rule, err := ruleOf(row)
+	rule, err := cronRule(row)
 	if err != nil {
 		return err
 	}
@@ -211,20 +211,20 @@ func (a *API) getNextTicks(w *response, r *http.Request, q *query) error {
 	if row.Paused {
 		after = max(after, row.PausedUntil)
 	}
-	if list.Next, err = planned(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, maxPlannedSearch); err != nil {
+	if list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, maxPlannedSearch); err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
-// ahead returns a time: RFC 3339, or how long after now.
-func (q *query) ahead(name string, now job.Time) job.Time {
-	if v, ok := q.text(name); ok {
+// futureTimestamp returns a time: RFC 3339, or how long after now.
+func (q *query) futureTimestamp(name string, now job.Time) job.Time {
+	if v, ok := q.string(name); ok {
 		if d, err := job.ParseDuration(v); err == nil {
 			return now.Add(d)
 		}
 	}
-	return q.moment(name, now)
+	return q.timestamp(name, now)
 }
 
 func (a *API) listTicks(w *response, r *http.Request, q *query) error {
@@ -232,17 +232,17 @@ func (a *API) listTicks(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	p := q.page("ticks/" + name + a.baseSuffix()) // a restore reuses the sequence numbers of ticks
-	if err := a.fresh(r.Context(), w, q, true); err != nil {
+	p := q.page("ticks/" + name + a.restoreSuffix()) // a restore reuses the sequence numbers of ticks
+	if err := a.ensureFresh(r.Context(), w, q, true); err != nil {
 		return err
 	}
-	if _, err := a.scheduleNow(r.Context(), w, name); err != nil {
+	if _, err := a.findSchedule(r.Context(), w, name); err != nil {
 		return err
 	}
-	ticks, err := a.machine.Ticks(r.Context(), w.key(name), int64(p.after), p.limit+1)
+	ticks, err := a.machine.Ticks(r.Context(), w.namespacedKey(name), int64(p.after), p.limit+1)
 	if err != nil {
 		return err
 	}
@@ -250,7 +250,7 @@ func (a *API) listTicks(w *response, r *http.Request, q *query) error {
 	for i, t := range ticks {
 		if i == p.limit {
 			list.NextCursor = encodeCursor(job.ID(ticks[i-1].Seq), p.scope)
-			link(w, r, list.NextCursor)
+			setNextLink(w, r, list.NextCursor)
 			break
 		}
 		entry := TickEntry{Tick: *t}
@@ -259,5 +259,5 @@ func (a *API) listTicks(w *response, r *http.Request, q *query) error {
 		}
 		list.Ticks = append(list.Ticks, entry)
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }

@@ -12,9 +12,9 @@ import (
 
 func TestTicks(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.put("/v1/schedules/s", everyHour).want(201)
-	row := b.row("s")
+	b := newTestAPI(t)
+	b.put("/v1/schedules/s", everyHour).wantStatus(201)
+	row := b.storedSchedule("s")
 	planned := row.Next
 	tick := func(c command.Tick) {
 		t.Helper()
@@ -26,9 +26,9 @@ func TestTicks(t *testing.T) {
 	tick(command.Tick{Action: job.TickFired})
 	tick(command.Tick{Action: job.TickSkipped, Reason: "job 2 has not ended"})
 	tick(command.Tick{Action: job.TickMissed, Count: 3, AtLeast: true, Through: planned.Add(2 * job.Hour), Reason: "too late"})
-	b.post("/v1/schedules/s/run", "").want(201)
+	b.post("/v1/schedules/s/run", "").wantStatus(201)
 
-	all := b.get("/v1/schedules/s/ticks?consistency=linearizable").want(200).ticks()
+	all := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).ticks()
 	if len(all.Ticks) != 4 || all.NextCursor != "" {
 		t.Fatalf("%+v", all)
 	}
@@ -42,7 +42,7 @@ func TestTicks(t *testing.T) {
 	var seqs []int64
 	target := "/v1/schedules/s/ticks?limit=3&consistency=linearizable"
 	for {
-		r := b.get(target).want(200)
+		r := b.get(target).wantStatus(200)
 		page := r.ticks()
 		for _, x := range page.Ticks {
 			seqs = append(seqs, x.Seq)
@@ -59,22 +59,22 @@ func TestTicks(t *testing.T) {
 	if fmt.Sprint(seqs) != "[4 3 2 1]" {
 		t.Errorf("in pages %v", seqs)
 	}
-	b.put("/v1/schedules/other", everyHour).want(201)
-	cursor := b.get("/v1/schedules/s/ticks?limit=1").want(200).ticks().NextCursor
+	b.put("/v1/schedules/other", everyHour).wantStatus(201)
+	cursor := b.get("/v1/schedules/s/ticks?limit=1").wantStatus(200).ticks().NextCursor
 	b.get("/v1/schedules/other/ticks?limit=1&cursor="+cursor).problem(400, "invalid_cursor")
 	b.get("/v1/schedules/none/ticks").problem(404, "schedule_not_found")
 }
 
-func TestTicks_are_late_by_the_clock(t *testing.T) {
+func TestTickLateness(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.put("/v1/schedules/s", everyHour).want(201)
-	row := *b.row("s")
+	b := newTestAPI(t)
+	b.put("/v1/schedules/s", everyHour).wantStatus(201)
+	row := *b.storedSchedule("s")
 	// A schedule that has counted for an hour.
 	b.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, Cursor: 1})
 	at := now().Add(-90 * job.Second)
-	b.propose(&command.Tick{Schedule: "s", Rev: b.row("s").Rev, Planned: at, Action: job.TickCaughtUp})
-	x := b.get("/v1/schedules/s/ticks?consistency=linearizable").want(200).ticks().Ticks[0]
+	b.propose(&command.Tick{Schedule: "s", Rev: b.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
+	x := b.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).ticks().Ticks[0]
 	if x.Late < 90*job.Second || x.Late != x.At.Sub(at) {
 		t.Errorf("%+v", x)
 	}
@@ -82,16 +82,16 @@ func TestTicks_are_late_by_the_clock(t *testing.T) {
 
 func TestListSchedules(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, s := range []struct{ name, body string }{
 		{"report/daily", `{"expressions":"@daily","description":"For the Board","template":{"type":"report","queue":"slow","tags":["a","b"]}}`},
 		{"report/hourly", `{"expressions":"@hourly","template":{"type":"report","tags":["a"]}}`},
 		{"cleanup", `{"expressions":"@every 90s","template":{"type":"exec"}}`},
 		{"once", `{"expressions":"@at 2020-01-01T00:00:00Z","template":{"type":"exec"}}`},
 	} {
-		b.put("/v1/schedules/"+strings.ReplaceAll(s.name, "/", "%2F"), s.body).want(201)
+		b.put("/v1/schedules/"+strings.ReplaceAll(s.name, "/", "%2F"), s.body).wantStatus(201)
 	}
-	b.post("/v1/schedules/cleanup/pause", `{"reason":"x"}`).want(200)
+	b.post("/v1/schedules/cleanup/pause", `{"reason":"x"}`).wantStatus(200)
 	for query, want := range map[string]string{
 		"":                           "cleanup once report/daily report/hourly",
 		"?state=paused":              "cleanup",
@@ -108,7 +108,7 @@ func TestListSchedules(t *testing.T) {
 	} {
 		var names []string
 		var list ScheduleList
-		b.get("/v1/schedules" + query).want(200).into(&list)
+		b.get("/v1/schedules" + query).wantStatus(200).decode(&list)
 		for _, s := range list.Schedules {
 			if s.Summary == "" || s.Warnings != nil {
 				t.Errorf("%+v", s)
@@ -121,9 +121,9 @@ func TestListSchedules(t *testing.T) {
 	}
 	var names []string
 	for target := "/v1/schedules?limit=3&type=report,exec"; target != ""; {
-		r := b.get(target).want(200)
+		r := b.get(target).wantStatus(200)
 		var list ScheduleList
-		r.into(&list)
+		r.decode(&list)
 		for _, s := range list.Schedules {
 			names = append(names, s.Name)
 		}
@@ -137,56 +137,56 @@ func TestListSchedules(t *testing.T) {
 		t.Errorf("in pages %s", got)
 	}
 	var list ScheduleList
-	b.get("/v1/schedules?limit=1").want(200).into(&list)
+	b.get("/v1/schedules?limit=1").wantStatus(200).decode(&list)
 	b.get("/v1/schedules?limit=1&state=active&cursor="+list.NextCursor).problem(400, "invalid_cursor")
 	b.get("/v1/schedules?cursor=x").problem(400, "invalid_cursor")
 	b.get("/v1/schedules?state=pause").problem(400, "invalid_value")
 	b.get("/v1/schedules?paused=true").problem(400, "unknown_parameter")
 }
 
-// TestListSchedules_ends_a_page_early: large payloads don't add up.
-func TestListSchedules_ends_a_page_early(t *testing.T) {
+// TestListSchedulesEndsPageEarly: large payloads don't add up.
+func TestListSchedulesEndsPageEarly(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	payload := `"` + strings.Repeat("x", 1<<20-2) + `"`
 	for i := range 6 {
-		b.put(fmt.Sprintf("/v1/schedules/s%d", i), `{"expressions":"@daily","template":{"type":"x","payload":`+payload+`}}`).want(201)
+		b.put(fmt.Sprintf("/v1/schedules/s%d", i), `{"expressions":"@daily","template":{"type":"x","payload":`+payload+`}}`).wantStatus(201)
 	}
 	var list ScheduleList
-	b.get("/v1/schedules?limit=6").want(200).into(&list)
+	b.get("/v1/schedules?limit=6").wantStatus(200).decode(&list)
 	if n := len(list.Schedules); n != 1 || list.NextCursor == "" {
 		t.Errorf("%d schedules on a page", n)
 	}
 }
 
-func TestSchedules_in_other_lists(t *testing.T) {
+func TestSchedulesInOtherLists(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.put("/v1/schedules/s", nightly).want(201)
-	b.put("/v1/schedules/t", nightly).want(201)
-	id := b.post("/v1/schedules/s/run", "").want(201).job().ID
-	b.post("/v1/schedules/t/run", "").want(201)
+	b := newTestAPI(t)
+	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	b.put("/v1/schedules/t", nightlySchedule).wantStatus(201)
+	id := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
+	b.post("/v1/schedules/t/run", "").wantStatus(201)
 	b.submit()
 	var jobs JobList
-	b.get("/v1/jobs?schedule=s&consistency=linearizable").want(200).into(&jobs)
+	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 || jobs.Jobs[0].ID != id || jobs.Jobs[0].Schedule != "s" {
 		t.Errorf("%+v", jobs)
 	}
 	var events EventList
-	b.get("/v1/events?schedule=s").want(200).into(&events)
+	b.get("/v1/events?schedule=s").wantStatus(200).decode(&events)
 	if len(events.Events) != 2 || events.Events[0].Type != job.ScheduleSet || events.Events[1].Type != job.ScheduleFired || events.Events[1].Job != id {
 		t.Errorf("%+v", events.Events)
 	}
 	b.get("/v1/jobs?schedule=a%20b").problem(400, "invalid_value")
 }
 
-func TestSchedules_refuse_other_methods(t *testing.T) {
+func TestSchedulesRejectOtherMethods(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	if r := b.send(http.MethodPost, "/v1/schedules", nightly); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
+	b := newTestAPI(t)
+	if r := b.send(http.MethodPost, "/v1/schedules", nightlySchedule); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("%d %v", r.status, r.header)
 	}
-	if r := b.send(http.MethodPost, "/v1/schedules/s", nightly); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
+	if r := b.send(http.MethodPost, "/v1/schedules/s", nightlySchedule); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
 		t.Errorf("%d %v", r.status, r.header)
 	}
 }

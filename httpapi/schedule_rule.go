@@ -17,18 +17,18 @@ import (
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
-// ruleOf makes the rule of a schedule, of which name, anchor and definition count. The
+// cronRule makes the rule of a schedule, of which name, anchor and definition count. The
 // error says what is wrong at which place of which expression.
-func ruleOf(row *job.Schedule) (*cron.Rule, error) {
+func cronRule(row *job.Schedule) (*cron.Rule, error) {
 	rule, err := due.CompileRule(row)
 	if wrong, ok := errors.AsType[*cron.Error](err); ok {
-		return nil, invalidFields("invalid_schedule", faultFields(wrong, &row.ScheduleSpec))
+		return nil, errInvalidFields("invalid_schedule", cronFieldErrors(wrong, &row.ScheduleSpec))
 	}
 	return rule, err
 }
 
-// faultFields turns the faults of a rule into those of fields of the body.
-func faultFields(wrong *cron.Error, s *job.ScheduleSpec) []job.FieldError {
+// cronFieldErrors turns the faults of a rule into those of fields of the body.
+func cronFieldErrors(wrong *cron.Error, s *job.ScheduleSpec) []job.FieldError {
 	var fields []job.FieldError
 	for _, f := range wrong.Faults {
 		var list []string
@@ -46,7 +46,7 @@ func faultFields(wrong *cron.Error, s *job.ScheduleSpec) []job.FieldError {
 		e := job.FieldError{Pointer: pointer, Detail: f.Message}
 		if f.Index >= 0 && f.Index < len(list) {
 			e.Pointer += "/" + strconv.Itoa(f.Index)
-			e.Position = position1(list[f.Index], f.Offset)
+			e.Position = runePosition(list[f.Index], f.Offset)
 			e.Detail = fmt.Sprintf("at position %d: %s", e.Position, f.Message)
 		}
 		if fields = append(fields, e); len(fields) == maxFieldErrors {
@@ -56,8 +56,8 @@ func faultFields(wrong *cron.Error, s *job.ScheduleSpec) []job.FieldError {
 	return fields
 }
 
-// position1 counts characters from 1 up to an offset in bytes.
-func position1(text string, offset int) int {
+// runePosition counts characters from 1 up to an offset in bytes.
+func runePosition(text string, offset int) int {
 	return utf8.RuneCountInString(text[:max(0, min(offset, len(text)))]) + 1
 }
 
@@ -72,13 +72,13 @@ type PlannedTime struct {
 // maxPlannedSearch limits the search for the planned times of one response.
 const maxPlannedSearch = 500 * time.Millisecond
 
-// planned lists up to n planned times after a timestamp. It fails if that takes longer than timeout.
-func planned(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]PlannedTime, error) {
+// nextTicks lists up to n planned times after a timestamp. It fails if that takes longer than timeout.
+func nextTicks(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]PlannedTime, error) {
 	list := []PlannedTime{}
 	for start := time.Now(); len(list) < n; {
 		if len(list) > 0 && time.Since(start) >= timeout {
-			return nil, &fault{
-				public: job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
+			return nil, &httpError{
+				cause: job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
 					WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(list)),
 				status: http.StatusUnprocessableEntity,
 			}
@@ -100,9 +100,9 @@ func planned(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time,
 	return list, nil
 }
 
-// warnings are what a user should know of a schedule that is in order: about its
+// scheduleWarnings are what a user should know of a schedule that is in order: about its
 // times, and about the jobs that it would make now.
-func (a *API) warnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string {
+func (a *API) scheduleWarnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string {
 	list := rule.Warnings(now.Time())
 	if s.Workflow != "" {
 		if _, err := a.scheduledRun(context.Background(), s.Namespace, &s.ScheduleSpec); err != nil {
@@ -111,7 +111,7 @@ func (a *API) warnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string 
 		return list
 	}
 	if s.Agent != "" {
-		list = append(list, a.localWarnings(s, now)...)
+		list = append(list, a.localScheduleWarnings(s, now)...)
 	} else if text := scheduler.Unhandled(a.machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
@@ -121,14 +121,14 @@ func (a *API) warnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string 
 			problem = "its payload does not fit the schema of type " + s.Template.Type + " any more: "
 		}
 		for _, f := range rejection.Fields {
-			list = append(list, problem+sentence(f))
+			list = append(list, problem+formatFieldError(f))
 		}
 	}
 	return list
 }
 
-// localWarnings say what the agent of a local schedule doesn't know, or has not told.
-func (a *API) localWarnings(s *job.Schedule, now job.Time) []string {
+// localScheduleWarnings say what the agent of a local schedule doesn't know, or has not told.
+func (a *API) localScheduleWarnings(s *job.Schedule, now job.Time) []string {
 	const soon = 5 * job.Second // by then an agent that is connected has a change
 	var list []string
 	agent, err := a.machine.Agent(job.KeyOf(s.Namespace, s.Agent))

@@ -15,7 +15,7 @@ import (
 // It returns the run that a tick would start now, or nil if the schedule creates jobs.
 func (a *API) admitSchedule(ctx context.Context, w *response, s *job.ScheduleSpec) (*job.RunSpec, error) {
 	if s.Workflow == "" {
-		return nil, a.admitTemplate(w, &s.Template, path{parent: "/template"})
+		return nil, a.admitTemplate(w, &s.Template, fieldPath{parent: "/template"})
 	}
 	return a.scheduledRun(ctx, w.namespace, s)
 }
@@ -38,16 +38,16 @@ func (a *API) scheduledRun(ctx context.Context, namespace string, s *job.Schedul
 	}
 	spec, err := a.definitions.Begin(ctx, namespace, s.Workflow, 0, s.Input)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, invalidFields("invalid_input", below(path{"", "input"}, wrong.Fields))
+		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, wrong.Fields))
 	}
 	if job.KindOf(err) == job.NotFound {
-		return nil, invalidFields("invalid_value", []job.FieldError{{Pointer: "/workflow", Detail: "is " + s.Workflow + ", and there is no such workflow"}})
+		return nil, errInvalidFields("invalid_value", []job.FieldError{{Pointer: "/workflow", Detail: "is " + s.Workflow + ", and there is no such workflow"}})
 	}
 	return spec, err
 }
 
-// replyBegun answers with a run that was begun by hand.
-func (a *API) replyBegun(w *response, r *http.Request, id job.ID, wait time.Duration) error {
+// writeStartedRun answers with a run that was begun by hand.
+func (a *API) writeStartedRun(w *response, r *http.Request, id job.ID, wait time.Duration) error {
 	run, err := a.machine.WorkflowRun(r.Context(), id)
 	if err == nil && wait > 0 {
 		run, err = a.awaitRun(r.Context(), w, id, wait)
@@ -55,6 +55,6 @@ func (a *API) replyBegun(w *response, r *http.Request, id job.ID, wait time.Dura
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Location", w.located("/v1/runs/"+id.String()))
-	return a.replyRun(w, r, http.StatusCreated, run, false)
+	w.Header().Set("Location", w.namespacedURL("/v1/runs/"+id.String()))
+	return a.writeRun(w, r, http.StatusCreated, run, false)
 }

@@ -14,14 +14,14 @@ import (
 
 func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
 
-// setCommand makes the command that gives a schedule a definition, with now as the
+// newSetScheduleCommand makes the command that gives a schedule a definition, with now as the
 // moment from which a new one, or one with other times, counts.
-func setCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
+func newSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
 	c := &command.SetSchedule{Name: name, Spec: *spec, Anchor: now - now%job.Time(job.Second)}
 	if old != nil {
 		c.Rev, c.Anchor = old.Rev, old.IntervalAnchor
 	}
-	rule, err := ruleOf(&job.Schedule{Name: name, IntervalAnchor: c.Anchor, ScheduleSpec: *spec})
+	rule, err := cronRule(&job.Schedule{Name: name, IntervalAnchor: c.Anchor, ScheduleSpec: *spec})
 	if err != nil {
 		return nil, err
 	}
@@ -38,51 +38,51 @@ func setCommand(name string, old *job.Schedule, spec *job.ScheduleSpec, now job.
 // proposeSchedule records a command about a schedule. On a refusal the result still
 // tells at which index.
 func (a *API) proposeSchedule(w *response, r *http.Request, c command.Command) (command.Result, error) {
-	item, err := w.item(r, c)
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return command.Result{}, err
 	}
 	return a.proposeOne(r.Context(), w, item)
 }
 
-func isConflict(err error) bool {
+func isRevisionConflict(err error) bool {
 	return errors.Is(err, &job.Error{Kind: job.Conflict, Code: "revision_conflict"})
 }
 
-// condition is what must be true of a schedule for a request to change it: the headers
+// precondition is what must be true of a schedule for a request to change it: the headers
 // If-Match and If-None-Match (RFC 9110, 13.1). The zero condition always is.
-type condition struct {
+type precondition struct {
 	// rev is the revision it must have; zero means any.
 	rev uint64
 	// exists and absent are from a *.
 	exists, absent bool
 }
 
-func readCondition(r *http.Request) (condition, error) {
-	var c condition
+func readPrecondition(r *http.Request) (precondition, error) {
+	var c precondition
 	match, none := r.Header.Values("If-Match"), r.Header.Values("If-None-Match")
 	switch {
 	case len(match) > 0 && len(none) > 0:
-		return c, headerInvalid("If-None-Match", "cannot go with If-Match")
+		return c, errInvalidHeader("If-None-Match", "cannot go with If-Match")
 	case len(none) > 0:
 		if c.absent = len(none) == 1 && strings.TrimSpace(none[0]) == "*"; !c.absent {
-			return c, headerInvalid("If-None-Match", "must be *, which means: only when there is none yet")
+			return c, errInvalidHeader("If-None-Match", "must be *, which means: only when there is none yet")
 		}
 	case len(match) > 0:
 		text := strings.TrimSpace(match[0])
 		if c.exists = len(match) == 1 && text == "*"; c.exists {
 			return c, nil
 		}
-		rev, ok := revisionOf(text)
+		rev, ok := parseETag(text)
 		if !ok || rev == 0 || len(match) > 1 {
-			return c, headerInvalid("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
+			return c, errInvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
 		}
 		c.rev, c.exists = rev, true
 	}
 	return c, nil
 }
 
-func (c condition) holds(row *job.Schedule) bool {
+func (c precondition) matchesSchedule(row *job.Schedule) bool {
 	switch {
 	case row == nil:
 		return !c.exists
@@ -92,7 +92,7 @@ func (c condition) holds(row *job.Schedule) bool {
 	return !c.absent
 }
 
-func (c condition) broken(name string, row *job.Schedule) error {
+func (c precondition) scheduleError(name string, row *job.Schedule) error {
 	var e *job.Error
 	switch {
 	case row == nil:
@@ -103,67 +103,67 @@ func (c condition) broken(name string, row *job.Schedule) error {
 		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, c.rev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
-	f := &fault{public: e, status: http.StatusPreconditionFailed}
+	f := &httpError{cause: e, status: http.StatusPreconditionFailed}
 	if row != nil {
 		f.revision = row.Rev
 	}
 	return f
 }
 
-// meant returns the schedule that a condition is about, nil when there is none and
+// findScheduleMatching returns the schedule that a condition is about, nil when there is none and
 // there need not be. A broken condition is said only after the leader was asked.
-func (a *API) meant(ctx context.Context, w *response, name string, when condition) (*job.Schedule, error) {
+func (a *API) findScheduleMatching(ctx context.Context, w *response, name string, when precondition) (*job.Schedule, error) {
 	for asked := false; ; asked = true {
-		row, err := a.machine.Schedule(w.key(name))
+		row, err := a.machine.Schedule(w.namespacedKey(name))
 		if err != nil && !errors.Is(err, job.ErrScheduleNotFound) {
 			return nil, err
 		}
-		if when.holds(row) {
+		if when.matchesSchedule(row) {
 			return row, nil
 		}
 		if asked {
-			return nil, when.broken(name, row)
+			return nil, when.scheduleError(name, row)
 		}
-		if err := a.caughtUp(ctx); err != nil {
+		if err := a.catchUp(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// change proposes a command about a schedule that is there, for the revision that the
+// proposeScheduleChange proposes a command about a schedule that is there, for the revision that the
 // request names, and returns the schedule's name.
-func (a *API) change(w *response, r *http.Request, make func(name string, rev uint64) command.Command) (string, error) {
+func (a *API) proposeScheduleChange(w *response, r *http.Request, make func(name string, rev uint64) command.Command) (string, error) {
 	name, err := pathName(r, "name", "a schedule")
 	if err != nil {
 		return "", err
 	}
-	when, err := readCondition(r)
+	when, err := readPrecondition(r)
 	if err != nil {
 		return "", err
 	}
 	if when.absent {
-		return "", headerInvalid("If-None-Match", "makes no sense here")
+		return "", errInvalidHeader("If-None-Match", "makes no sense here")
 	}
 	res, err := a.proposeSchedule(w, r, make(name, when.rev))
-	if !isConflict(err) {
-		return name, unknownSchedule(name, err)
+	if !isRevisionConflict(err) {
+		return name, wrapScheduleNotFound(name, err)
 	}
 	if err := a.machine.WaitApplied(r.Context(), res.Index); err != nil {
 		return "", err
 	}
-	row, err := a.machine.Schedule(w.key(name))
+	row, err := a.machine.Schedule(w.namespacedKey(name))
 	if err != nil {
-		return "", unknownSchedule(name, err)
+		return "", wrapScheduleNotFound(name, err)
 	}
-	return "", when.broken(name, row)
+	return "", when.scheduleError(name, row)
 }
 
 func (a *API) deleteSchedule(w *response, r *http.Request, _ *query) error {
-	err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+	err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 	if err != nil {
 		return err
 	}
-	_, err = a.change(w, r, func(name string, rev uint64) command.Command {
+	_, err = a.proposeScheduleChange(w, r, func(name string, rev uint64) command.Command {
 		return &command.DeleteSchedule{Name: name, Rev: rev}
 	})
 	if err != nil {

@@ -33,12 +33,12 @@ func (a *API) scheduleResource() resource {
 	return resource{
 		tag: "schedules", doc: "Jobs that make themselves: by cron, by interval, at one time.",
 		routes: a.scheduleRoutes(),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.CatchUpPolicy](): typeOf[catchUpText](),
-			typeOf[job.OverlapPolicy](): typeOf[overlapText](),
-			typeOf[job.TickAction]():    typeOf[tickActionText](),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.CatchUpPolicy](): typeOf[catchUpSchema](),
+			typeOf[job.OverlapPolicy](): typeOf[overlapSchema](),
+			typeOf[job.TickAction]():    typeOf[tickActionSchema](),
 		},
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Schedule": {
 				"id":             "Grows in the order in which schedules were made.",
 				"namespace":      "Where it is, and its jobs with it; absent for the default one.",
@@ -107,52 +107,52 @@ func (a *API) scheduleRoutes() []route {
 	return slices.Concat(a.scheduleReadRoutes(), a.scheduleWriteRoutes(), a.scheduleActionRoutes())
 }
 
-// matchParam is the header by which only a certain revision is changed.
-func matchParam() param {
+// scheduleIfMatchParam is the header by which only a certain revision is changed.
+func scheduleIfMatchParam() param {
 	return param{name: "If-Match", in: "header", kind: "string", doc: "Only when the schedule has this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that it has.", example: `"1234"`}
 }
 
-// requestParam is the header that makes a repeated request happen once.
-func oneSchedule(doc string) []answer {
-	return []answer{{status: http.StatusOK, doc: doc, body: typeOf[Schedule]()}}
+// requestIDParam is the header that makes a repeated request happen once.
+func scheduleResponses(doc string) []responseSpec {
+	return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[Schedule]()}}
 }
 
 func (a *API) scheduleWriteRoutes() []route {
-	put := []answer{
+	put := []responseSpec{
 		{status: http.StatusOK, doc: "It was there and is now as the body says. ETag begins with its revision.", body: typeOf[Schedule]()},
 		{status: http.StatusCreated, doc: "It was made.", body: typeOf[Schedule]()},
 	}
 	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []route{
 		{
-			method: http.MethodPut, path: "/v1/schedules/{name}", id: "putSchedule", tag: "schedules", permission: access.Operate,
+			method: http.MethodPut, path: "/v1/schedules/{name}", operationID: "putSchedule", tag: "schedules", permission: access.Operate,
 			summary: "Create or replace a schedule",
 			doc:     "What the body leaves out gets its default. A pause and the history stay. When the times change, it starts counting from now on; a body that is what is there already changes nothing.",
 			params: []param{
-				matchParam(),
-				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: a schedule that is there already is left as it is.", values: []string{"*"}},
-				requestParam(),
+				scheduleIfMatchParam(),
+				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: a schedule that is there already is left as it is.", enum: []string{"*"}},
+				requestIDParam(),
 			},
-			body: typeOf[ScheduleBody](), answers: put, refusals: refusals,
+			body: typeOf[ScheduleBody](), responses: put, errorStatuses: refusals,
 			curl:   `-X PUT $ORRERY/v1/schedules/nightly --json '{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"report"}}'`,
 			handle: a.putSchedule,
 		},
 		{
-			method: http.MethodPatch, path: "/v1/schedules/{name}", id: "patchSchedule", tag: "schedules", permission: access.Operate,
+			method: http.MethodPatch, path: "/v1/schedules/{name}", operationID: "patchSchedule", tag: "schedules", permission: access.Operate,
 			summary: "Change some fields of a schedule",
 			doc:     "A JSON merge patch (RFC 7396) on the body of PUT: what is named changes, null takes it away.",
-			params:  []param{matchParam(), requestParam()},
-			body:    typeOf[schedulePatch](), bodyTypes: []string{typeMergePatch, typeJSON},
-			answers: oneSchedule("The schedule as it is now."), refusals: append([]int{http.StatusNotFound}, refusals...),
+			params:  []param{scheduleIfMatchParam(), requestIDParam()},
+			body:    typeOf[schedulePatchSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON},
+			responses: scheduleResponses("The schedule as it is now."), errorStatuses: append([]int{http.StatusNotFound}, refusals...),
 			curl:   `-X PATCH $ORRERY/v1/schedules/nightly --json '{"overlap":"skip"}'`,
 			handle: a.patchSchedule,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/schedules/{name}", id: "deleteSchedule", tag: "schedules", permission: access.Operate,
-			summary: "Delete a schedule with its history",
-			doc:     "Jobs that it made stay and go on.",
-			params:  []param{matchParam(), requestParam()},
-			answers: []answer{{status: http.StatusNoContent, doc: "It is gone."}}, refusals: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			method: http.MethodDelete, path: "/v1/schedules/{name}", operationID: "deleteSchedule", tag: "schedules", permission: access.Operate,
+			summary:   "Delete a schedule with its history",
+			doc:       "Jobs that it made stay and go on.",
+			params:    []param{scheduleIfMatchParam(), requestIDParam()},
+			responses: []responseSpec{{status: http.StatusNoContent, doc: "It is gone."}}, errorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			curl:   `-X DELETE $ORRERY/v1/schedules/nightly`,
 			handle: a.deleteSchedule,
 		},
@@ -172,11 +172,11 @@ func scheduleState(row *job.Schedule) string {
 	return "active"
 }
 
-// show makes the public form of a row. With warn it says what to look out for.
-func (a *API) show(row *job.Schedule, now job.Time, warn bool) *Schedule {
+// scheduleView makes the public form of a row. With warn it says what to look out for.
+func (a *API) scheduleView(row *job.Schedule, now job.Time, warn bool) *Schedule {
 	s := &Schedule{Schedule: *row, State: scheduleState(row), NextAt: row.Next}
 	// As its next job has them.
-	defaults := a.defaultsOf(row.Namespace, row.Template.Type)
+	defaults := a.typeDefaults(row.Namespace, row.Template.Type)
 	s.Template.Spec = row.Template.WithDefaults(defaults)
 	if row.Template.Omitted&job.FieldFairness != 0 {
 		s.Template.FairnessKeyFrom = ""
@@ -184,7 +184,7 @@ func (a *API) show(row *job.Schedule, now job.Time, warn bool) *Schedule {
 			s.Template.FairnessKeyFrom = defaults.FairnessKeyFrom
 		}
 	}
-	rule, err := ruleOf(row)
+	rule, err := cronRule(row)
 	if err != nil {
 		// It was recorded by a version that could read it.
 		s.Warnings = []string{"this version of Orrery cannot read when it fires: " + err.Error()}
@@ -199,51 +199,51 @@ func (a *API) show(row *job.Schedule, now job.Time, warn bool) *Schedule {
 		s.NextAt = due.Next(rule, max(row.PausedUntil, row.Cursor))
 	}
 	if warn {
-		s.Warnings = a.warnings(rule, &s.Schedule, now)
+		s.Warnings = a.scheduleWarnings(rule, &s.Schedule, now)
 	}
 	return s
 }
 
-// replySchedule answers with a schedule as it is now.
-func (a *API) replySchedule(w *response, r *http.Request, status int, name string) error {
-	row, err := a.machine.Schedule(w.key(name))
+// writeSchedule answers with a schedule as it is now.
+func (a *API) writeSchedule(w *response, r *http.Request, status int, name string) error {
+	row, err := a.machine.Schedule(w.namespacedKey(name))
 	if err != nil {
-		return unknownSchedule(name, err)
+		return wrapScheduleNotFound(name, err)
 	}
 	// The row is not newer than what is applied now.
 	applied, _ := a.machine.Applied()
-	w.coversAtLeast(applied)
-	if err := w.reserveAnswer(r, row.Msgsize()); err != nil {
+	w.raiseIndex(applied)
+	if err := w.reserveResponse(r, row.Msgsize()); err != nil {
 		return err
 	}
-	w.tag(row.Rev)
-	return a.reply(w, status, a.show(row, job.TimeOf(time.Now()), true))
+	w.setRevision(row.Rev)
+	return a.writeJSON(w, status, a.scheduleView(row, job.TimeOf(time.Now()), true))
 }
 
-// scheduleNow returns a schedule as this node knows it. That there is none is said
+// findSchedule returns a schedule as this node knows it. That there is none is said
 // only after the leader was asked how far the log has come.
-func (a *API) scheduleNow(ctx context.Context, w *response, name string) (*job.Schedule, error) {
-	row, err := a.machine.Schedule(w.key(name))
+func (a *API) findSchedule(ctx context.Context, w *response, name string) (*job.Schedule, error) {
+	row, err := a.machine.Schedule(w.namespacedKey(name))
 	if !errors.Is(err, job.ErrScheduleNotFound) {
 		return row, err
 	}
-	if err := a.caughtUp(ctx); err != nil {
+	if err := a.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	row, err = a.machine.Schedule(w.key(name))
-	return row, unknownSchedule(name, err)
+	row, err = a.machine.Schedule(w.namespacedKey(name))
+	return row, wrapScheduleNotFound(name, err)
 }
 
-// caughtUp makes sure that this node knows everything that was acknowledged anywhere.
-func (a *API) caughtUp(ctx context.Context) error {
-	limit, cancel := context.WithTimeout(ctx, catchUpTime)
+// catchUp makes sure that this node knows everything that was acknowledged anywhere.
+func (a *API) catchUp(ctx context.Context) error {
+	limit, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	_, err := a.node.ReadIndex(limit)
 	return err
 }
 
-// unknownSchedule says which schedule it is that does not exist.
-func unknownSchedule(name string, err error) error {
+// wrapScheduleNotFound says which schedule it is that does not exist.
+func wrapScheduleNotFound(name string, err error) error {
 	if errors.Is(err, job.ErrScheduleNotFound) {
 		e := *job.ErrScheduleNotFound
 		e.Message = fmt.Sprintf("there is no schedule %q", name)
@@ -252,9 +252,9 @@ func unknownSchedule(name string, err error) error {
 	return err
 }
 
-// definition makes the definition of a schedule from what it is, nil when there is
+// scheduleSpecFunc makes the definition of a schedule from what it is, nil when there is
 // none.
-type definition func(old *job.Schedule) (*job.ScheduleSpec, error)
+type scheduleSpecFunc func(old *job.Schedule) (*job.ScheduleSpec, error)
 
 func (a *API) putSchedule(w *response, r *http.Request, _ *query) error {
 	spec, err := a.readSchedule(w, r)
@@ -264,31 +264,31 @@ func (a *API) putSchedule(w *response, r *http.Request, _ *query) error {
 	return a.setSchedule(w, r, func(*job.Schedule) (*job.ScheduleSpec, error) { return spec, nil })
 }
 
-// maxTries is how often a change is made anew because somebody else was faster.
-const maxTries = 10
+// maxSetAttempts is how often a change is made anew because somebody else was faster.
+const maxSetAttempts = 10
 
 // setSchedule records a definition and answers with it.
-func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
+func (a *API) setSchedule(w *response, r *http.Request, make scheduleSpecFunc) error {
 	name, err := pathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
-	request, err := w.request(r)
+	request, err := w.dedupRequest(r)
 	if err != nil {
 		return err
 	}
-	when, err := readCondition(r)
+	when, err := readPrecondition(r)
 	if err != nil {
 		return err
 	}
-	for try := range uint32(maxTries) {
+	for try := range uint32(maxSetAttempts) {
 		part := command.Item{Request: request, Part: try}
-		if known, done, err := a.setBefore(w, r, name, &part); done || err != nil {
+		if known, done, err := a.replaySetSchedule(w, r, name, &part); done || err != nil {
 			return err
 		} else if known {
 			continue
 		}
-		old, err := a.meant(r.Context(), w, name, when)
+		old, err := a.findScheduleMatching(r.Context(), w, name, when)
 		var spec *job.ScheduleSpec
 		var run *job.RunSpec
 		if err == nil {
@@ -299,27 +299,27 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 		}
 		if err != nil {
 			// The leader was asked: this node may know by now that it is a repetition.
-			if _, done, e := a.setBefore(w, r, name, &part); done {
+			if _, done, e := a.replaySetSchedule(w, r, name, &part); done {
 				return e
 			}
 			return err
 		}
 		if old != nil && request == nil && old.ScheduleSpec.Equal(spec) {
 			// What is there is asked of the leader: this node may be behind.
-			if err := a.caughtUp(r.Context()); err != nil {
+			if err := a.catchUp(r.Context()); err != nil {
 				return err
 			}
-			if row, err := a.machine.Schedule(w.key(name)); err == nil && row.Rev == old.Rev {
-				return a.replySchedule(w, r, http.StatusOK, name)
+			if row, err := a.machine.Schedule(w.namespacedKey(name)); err == nil && row.Rev == old.Rev {
+				return a.writeSchedule(w, r, http.StatusOK, name)
 			}
 			continue
 		}
-		c, err := setCommand(name, old, spec, job.TimeOf(time.Now()))
+		c, err := newSetScheduleCommand(name, old, spec, job.TimeOf(time.Now()))
 		if err != nil {
 			return err
 		}
 		c.Run, part.Command = run, c
-		done, err := a.tryToSet(w, r, name, part)
+		done, err := a.trySetSchedule(w, r, name, part)
 		if done || err != nil {
 			return err
 		}
@@ -327,32 +327,32 @@ func (a *API) setSchedule(w *response, r *http.Request, make definition) error {
 	return job.Errorf(job.Conflict, "revision_conflict", "schedule %s is being changed by others all the time", name).WithHint("try again")
 }
 
-// tryToSet proposes a definition, and answers. It returns false when
+// trySetSchedule proposes a definition, and answers. It returns false when
 // the schedule was changed meanwhile.
-func (a *API) tryToSet(w *response, r *http.Request, name string, item command.Item) (bool, error) {
+func (a *API) trySetSchedule(w *response, r *http.Request, name string, item command.Item) (bool, error) {
 	res, err := a.proposeOne(r.Context(), w, item)
 	switch {
-	case isConflict(err), errors.Is(err, job.ErrScheduleNotFound):
+	case isRevisionConflict(err), errors.Is(err, job.ErrScheduleNotFound):
 		return false, a.machine.WaitApplied(r.Context(), res.Index)
 	case err != nil:
 		return true, err
 	}
-	return true, a.replySet(w, r, name, &res)
+	return true, a.writeSetResult(w, r, name, &res)
 }
 
-func (a *API) replySet(w *response, r *http.Request, name string, res *command.Result) error {
+func (a *API) writeSetResult(w *response, r *http.Request, name string, res *command.Result) error {
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
-		w.Header().Set("Location", w.located(schedulePath(name)))
+		w.Header().Set("Location", w.namespacedURL(schedulePath(name)))
 	}
-	return a.replySchedule(w, r, status, name)
+	return a.writeSchedule(w, r, status, name)
 }
 
-// setBefore looks for the answer to a try of the same request, before anything is
+// replaySetSchedule looks for the answer to a try of the same request, before anything is
 // compared with what the schedule is now. It is known; and unless somebody else was
 // faster then, the request is answered.
-func (a *API) setBefore(w *response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
+func (a *API) replaySetSchedule(w *response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
 	if part.Request == nil {
 		return false, false, nil
 	}
@@ -361,48 +361,48 @@ func (a *API) setBefore(w *response, r *http.Request, name string, part *command
 		return false, err != nil, err
 	}
 	err = res.Error()
-	if isConflict(err) || errors.Is(err, job.ErrScheduleNotFound) {
+	if isRevisionConflict(err) || errors.Is(err, job.ErrScheduleNotFound) {
 		return true, false, nil
 	}
-	w.repeated()
+	w.markRepeated()
 	if err == nil {
 		if err = a.machine.WaitApplied(r.Context(), res.Index); err == nil {
-			w.index(res.Index)
-			err = a.replySet(w, r, name, &res)
+			w.setIndex(res.Index)
+			err = a.writeSetResult(w, r, name, &res)
 		}
 	}
 	return true, true, err
 }
 
-// expressionsText is one expression or several.
-type expressionsText struct{}
+// expressionsSchema is one expression or several.
+type expressionsSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (expressionsText) Schema(huma.Registry) *huma.Schema {
+func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
 	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpression), Examples: []any{"0 3 * * *"}}
 	return &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one, MinItems: new(1), MaxItems: new(job.MaxExpressions)}}}
 }
 
-// catchUpText is what becomes of ticks that could not fire in their time.
-type catchUpText struct{}
+// catchUpSchema is what becomes of ticks that could not fire in their time.
+type catchUpSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (catchUpText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.CatchUpLast, job.CatchUpAll))
+func (catchUpSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.CatchUpLast, job.CatchUpAll))
 }
 
-// overlapText is what a tick does while jobs of its schedule are open.
-type overlapText struct{}
+// overlapSchema is what a tick does while jobs of its schedule are open.
+type overlapSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (overlapText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.OverlapAllow, job.OverlapCancelRunning))
+func (overlapSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.OverlapAllow, job.OverlapCancelRunning))
 }
 
-// tickActionText is what a tick did.
-type tickActionText struct{}
+// tickActionSchema is what a tick did.
+type tickActionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (tickActionText) Schema(huma.Registry) *huma.Schema {
-	return oneOf(wordsOf(job.TickFired, job.TickUnknown))
+func (tickActionSchema) Schema(huma.Registry) *huma.Schema {
+	return enumSchema(enumNames(job.TickFired, job.TickUnknown))
 }

@@ -13,27 +13,27 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-const nightly = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`
+const nightlySchedule = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`
 
-func (b *testBundle) put(target, body string, headers ...string) *reply {
+func (b *testAPI) put(target, body string, headers ...string) *testResponse {
 	b.t.Helper()
 	return b.send(http.MethodPut, target, body, headers...)
 }
 
-func (b *testBundle) patch(target, body string, headers ...string) *reply {
+func (b *testAPI) patch(target, body string, headers ...string) *testResponse {
 	b.t.Helper()
 	return b.send(http.MethodPatch, target, body, headers...)
 }
 
-func (r *reply) schedule() *Schedule {
+func (r *testResponse) schedule() *Schedule {
 	r.t.Helper()
 	s := new(Schedule)
-	r.into(s)
+	r.decode(s)
 	return s
 }
 
-// row is a schedule as the machine has it.
-func (b *testBundle) row(name string) *job.Schedule {
+// storedSchedule is a schedule as the machine has it.
+func (b *testAPI) storedSchedule(name string) *job.Schedule {
 	b.t.Helper()
 	row, err := b.machine.Schedule(job.Key(name))
 	if err != nil {
@@ -44,8 +44,8 @@ func (b *testBundle) row(name string) *job.Schedule {
 
 func TestPutSchedule(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	r := b.put("/v1/schedules/nightly", nightly).want(201)
+	b := newTestAPI(t)
+	r := b.put("/v1/schedules/nightly", nightlySchedule).wantStatus(201)
 	s := r.schedule()
 	if r.header.Get("Location") != "/v1/schedules/nightly" || !strings.HasPrefix(r.header.Get("ETag"), fmt.Sprintf(`"%d-`, s.Rev)) || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("headers %v", r.header)
@@ -57,26 +57,26 @@ func TestPutSchedule(t *testing.T) {
 	if slices.ContainsFunc(s.Warnings, func(w string) bool { return !strings.Contains(w, "Europe/Berlin") }) {
 		t.Errorf("warnings %q", s.Warnings)
 	}
-	if again := b.get("/v1/schedules/nightly").want(200); again.header.Get("ETag") != r.header.Get("ETag") || again.schedule().Rev != s.Rev {
+	if again := b.get("/v1/schedules/nightly").wantStatus(200); again.header.Get("ETag") != r.header.Get("ETag") || again.schedule().Rev != s.Rev {
 		t.Errorf("%s", again.body)
 	}
 
 	// The same again changes nothing, whatever it looks like.
 	before := b.node.proposed()
 	same := `{ "timezone":"Europe/Berlin", "template":{"payload":{"a":1},"type":"echo"},"overlap":"allow","catch_up":"last","expressions":["0 3 * * *"]}`
-	if got := b.put("/v1/schedules/nightly", same).want(200).schedule(); got.Rev != s.Rev || b.node.proposed() != before {
+	if got := b.put("/v1/schedules/nightly", same).wantStatus(200).schedule(); got.Rev != s.Rev || b.node.proposed() != before {
 		t.Errorf("revision %d, was %d; %d commands", got.Rev, s.Rev, b.node.proposed()-before)
 	}
-	other := b.put("/v1/schedules/nightly", strings.Replace(nightly, "0 3", "0 4", 1)).want(200).schedule()
+	other := b.put("/v1/schedules/nightly", strings.Replace(nightlySchedule, "0 3", "0 4", 1)).wantStatus(200).schedule()
 	if other.Rev <= s.Rev || other.Summary != "at 04:00 every day, Europe/Berlin" || other.CreatedAt != s.CreatedAt || other.ID != s.ID {
 		t.Errorf("%+v", other)
 	}
-	b.put("/v1/schedules/a%2Fb:c", nightly).want(201)
-	if got := b.get("/v1/schedules/a%2Fb:c").want(200).schedule(); got.Name != "a/b:c" {
+	b.put("/v1/schedules/a%2Fb:c", nightlySchedule).wantStatus(201)
+	if got := b.get("/v1/schedules/a%2Fb:c").wantStatus(200).schedule(); got.Name != "a/b:c" {
 		t.Errorf("name %q", got.Name)
 	}
-	b.put("/v1/schedules/a%20b", nightly).problem(400, "invalid_name")
-	b.put("/v1/schedules/x", nightly, "Content-Type", "text/plain").problem(415, "unsupported_media_type")
+	b.put("/v1/schedules/a%20b", nightlySchedule).problem(400, "invalid_name")
+	b.put("/v1/schedules/x", nightlySchedule, "Content-Type", "text/plain").problem(415, "unsupported_media_type")
 	b.put("/v1/schedules/x", "").problem(415, "unsupported_media_type")
 	b.put("/v1/schedules/x", "{").problem(400, "invalid_json")
 	if p := b.get("/v1/schedules/x").problem(404, "schedule_not_found"); !strings.Contains(p.Detail, `"x"`) || p.Hint == "" {
@@ -84,21 +84,21 @@ func TestPutSchedule(t *testing.T) {
 	}
 }
 
-func TestPutSchedule_conditions(t *testing.T) {
+func TestPutScheduleConditions(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	changed := func(n int) string { return strings.Replace(nightly, `"a":1`, fmt.Sprintf(`"a":%d`, n), 1) }
-	b.put("/v1/schedules/s", nightly, "If-Match", "*").problem(412, "precondition_failed")
-	b.put("/v1/schedules/s", nightly, "If-Match", `"7"`).problem(412, "precondition_failed")
-	first := b.put("/v1/schedules/s", nightly, "If-None-Match", "*").want(201).header.Get("ETag")
+	b := newTestAPI(t)
+	changed := func(n int) string { return strings.Replace(nightlySchedule, `"a":1`, fmt.Sprintf(`"a":%d`, n), 1) }
+	b.put("/v1/schedules/s", nightlySchedule, "If-Match", "*").problem(412, "precondition_failed")
+	b.put("/v1/schedules/s", nightlySchedule, "If-Match", `"7"`).problem(412, "precondition_failed")
+	first := b.put("/v1/schedules/s", nightlySchedule, "If-None-Match", "*").wantStatus(201).header.Get("ETag")
 	if p := b.put("/v1/schedules/s", changed(2), "If-None-Match", "*").problem(412, "precondition_failed"); !strings.Contains(p.Detail, "is there already") {
 		t.Errorf("%+v", p)
 	}
-	second := b.put("/v1/schedules/s", changed(2), "If-Match", first).want(200).header.Get("ETag")
+	second := b.put("/v1/schedules/s", changed(2), "If-Match", first).wantStatus(200).header.Get("ETag")
 	if p := b.put("/v1/schedules/s", changed(3), "If-Match", first).problem(412, "precondition_failed"); !strings.Contains(p.Detail, strings.Split(strings.Trim(second, `"`), "-")[0]) {
 		t.Errorf("%+v", p)
 	}
-	b.put("/v1/schedules/s", changed(3), "If-Match", "*").want(200)
+	b.put("/v1/schedules/s", changed(3), "If-Match", "*").wantStatus(200)
 	for name, headers := range map[string][]string{
 		"a bare number":        {"If-Match", "7"},
 		"a weak tag":           {"If-Match", `W/"7"`},
@@ -110,38 +110,38 @@ func TestPutSchedule_conditions(t *testing.T) {
 		"one and the other":    {"If-Match", "*", "If-None-Match", "*"},
 		"no printable request": {"Orrery-Request-Id", "a b"},
 	} {
-		if p := b.put("/v1/schedules/s", nightly, headers...).problem(400, "invalid_header"); p.Errors[0].Pointer == "" {
+		if p := b.put("/v1/schedules/s", nightlySchedule, headers...).problem(400, "invalid_header"); p.Errors[0].Pointer == "" {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}
-	if got := b.row("s"); string(got.Template.Payload) != `{"a":3}` {
+	if got := b.storedSchedule("s"); string(got.Template.Payload) != `{"a":3}` {
 		t.Errorf("payload %s", got.Template.Payload)
 	}
 }
 
-// TestPutSchedule_counts_from_now: only other times begin anew.
-func TestPutSchedule_counts_from_now(t *testing.T) {
+// TestPutScheduleCountsFromNow: only other times begin anew.
+func TestPutScheduleCountsFromNow(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	before := now()
-	b.put("/v1/schedules/s", nightly).want(201)
-	made := b.row("s")
+	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+	made := b.storedSchedule("s")
 	if made.Cursor < before || made.Next <= made.Cursor || made.IntervalAnchor%1000 != 0 || made.IntervalAnchor > made.Cursor {
 		t.Fatalf("cursor %s, next %s, anchor %s", made.Cursor, made.Next, made.IntervalAnchor)
 	}
-	b.patch("/v1/schedules/s", `{"jitter":"1m","overlap":"skip","description":"x","template":{"type":"other"}}`).want(200)
-	if row := b.row("s"); row.Cursor != made.Cursor || row.Next != made.Next || row.Jitter != job.Minute || row.Template.Type != "other" {
+	b.patch("/v1/schedules/s", `{"jitter":"1m","overlap":"skip","description":"x","template":{"type":"other"}}`).wantStatus(200)
+	if row := b.storedSchedule("s"); row.Cursor != made.Cursor || row.Next != made.Next || row.Jitter != job.Minute || row.Template.Type != "other" {
 		t.Errorf("cursor %s, next %s", row.Cursor, row.Next)
 	}
 	for _, patch := range []string{`{"expressions":"@every 1h"}`, `{"timezone":"UTC"}`, `{"exclude":["12-24"]}`, `{"start":"2020-01-01T00:00:00Z"}`} {
-		was := b.row("s")
-		b.patch("/v1/schedules/s", patch).want(200)
-		if row := b.row("s"); row.Cursor < was.Cursor || row.Rev <= was.Rev || row.Next <= row.Cursor || row.IntervalAnchor != made.IntervalAnchor {
+		was := b.storedSchedule("s")
+		b.patch("/v1/schedules/s", patch).wantStatus(200)
+		if row := b.storedSchedule("s"); row.Cursor < was.Cursor || row.Rev <= was.Rev || row.Next <= row.Cursor || row.IntervalAnchor != made.IntervalAnchor {
 			t.Errorf("%s: cursor %s, next %s, anchor %s", patch, row.Cursor, row.Next, row.IntervalAnchor)
 		}
 	}
 	// Without a time left it ends, and says so.
-	s := b.patch("/v1/schedules/s", `{"end":"2020-01-02T00:00:00Z"}`).want(200).schedule()
+	s := b.patch("/v1/schedules/s", `{"end":"2020-01-02T00:00:00Z"}`).wantStatus(200).schedule()
 	if s.State != "ended" || s.NextAt != 0 || len(s.Warnings) == 0 || !strings.HasPrefix(s.Warnings[0], "fires 0 times") {
 		t.Errorf("state %s, next %s, warnings %q", s.State, s.NextAt, s.Warnings)
 	}
@@ -169,12 +169,12 @@ func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]comm
 	return n.testNode.Propose(ctx, items...)
 }
 
-func TestSetSchedule_when_others_change_it_too(t *testing.T) {
+func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	race := func(f func(try int) command.Command) { b.API.node = &racingNode{testNode: b.node, race: f} }
 	set := func(change func(*job.ScheduleSpec)) command.Command {
-		c := &command.SetSchedule{Name: "s", Spec: b.row("s").ScheduleSpec, Rev: b.row("s").Rev}
+		c := &command.SetSchedule{Name: "s", Spec: b.storedSchedule("s").ScheduleSpec, Rev: b.storedSchedule("s").Rev}
 		change(&c.Spec)
 		return c
 	}
@@ -185,8 +185,8 @@ func TestSetSchedule_when_others_change_it_too(t *testing.T) {
 			}
 			return &command.SetSchedule{Name: "s", Anchor: 1000, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "x", Queue: "q"}}}}
 		})
-		b.put("/v1/schedules/s", nightly, "Orrery-Request-Id", "r1").want(200)
-		if row := b.row("s"); row.Expressions[0] != "0 3 * * *" || row.Next == 0 {
+		b.put("/v1/schedules/s", nightlySchedule, "Orrery-Request-Id", "r1").wantStatus(200)
+		if row := b.storedSchedule("s"); row.Expressions[0] != "0 3 * * *" || row.Next == 0 {
 			t.Errorf("%+v", row)
 		}
 	})
@@ -197,14 +197,14 @@ func TestSetSchedule_when_others_change_it_too(t *testing.T) {
 			}
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
-		s := b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").want(200).schedule()
+		s := b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").wantStatus(200).schedule()
 		if s.Overlap != job.OverlapSkip || s.Description != "xx" {
 			t.Errorf("overlap %s, description %q", s.Overlap, s.Description)
 		}
-		before := b.row("s").Rev
+		before := b.storedSchedule("s").Rev
 		b.API.node = b.node
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").want(200)
-		if b.row("s").Rev != before {
+		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "Orrery-Request-Id", "r2").wantStatus(200)
+		if b.storedSchedule("s").Rev != before {
 			t.Error("a request that was repeated has happened twice")
 		}
 	})
@@ -219,7 +219,7 @@ func TestSetSchedule_when_others_change_it_too(t *testing.T) {
 	})
 	t.Run("a revision is meant", func(t *testing.T) {
 		b.API.node = b.node
-		tag := b.put("/v1/schedules/s", nightly).want(201).header.Get("ETag")
+		tag := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
 		race(func(int) command.Command {
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
@@ -233,10 +233,10 @@ func TestSetSchedule_when_others_change_it_too(t *testing.T) {
 	})
 }
 
-// TestSetSchedule_on_a_node_that_is_behind: what the leader knows counts.
-func TestSetSchedule_on_a_node_that_is_behind(t *testing.T) {
+// TestSetScheduleOnLaggingNode: what the leader knows counts.
+func TestSetScheduleOnLaggingNode(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	spec := job.ScheduleSpec{Expressions: []string{"0 3 * * *"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
 	spec.Normalize()
 	// What comes with the next question to the leader.
@@ -248,24 +248,24 @@ func TestSetSchedule_on_a_node_that_is_behind(t *testing.T) {
 		}
 	}
 	behind(&command.SetSchedule{Name: "s", Anchor: 1000, Spec: spec})
-	b.put("/v1/schedules/s", nightly, "If-Match", "*").want(200)
+	b.put("/v1/schedules/s", nightlySchedule, "If-Match", "*").wantStatus(200)
 	behind(&command.SetSchedule{Name: "t", Anchor: 1000, Spec: spec})
-	b.get("/v1/schedules/t").want(200)
+	b.get("/v1/schedules/t").wantStatus(200)
 	behind(&command.SetSchedule{Name: "u", Anchor: 1000, Spec: spec})
-	b.patch("/v1/schedules/u", `{"overlap":"skip"}`).want(200)
+	b.patch("/v1/schedules/u", `{"overlap":"skip"}`).wantStatus(200)
 	// Here it is as the body says; at the leader it is not any more.
 	other := spec
 	other.Description = "changed meanwhile"
-	behind(&command.SetSchedule{Name: "s", Spec: other, Rev: b.row("s").Rev})
-	b.put("/v1/schedules/s", nightly).want(200)
-	if row := b.row("s"); row.Description != "" || b.node.onRead != nil {
+	behind(&command.SetSchedule{Name: "s", Spec: other, Rev: b.storedSchedule("s").Rev})
+	b.put("/v1/schedules/s", nightlySchedule).wantStatus(200)
+	if row := b.storedSchedule("s"); row.Description != "" || b.node.onRead != nil {
 		t.Errorf("description %q", row.Description)
 	}
 }
 
-func TestPutSchedule_says_everything_that_is_wrong(t *testing.T) {
+func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	field := func(pointer, detail string) job.FieldError { return job.FieldError{Pointer: pointer, Detail: detail} }
 	tests := []struct {
 		name string
@@ -337,27 +337,27 @@ func TestPutSchedule_says_everything_that_is_wrong(t *testing.T) {
 
 func TestDeleteSchedule(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	tag := b.put("/v1/schedules/s", nightly).want(201).header.Get("ETag")
-	b.post("/v1/schedules/s/run", "").want(201)
+	b := newTestAPI(t)
+	tag := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
+	b.post("/v1/schedules/s/run", "").wantStatus(201)
 	b.send("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).problem(412, "precondition_failed")
 	b.send("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").problem(400, "invalid_header")
-	if r := b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).want(204); len(r.body) != 0 {
+	if r := b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantStatus(204); len(r.body) != 0 {
 		t.Errorf("body %s", r.body)
 	}
 	b.send("DELETE", "/v1/schedules/s", "").problem(404, "schedule_not_found")
 	b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).problem(404, "schedule_not_found")
 	b.get("/v1/schedules/s/ticks").problem(404, "schedule_not_found")
 	var jobs JobList
-	b.get("/v1/jobs?schedule=s&consistency=linearizable").want(200).into(&jobs)
+	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 {
 		t.Errorf("%d jobs are left", len(jobs.Jobs))
 	}
 }
 
-func TestSchedule_warns_when_nobody_takes_its_jobs(t *testing.T) {
+func TestScheduleWarnsWithoutAgent(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	agent := job.Agent{ID: "a1", Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "report"}}, Status: job.AgentReady, Session: "s"}
 	warning := func(template string) string {
 		t.Helper()
@@ -384,8 +384,8 @@ func TestSchedule_warns_when_nobody_takes_its_jobs(t *testing.T) {
 	}
 }
 
-// within makes requests belong to a subtest until it ends.
-func (b *testBundle) within(t *testing.T) {
+// inNamespace makes requests belong to a subtest until it ends.
+func (b *testAPI) inNamespace(t *testing.T) {
 	outer := b.t
 	b.t = t
 	t.Cleanup(func() { b.t = outer })

@@ -20,35 +20,35 @@ func (anyJSON) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Description: "Any JSON value."}
 }
 
-// momentText is a time.
-type momentText struct{}
+// timestampSchema is a time.
+type timestampSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (momentText) Schema(huma.Registry) *huma.Schema {
+func (timestampSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Format: "date-time", Examples: []any{"2027-01-31T08:00:00.000Z"}}
 }
 
-// durationText is a length of time.
-type durationText struct{}
+// durationSchema is a length of time.
+type durationSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (durationText) Schema(huma.Registry) *huma.Schema {
+func (durationSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{
 		Type: huma.TypeString, Examples: []any{"1h30m"}, Description: "A duration such as 250ms, 30s, 1h30m or 7d.",
 		Pattern: `^([0-9]+d)?([0-9.]+(ms|s|m|h|us|µs|ns))*$`,
 	}
 }
 
-// labelsObject is an object whose values are strings.
-type labelsObject struct{}
+// labelsSchema is an object whose values are strings.
+type labelsSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (labelsObject) Schema(huma.Registry) *huma.Schema {
+func (labelsSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: &huma.Schema{Type: huma.TypeString}}
 }
 
-// wordsOf are the words for the values from one to another, both included.
-func wordsOf[T interface {
+// enumNames are the words for the values from one to another, both included.
+func enumNames[T interface {
 	~uint8
 	fmt.Stringer
 }](from, to T) []string {
@@ -59,13 +59,13 @@ func wordsOf[T interface {
 	return words
 }
 
-// filterBody is a filter in a body.
-type filterBody struct{}
+// jobFilterSchema is a filter in a body.
+type jobFilterSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (filterBody) Schema(huma.Registry) *huma.Schema {
-	props := map[string]*huma.Schema{"metadata": labelsObject{}.Schema(nil)}
-	for _, p := range filterParams() {
+func (jobFilterSchema) Schema(huma.Registry) *huma.Schema {
+	props := map[string]*huma.Schema{"metadata": labelsSchema{}.Schema(nil)}
+	for _, p := range jobFilterParams() {
 		if strings.HasSuffix(p.name, "*") {
 			continue
 		}
@@ -87,11 +87,11 @@ func (filterBody) Schema(huma.Registry) *huma.Schema {
 }
 
 // Schema implements huma.SchemaProvider.
-func (fileBody) Schema(huma.Registry) *huma.Schema {
+func (backupFileSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Format: "binary", Description: "The file that a backup gave."}
 }
 
-func oneOf(names []string) *huma.Schema {
+func enumSchema(names []string) *huma.Schema {
 	s := &huma.Schema{Type: huma.TypeString}
 	for _, n := range names {
 		s.Enum = append(s.Enum, n)
@@ -99,9 +99,9 @@ func oneOf(names []string) *huma.Schema {
 	return s
 }
 
-// newRegistry returns a registry of schemas that knows the types of package job, those of
+// newSchemaRegistry returns a registry of schemas that knows the types of package job, those of
 // resources included.
-func newRegistry(resources []resource) huma.Registry {
+func newSchemaRegistry(resources []resource) huma.Registry {
 	submission, template := submissionStruct(false), submissionStruct(true)
 	reg := huma.NewMapRegistry("#/components/schemas/", func(t reflect.Type, hint string) string {
 		switch t {
@@ -119,14 +119,14 @@ func newRegistry(resources []resource) huma.Registry {
 		typeOf[ScheduleTemplate](): template,
 
 		typeOf[job.JSON]():     typeOf[anyJSON](),
-		typeOf[job.Time]():     typeOf[momentText](),
-		typeOf[job.Duration](): typeOf[durationText](),
-		typeOf[job.Labels]():   typeOf[labelsObject](),
+		typeOf[job.Time]():     typeOf[timestampSchema](),
+		typeOf[job.Duration](): typeOf[durationSchema](),
+		typeOf[job.Labels]():   typeOf[labelsSchema](),
 	} {
 		reg.RegisterTypeAlias(from, to)
 	}
 	for _, r := range resources {
-		for from, to := range r.types {
+		for from, to := range r.schemaAliases {
 			reg.RegisterTypeAlias(from, to)
 		}
 	}

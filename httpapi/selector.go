@@ -17,7 +17,7 @@ var selectorParam = param{
 
 // selector reads selectorParam, such as "env=prod,group!=web"; nil takes every agent.
 func (q *query) selector() *selector.Selector {
-	text, _ := q.text(selectorParam.name)
+	text, _ := q.string(selectorParam.name)
 	s, err := selector.Parse(text)
 	if err != nil {
 		q.fail("invalid_selector", selectorParam.name, "%v", err)
@@ -25,8 +25,8 @@ func (q *query) selector() *selector.Selector {
 	return s
 }
 
-// known is what is known of an agent, as far as a selector asks for it.
-func (a *API) known(s *selector.Selector, agent *job.Agent) selector.Agent {
+// selectorSubject is what is known of an agent, as far as a selector asks for it.
+func (a *API) selectorSubject(s *selector.Selector, agent *job.Agent) selector.Agent {
 	k := selector.Agent{Agent: agent}
 	if s.NeedsGauges() {
 		load, _ := a.scheduler.AgentLoad(agent.Key())
@@ -35,14 +35,14 @@ func (a *API) known(s *selector.Selector, agent *job.Agent) selector.Agent {
 	return k
 }
 
-// selected returns those of the agents that a selector takes.
-func (a *API) selected(ctx context.Context, s *selector.Selector, agents []*job.Agent) ([]*job.Agent, error) {
+// selectAgents returns those of the agents that a selector takes.
+func (a *API) selectAgents(ctx context.Context, s *selector.Selector, agents []*job.Agent) ([]*job.Agent, error) {
 	if s == nil {
 		return agents, nil
 	}
 	known := make([]selector.Agent, len(agents))
 	for i, x := range agents {
-		known[i] = a.known(s, x)
+		known[i] = a.selectorSubject(s, x)
 	}
 	matches, err := s.Select(ctx, known)
 	selected := make([]*job.Agent, len(matches))
@@ -52,8 +52,8 @@ func (a *API) selected(ctx context.Context, s *selector.Selector, agents []*job.
 	return selected, err
 }
 
-// noAgent says why nobody answers calls of a type.
-func (a *API) noAgent(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
+// errNoAgent says why nobody answers calls of a type.
+func (a *API) errNoAgent(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
 	var types []string
 	var there []selector.Agent
 	for _, x := range agents {
@@ -63,7 +63,7 @@ func (a *API) noAgent(ctx context.Context, typ string, s *selector.Selector, age
 		for _, c := range x.Capabilities {
 			types = append(types, c.Type)
 		}
-		there = append(there, a.known(s, x))
+		there = append(there, a.selectorSubject(s, x))
 	}
 	fits, err := s.Select(ctx, there)
 	switch {

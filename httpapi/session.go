@@ -43,40 +43,40 @@ func signOut(w *response) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func (a *API) replySession(w *response) error {
-	s := session{SignedIn: w.who.Kind != access.Anonymous, Name: w.who.Name, Permissions: []string{}, Version: a.version}
+func (a *API) writeSession(w *response) error {
+	s := session{SignedIn: w.principal.Kind != access.Anonymous, Name: w.principal.Name, Permissions: []string{}, Version: a.version}
 	for p := access.Public; p <= access.Connect; p++ {
-		if w.who.May(p) {
+		if w.principal.May(p) {
 			s.Permissions = append(s.Permissions, p.String())
 		}
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	return a.reply(w, http.StatusOK, &s)
+	return a.writeJSON(w, http.StatusOK, &s)
 }
 
 // signIn keeps the token of the body in a cookie when it is in force.
 func (a *API) signIn(w *response, r *http.Request) error {
 	var given string
-	err := a.object(w, r, maxSmall, false, []string{"token"}, func(d *decoder, p path, _ string, value []byte) {
-		given = d.text(p, value)
+	err := a.decodeBody(w, r, maxSmallBody, false, []string{"token"}, func(d *decoder, p fieldPath, _ string, value []byte) {
+		given = d.string(p, value)
 	})
 	if err != nil {
 		return err
 	}
-	if a.guard.tokens == nil {
-		return a.replySession(w) // whoever gets here may do everything
+	if a.auth.tokens == nil {
+		return a.writeSession(w) // whoever gets here may do everything
 	}
-	grant, err := a.guard.find(given)
+	grant, err := a.auth.lookupToken(given)
 	if err != nil {
 		return err
 	}
-	w.who = access.Principal{Kind: access.Token, Name: grant.Name}
+	w.principal = access.Principal{Kind: access.Token, Name: grant.Name}
 	name := plainCookie
-	if private(r) {
+	if isSecureContext(r) {
 		name = secureCookie
 	}
 	http.SetCookie(w, tokenCookie(name, base64.RawURLEncoding.EncodeToString([]byte(strings.TrimSpace(given))), 0))
-	return a.replySession(w)
+	return a.writeSession(w)
 }
 
 func tokenCookie(name, value string, maxAge int) *http.Cookie {
@@ -86,15 +86,15 @@ func tokenCookie(name, value string, maxAge int) *http.Cookie {
 	}
 }
 
-// private reports whether a browser takes a cookie for TLS alone. A proxy may have ended the TLS, so what the page is
+// isSecureContext reports whether a browser takes a cookie for TLS alone. A proxy may have ended the TLS, so what the page is
 // called counts, which browsers say with every request that changes something.
-func private(r *http.Request) bool {
+func isSecureContext(r *http.Request) bool {
 	origin, err := url.Parse(r.Header.Get("Origin"))
-	return r.TLS != nil || err == nil && origin.Scheme == "https" || loopback(hostName(r.Host))
+	return r.TLS != nil || err == nil && origin.Scheme == "https" || isLoopback(stripPort(r.Host))
 }
 
 // cookieToken returns the token in the cookie of a request, "" for none that counts. SameSite keeps the cookie from
-// what other sites ask for, and sameOrigin refuses what other ports of this host do; what changes something must show
+// what other sites ask for, and checkOrigin refuses what other ports of this host do; what changes something must show
 // besides that it comes from a page of this node.
 func cookieToken(r *http.Request) string {
 	c, err := r.Cookie(secureCookie)

@@ -12,27 +12,27 @@ import (
 
 const browserAccept = "text/html,application/xhtml+xml,*/*;q=0.8"
 
-func TestHome_is_the_dashboard_for_browsers(t *testing.T) {
+func TestHomeIsDashboardForBrowsers(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
-	r := b.get("/", "Accept", browserAccept).want(200)
+	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	r := b.get("/", "Accept", browserAccept).wantStatus(200)
 	if !strings.HasPrefix(r.header.Get("Content-Type"), "text/html") || !strings.Contains(string(r.body), "app.js") {
 		t.Errorf("%s: %.200s", r.header.Get("Content-Type"), r.body)
 	}
 	_, after, _ := strings.Cut(string(r.body), `src="`)
 	script, _, _ := strings.Cut(after, `"`)
-	b.get("/" + script).want(200)
+	b.get("/" + script).wantStatus(200)
 	b.get("/dashboard/x/nothing.js").problem(404, "no_such_route")
 }
 
 // cookieOf signs in and returns what a browser sends from then on.
-func cookieOf(b *testBundle, secret, origin string) string {
+func cookieOf(b *testAPI, secret, origin string) string {
 	b.t.Helper()
 	body, err := json.Marshal(map[string]string{"token": secret})
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	r := b.put(sessionPath, string(body), "Origin", origin).want(200)
+	r := b.put(sessionPath, string(body), "Origin", origin).wantStatus(200)
 	c, err := http.ParseSetCookie(r.header.Get("Set-Cookie"))
 	if err != nil {
 		b.t.Fatal(err)
@@ -46,12 +46,12 @@ func cookieOf(b *testBundle, secret, origin string) string {
 func TestSession(t *testing.T) {
 	t.Parallel()
 	const secret = `a "token"; with=all, kinds`
-	b := setup(t, func(c *Config) {
+	b := newTestAPI(t, func(c *Config) {
 		c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: secret})
-		c.Hosts = []string{"example.org"}
+		c.AllowedHosts = []string{"example.org"}
 	})
 	who := func(headers ...string) (s session) {
-		if err := json.Unmarshal(b.get(sessionPath, headers...).want(200).body, &s); err != nil {
+		if err := json.Unmarshal(b.get(sessionPath, headers...).wantStatus(200).body, &s); err != nil {
 			t.Fatal(err)
 		}
 		return s
@@ -69,20 +69,20 @@ func TestSession(t *testing.T) {
 	if s := who("Cookie", cookie); !s.SignedIn || s.Name != "ci" || !slices.Contains(s.Permissions, "admin") {
 		t.Errorf("who is signed in is %+v", s)
 	}
-	b.get("/v1/jobs", "Cookie", cookie).want(200)
+	b.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
 	b.get("/v1/jobs", "Cookie", cookie+"x").problem(401, "wrong_token")
 	b.get("/v1/jobs", "Cookie", secureCookie+"=~").problem(401, "no_token")
 
 	// What changes something must come from a page of this node, and say so.
 	const work = `{"type":"echo"}`
-	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", here).want(201)
-	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-origin").want(201)
+	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", here).wantStatus(201)
+	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-origin").wantStatus(201)
 	b.post("/v1/jobs", work, "Cookie", cookie).problem(401, "no_token")
 	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", "http://127.0.0.1:8080").problem(403, "cross_origin")
 	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-site").problem(403, "cross_origin")
 	b.get("/v1/jobs", "Cookie", cookie, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors").problem(403, "cross_origin")
 
-	out := b.send("DELETE", sessionPath, "", "Cookie", cookie, "Origin", here).want(204)
+	out := b.send("DELETE", sessionPath, "", "Cookie", cookie, "Origin", here).wantStatus(204)
 	for _, line := range out.header.Values("Set-Cookie") {
 		if !strings.Contains(line, "Max-Age=0") {
 			t.Errorf("signing out leaves %s", line)
@@ -90,11 +90,11 @@ func TestSession(t *testing.T) {
 	}
 }
 
-// TestSession_without_tokens: whoever reaches such a node may do everything, and needs no cookie.
-func TestSession_without_tokens(t *testing.T) {
+// TestSessionWithoutTokens: whoever reaches such a node may do everything, and needs no cookie.
+func TestSessionWithoutTokens(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	if r := b.put(sessionPath, `{"token":"any"}`).want(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
+	b := newTestAPI(t)
+	if r := b.put(sessionPath, `{"token":"any"}`).wantStatus(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
 		t.Errorf("%v %s", r.header, r.body)
 	}
 }

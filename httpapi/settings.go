@@ -33,11 +33,11 @@ type Setting struct {
 	Description string `json:"description"`
 }
 
-// settingsPatch is what the OpenAPI document says of the body of PATCH.
-type settingsPatch struct{}
+// settingsPatchSchema is what the OpenAPI document says of the body of PATCH.
+type settingsPatchSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (settingsPatch) Schema(huma.Registry) *huma.Schema {
+func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 	s := &huma.Schema{
 		Type:                 huma.TypeObject,
 		Description:          "A JSON merge patch on the values, by name: what is named is set, null returns to the default.",
@@ -56,9 +56,9 @@ func (a *API) settingsResource() resource {
 	return resource{
 		clusterwide: true,
 		tag:         "settings", doc: "What the cluster goes by, the same on every node.",
-		routes: append(a.settingsRoutes(), a.systemLimitRoutes()...),
-		types:  map[reflect.Type]reflect.Type{typeOf[job.SettingUnit](): typeOf[unitText]()},
-		fields: fieldDocs{"Bound": {
+		routes:        append(a.settingsRoutes(), a.systemLimitRoutes()...),
+		schemaAliases: map[reflect.Type]reflect.Type{typeOf[job.SettingUnit](): typeOf[settingUnitSchema]()},
+		fieldDocs: fieldDocs{"Bound": {
 			"name":        "What is bounded.",
 			"value":       "A number of the unit: bytes, milliseconds, or what the description says.",
 			"unit":        "What the value counts.",
@@ -68,50 +68,50 @@ func (a *API) settingsResource() resource {
 }
 
 func (a *API) settingsRoutes() []route {
-	now := func(doc string) []answer {
-		return []answer{{status: http.StatusOK, doc: doc, body: typeOf[Settings]()}}
+	now := func(doc string) []responseSpec {
+		return []responseSpec{{status: http.StatusOK, doc: doc, body: typeOf[Settings]()}}
 	}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/settings", id: "getSettings", tag: "settings", permission: access.View,
-			summary: "See the settings of the cluster",
-			params:  append(readParams(), unlessParam()),
-			answers: append(now("All settings, with what they mean. ETag begins with the revision."), notModified()),
-			curl:    `$ORRERY/v1/settings`,
-			handle:  a.getSettings,
+			method: http.MethodGet, path: "/v1/settings", operationID: "getSettings", tag: "settings", permission: access.View,
+			summary:   "See the settings of the cluster",
+			params:    append(consistencyParams(), ifNoneMatchParam()),
+			responses: append(now("All settings, with what they mean. ETag begins with the revision."), notModifiedResponse()),
+			curl:      `$ORRERY/v1/settings`,
+			handle:    a.getSettings,
 		},
 		{
-			method: http.MethodPatch, path: "/v1/settings", id: "patchSettings", tag: "settings", permission: access.Admin,
+			method: http.MethodPatch, path: "/v1/settings", operationID: "patchSettings", tag: "settings", permission: access.Admin,
 			summary: "Change settings of the cluster",
 			doc:     "A JSON merge patch (RFC 7396) on the values by name: what is named is set, null returns to the default. It takes effect at once, on all nodes.",
 			params: []param{
 				{name: "If-Match", in: "header", kind: "string", doc: "Only when the settings have this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that they have.", example: `"1234"`},
-				requestParam(),
+				requestIDParam(),
 			},
-			body: typeOf[settingsPatch](), bodyTypes: []string{typeMergePatch, typeJSON},
-			answers:  now("The settings as they are now."),
-			refusals: []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			curl:     `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
-			handle:   a.patchSettings,
+			body: typeOf[settingsPatchSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON},
+			responses:     now("The settings as they are now."),
+			errorStatuses: []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			curl:          `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
+			handle:        a.patchSettings,
 		},
 	}
 }
 
 func (a *API) getSettings(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	return a.replySettings(w)
+	return a.writeSettings(w)
 }
 
-func (a *API) replySettings(w *response) error {
+func (a *API) writeSettings(w *response) error {
 	row := a.machine.Settings()
 	applied, _ := a.machine.Applied()
-	w.coversAtLeast(applied)
-	w.tag(row.Rev)
+	w.raiseIndex(applied)
+	w.setRevision(row.Rev)
 	s := &Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
 	for _, x := range job.AllSettings() {
 		v, set := row.Value(x.Name)
@@ -123,18 +123,18 @@ func (a *API) replySettings(w *response) error {
 			Unit: x.Unit.String(), Range: x.Range(), Description: x.Doc,
 		})
 	}
-	return a.reply(w, http.StatusOK, s)
+	return a.writeJSON(w, http.StatusOK, s)
 }
 
 func (a *API) patchSettings(w *response, r *http.Request, _ *query) error {
-	if _, err := contentType(r, typeMergePatch, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaMergePatch, mediaJSON); err != nil {
 		return err
 	}
 	c, err := settingsCondition(r)
 	if err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxSmall)
+	b, err := a.readBody(w, r, maxSmallBody)
 	if err != nil {
 		return err
 	}
@@ -142,55 +142,55 @@ func (a *API) patchSettings(w *response, r *http.Request, _ *query) error {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	if err := readSettings(c, b.Bytes()); err != nil {
+	if err := decodeSettingsPatch(c, b.Bytes()); err != nil {
 		return err
 	}
-	item, err := w.item(r, c)
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return err
 	}
 	_, err = a.proposeOne(r.Context(), w, item)
-	if isConflict(err) && c.Match {
+	if isRevisionConflict(err) && c.Match {
 		e := job.Errorf(job.Conflict, "precondition_failed", "the settings were changed meanwhile: their revision is not %d any more", c.Rev).
 			WithHint("read them again, and repeat your change on what they are now")
-		return &fault{public: e, status: http.StatusPreconditionFailed, revision: a.machine.Settings().Rev}
+		return &httpError{cause: e, status: http.StatusPreconditionFailed, revision: a.machine.Settings().Rev}
 	}
 	if err != nil {
 		return err
 	}
-	return a.replySettings(w)
+	return a.writeSettings(w)
 }
 
 // settingsCondition makes the command for a request, still without changes.
 func settingsCondition(r *http.Request) (*command.SetSettings, error) {
 	c := new(command.SetSettings)
 	if len(r.Header.Values("If-None-Match")) > 0 {
-		return nil, headerInvalid("If-None-Match", "makes no sense here")
+		return nil, errInvalidHeader("If-None-Match", "makes no sense here")
 	}
 	match := r.Header.Values("If-Match")
 	if len(match) == 0 || len(match) == 1 && strings.TrimSpace(match[0]) == "*" {
 		return c, nil
 	}
-	rev, ok := revisionOf(strings.TrimSpace(match[0]))
+	rev, ok := parseETag(strings.TrimSpace(match[0]))
 	if !ok || len(match) > 1 {
-		return nil, headerInvalid("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
+		return nil, errInvalidHeader("If-Match", `must be * or one revision as in an ETag, such as "1234" with its quotes`)
 	}
 	c.Match, c.Rev = true, rev
 	return c, nil
 }
 
-// readSettings reads a merge patch into c.
-func readSettings(c *command.SetSettings, patch []byte) error {
-	d := decoder{noun: "setting"}
+// decodeSettingsPatch reads a merge patch into c.
+func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
+	d := decoder{fieldNoun: "setting"}
 	names, all := job.SettingNames(), job.AllSettings()
-	d.object(path{}, patch, names, func(n int, value []byte) {
-		x, p := &all[n], path{"", names[n]}
+	d.object(fieldPath{}, patch, names, func(n int, value []byte) {
+		x, p := &all[n], fieldPath{"", names[n]}
 		text := string(value)
 		switch {
 		case value[0] == '"':
-			text = d.text(p, value)
-		case kindOf(value) != "a number" || x.Unit == job.UnitDuration:
-			d.wrong(p, "text such as "+strconv.Quote(x.Format(x.Default)), value)
+			text = d.string(p, value)
+		case jsonTypeName(value) != "a number" || x.Unit == job.UnitDuration:
+			d.wrongType(p, "text such as "+strconv.Quote(x.Format(x.Default)), value)
 			return
 		}
 		v, err := x.Parse(text)

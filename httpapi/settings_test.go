@@ -9,10 +9,10 @@ import (
 )
 
 // setting returns one setting of an answer.
-func (r *reply) setting(name string) (Settings, Setting) {
+func (r *testResponse) setting(name string) (Settings, Setting) {
 	r.t.Helper()
 	var all Settings
-	r.into(&all)
+	r.decode(&all)
 	for _, x := range all.Settings {
 		if x.Name == name {
 			return all, x
@@ -24,14 +24,14 @@ func (r *reply) setting(name string) (Settings, Setting) {
 
 func TestSettings(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	r := b.get("/v1/settings").want(200)
+	b := newTestAPI(t)
+	r := b.get("/v1/settings").wantStatus(200)
 	all, x := r.setting("retention_failed")
 	if all.Revision != 0 || !strings.HasPrefix(r.header.Get("ETag"), `"0-`) || len(all.Settings) != len(job.AllSettings()) ||
 		x.Value != "30d" || x.Default != "30d" || x.Set || x.Unit != "duration" || x.Range != "1s to 36500d" || x.Description == "" {
 		t.Errorf("got %+v", x)
 	}
-	r = b.patch("/v1/settings", `{"retention_failed":"7d","event_feed_size":134217728,"max_lost":"2"}`, "If-Match", `"0"`).want(200)
+	r = b.patch("/v1/settings", `{"retention_failed":"7d","event_feed_size":134217728,"max_lost":"2"}`, "If-Match", `"0"`).wantStatus(200)
 	all, x = r.setting("retention_failed")
 	if x.Value != "7d" || !x.Set || all.Revision == 0 || all.UpdatedAt == 0 || !strings.HasPrefix(r.header.Get("ETag"), fmt.Sprintf(`"%d-`, all.Revision)) {
 		t.Errorf("got %+v, revision %d", x, all.Revision)
@@ -40,23 +40,23 @@ func TestSettings(t *testing.T) {
 		t.Errorf("got %+v", x)
 	}
 	b.patch("/v1/settings", `{"retention_failed":"8d"}`, "If-Match", `"0"`).problem(412, "precondition_failed")
-	r = b.patch("/v1/settings", `{"retention_failed":null,"ack_timeout":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).want(200)
+	r = b.patch("/v1/settings", `{"retention_failed":null,"ack_timeout":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).wantStatus(200)
 	if _, x = r.setting("retention_failed"); x.Value != "30d" || x.Set {
 		t.Errorf("after a null: %+v", x)
 	}
-	if _, x = b.get("/v1/settings?consistency=linearizable").want(200).setting("max_lost"); x.Value != "2" {
+	if _, x = b.get("/v1/settings?consistency=linearizable").wantStatus(200).setting("max_lost"); x.Value != "2" {
 		t.Errorf("got %+v", x)
 	}
 	before := b.machine.Settings().Rev
-	b.patch("/v1/settings", `{}`, "If-Match", "*").want(200)
+	b.patch("/v1/settings", `{}`, "If-Match", "*").wantStatus(200)
 	if b.machine.Settings().Rev != before {
 		t.Error("an empty patch changed something")
 	}
 }
 
-func TestSettings_refused(t *testing.T) {
+func TestSettingsRejectBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	tests := []struct {
 		name, body, pointer, detail string
 	}{
@@ -71,7 +71,7 @@ func TestSettings_refused(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.within(t)
+			b.inNamespace(t)
 			r := b.patch("/v1/settings", tt.body)
 			if r.status != 400 {
 				t.Fatalf("status %d: %s", r.status, r.body)
@@ -87,15 +87,15 @@ func TestSettings_refused(t *testing.T) {
 	b.patch("/v1/settings", `{}`, "If-Match", `5`).problem(400, "invalid_header")
 }
 
-// TestSettings_unknown names the nearest setting, or all of them.
-func TestSettings_unknown(t *testing.T) {
+// TestSettingsUnknown names the nearest setting, or all of them.
+func TestSettingsUnknown(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for body, want := range map[string]string{
 		`{"retention_complted":"1d"}`: `retention_complted is not a setting; did you mean "retention_completed"?`,
 		`{"foo":null}`:                "foo is not a setting; the settings are ack_timeout, agent_retention,",
 	} {
-		if p := problemIn(t, b.send("PATCH", "/v1/settings", body).want(400)); p.Code != "unknown_field" || !strings.HasPrefix(p.Detail, want) {
+		if p := decodeProblem(t, b.send("PATCH", "/v1/settings", body).wantStatus(400)); p.Code != "unknown_field" || !strings.HasPrefix(p.Detail, want) {
 			t.Errorf("%s: %s %q, want %q", body, p.Code, p.Detail, want)
 		}
 	}

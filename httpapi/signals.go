@@ -11,25 +11,25 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// signalPayload is what the OpenAPI document says of the body of a signal.
-type signalPayload struct{}
+// signalPayloadSchema is what the OpenAPI document says of the body of a signal.
+type signalPayloadSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (signalPayload) Schema(huma.Registry) *huma.Schema {
+func (signalPayloadSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Description: "Any JSON value, which the handler gets; null without a body.", Examples: []any{map[string]any{"by": "ann"}}}
 }
 
 func (a *API) signalRoutes() []route {
 	return []route{{
-		method: http.MethodPost, path: "/v1/jobs/{id}/signals/{name}", id: "signalJob", tag: "jobs", permission: access.Submit,
+		method: http.MethodPost, path: "/v1/jobs/{id}/signals/{name}", operationID: "signalJob", tag: "jobs", permission: access.Submit,
 		summary: "Send a signal to a job",
 		doc:     "The first step of the job that waits for a signal of this name gets the body, also when it begins to wait later.",
-		params:  []param{jobMatchParam(), requestParam()},
-		body:    typeOf[signalPayload](), optional: true,
-		answers:  []answer{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}},
-		refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnsupportedMediaType},
-		curl:     `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
-		handle:   a.signalJob,
+		params:  []param{jobIfMatchParam(), requestIDParam()},
+		body:    typeOf[signalPayloadSchema](), bodyOptional: true,
+		responses:     []responseSpec{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}},
+		errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnsupportedMediaType},
+		curl:          `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
+		handle:        a.signalJob,
 	}}
 }
 
@@ -42,7 +42,7 @@ func (a *API) signalJob(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.actOn(w, r, func(id job.ID, rev uint64) command.Command {
+	return a.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command {
 		return &command.SignalJob{Job: id, Name: name, Payload: payload, Rev: rev}
 	})
 }
@@ -52,10 +52,10 @@ func (a *API) readSignal(w *response, r *http.Request) (job.JSON, error) {
 	if r.ContentLength == 0 {
 		return job.JSON("null"), nil
 	}
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	b, err := a.read(w, r, job.MaxStepsSize)
+	b, err := a.readBody(w, r, job.MaxStepsSize)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (a *API) readSignal(w *response, r *http.Request) (job.JSON, error) {
 	}
 	payload := job.JSON(bytes.Clone(jsonscan.Trim(b.Bytes())))
 	if payload.Depth() > job.MaxDepth {
-		return nil, invalid("too_deep", "the body is nested more than %d levels deep", job.MaxDepth)
+		return nil, errInvalid("too_deep", "the body is nested more than %d levels deep", job.MaxDepth)
 	}
 	return payload, nil
 }

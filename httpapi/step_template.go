@@ -6,15 +6,15 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// StepTemplate reads what a step of a workflow says of its job: the fields of a submission but for
+// DecodeStepTemplate reads what a step of a workflow says of its job: the fields of a submission but for
 // those that fix a moment or make two jobs one.
-func StepTemplate(raw []byte) (*job.Template, []job.FieldError) {
+func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 	if f := checkJSON("the step", raw); f != nil {
-		return nil, faultsOf(f)
+		return nil, errorFields(f)
 	}
-	t, err := decodeTemplate(path{}, raw)
+	t, err := decodeTemplate(fieldPath{}, raw)
 	if err != nil {
-		return nil, faultsOf(err)
+		return nil, errorFields(err)
 	}
 	t.Normalize()
 	for _, x := range []struct {
@@ -40,9 +40,9 @@ func StepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 	return &t, nil
 }
 
-// faultsOf are the fields that an error of this package is about.
-func faultsOf(err error) []job.FieldError {
-	if f, ok := errors.AsType[*fault](err); ok && len(f.fields) > 0 {
+// errorFields are the fields that an error of this package is about.
+func errorFields(err error) []job.FieldError {
+	if f, ok := errors.AsType[*httpError](err); ok && len(f.fields) > 0 {
 		return f.fields
 	}
 	return []job.FieldError{{Detail: err.Error()}}

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// keepAliveEvery is how often a stream without news says that it is alive.
-	keepAliveEvery = 15 * time.Second
-	// writeTime bounds how long a client may take to read what was written to it.
+	// keepAliveInterval is how often a stream without news says that it is alive.
+	keepAliveInterval = 15 * time.Second
+	// streamWriteTimeout bounds how long a client may take to read what was written to it.
 	// One that takes longer is cut off; it can resume.
-	writeTime = 10 * time.Second
-	// streamBuffer is how much is gathered before it is written, in bytes.
-	streamBuffer = 64 << 10
+	streamWriteTimeout = 10 * time.Second
+	// streamBufferBytes is how much is gathered before it is written, in bytes.
+	streamBufferBytes = 64 << 10
 )
 
 var errStuckClient = errors.New("the client does not read")
@@ -36,7 +36,7 @@ type stream struct {
 	format string
 	buf    bytes.Buffer
 	enc    *json.Encoder
-	// idSuffix ends the IDs of log lines and output: see baseSuffix.
+	// idSuffix ends the IDs of log lines and output: see restoreSuffix.
 	idSuffix string
 	// restored reports whether the cluster was restored since the stream began. It may be nil.
 	restored func() bool
@@ -48,7 +48,7 @@ var errRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was re
 
 // endOnRestore makes every write to s fail with errRestored once the cluster has been restored.
 func (a *API) endOnRestore(s *stream) {
-	s.idSuffix = a.baseSuffix()
+	s.idSuffix = a.restoreSuffix()
 	base := a.machine.Settings().RestoreIndex
 	s.restored = func() bool { return a.machine.Settings().RestoreIndex != base }
 }
@@ -61,8 +61,8 @@ func newStream(w *response, r *http.Request, format string) *stream {
 	s.enc.SetEscapeHTML(false)
 	h := w.Header()
 	h.Set("Content-Type", format)
-	if format == typeText {
-		h.Set("Content-Type", typeText+"; charset=utf-8")
+	if format == mediaText {
+		h.Set("Content-Type", mediaText+"; charset=utf-8")
 	}
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no")
@@ -70,9 +70,9 @@ func newStream(w *response, r *http.Request, format string) *stream {
 	if r.ProtoMajor == 1 {
 		h.Set("Connection", "close")
 	}
-	w.stream = true
+	w.streaming = true
 	w.WriteHeader(http.StatusOK)
-	w.end()
+	w.releaseAll()
 	if r.Method == http.MethodHead {
 		return nil
 	}
@@ -84,7 +84,7 @@ func newStream(w *response, r *http.Request, format string) *stream {
 // name are for server-sent events only; without an id the client's last one stays.
 func (s *stream) event(id, name string, v any) error {
 	switch s.format {
-	case typeSSE:
+	case mediaSSE:
 		if id != "" {
 			s.buf.WriteString("id: ")
 			s.buf.WriteString(id)
@@ -97,7 +97,7 @@ func (s *stream) event(id, name string, v any) error {
 			return err
 		}
 		s.buf.WriteByte('\n')
-	case typeText:
+	case mediaText:
 		s.buf.WriteString(fmt.Sprint(v))
 		s.buf.WriteByte('\n')
 	default:
@@ -105,7 +105,7 @@ func (s *stream) event(id, name string, v any) error {
 			return err
 		}
 	}
-	if s.buf.Len() >= streamBuffer {
+	if s.buf.Len() >= streamBufferBytes {
 		return s.flush()
 	}
 	return nil
@@ -123,12 +123,12 @@ func (s *stream) encode(v any) error {
 	return nil
 }
 
-// bytes adds a part of an output as it is. What is large is not copied.
-func (s *stream) bytes(c *wire.Chunk) error {
+// writeChunk adds a part of an output as it is. What is large is not copied.
+func (s *stream) writeChunk(c *wire.Chunk) error {
 	if len(c.Data) > 0 {
 		s.buf.Write(c.Data)
 		s.buf.WriteByte('\n')
-	} else if len(c.Bytes) < streamBuffer/2 {
+	} else if len(c.Bytes) < streamBufferBytes/2 {
 		s.buf.Write(c.Bytes)
 	} else {
 		if err := s.flush(); err != nil {
@@ -136,24 +136,24 @@ func (s *stream) bytes(c *wire.Chunk) error {
 		}
 		return s.write(c.Bytes)
 	}
-	if s.buf.Len() >= streamBuffer {
+	if s.buf.Len() >= streamBufferBytes {
 		return s.flush()
 	}
 	return nil
 }
 
-// alive tells the client, and what stands between, that the stream goes on. The id
+// keepAlive tells the client, and what stands between, that the stream goes on. The id
 // is the last event that was looked at, sent or not, so that a client whose filter
 // lets little through resumes close to the end.
-func (s *stream) alive(id string) error {
+func (s *stream) keepAlive(id string) error {
 	switch s.format {
-	case typeSSE:
+	case mediaSSE:
 		s.buf.WriteString(": keep-alive\n")
 		if id != "" {
 			s.buf.WriteString("id: " + id + "\n")
 		}
 		s.buf.WriteByte('\n')
-	case typeNDJSON:
+	case mediaNDJSON:
 		s.buf.WriteByte('\n')
 	default:
 		return nil
@@ -161,7 +161,7 @@ func (s *stream) alive(id string) error {
 	return s.flush()
 }
 
-// flush writes the buffer, which the client must read within writeTime. It releases a buffer that
+// flush writes the buffer, which the client must read within streamWriteTimeout. It releases a buffer that
 // a large event has grown, because an idle stream is not charged for that.
 func (s *stream) flush() error {
 	if s.restored != nil && s.restored() {
@@ -172,14 +172,14 @@ func (s *stream) flush() error {
 		return nil
 	}
 	err := s.write(s.buf.Bytes())
-	if s.buf.Reset(); s.buf.Cap() > 4*streamBuffer {
+	if s.buf.Reset(); s.buf.Cap() > 4*streamBufferBytes {
 		s.buf = bytes.Buffer{}
 	}
 	return err
 }
 
 func (s *stream) write(b []byte) error {
-	_ = s.rc.SetWriteDeadline(time.Now().Add(writeTime))
+	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	_, err := s.w.Write(b)
 	if err == nil {
 		err = s.rc.Flush()
@@ -190,15 +190,15 @@ func (s *stream) write(b []byte) error {
 	return nil
 }
 
-// retry tells an EventSource how long to wait before it connects again.
-func (s *stream) retry() {
-	if s.format == typeSSE {
+// sendRetryHint tells an EventSource how long to wait before it connects again.
+func (s *stream) sendRetryHint() {
+	if s.format == mediaSSE {
 		s.buf.WriteString("retry: 1000\n\n")
 	}
 }
 
-// fail ends a stream with the reason, where the format has a place for it.
-func (a *API) fail(ctx context.Context, s *stream, err error) {
+// failStream ends a stream with the reason, where the format has a place for it.
+func (a *API) failStream(ctx context.Context, s *stream, err error) {
 	if errors.Is(err, errStuckClient) || ctx.Err() != nil {
 		a.log.DebugContext(ctx, "stream ended", obs.Err(err))
 		return
@@ -208,8 +208,8 @@ func (a *API) fail(ctx context.Context, s *stream, err error) {
 		err, s.restored = errRestored, nil
 		s.buf.Reset()
 	}
-	p := a.problem(ctx, err)
-	if s.format == typeSSE {
+	p := a.toProblem(ctx, err)
+	if s.format == mediaSSE {
 		_ = s.event("", "error", p)
 		_ = s.flush()
 	} else if restored {
@@ -217,15 +217,15 @@ func (a *API) fail(ctx context.Context, s *stream, err error) {
 	}
 }
 
-// open returns a context for something that may last: it ends with the request,
+// openLongRequest returns a context for something that may last: it ends with the request,
 // and when the API closes. The caller calls stop. It is refused when there are so many
 // that there is no room for so many bytes.
-func (a *API) open(ctx context.Context, room int64) (_ context.Context, stop func(), err error) {
+func (a *API) openLongRequest(ctx context.Context, room int64) (_ context.Context, stop func(), err error) {
 	if !a.memory.Streams.Acquire(room) {
 		return nil, nil, errTooManyStreams
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	forget := a.lasting.add(cancel)
+	forget := a.longRequests.add(cancel)
 	return ctx, func() {
 		forget()
 		cancel(nil)
@@ -236,7 +236,7 @@ func (a *API) open(ctx context.Context, room int64) (_ context.Context, stop fun
 // openStream is open for an answer that goes on: it ends also when the token is withdrawn
 // that the request came with.
 func (a *API) openStream(w *response, r *http.Request, room int64) (_ context.Context, stop func(), _ error) {
-	ctx, shut, err := a.open(r.Context(), room)
+	ctx, shut, err := a.openLongRequest(r.Context(), room)
 	if err != nil || w.grant == nil {
 		return ctx, shut, err
 	}
@@ -256,7 +256,7 @@ func (a *API) openCall(w *response, r *http.Request, room int64) (_ context.Cont
 		return nil, nil, nil, errTooManyStreams
 	}
 	ctx, end := context.WithCancelCause(r.Context())
-	forget, keep := a.lasting.add(end), func() bool { return true }
+	forget, keep := a.longRequests.add(end), func() bool { return true }
 	if w.grant != nil {
 		keep = context.AfterFunc(w.grant.Valid, func() { end(token.ErrRevoked) })
 	}
@@ -268,13 +268,13 @@ func (a *API) openCall(w *response, r *http.Request, room int64) (_ context.Cont
 	}, nil
 }
 
-// subscribed hands the events of sub to each, batch by batch, until ctx ends, each
+// streamSubscription hands the events of sub to each, batch by batch, until ctx ends, each
 // has had enough, or the client is stuck. Between batches it flushes, and when
 // nothing comes it keeps the stream alive.
-func (a *API) subscribed(ctx context.Context, s *stream, sub subscription, each func(e *job.Event) (more bool, err error)) error {
+func (a *API) streamSubscription(ctx context.Context, s *stream, sub subscription, each func(e *job.Event) (more bool, err error)) error {
 	last := ""
 	for {
-		next, cancel := context.WithTimeout(ctx, keepAliveEvery)
+		next, cancel := context.WithTimeout(ctx, keepAliveInterval)
 		events, err := sub.Next(next)
 		cancel()
 		if ctx.Err() != nil {
@@ -282,7 +282,7 @@ func (a *API) subscribed(ctx context.Context, s *stream, sub subscription, each 
 		}
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
-			if err := s.alive(last); err != nil {
+			if err := s.keepAlive(last); err != nil {
 				return err
 			}
 			continue
@@ -310,8 +310,8 @@ func (a *API) subscribed(ctx context.Context, s *stream, sub subscription, each 
 	}
 }
 
-// oneLine keeps a line of plain text on one line.
-func oneLine(s string) string {
+// escapeNewlines keeps a line of plain text on one line.
+func escapeNewlines(s string) string {
 	if !strings.ContainsAny(s, "\r\n") {
 		return s
 	}

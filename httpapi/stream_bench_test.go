@@ -13,19 +13,19 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// counter counts the events of a stream that nobody reads.
-type counter struct {
+// countingWriter counts the events of a stream that nobody reads.
+type countingWriter struct {
 	header http.Header
 	begun  *sync.WaitGroup
 	left   *atomic.Int64
 	done   chan<- struct{}
 }
 
-func (w *counter) Header() http.Header { return w.header }
-func (w *counter) WriteHeader(int)     { w.begun.Done() }
-func (w *counter) Flush()              {}
+func (w *countingWriter) Header() http.Header { return w.header }
+func (w *countingWriter) WriteHeader(int)     { w.begun.Done() }
+func (w *countingWriter) Flush()              {}
 
-func (w *counter) Write(b []byte) (int, error) {
+func (w *countingWriter) Write(b []byte) (int, error) {
 	if n := int64(bytes.Count(b, []byte("\nevent: job."))); n > 0 && w.left.Add(-n) == 0 {
 		w.done <- struct{}{}
 	}
@@ -38,7 +38,7 @@ func BenchmarkFanOut(b *testing.B) {
 	for _, listeners := range []int{1, 10, 100} {
 		b.Run(fmt.Sprint("listeners=", listeners), func(b *testing.B) {
 			const batch = 500
-			t := setup(b)
+			t := newTestAPI(b)
 			ctx, stop := context.WithCancel(b.Context())
 			var left atomic.Int64
 			done := make(chan struct{})
@@ -49,8 +49,8 @@ func BenchmarkFanOut(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				r.Header.Set("Accept", typeSSE)
-				w := &counter{header: http.Header{}, begun: &begun, left: &left, done: done}
+				r.Header.Set("Accept", mediaSSE)
+				w := &countingWriter{header: http.Header{}, begun: &begun, left: &left, done: done}
 				streams.Go(func() { t.ServeHTTP(w, r) })
 			}
 			begun.Wait()

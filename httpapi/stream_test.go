@@ -23,7 +23,7 @@ import (
 )
 
 // serve puts the API behind a real server.
-func (b *testBundle) serve() string {
+func (b *testAPI) serve() string {
 	b.t.Helper()
 	srv := httptest.NewServer(b)
 	b.t.Cleanup(func() {
@@ -33,17 +33,17 @@ func (b *testBundle) serve() string {
 	return srv.URL
 }
 
-// sse is one server-sent event.
-type sse struct{ id, name, data string }
+// sseEvent is one server-sent event.
+type sseEvent struct{ id, name, data string }
 
-// listener reads a stream.
-type listener struct {
+// streamClient reads a stream.
+type streamClient struct {
 	t    testing.TB
 	resp *http.Response
 	r    *bufio.Reader
 }
 
-func listen(t testing.TB, target string, headers ...string) *listener {
+func openStreamClient(t testing.TB, target string, headers ...string) *streamClient {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, target, http.NoBody)
 	if err != nil {
@@ -61,11 +61,11 @@ func listen(t testing.TB, target string, headers ...string) *listener {
 		body, _ := io.ReadAll(resp.Body)
 		t.Fatalf("%s: %s", resp.Status, body)
 	}
-	return &listener{t, resp, bufio.NewReader(resp.Body)}
+	return &streamClient{t, resp, bufio.NewReader(resp.Body)}
 }
 
 // next returns the next event; false at the end of the stream.
-func (l *listener) next() (ev sse, ok bool) {
+func (l *streamClient) next() (ev sseEvent, ok bool) {
 	l.t.Helper()
 	for {
 		line, err := l.r.ReadString('\n')
@@ -84,12 +84,12 @@ func (l *listener) next() (ev sse, ok bool) {
 			if ev.data != "" {
 				return ev, true
 			}
-			ev = sse{}
+			ev = sseEvent{}
 		}
 	}
 }
 
-func (l *listener) want(name string) sse {
+func (l *streamClient) want(name string) sseEvent {
 	l.t.Helper()
 	ev, ok := l.next()
 	if !ok || ev.name != name {
@@ -98,16 +98,16 @@ func (l *listener) want(name string) sse {
 	return ev
 }
 
-func TestEvents_page(t *testing.T) {
+func TestEventsPage(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	other := b.submit(func(s *job.Spec) { s.Queue, s.Type = "other", "mail" })
 	b.finish(id, b.dispatch(id), job.Completed)
 	types := func(target string) (got []string, next string) {
 		t.Helper()
 		var list EventList
-		b.get(target).want(200).into(&list)
+		b.get(target).wantStatus(200).decode(&list)
 		for _, e := range list.Events {
 			got = append(got, e.Type.String())
 		}
@@ -139,23 +139,23 @@ func TestEvents_page(t *testing.T) {
 		t.Errorf("got %+v", p)
 	}
 	// NDJSON and server-sent events, without following.
-	r := b.get("/v1/events", "Accept", "application/x-ndjson").want(200)
+	r := b.get("/v1/events", "Accept", "application/x-ndjson").wantStatus(200)
 	if lines := strings.Split(strings.TrimSpace(string(r.body)), "\n"); len(lines) != 5 || !json.Valid([]byte(lines[4])) {
 		t.Errorf("NDJSON: %s", r.body)
 	}
-	r = b.get("/v1/events?follow=false&after=oldest", "Accept", "text/event-stream").want(200)
+	r = b.get("/v1/events?follow=false&after=oldest", "Accept", "text/event-stream").wantStatus(200)
 	if text := string(r.body); strings.Count(text, "data: ") != 6 || !strings.HasSuffix(text, "event: end\ndata: {\"next\":\""+next+"\"}\n\n") {
 		t.Errorf("SSE: %s", text)
 	}
-	if r := b.send(http.MethodHead, "/v1/events", "", "Accept", "text/event-stream").want(200); len(r.body) != 0 {
+	if r := b.send(http.MethodHead, "/v1/events", "", "Accept", "text/event-stream").wantStatus(200); len(r.body) != 0 {
 		t.Errorf("HEAD answered with %s", r.body)
 	}
 	b.get("/v1/events", "Accept", "application/xml").problem(406, "not_acceptable")
 }
 
-func TestEvents_trimmed(t *testing.T) {
+func TestEventsTrimmed(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.submit()
 	index := uint64(b.dispatch(b.submit()))
 	b.propose(&command.TrimFeed{Through: index - 1})
@@ -164,26 +164,26 @@ func TestEvents_trimmed(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	var list EventList
-	b.get("/v1/events").want(200).into(&list)
+	b.get("/v1/events").wantStatus(200).decode(&list)
 	if len(list.Events) != 1 {
 		t.Errorf("%+v", list)
 	}
-	l := listen(t, b.serve()+"/v1/events?after=1.0", "Accept", "text/event-stream")
+	l := openStreamClient(t, b.serve()+"/v1/events?after=1.0", "Accept", "text/event-stream")
 	if ev := l.want("error"); !strings.Contains(ev.data, "events_trimmed") {
 		t.Errorf("%+v", ev)
 	}
 }
 
-func TestEvents_follow_and_resume(t *testing.T) {
+func TestEventsFollowAndResume(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.submit() // before the stream: not shown
 	url := b.serve()
-	l := listen(t, url+"/v1/events", "Accept", "text/event-stream")
+	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream")
 	if got := l.resp.Header.Get("Content-Type"); got != "text/event-stream" {
 		t.Errorf("Content-Type %q", got)
 	}
-	b.waitOpen(1)
+	b.waitForOpenStreams(1)
 	id := b.submit()
 	ev := l.want("job.submitted")
 	var e job.Event
@@ -194,7 +194,7 @@ func TestEvents_follow_and_resume(t *testing.T) {
 	// While nobody listens, things happen.
 	fence := b.dispatch(id)
 	b.finish(id, fence, job.Completed)
-	l = listen(t, url+"/v1/events?after=latest&types=job.*", "Accept", "text/event-stream", "Last-Event-ID", ev.id)
+	l = openStreamClient(t, url+"/v1/events?after=latest&types=job.*", "Accept", "text/event-stream", "Last-Event-ID", ev.id)
 	l.want("job.dispatched")
 	l.want("job.completed")
 	b.submit()
@@ -206,10 +206,10 @@ func TestEvents_follow_and_resume(t *testing.T) {
 	}
 }
 
-func TestEvents_follow_NDJSON(t *testing.T) {
+func TestEventsFollowNDJSON(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	l := listen(t, b.serve()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
+	b := newTestAPI(t)
+	l := openStreamClient(t, b.serve()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
 	b.submit()
 	line, err := l.r.ReadString('\n')
 	if err != nil || !strings.Contains(line, `"type":"job.submitted"`) {
@@ -217,23 +217,23 @@ func TestEvents_follow_NDJSON(t *testing.T) {
 	}
 }
 
-// TestSubscribed_keeps_alive: without news a comment goes out, and it carries how
+// TestSubscriptionStreamSendsKeepAlives: without news a comment goes out, and it carries how
 // far the feed was looked at.
-func TestSubscribed_keeps_alive(t *testing.T) {
+func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []job.Event)
 		w := httptest.NewRecorder()
-		s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), typeSSE)
+		s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), mediaSSE)
 		a := &API{log: discard()}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() {
-			done <- a.subscribed(ctx, s, chanFeed(feed), func(*job.Event) (bool, error) { return true, nil })
+			done <- a.streamSubscription(ctx, s, chanFeed(feed), func(*job.Event) (bool, error) { return true, nil })
 		}()
-		time.Sleep(keepAliveEvery + time.Second) // of the bubble
+		time.Sleep(keepAliveInterval + time.Second) // of the bubble
 		feed <- []job.Event{{ID: job.EventID{Index: 7, N: 1}}}
-		time.Sleep(keepAliveEvery + time.Second)
+		time.Sleep(keepAliveInterval + time.Second)
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -256,10 +256,10 @@ func (w *stuckWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nil, nil, errors.ErrUnsupported
 }
 
-func TestStream_stuck_client(t *testing.T) {
+func TestStreamStuckClient(t *testing.T) {
 	t.Parallel()
 	w := &stuckWriter{ResponseRecorder: httptest.NewRecorder()}
-	s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), typeSSE)
+	s := newStream(&response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), mediaSSE)
 	var err error
 	for n := 0; err == nil; n++ {
 		if err = s.event("1.0", "x", strings.Repeat("x", 1000)); n > 1000 {
@@ -273,11 +273,11 @@ func TestStream_stuck_client(t *testing.T) {
 
 func TestJobEvents(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit()
 	b.submit()
 	url := b.serve()
-	l := listen(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream")
+	l := openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream")
 	first := l.want("job.submitted")
 	fence := b.dispatch(id)
 	l.want("job.dispatched")
@@ -290,11 +290,11 @@ func TestJobEvents(t *testing.T) {
 		t.Error("the stream goes on")
 	}
 	var list JobEvents
-	b.get(fmt.Sprintf("/v1/jobs/%d/events", id)).want(200).into(&list)
+	b.get(fmt.Sprintf("/v1/jobs/%d/events", id)).wantStatus(200).decode(&list)
 	if len(list.Events) != 3 {
 		t.Errorf("%+v", list)
 	}
-	l = listen(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream", "Last-Event-ID", first.id)
+	l = openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream", "Last-Event-ID", first.id)
 	l.want("job.dispatched")
 	b.get("/v1/jobs/99/events").problem(404, "job_not_found")
 	b.get("/v1/jobs/99/events", "Accept", "text/event-stream").problem(404, "job_not_found")
@@ -302,17 +302,17 @@ func TestJobEvents(t *testing.T) {
 	b.get("/v1/events", "Last-Event-ID", "x").problem(400, "invalid_header")
 }
 
-// TestStreams_end_with_the_client leaves nothing behind.
-func TestStreams_end_with_the_client(t *testing.T) {
+// TestStreamsEndWithClient leaves nothing behind.
+func TestStreamsEndWithClient(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	url := b.serve()
 	id := b.submit()
 	for _, target := range []string{"/v1/events", fmt.Sprintf("/v1/jobs/%d/events", id), fmt.Sprintf("/v1/jobs/%d/logs", id)} {
-		l := listen(t, url+target, "Accept", "text/event-stream")
-		b.waitOpen(1)
+		l := openStreamClient(t, url+target, "Accept", "text/event-stream")
+		b.waitForOpenStreams(1)
 		l.resp.Body.Close()
-		b.waitClosed()
+		b.waitForClosedStreams()
 	}
 	b.watchers.mu.Lock()
 	defer b.watchers.mu.Unlock()
@@ -321,8 +321,8 @@ func TestStreams_end_with_the_client(t *testing.T) {
 	}
 }
 
-// TestStreams_of_a_token end with it, and with their client.
-func TestStreams_of_a_token(t *testing.T) {
+// TestStreamsEndWhenTokenIsRevoked end with it, and with their client.
+func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
 	write := func(text string) {
@@ -336,15 +336,15 @@ func TestStreams_of_a_token(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := setup(t, func(c *Config) { c.Tokens = tokens })
+	b := newTestAPI(t, func(c *Config) { c.Tokens = tokens })
 	url := b.serve()
-	l := listen(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
-	b.waitOpen(1)
+	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
+	b.waitForOpenStreams(1)
 	l.resp.Body.Close()
-	b.waitClosed()
+	b.waitForClosedStreams()
 
-	l = listen(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
-	b.waitOpen(1)
+	l = openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
+	b.waitForOpenStreams(1)
 	write(strings.Repeat("o", 32) + "\n")
 	if _, err := tokens.Reload(); err != nil {
 		t.Fatal(err)
@@ -352,5 +352,5 @@ func TestStreams_of_a_token(t *testing.T) {
 	for ok := true; ok; {
 		_, ok = l.next()
 	}
-	b.waitClosed()
+	b.waitForClosedStreams()
 }

@@ -10,34 +10,34 @@ import (
 
 // RetryPolicy is what the OpenAPI document says of job.Retry.
 type RetryPolicy struct {
-	Backoff    string         `json:"backoff,omitempty" doc:"How the delay grows." enum:"exponential,linear,fixed,list" default:"exponential"`
-	Initial    durationText   `json:"initial,omitzero" doc:"The first delay; 1s by default."`
-	Max        durationText   `json:"max,omitzero" doc:"The longest delay; 10m by default."`
-	Multiplier float64        `json:"multiplier,omitempty" doc:"Of exponential; 2 by default." minimum:"1" maximum:"100"`
-	Delays     []durationText `json:"delays,omitzero" doc:"Of list: the delay before each attempt; the last one repeats." maxItems:"100"`
-	NoJitter   bool           `json:"no_jitter,omitempty" doc:"Switches the jitter (±25 %) off."`
+	Backoff    string           `json:"backoff,omitempty" doc:"How the delay grows." enum:"exponential,linear,fixed,list" default:"exponential"`
+	Initial    durationSchema   `json:"initial,omitzero" doc:"The first delay; 1s by default."`
+	Max        durationSchema   `json:"max,omitzero" doc:"The longest delay; 10m by default."`
+	Multiplier float64          `json:"multiplier,omitempty" doc:"Of exponential; 2 by default." minimum:"1" maximum:"100"`
+	Delays     []durationSchema `json:"delays,omitzero" doc:"Of list: the delay before each attempt; the last one repeats." maxItems:"100"`
+	NoJitter   bool             `json:"no_jitter,omitempty" doc:"Switches the jitter (±25 %) off."`
 }
 
-var retryNames = [...]string{"backoff", "initial", "max", "multiplier", "delays", "no_jitter"}
+var retryFields = [...]string{"backoff", "initial", "max", "multiplier", "delays", "no_jitter"}
 
 // submission is a decoded body, before the clock has been asked.
 type submission struct {
 	spec             job.Spec
 	delay, expiresIn job.Duration
-	// given are the fields that it has, as bits by their places in the table.
-	given uint64
-	// fairnessFrom is an expression for the fairness key.
-	fairnessFrom string
+	// presentFields are the fields that it has, as bits by their places in the table.
+	presentFields uint64
+	// fairnessKeyFrom is an expression for the fairness key.
+	fairnessKeyFrom string
 }
 
-// unsaid are the fields that it leaves to its type.
-func (s *submission) unsaid() job.FieldSet {
+// inheritedFields are the fields that it leaves to its type.
+func (s *submission) inheritedFields() job.FieldSet {
 	var fields, said job.FieldSet
 	for i := range submissionFields {
-		if s.given&(1<<i) == 0 {
-			fields |= submissionFields[i].typed
+		if s.presentFields&(1<<i) == 0 {
+			fields |= submissionFields[i].typeDefault
 		} else {
-			said |= submissionFields[i].typed
+			said |= submissionFields[i].typeDefault
 		}
 	}
 	return fields &^ said
@@ -45,7 +45,7 @@ func (s *submission) unsaid() job.FieldSet {
 
 // decodeSubmission reads one submission at p. What it returns shares no memory
 // with raw. raw must have passed checkJSON.
-func decodeSubmission(p path, raw []byte) (*submission, error) {
+func decodeSubmission(p fieldPath, raw []byte) (*submission, error) {
 	s := new(submission)
 	if err := s.decode(p, raw); err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func decodeSubmission(p path, raw []byte) (*submission, error) {
 }
 
 // decode is decodeSubmission into s, whatever was there.
-func (s *submission) decode(p path, raw []byte) error {
+func (s *submission) decode(p fieldPath, raw []byte) error {
 	var d decoder
 	*s = submission{}
 	s.spec.Priority = job.DefaultPriority
@@ -62,36 +62,36 @@ func (s *submission) decode(p path, raw []byte) error {
 	payload := 0
 	parent := p.String()
 	d.object(p, raw, submissionNames, func(n int, value []byte) {
-		s.given |= 1 << n
+		s.presentFields |= 1 << n
 		f := &submissionFields[n]
-		switch to := f.at(s).(type) {
+		switch to := f.target(s).(type) {
 		case *job.JSON:
 			if payload = len(value); payload <= job.MaxPayload {
 				*to = append(job.JSON(nil), value...)
 			}
 		default:
-			f.read(&d, path{parent, f.Name}, value, to)
+			f.decode(&d, fieldPath{parent, f.Name}, value, to)
 		}
 	})
 	if n := max(payload, len(s.spec.PayloadBytes)); n > job.MaxPayload {
-		return errTooLarge(path{parent, "payload"}.String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayload))
+		return errTooLarge(fieldPath{parent, "payload"}.String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayload))
 	}
-	if s.given&twoStarts == twoStarts {
-		d.fail("invalid_value", path{parent, "delay"}, "can't stand beside run_at: give one of them, not both")
+	if s.presentFields&bothStartFields == bothStartFields {
+		d.fail("invalid_value", fieldPath{parent, "delay"}, "can't stand beside run_at: give one of them, not both")
 	}
-	if s.given&twoEnds == twoEnds {
-		d.fail("invalid_value", path{parent, "expires_in"}, "can't stand beside start_by: give one of them, not both")
+	if s.presentFields&bothExpiryFields == bothExpiryFields {
+		d.fail("invalid_value", fieldPath{parent, "expires_in"}, "can't stand beside start_by: give one of them, not both")
 	}
 	return d.err()
 }
 
-func decodeRetry(d *decoder, p path, raw []byte) (r job.Retry) {
+func decodeRetry(d *decoder, p fieldPath, raw []byte) (r job.Retry) {
 	parent := p.String()
-	d.object(p, raw, retryNames[:], func(name int, value []byte) {
-		at := path{parent, retryNames[name]}
-		switch retryNames[name] {
+	d.object(p, raw, retryFields[:], func(name int, value []byte) {
+		at := fieldPath{parent, retryFields[name]}
+		switch retryFields[name] {
 		case "backoff":
-			d.parse(at, value, &r.Backoff)
+			d.unmarshalText(at, value, &r.Backoff)
 		case "initial":
 			r.Initial = d.duration(at, value, false)
 		case "max":
@@ -99,7 +99,7 @@ func decodeRetry(d *decoder, p path, raw []byte) (r job.Retry) {
 		case "multiplier":
 			r.Multiplier = d.float(at, value)
 		case "delays":
-			d.list(at, value, "durations", job.MaxAttempts, func(p path, raw []byte) {
+			d.array(at, value, "durations", job.MaxAttempts, func(p fieldPath, raw []byte) {
 				r.Delays = append(r.Delays, d.duration(p, raw, true))
 			})
 		case "no_jitter":
@@ -111,11 +111,11 @@ func decodeRetry(d *decoder, p path, raw []byte) (r job.Retry) {
 
 // template returns the submission in the form that admission takes.
 func (s *submission) template() job.Template {
-	return job.Template{Spec: s.spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessFrom, Omitted: s.unsaid()}
+	return job.Template{Spec: s.spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, Omitted: s.inheritedFields()}
 }
 
-// below moves faults to where what they are about stands.
-func below(p path, fields []job.FieldError) []job.FieldError {
+// prefixPointers moves faults to where what they are about stands.
+func prefixPointers(p fieldPath, fields []job.FieldError) []job.FieldError {
 	if parent := p.String(); parent != "" {
 		for i := range fields {
 			fields[i].Pointer = parent + fields[i].Pointer
@@ -142,8 +142,8 @@ func (s *submission) hash() []byte {
 		return []byte{0}
 	}
 	fmt.Fprintf(h, "%d %d ", s.delay, s.expiresIn)
-	if s.fairnessFrom != "" {
-		fmt.Fprintf(h, "%q ", s.fairnessFrom)
+	if s.fairnessKeyFrom != "" {
+		fmt.Fprintf(h, "%q ", s.fairnessKeyFrom)
 	}
 	_, _ = h.Write(b)
 	return h.Sum(nil)

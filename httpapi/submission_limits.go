@@ -6,40 +6,40 @@ import (
 )
 
 var (
-	concurrencyNames = []string{"key", "key_from", "limit", "units", "when_full"}
-	rateNames        = []string{"key", "key_from", "n", "per", "burst", "units", "when_full"}
-	paceNames        = []string{"n", "per", "burst"}
+	concurrencyFields = []string{"key", "key_from", "limit", "units", "when_full"}
+	rateFields        = []string{"key", "key_from", "n", "per", "burst", "units", "when_full"}
+	paceFields        = []string{"n", "per", "burst"}
 )
 
-// whenFullText is job.WhenFull in the OpenAPI document.
-type whenFullText struct{}
+// whenFullSchema is job.WhenFull in the OpenAPI document.
+type whenFullSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (whenFullText) Schema(huma.Registry) *huma.Schema {
+func (whenFullSchema) Schema(huma.Registry) *huma.Schema {
 	var names []string
 	for w := job.QueueWhenFull; w <= job.KeepNewest; w++ {
 		names = append(names, w.String())
 	}
-	return oneOf(names)
+	return enumSchema(names)
 }
 
-func decodeConcurrency(d *decoder, p path, raw []byte) (list []job.Concurrency) {
-	d.list(p, raw, "objects", job.MaxLimitKeysPerJob, func(p path, raw []byte) {
+func decodeConcurrency(d *decoder, p fieldPath, raw []byte) (list []job.Concurrency) {
+	d.array(p, raw, "objects", job.MaxLimitKeysPerJob, func(p fieldPath, raw []byte) {
 		var c job.Concurrency
 		parent := p.String()
-		d.object(p, raw, concurrencyNames, func(n int, value []byte) {
-			at := path{parent, concurrencyNames[n]}
+		d.object(p, raw, concurrencyFields, func(n int, value []byte) {
+			at := fieldPath{parent, concurrencyFields[n]}
 			switch at.name {
 			case "key":
-				c.Key = d.text(at, value)
+				c.Key = d.string(at, value)
 			case "key_from":
-				c.KeyFrom = d.text(at, value)
+				c.KeyFrom = d.string(at, value)
 			case "limit":
-				c.Limit = int(d.number(at, value, 1, job.MaxUnits))
+				c.Limit = int(d.integer(at, value, 1, job.MaxUnits))
 			case "units":
-				c.Units = int(d.number(at, value, 1, job.MaxUnits))
+				c.Units = int(d.integer(at, value, 1, job.MaxUnits))
 			case "when_full":
-				d.parse(at, value, &c.WhenFull)
+				d.unmarshalText(at, value, &c.WhenFull)
 			}
 		})
 		list = append(list, c)
@@ -47,22 +47,22 @@ func decodeConcurrency(d *decoder, p path, raw []byte) (list []job.Concurrency) 
 	return list
 }
 
-func decodeRates(d *decoder, p path, raw []byte) (list []job.Rate) {
-	d.list(p, raw, "objects", job.MaxLimitKeysPerJob, func(p path, raw []byte) {
+func decodeRates(d *decoder, p fieldPath, raw []byte) (list []job.Rate) {
+	d.array(p, raw, "objects", job.MaxLimitKeysPerJob, func(p fieldPath, raw []byte) {
 		var r job.Rate
 		var pace job.RateLimit
 		parent := p.String()
-		d.object(p, raw, rateNames, func(n int, value []byte) {
-			at := path{parent, rateNames[n]}
+		d.object(p, raw, rateFields, func(n int, value []byte) {
+			at := fieldPath{parent, rateFields[n]}
 			switch at.name {
 			case "key":
-				r.Key = d.text(at, value)
+				r.Key = d.string(at, value)
 			case "key_from":
-				r.KeyFrom = d.text(at, value)
+				r.KeyFrom = d.string(at, value)
 			case "units":
-				r.Units = int(d.number(at, value, 1, job.MaxUnits))
+				r.Units = int(d.integer(at, value, 1, job.MaxUnits))
 			case "when_full":
-				d.parse(at, value, &r.WhenFull)
+				d.unmarshalText(at, value, &r.WhenFull)
 			default:
 				decodePaceField(d, at, value, &pace)
 			}
@@ -74,21 +74,21 @@ func decodeRates(d *decoder, p path, raw []byte) (list []job.Rate) {
 }
 
 // decodePace reads a pace that stands alone.
-func decodePace(d *decoder, p path, raw []byte) (pace job.RateLimit) {
+func decodePace(d *decoder, p fieldPath, raw []byte) (pace job.RateLimit) {
 	parent := p.String()
-	d.object(p, raw, paceNames, func(n int, value []byte) {
-		decodePaceField(d, path{parent, paceNames[n]}, value, &pace)
+	d.object(p, raw, paceFields, func(n int, value []byte) {
+		decodePaceField(d, fieldPath{parent, paceFields[n]}, value, &pace)
 	})
 	return pace
 }
 
-func decodePaceField(d *decoder, at path, value []byte, pace *job.RateLimit) {
+func decodePaceField(d *decoder, at fieldPath, value []byte, pace *job.RateLimit) {
 	switch at.name {
 	case "n":
-		pace.N = int(d.number(at, value, 1, job.MaxUnits))
+		pace.N = int(d.integer(at, value, 1, job.MaxUnits))
 	case "per":
 		pace.Per = d.duration(at, value, false)
 	case "burst":
-		pace.Burst = int(d.number(at, value, 1, job.MaxUnits))
+		pace.Burst = int(d.integer(at, value, 1, job.MaxUnits))
 	}
 }

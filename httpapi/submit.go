@@ -14,24 +14,24 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// proposeTime bounds how long a request waits until its commands are recorded.
-const proposeTime = 30 * time.Second
+// proposeTimeout bounds how long a request waits until its commands are recorded.
+const proposeTimeout = 30 * time.Second
 
 // propose records commands on behalf of a request and its sender.
 func (a *API) propose(ctx context.Context, w *response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
-		items[i].Actor, items[i].Namespace = w.who.Name, w.namespace
-		if err := a.tooNew(ctx, items[i].Command); err != nil {
+		items[i].Actor, items[i].Namespace = w.principal.Name, w.namespace
+		if err := a.checkSupported(ctx, items[i].Command); err != nil {
 			return nil, err
 		}
 	}
 	if err := a.checkRelatedJobs(items...); err != nil {
 		return nil, err
 	}
-	if size := a.startedBytes(items); size > freeBody && !w.growBody(size) {
+	if size := a.startedRunBytes(items); size > unmeteredBodyBytes && !w.reserveBody(size) {
 		return nil, errNoMemory
 	}
-	limit, cancel := context.WithTimeout(ctx, proposeTime)
+	limit, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	results, err := a.node.Propose(limit, items...)
 	if err != nil {
@@ -53,9 +53,9 @@ func (a *API) checkRelatedJobs(items ...command.Item) error {
 		WithHint("nothing was created, and only completed dependencies do not count; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on")
 }
 
-// tooNew rejects a command that some nodes do not support yet, because an older leader would ignore
+// checkSupported rejects a command that some nodes do not support yet, because an older leader would ignore
 // its unknown fields.
-func (a *API) tooNew(ctx context.Context, c command.Command) error {
+func (a *API) checkSupported(ctx context.Context, c command.Command) error {
 	supported := func() bool {
 		schema := a.machine.SchemaVersion()
 		return schema >= fsm.NewestSchema || command.Since(c) <= schema
@@ -79,7 +79,7 @@ func (a *API) proposeOne(ctx context.Context, w *response, item command.Item) (c
 	}
 	res := results[0]
 	if res.Repeated {
-		w.repeated()
+		w.markRepeated()
 	}
 	if err := res.Error(); err != nil {
 		return res, err
@@ -87,17 +87,17 @@ func (a *API) proposeOne(ctx context.Context, w *response, item command.Item) (c
 	if err := a.machine.WaitApplied(ctx, res.Index); err != nil {
 		return res, err
 	}
-	w.index(res.Index)
+	w.setIndex(res.Index)
 	return res, nil
 }
 
-func headerInvalid(name, detail string) error {
-	return invalidFields("invalid_header", []job.FieldError{{Pointer: name, Detail: detail}})
+func errInvalidHeader(name, detail string) error {
+	return errInvalidFields("invalid_header", []job.FieldError{{Pointer: name, Detail: detail}})
 }
 
 // submitJob answers POST /v1/jobs: the hot path.
 func (a *API) submitJob(w *response, r *http.Request, q *query) error {
-	wait, prefer := prefersWait(r)
+	wait, prefer := preferredWait(r)
 	if d := q.wait(); d > 0 {
 		wait, prefer = d, false
 	}
@@ -108,11 +108,11 @@ func (a *API) submitJob(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	submit, err := a.commandAlone(r.Context(), w, s, job.TimeOf(time.Now()))
-	if err != nil && (submit == nil || !a.knew(w, r, 0, submit.Spec.IdempotencyKey)) {
+	submit, err := a.admitSingle(r.Context(), w, s, job.TimeOf(time.Now()))
+	if err != nil && (submit == nil || !a.alreadyRecorded(w, r, 0, submit.Spec.IdempotencyKey)) {
 		return err
 	}
-	item, err := w.item(r, submit)
+	item, err := w.commandItem(r, submit)
 	if err != nil {
 		return err
 	}
@@ -120,21 +120,21 @@ func (a *API) submitJob(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	w.endBody()
+	w.releaseBody()
 	var j *job.Job
 	if wait > 0 {
-		j, err = a.awaitEnd(r.Context(), res.Job, wait)
+		j, err = a.awaitJobEnd(r.Context(), res.Job, wait)
 	} else {
 		j, err = a.machine.Job(r.Context(), res.Job)
 	}
 	if err != nil {
-		return gone(&res, err)
+		return wrapDeletedSince(&res, err)
 	}
 	h := w.Header()
 	if prefer {
 		h.Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 	}
-	location := w.located("/v1/jobs/" + res.Job.String())
+	location := w.namespacedURL("/v1/jobs/" + res.Job.String())
 	code := http.StatusCreated
 	if res.Existing {
 		code = http.StatusOK
@@ -145,18 +145,18 @@ func (a *API) submitJob(w *response, r *http.Request, q *query) error {
 	} else {
 		h.Set("Location", location)
 	}
-	return a.replyJob(r.Context(), w, code, j)
+	return a.writeJob(r.Context(), w, code, j)
 }
 
-// commandAlone makes the command of a submission that stands in no batch. With an error it
+// admitSingle makes the command of a submission that stands in no batch. With an error it
 // may return the command as well, see API.knew.
-func (a *API) commandAlone(ctx context.Context, w *response, s *submission, now job.Time) (*command.Submit, error) {
-	c, err := a.command(w, s, path{}, now)
+func (a *API) admitSingle(ctx context.Context, w *response, s *submission, now job.Time) (*command.Submit, error) {
+	c, err := a.admitSubmission(w, s, fieldPath{}, now)
 	if err == nil {
-		err = errItems(path{}, c)
+		err = checkNoBatchItems(fieldPath{}, c)
 	}
 	if err == nil {
-		err = a.dependencies(ctx, w, path{}, c, nil)
+		err = a.resolveDependencies(ctx, w, fieldPath{}, c, nil)
 	}
 	return c, err
 }
@@ -169,37 +169,37 @@ func (a *API) readSubmission(w *response, r *http.Request) (*submission, error) 
 		return nil, err
 	}
 	defer a.buffers.put(b)
-	return submissionOf(r, b.Bytes())
+	return parseSubmission(r, b.Bytes())
 }
 
 // readSubmissionBody returns a buffer that is to be given back.
 func (a *API) readSubmissionBody(w *response, r *http.Request) (*bytes.Buffer, error) {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return nil, err
 	}
-	return a.read(w, r, maxSubmission)
+	return a.readBody(w, r, maxSubmissionBody)
 }
 
-// submissionOf decodes a body, which it does not keep, with the headers that belong to it.
-func submissionOf(r *http.Request, body []byte) (*submission, error) {
+// parseSubmission decodes a body, which it does not keep, with the headers that belong to it.
+func parseSubmission(r *http.Request, body []byte) (*submission, error) {
 	if f := checkJSON("the body", body); f != nil {
 		return nil, f
 	}
-	s, err := decodeSubmission(path{}, body)
+	s, err := decodeSubmission(fieldPath{}, body)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.headers(r); err != nil {
+	if err := s.applyHeaders(r); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// headers takes over what may be given as a header instead of a field.
-func (s *submission) headers(r *http.Request) error {
+// applyHeaders takes over what may be given as a header instead of a field.
+func (s *submission) applyHeaders(r *http.Request) error {
 	if keys := r.Header.Values("Idempotency-Key"); len(keys) > 0 {
 		// The draft standard wants quotes around the key; most leave them out.
 		key := strings.TrimSpace(keys[0])
@@ -208,9 +208,9 @@ func (s *submission) headers(r *http.Request) error {
 		}
 		switch {
 		case len(keys) > 1 || key == "":
-			return headerInvalid("Idempotency-Key", "must be there once, with one key")
+			return errInvalidHeader("Idempotency-Key", "must be there once, with one key")
 		case s.spec.IdempotencyKey != "" && s.spec.IdempotencyKey != key:
-			return invalidFields("idempotency_key_differs", []job.FieldError{
+			return errInvalidFields("idempotency_key_differs", []job.FieldError{
 				{Pointer: "/idempotency_key", Detail: "differs from the header Idempotency-Key; give one of them, or the same"},
 			})
 		}

@@ -14,13 +14,13 @@ import (
 
 func TestSubmit(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	before := job.TimeOf(time.Now())
 	r := b.post("/v1/jobs", `{
 		"type": "email.send", "queue": "mail", "payload": {"b":1, "a":[1.0,"<é>"]}, "priority": 0, "delay": "1h",
 		"max_attempts": 3, "retry": {"backoff":"list","delays":["1s","2m"],"no_jitter":true}, "timeout": "30s", "lease": "1m",
 		"expires_in": "2h", "tags": ["a","b"], "metadata": {"z":"1","a":"2"}, "correlation_id": "c", "retention": "7d"}`,
-		"Traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01").want(201)
+		"Traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01").wantStatus(201)
 	j := r.job()
 	if got := r.header.Get("Location"); got != "/v1/jobs/"+j.ID.String() {
 		t.Errorf("Location %q", got)
@@ -50,23 +50,23 @@ func TestSubmit(t *testing.T) {
 		t.Errorf("metadata %v", s.Metadata)
 	}
 
-	j = b.post("/v1/jobs", `{"type":"echo","queue":null,"payload":null,"payload_bytes":"AAEC"}`).want(201).job()
+	j = b.post("/v1/jobs", `{"type":"echo","queue":null,"payload":null,"payload_bytes":"AAEC"}`).wantStatus(201).job()
 	switch {
 	case j.Queue != "default", j.Priority != job.DefaultPriority, j.MaxAttempts != job.DefaultMaxAttempts, j.State != job.Pending,
 		!bytes.Equal(j.PayloadBytes, []byte{0, 1, 2}), len(j.Payload) > 0:
 		t.Errorf("defaults %+v", j)
 	}
 	// A malformed trace context is as if there were none.
-	if j := b.post("/v1/jobs", `{"type":"echo"}`, "Traceparent", "nonsense").want(201).job(); j.Traceparent != "" {
+	if j := b.post("/v1/jobs", `{"type":"echo"}`, "Traceparent", "nonsense").wantStatus(201).job(); j.Traceparent != "" {
 		t.Errorf("traceparent %q", j.Traceparent)
 	}
 }
 
-func TestSubmit_idempotency(t *testing.T) {
+func TestSubmitIdempotency(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	const body = `{"type":"echo","payload":{"a":1,"b":[true,"x"]},"delay":"1h"}`
-	first := b.post("/v1/jobs", body, "Idempotency-Key", "k1").want(201).job()
+	first := b.post("/v1/jobs", body, "Idempotency-Key", "k1").wantStatus(201).job()
 	same := []struct{ name, body, header string }{
 		{"the same", body, "k1"},
 		{"white space", "{ \"type\" : \"echo\",\n\"payload\": {\"a\": 1, \"b\": [ true, \"x\" ]}, \"delay\":\"1h\" }", "k1"},
@@ -84,7 +84,7 @@ func TestSubmit_idempotency(t *testing.T) {
 			}
 			r := b.post("/v1/jobs", tt.body, headers...)
 			r.t = t
-			if j := r.want(200).job(); j.ID != first.ID {
+			if j := r.wantStatus(200).job(); j.ID != first.ID {
 				t.Errorf("job %d, want %d", j.ID, first.ID)
 			}
 		})
@@ -113,17 +113,17 @@ func TestSubmit_idempotency(t *testing.T) {
 	}
 }
 
-func TestSubmit_repeated_request(t *testing.T) {
+func TestSubmitRepeatedRequest(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	first := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").want(201).job()
+	b := newTestAPI(t)
+	first := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").wantStatus(201).job()
 	again := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r1").job()
 	if again.ID != first.ID {
 		t.Errorf("job %d, want %d", again.ID, first.ID)
 	}
 }
 
-func TestSubmit_refused_by_the_cluster(t *testing.T) {
+func TestSubmitReportsClusterErrors(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		err    error
@@ -137,7 +137,7 @@ func TestSubmit_refused_by_the_cluster(t *testing.T) {
 		{job.Errorf(job.Overloaded, "overloaded", "too much"), 429, "overloaded", "1"},
 		{fmt.Errorf("submit: %w", job.ErrNotLeader), 503, "no_leader", "1"},
 	}
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tt := range tests {
 		b.node.fail(tt.err)
 		r := b.post("/v1/jobs", `{"type":"echo"}`)
@@ -151,7 +151,7 @@ func TestSubmit_refused_by_the_cluster(t *testing.T) {
 	}
 }
 
-func TestSubmit_waits(t *testing.T) {
+func TestSubmitWaits(t *testing.T) {
 	t.Parallel()
 	for _, how := range []struct{ name, target, header string }{
 		{"prefer", "/v1/jobs", "wait=30"},
@@ -159,8 +159,8 @@ func TestSubmit_waits(t *testing.T) {
 		{"query", "/v1/jobs?wait=30s", ""},
 	} {
 		t.Run(how.name, func(t *testing.T) {
-			b := setup(t)
-			got := make(chan *reply)
+			b := newTestAPI(t)
+			got := make(chan *testResponse)
 			go func() {
 				headers := []string{}
 				if how.header != "" {
@@ -185,7 +185,7 @@ func TestSubmit_waits(t *testing.T) {
 			b.finish(id, b.dispatch(id), job.Completed)
 			r := <-got
 			r.t = t
-			j := r.want(201).job()
+			j := r.wantStatus(201).job()
 			if j.State != job.Completed || string(j.Result) != `{"ok":true}` {
 				t.Errorf("got %s", r.body)
 			}
@@ -200,16 +200,16 @@ func TestSubmit_waits(t *testing.T) {
 	}
 }
 
-func TestSubmit_wait_that_is_too_short(t *testing.T) {
+func TestSubmitWaitTimesOut(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	j := b.post("/v1/jobs?wait=1ms", `{"type":"echo"}`).want(201).job()
+	b := newTestAPI(t)
+	j := b.post("/v1/jobs?wait=1ms", `{"type":"echo"}`).wantStatus(201).job()
 	if j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}
 }
 
-func TestPrefersWait(t *testing.T) {
+func TestPreferredWait(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		header string
@@ -231,7 +231,7 @@ func TestPrefersWait(t *testing.T) {
 		if tt.header != "" {
 			r.Header.Set("Prefer", tt.header)
 		}
-		if got, ok := prefersWait(r); got != tt.want || ok != tt.ok {
+		if got, ok := preferredWait(r); got != tt.want || ok != tt.ok {
 			t.Errorf("%q: %v, %v", tt.header, got, ok)
 		}
 	}

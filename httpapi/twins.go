@@ -36,11 +36,11 @@ type TwinLine struct {
 	Changed  job.Time `json:"changed" doc:"When one of the two was changed last."`
 }
 
-// twinState is what the OpenAPI document says of a document of a twin.
-type twinState struct{}
+// twinStateSchema is what the OpenAPI document says of a document of a twin.
+type twinStateSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (twinState) Schema(huma.Registry) *huma.Schema {
+func (twinStateSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{
 		Type:        huma.TypeObject,
 		Description: "Any JSON object, of at most 32 KiB. Fields that are null are not kept.",
@@ -53,7 +53,7 @@ func (a *API) twinResource() resource {
 	return resource{
 		tag: "twins", doc: "What agents should be, and what they say they are: also while they are away.",
 		routes: a.twinRoutes(),
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Twin": {
 				"namespace": "That of the agent; absent for the default one.",
 				"agent":     "The agent's id.",
@@ -75,45 +75,45 @@ func (a *API) twinResource() resource {
 func (a *API) twinRoutes() []route {
 	routes := []route{
 		{
-			method: http.MethodGet, path: "/v1/twins", id: "listTwins", tag: "twins", permission: access.View,
+			method: http.MethodGet, path: "/v1/twins", operationID: "listTwins", tag: "twins", permission: access.View,
 			summary: "List twins, without their states",
 			params: slices.Concat([]param{
 				{name: "differs", kind: "boolean", doc: "Only those whose agent has, or has not, reported all of its desired state."},
-			}, pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page, by agent. The Link header with rel=next is where the next one is.", body: typeOf[TwinList]()}},
-			curl:    `"$ORRERY/v1/twins?differs=true"`,
-			handle:  a.listTwins,
+			}, pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page, by agent. The Link header with rel=next is where the next one is.", body: typeOf[TwinList]()}},
+			curl:      `"$ORRERY/v1/twins?differs=true"`,
+			handle:    a.listTwins,
 		},
 		{
-			method: http.MethodPatch, path: "/v1/twins", id: "patchTwins", tag: "twins", permission: access.Operate,
+			method: http.MethodPatch, path: "/v1/twins", operationID: "patchTwins", tag: "twins", permission: access.Operate,
 			summary: "Change parts of what many agents should be",
 			doc: "For all agents that the selector takes at this moment, in steps of 100: those of a step change together. A JSON merge patch as for one agent. " +
 				"When an answer is missing the request can be repeated; what is as it should be stays. id=* takes every agent that is known.",
-			params: []param{selectorParam, {name: "dry_run", kind: "boolean", def: false, doc: "Only say which agents it would be."}, requestParam()},
-			body:   typeOf[twinState](), bodyTypes: []string{typeMergePatch, typeJSON},
-			answers:  []answer{{status: http.StatusOK, doc: "Which they were.", body: typeOf[InstructedAgents]()}},
-			refusals: []int{http.StatusUnsupportedMediaType},
-			curl:     `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
-			handle:   a.instructAgents(a.readDesired, twinsPerCommand),
+			params: []param{selectorParam, {name: "dry_run", kind: "boolean", defaultValue: false, doc: "Only say which agents it would be."}, requestIDParam()},
+			body:   typeOf[twinStateSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON},
+			responses:     []responseSpec{{status: http.StatusOK, doc: "Which they were.", body: typeOf[AgentActionResult]()}},
+			errorStatuses: []int{http.StatusUnsupportedMediaType},
+			curl:          `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
+			handle:        a.bulkAgentAction(a.decodeDesiredPatch, twinsPerCommand),
 		},
 		{
-			method: http.MethodGet, path: "/v1/agents/{id}/twin", id: "getTwin", tag: "twins", permission: access.View,
-			summary:  "See what an agent should be, and what it says it is",
-			params:   append(readParams(), unlessParam()),
-			answers:  []answer{{status: http.StatusOK, doc: "The twin. ETag begins with the version of the desired state.", body: typeOf[Twin]()}, notModified()},
-			refusals: []int{http.StatusNotFound},
-			curl:     `$ORRERY/v1/agents/pump-7/twin`,
-			handle:   a.getTwin,
+			method: http.MethodGet, path: "/v1/agents/{id}/twin", operationID: "getTwin", tag: "twins", permission: access.View,
+			summary:       "See what an agent should be, and what it says it is",
+			params:        append(consistencyParams(), ifNoneMatchParam()),
+			responses:     []responseSpec{{status: http.StatusOK, doc: "The twin. ETag begins with the version of the desired state.", body: typeOf[Twin]()}, notModifiedResponse()},
+			errorStatuses: []int{http.StatusNotFound},
+			curl:          `$ORRERY/v1/agents/pump-7/twin`,
+			handle:        a.getTwin,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/agents/{id}/twin", id: "deleteTwin", tag: "twins", permission: access.Operate,
-			summary:  "Forget what an agent should be, and what it says it is",
-			doc:      "The agent stays as it is. What it reports later makes a new twin.",
-			params:   []param{requestParam()},
-			answers:  []answer{{status: http.StatusNoContent, doc: "It is gone."}},
-			refusals: []int{http.StatusNotFound},
-			curl:     `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
-			handle:   a.deleteTwin,
+			method: http.MethodDelete, path: "/v1/agents/{id}/twin", operationID: "deleteTwin", tag: "twins", permission: access.Operate,
+			summary:       "Forget what an agent should be, and what it says it is",
+			doc:           "The agent stays as it is. What it reports later makes a new twin.",
+			params:        []param{requestIDParam()},
+			responses:     []responseSpec{{status: http.StatusNoContent, doc: "It is gone."}},
+			errorStatuses: []int{http.StatusNotFound},
+			curl:          `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
+			handle:        a.deleteTwin,
 		},
 	}
 	for _, side := range []job.TwinSide{job.TwinDesired, job.TwinReported} {
@@ -132,43 +132,43 @@ func (a *API) twinSideRoutes(side job.TwinSide) []route {
 	}
 	params := []param{
 		{name: "If-Match", in: "header", kind: "string", doc: "Only when this state has this version; * means any.", example: `"1234"`},
-		{name: "If-None-Match", in: "header", kind: "string", doc: "* only when there is no such state yet.", values: []string{"*"}},
-		requestParam(),
+		{name: "If-None-Match", in: "header", kind: "string", doc: "* only when there is no such state yet.", enum: []string{"*"}},
+		requestIDParam(),
 	}
-	answers := []answer{{status: http.StatusOK, doc: "The twin as it is now. ETag begins with the version of the state that was changed.", body: typeOf[Twin]()}}
+	answers := []responseSpec{{status: http.StatusOK, doc: "The twin as it is now. ETag begins with the version of the state that was changed.", body: typeOf[Twin]()}}
 	refusals := []int{http.StatusPreconditionFailed, http.StatusUnsupportedMediaType}
 	return []route{
 		{
-			method: http.MethodPatch, path: path, id: "patch" + name, tag: "twins", permission: access.Operate,
+			method: http.MethodPatch, path: path, operationID: "patch" + name, tag: "twins", permission: access.Operate,
 			summary: "Change parts of " + what,
 			doc:     "A JSON merge patch (RFC 7396): only what is named changes, and null takes a field away. Patches of different fields never undo each other. " + doc,
-			params:  params, body: typeOf[twinState](), bodyTypes: []string{typeMergePatch, typeJSON}, answers: answers, refusals: refusals,
-			curl:   `-X PATCH $ORRERY` + filled(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
-			handle: a.changeTwin(side, false),
+			params:  params, body: typeOf[twinStateSchema](), bodyTypes: []string{mediaMergePatch, mediaJSON}, responses: answers, errorStatuses: refusals,
+			curl:   `-X PATCH $ORRERY` + fillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
+			handle: a.twinUpdateHandler(side, false),
 		},
 		{
-			method: http.MethodPut, path: path, id: "put" + name, tag: "twins", permission: access.Operate,
+			method: http.MethodPut, path: path, operationID: "put" + name, tag: "twins", permission: access.Operate,
 			summary: "Say anew " + what, doc: doc,
-			params: params, body: typeOf[twinState](), answers: answers, refusals: refusals,
-			curl:   `-X PUT $ORRERY` + filled(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
-			handle: a.changeTwin(side, true),
+			params: params, body: typeOf[twinStateSchema](), responses: answers, errorStatuses: refusals,
+			curl:   `-X PUT $ORRERY` + fillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
+			handle: a.twinUpdateHandler(side, true),
 		},
 	}
 }
 
 func (a *API) listTwins(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	_, asked := q.text("differs")
+	_, asked := q.string("differs")
 	differs := q.boolean("differs", false)
-	limit, scope, after := int(q.number("limit", 50, 1, maxPage)), q.scope("twins"), ""
-	if text, ok := q.text("cursor"); ok {
+	limit, scope, after := int(q.integer("limit", 50, 1, maxPageSize)), q.cursorScope("twins"), ""
+	if text, ok := q.string("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
 			q.badCursor()
 		}
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list := TwinList{Twins: []TwinLine{}}
@@ -185,12 +185,12 @@ func (a *API) listTwins(w *response, r *http.Request, q *query) error {
 		}
 		if n := len(list.Twins); n == limit {
 			list.NextCursor = encodeNameCursor(list.Twins[n-1].Agent, scope)
-			link(w, r, list.NextCursor)
+			setNextLink(w, r, list.NextCursor)
 			break
 		}
 		list.Twins = append(list.Twins, line)
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 func (a *API) getTwin(w *response, r *http.Request, q *query) error {
@@ -198,25 +198,25 @@ func (a *API) getTwin(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	return a.replyTwin(w, id, job.TwinDesired)
+	return a.writeTwin(w, id, job.TwinDesired)
 }
 
-// replyTwin answers with a twin, and with the version of one of its states.
-func (a *API) replyTwin(w *response, id string, side job.TwinSide) error {
-	t := a.machine.Twin(w.key(id))
+// writeTwin answers with a twin, and with the version of one of its states.
+func (a *API) writeTwin(w *response, id string, side job.TwinSide) error {
+	t := a.machine.Twin(w.namespacedKey(id))
 	if t == nil {
 		return fsm.ErrNoTwin(id)
 	}
-	w.tag(t.Side(side).Version)
-	return a.reply(w, http.StatusOK, &Twin{Twin: *t, Difference: t.Difference()})
+	w.setRevision(t.Side(side).Version)
+	return a.writeJSON(w, http.StatusOK, &Twin{Twin: *t, Difference: t.Difference()})
 }
 
-// changeTwin returns the handler that patches or replaces a state.
-func (a *API) changeTwin(side job.TwinSide, replace bool) handler {
-	types := []string{typeMergePatch, typeJSON}
+// twinUpdateHandler returns the handler that patches or replaces a state.
+func (a *API) twinUpdateHandler(side job.TwinSide, replace bool) handlerFunc {
+	types := []string{mediaMergePatch, mediaJSON}
 	if replace {
 		types = types[1:]
 	}
@@ -225,32 +225,32 @@ func (a *API) changeTwin(side job.TwinSide, replace bool) handler {
 		if err != nil {
 			return err
 		}
-		when, err := readCondition(r)
+		when, err := readPrecondition(r)
 		if err != nil {
 			return err
 		}
 		c := &command.ChangeTwin{
-			Agents: []job.Key{w.key(id)}, Side: side, Replace: replace,
+			Agents: []job.Key{w.namespacedKey(id)}, Side: side, Replace: replace,
 			When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
 		}
 		if c.Patch, err = a.readTwinState(w, r, types); err != nil {
 			return err
 		}
-		item, err := w.item(r, c)
+		item, err := w.commandItem(r, c)
 		if err != nil {
 			return err
 		}
 		res, err := a.proposeOne(r.Context(), w, item)
-		if isConflict(err) || when.exists && job.KindOf(err) == job.NotFound {
+		if isRevisionConflict(err) || when.exists && job.KindOf(err) == job.NotFound {
 			if err := a.machine.WaitApplied(r.Context(), res.Index); err != nil {
 				return err
 			}
-			return twinIsOther(id, a.machine.Twin(w.key(id)), side)
+			return twinPreconditionError(id, a.machine.Twin(w.namespacedKey(id)), side)
 		}
 		if err != nil {
 			return err
 		}
-		return a.replyTwin(w, id, side)
+		return a.writeTwin(w, id, side)
 	}
 }
 
@@ -258,9 +258,9 @@ func (a *API) changeTwin(side job.TwinSide, replace bool) handler {
 // them, which takes milliseconds for the largest documents.
 const twinsPerCommand = 100
 
-// readDesired reads a patch of what many agents should be.
-func (a *API) readDesired(w *response, r *http.Request) (func(ids []string) command.Command, error) {
-	patch, err := a.readTwinState(w, r, []string{typeMergePatch, typeJSON})
+// decodeDesiredPatch reads a patch of what many agents should be.
+func (a *API) decodeDesiredPatch(w *response, r *http.Request) (func(ids []string) command.Command, error) {
+	patch, err := a.readTwinState(w, r, []string{mediaMergePatch, mediaJSON})
 	return func(ids []string) command.Command {
 		c := &command.ChangeTwin{Side: job.TwinDesired, Patch: patch}
 		for _, id := range ids {
@@ -272,10 +272,10 @@ func (a *API) readDesired(w *response, r *http.Request) (func(ids []string) comm
 
 // readTwinState reads a body that is a state of a twin, or a patch of one.
 func (a *API) readTwinState(w *response, r *http.Request, types []string) (job.JSON, error) {
-	if _, err := contentType(r, types...); err != nil {
+	if _, err := checkContentType(r, types...); err != nil {
 		return nil, err
 	}
-	b, err := a.read(w, r, maxSmall)
+	b, err := a.readBody(w, r, maxSmallBody)
 	if err != nil {
 		return nil, err
 	}
@@ -284,20 +284,20 @@ func (a *API) readTwinState(w *response, r *http.Request, types []string) (job.J
 		return nil, f
 	}
 	if wrong := job.ValidateTwinState(b.Bytes()); wrong != "" {
-		return nil, invalid("invalid_twin", "the state %s", wrong)
+		return nil, errInvalid("invalid_twin", "the state %s", wrong)
 	}
 	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil
 }
 
-// twinIsOther refuses a change of a state that has not the version that a request wants.
-func twinIsOther(id string, t *job.Twin, side job.TwinSide) error {
-	f := &fault{status: http.StatusPreconditionFailed}
+// twinPreconditionError refuses a change of a state that has not the version that a request wants.
+func twinPreconditionError(id string, t *job.Twin, side job.TwinSide) error {
+	f := &httpError{status: http.StatusPreconditionFailed}
 	if t == nil || t.Side(side).Version == 0 {
-		f.public = job.Errorf(job.Conflict, "precondition_failed", "agent %s has no %s state", id, side).WithHint("leave If-Match out to make one")
+		f.cause = job.Errorf(job.Conflict, "precondition_failed", "agent %s has no %s state", id, side).WithHint("leave If-Match out to make one")
 		return f
 	}
 	f.revision = t.Side(side).Version
-	f.public = job.Errorf(job.Conflict, "precondition_failed", "the %s state of agent %s has version %d", side, id, f.revision).
+	f.cause = job.Errorf(job.Conflict, "precondition_failed", "the %s state of agent %s has version %d", side, id, f.revision).
 		WithHint("read it again, and repeat your change on what it is now")
 	return f
 }
@@ -307,10 +307,10 @@ func (a *API) deleteTwin(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.DeleteTwin{Agent: w.key(id)})
+	item, err := w.commandItem(r, &command.DeleteTwin{Agent: w.namespacedKey(id)})
 	if err != nil {
 		return err
 	}

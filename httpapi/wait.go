@@ -35,19 +35,19 @@ type watchers struct {
 
 // watcher waits for one job or batch.
 type watcher struct {
-	all *watchers
-	id  job.ID
+	owner *watchers
+	id    job.ID
 	// wake has room for one: being woken twice is being woken once. Whoever waits
 	// looks at the row afterwards.
 	wake chan struct{}
-	// ending means that only its end matters.
-	ending bool
+	// onlyEnd means that only its end matters.
+	onlyEnd bool
 }
 
 // watch begins to watch a job or a batch. Everything that is recorded after it returns wakes
 // the watcher, so look at the job only then. The caller closes the watcher.
 func (ws *watchers) watch(id job.ID, ending bool) *watcher {
-	w := &watcher{all: ws, id: id, wake: make(chan struct{}, 1), ending: ending}
+	w := &watcher{owner: ws, id: id, wake: make(chan struct{}, 1), onlyEnd: ending}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.byID == nil {
@@ -57,14 +57,14 @@ func (ws *watchers) watch(id job.ID, ending bool) *watcher {
 	if ws.stop == nil && !ws.closed {
 		ctx, stop := context.WithCancel(context.Background())
 		ws.stop, ws.done = stop, make(chan struct{})
-		go ws.pump(ctx, ws.subscribe())
+		go ws.run(ctx, ws.subscribe())
 	}
 	return w
 }
 
 // close ends the watching.
 func (w *watcher) close() {
-	ws := w.all
+	ws := w.owner
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	list := ws.byID[w.id]
@@ -90,8 +90,8 @@ func (w *watcher) notify() {
 	}
 }
 
-// pump hands events to watchers until ctx ends.
-func (ws *watchers) pump(ctx context.Context, sub subscription) {
+// run hands events to watchers until ctx ends.
+func (ws *watchers) run(ctx context.Context, sub subscription) {
 	defer close(ws.done)
 	for {
 		events, err := sub.Next(ctx)
@@ -111,11 +111,11 @@ func (ws *watchers) pump(ctx context.Context, sub subscription) {
 			}
 			continue
 		}
-		ws.hand(events)
+		ws.dispatch(events)
 	}
 }
 
-func (ws *watchers) hand(events []job.Event) {
+func (ws *watchers) dispatch(events []job.Event) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if len(ws.byID) == 0 {
@@ -129,7 +129,7 @@ func (ws *watchers) hand(events []job.Event) {
 		}
 		over := e.EndsJob() || e.Type == job.JobDeleted || e.Type == job.BatchEnded || e.Type == job.BatchDeleted || e.Type == job.RunEnded || e.Type == job.RunDeleted
 		for _, w := range list {
-			if over || !w.ending {
+			if over || !w.onlyEnd {
 				w.notify()
 			}
 		}
@@ -158,15 +158,15 @@ func (ws *watchers) close() {
 	}
 }
 
-// awaitEnd returns the job once it has ended, or as it is when the time has passed
+// awaitJobEnd returns the job once it has ended, or as it is when the time has passed
 // or the node closes.
-func (a *API) awaitEnd(ctx context.Context, id job.ID, d time.Duration) (*job.Job, error) {
-	return a.await(ctx, id, d, true, func(j *job.Job) (bool, error) { return j.State.Terminal(), nil })
+func (a *API) awaitJobEnd(ctx context.Context, id job.ID, d time.Duration) (*job.Job, error) {
+	return a.awaitJob(ctx, id, d, true, func(j *job.Job) (bool, error) { return j.State.Terminal(), nil })
 }
 
-// await returns the job as soon as enough says so, or as it is when the time has
+// awaitJob returns the job as soon as enough says so, or as it is when the time has
 // passed or the node closes.
-func (a *API) await(ctx context.Context, id job.ID, d time.Duration, ending bool, enough func(*job.Job) (bool, error)) (*job.Job, error) {
+func (a *API) awaitJob(ctx context.Context, id job.ID, d time.Duration, ending bool, enough func(*job.Job) (bool, error)) (*job.Job, error) {
 	return awaitRow(ctx, a, id, d, ending, a.machine.Job, enough)
 }
 
@@ -174,7 +174,7 @@ func (a *API) await(ctx context.Context, id job.ID, d time.Duration, ending bool
 func awaitRow[T any](ctx context.Context, a *API, id job.ID, d time.Duration, ending bool, read func(context.Context, job.ID) (*T, error), enough func(*T) (bool, error)) (*T, error) {
 	w := a.watchers.watch(id, ending)
 	defer w.close()
-	waiting, stop, err := a.open(ctx, waitRoom)
+	waiting, stop, err := a.openLongRequest(ctx, waitMemory)
 	if err != nil {
 		return nil, err
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// TestWatchers_share_a_subscription: many waiters, one look at each event.
-func TestWatchers_share_a_subscription(t *testing.T) {
+// TestWatchersShareSubscription: many waiters, one look at each event.
+func TestWatchersShareSubscription(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []job.Event)

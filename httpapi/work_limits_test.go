@@ -15,11 +15,11 @@ func TestPlannedTimesSearchIsBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if list, err := planned(rule, "s", &job.ScheduleSpec{}, time.Now(), 1, 0); err != nil || len(list) != 1 {
+	if list, err := nextTicks(rule, "s", &job.ScheduleSpec{}, time.Now(), 1, 0); err != nil || len(list) != 1 {
 		t.Errorf("the first planned time: got %v, %v", list, err)
 	}
-	_, err = planned(rule, "s", &job.ScheduleSpec{}, time.Now(), 2, 0)
-	if f, ok := errors.AsType[*fault](err); !ok || f.public.Code != "range_too_expensive" {
+	_, err = nextTicks(rule, "s", &job.ScheduleSpec{}, time.Now(), 2, 0)
+	if f, ok := errors.AsType[*httpError](err); !ok || f.cause.Code != "range_too_expensive" {
 		t.Errorf("got %v, want range_too_expensive", err)
 	}
 }
@@ -27,7 +27,7 @@ func TestPlannedTimesSearchIsBounded(t *testing.T) {
 func TestDroppedErrorsGetNoSuggestion(t *testing.T) {
 	t.Parallel()
 	for reported, want := range map[int]string{maxFieldErrors - 1: `; did you mean "queue"?`, maxFieldErrors: ""} {
-		if got := suggestion(make([]job.FieldError, reported), "qeue", []string{"queue"}); got != want {
+		if got := spellingHint(make([]job.FieldError, reported), "qeue", []string{"queue"}); got != want {
 			t.Errorf("after %d errors: got %q, want %q", reported, got, want)
 		}
 	}

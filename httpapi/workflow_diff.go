@@ -21,21 +21,21 @@ type WorkflowDiff struct {
 
 func (a *API) workflowDiffRoute() route {
 	return route{
-		method: http.MethodGet, path: "/v1/workflows/{name}/diff", id: "diffWorkflow", tag: "workflows", permission: access.View,
+		method: http.MethodGet, path: "/v1/workflows/{name}/diff", operationID: "diffWorkflow", tag: "workflows", permission: access.View,
 		summary: "Say what changed between two definitions of a workflow",
 		params: append([]param{
 			{name: "from", kind: "integer", doc: "The older version; the one before by default."},
 			{name: "to", kind: "integer", doc: "The newer version; the newest by default."},
-		}, readParams()...),
-		answers: []answer{{status: http.StatusOK, doc: "What changed.", body: typeOf[WorkflowDiff]()}}, refusals: []int{http.StatusNotFound},
+		}, consistencyParams()...),
+		responses: []responseSpec{{status: http.StatusOK, doc: "What changed.", body: typeOf[WorkflowDiff]()}}, errorStatuses: []int{http.StatusNotFound},
 		curl:   `"$ORRERY/v1/workflows/deploy-app/diff?from=1&to=3"`,
 		handle: a.diffWorkflow,
 	}
 }
 
 func (a *API) diffWorkflow(w *response, r *http.Request, q *query) error {
-	from, to := int(q.number("from", 0, 1, job.HighestVersion)), int(q.number("to", 0, 1, job.HighestVersion))
-	row, err := a.askedWorkflow(w, r, q)
+	from, to := int(q.integer("from", 0, 1, job.HighestVersion)), int(q.integer("to", 0, 1, job.HighestVersion))
+	row, err := a.requestedWorkflow(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (a *API) diffWorkflow(w *response, r *http.Request, q *query) error {
 	if err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, &WorkflowDiff{From: from, To: to, Diff: text})
+	return a.writeJSON(w, http.StatusOK, &WorkflowDiff{From: from, To: to, Diff: text})
 }
 
 // diffVersions returns the unified diff between two versions of a workflow.
@@ -58,11 +58,11 @@ func (a *API) diffVersions(r *http.Request, row *job.Workflow, from, to int) (st
 	if err := r.Context().Err(); err != nil {
 		return "", err
 	}
-	old, err := a.definitionOf(r, row, from)
+	old, err := a.workflowVersion(r, row, from)
 	if err != nil {
 		return "", err
 	}
-	next, err := a.definitionOf(r, row, to)
+	next, err := a.workflowVersion(r, row, to)
 	if err != nil {
 		return "", err
 	}
@@ -70,8 +70,8 @@ func (a *API) diffVersions(r *http.Request, row *job.Workflow, from, to int) (st
 	return string(diff.Diff(name(from), old.Source, name(to), next.Source)), nil
 }
 
-// definitionOf returns a definition that a workflow has had.
-func (a *API) definitionOf(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
+// workflowVersion returns a definition that a workflow has had.
+func (a *API) workflowVersion(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
 	v, err := a.machine.Definition(r.Context(), row.Key(), version)
 	if err == nil && v == nil {
 		err = fsm.ErrNoVersion(row, version)

@@ -22,32 +22,32 @@ type PlannedStep workflow.Planned
 func (a *API) workflowPlanRoutes() []route {
 	return []route{
 		{
-			method: http.MethodPost, path: "/v1/workflows/{name}/plan", id: "planRun", tag: "workflows", permission: access.View,
+			method: http.MethodPost, path: "/v1/workflows/{name}/plan", operationID: "planRun", tag: "workflows", permission: access.View,
 			summary: "Say which steps a run would do, without beginning one",
 			doc:     "Taken that all of them succeed: what depends on what they give is told as such.",
-			body:    typeOf[RunBody](), optional: true,
-			answers:  []answer{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[WorkflowPlan]()}},
-			refusals: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			curl:     `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
-			handle:   a.planRun,
+			body:    typeOf[RunBody](), bodyOptional: true,
+			responses:     []responseSpec{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[WorkflowPlan]()}},
+			errorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			curl:          `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
+			handle:        a.planRun,
 		},
 		{
-			method: http.MethodGet, path: "/v1/schemas/workflow.json", id: "getWorkflowSchema", tag: "workflows", permission: access.View,
-			summary: "Get the JSON Schema of definitions, for editors",
-			answers: []answer{{status: http.StatusOK, doc: "The schema.", body: typeOf[rawSchema]()}},
-			curl:    `$ORRERY/v1/schemas/workflow.json`,
+			method: http.MethodGet, path: "/v1/schemas/workflow.json", operationID: "getWorkflowSchema", tag: "workflows", permission: access.View,
+			summary:   "Get the JSON Schema of definitions, for editors",
+			responses: []responseSpec{{status: http.StatusOK, doc: "The schema.", body: typeOf[rawSchema]()}},
+			curl:      `$ORRERY/v1/schemas/workflow.json`,
 			handle: func(w *response, r *http.Request, _ *query) error {
-				if _, err := accept(r, typeJSON); err != nil {
+				if _, err := negotiate(r, mediaJSON); err != nil {
 					return err
 				}
-				return a.reply(w, http.StatusOK, rawSchema(workflow.Schema))
+				return a.writeJSON(w, http.StatusOK, rawSchema(workflow.Schema))
 			},
 		},
 	}
 }
 
 func (a *API) planRun(w *response, r *http.Request, _ *query) error {
-	name, err := a.workflowToRun(w, r)
+	name, err := a.pathWorkflowName(w, r)
 	if err != nil {
 		return err
 	}
@@ -55,26 +55,26 @@ func (a *API) planRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	d, err := a.definitions.Of(r.Context(), w.key(name), c.Spec.Version)
+	d, err := a.definitions.Of(r.Context(), w.namespacedKey(name), c.Spec.Version)
 	if err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, &WorkflowPlan{Version: c.Spec.Version, Input: rawSchema(c.Spec.Input), Steps: planOf(r.Context(), d, c.Spec.Input)})
+	return a.writeJSON(w, http.StatusOK, &WorkflowPlan{Version: c.Spec.Version, Input: rawSchema(c.Spec.Input), Steps: plannedSteps(r.Context(), d, c.Spec.Input)})
 }
 
-// dryRun checks an input, and returns what a run of d would do with it.
-func dryRun(ctx context.Context, d *workflow.Definition, given []byte) ([]PlannedStep, error) {
+// planForInput checks an input, and returns what a run of d would do with it.
+func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]PlannedStep, error) {
 	if f := checkJSON("the input", given); f != nil {
 		return nil, f
 	}
 	input, faults := d.Input(job.JSON(given))
 	if len(faults) > 0 {
-		return nil, invalidFields("invalid_input", below(path{"", "input"}, faults))
+		return nil, errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, faults))
 	}
-	return planOf(ctx, d, input), nil
+	return plannedSteps(ctx, d, input), nil
 }
 
-func planOf(ctx context.Context, d *workflow.Definition, input job.JSON) []PlannedStep {
+func plannedSteps(ctx context.Context, d *workflow.Definition, input job.JSON) []PlannedStep {
 	steps := []PlannedStep{}
 	for _, s := range d.Plan(ctx, input) {
 		steps = append(steps, PlannedStep(s))

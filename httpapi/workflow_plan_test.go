@@ -11,14 +11,14 @@ import (
 
 func TestPlanRun(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	b.put("/v1/workflows/deploy", `{"workflow":"deploy","input":{"n":{"type":"integer","default":2}},"steps":[
-		{"id":"a","job":"x"},{"id":"b","if":"${{ input.n > 5 }}","job":"x"},{"id":"c","if":"${{ steps.a.output.ok }}","job":"x"}]}`).want(201)
+		{"id":"a","job":"x"},{"id":"b","if":"${{ input.n > 5 }}","job":"x"},{"id":"c","if":"${{ steps.a.output.ok }}","job":"x"}]}`).wantStatus(201)
 	var plan struct {
 		Input map[string]int
 		Steps []PlannedStep
 	}
-	b.post("/v1/workflows/deploy/plan", "").want(200).into(&plan)
+	b.post("/v1/workflows/deploy/plan", "").wantStatus(200).decode(&plan)
 	var will []string
 	for _, s := range plan.Steps {
 		will = append(will, s.ID+" "+s.Will)
@@ -26,29 +26,29 @@ func TestPlanRun(t *testing.T) {
 	if len(will) != 3 || will[0] != "a run" || will[1] != "b skip" || will[2] != "c maybe" || plan.Input["n"] != 2 {
 		t.Errorf("%q, %v", will, plan.Input)
 	}
-	b.post("/v1/workflows/deploy/plan", `{"input":{"n":"two"}}`).want(400)
-	b.post("/v1/workflows/none/plan", "").want(404)
+	b.post("/v1/workflows/deploy/plan", `{"input":{"n":"two"}}`).wantStatus(400)
+	b.post("/v1/workflows/none/plan", "").wantStatus(404)
 }
 
-func TestValidateWorkflow_dry_run(t *testing.T) {
+func TestValidateWorkflowDryRun(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	const source = `{"workflow":"w","input":{"n":{"type":"integer","default":2}},"steps":[{"id":"a","if":"${{ input.n > 5 }}","job":"x"}]}`
 	for input, want := range map[string]string{`{}`: "skip", `{"n":6}`: "run"} {
 		var check struct{ Plan []PlannedStep }
-		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).want(200).into(&check)
+		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).wantStatus(200).decode(&check)
 		if len(check.Plan) != 1 || check.Plan[0].Will != want {
 			t.Errorf("%s: %+v, want %s", input, check.Plan, want)
 		}
 	}
 	for _, input := range []string{`{"n":"two"}`, `{`} {
-		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).want(400)
+		b.post("/v1/workflows/validate?input="+url.QueryEscape(input), source).wantStatus(400)
 	}
 }
 
 func TestDiffWorkflow(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, step := range []string{"one", "two", "three"} {
 		b.send(http.MethodPut, "/v1/workflows/w", "workflow: w\nsteps:\n  - job: "+step+"\n", "Content-Type", "application/yaml")
 	}
@@ -59,7 +59,7 @@ func TestDiffWorkflow(t *testing.T) {
 		"?to=1":        {From: 1, To: 1},
 	} {
 		var got WorkflowDiff
-		b.get("/v1/workflows/w/diff" + query).want(200).into(&got)
+		b.get("/v1/workflows/w/diff" + query).wantStatus(200).decode(&got)
 		if got.From != want.From || got.To != want.To || !strings.Contains(got.Diff, want.Diff) || want.Diff == "" && got.Diff != "" {
 			t.Errorf("%q: %+v", query, got)
 		}
@@ -70,13 +70,13 @@ func TestDiffWorkflow(t *testing.T) {
 // TestWorkflowSchema has the schema know every field that a job step may have of a submission.
 func TestWorkflowSchema(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	s, faults := schema.New(b.get("/v1/schemas/workflow.json").want(200).body)
+	b := newTestAPI(t)
+	s, faults := schema.New(b.get("/v1/schemas/workflow.json").wantStatus(200).body)
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}
 	for _, f := range SubmissionFields() {
-		if f.Once || f.Name == "type" || f.Name == "payload" {
+		if f.NotInTemplate || f.Name == "type" || f.Name == "payload" {
 			continue
 		}
 		for _, fault := range s.Check([]byte(`{"workflow":"w","steps":[{"job":"x","` + f.Name + `":null}]}`)) {

@@ -65,14 +65,14 @@ type WorkflowStep workflow.Node
 // WorkflowProblem is something that is wrong with a definition.
 type WorkflowProblem workflow.Problem
 
-func graphOf(d *workflow.Definition) (steps []WorkflowStep) {
+func stepGraph(d *workflow.Definition) (steps []WorkflowStep) {
 	for _, n := range d.Graph() {
 		steps = append(steps, WorkflowStep(n))
 	}
 	return steps
 }
 
-func problemsOf(problems []workflow.Problem) []WorkflowProblem {
+func workflowProblems(problems []workflow.Problem) []WorkflowProblem {
 	list := make([]WorkflowProblem, len(problems))
 	for i, p := range problems {
 		list[i] = WorkflowProblem(p)
@@ -80,16 +80,16 @@ func problemsOf(problems []workflow.Problem) []WorkflowProblem {
 	return list
 }
 
-const typeYAML = "application/yaml"
+const mediaYAML = "application/yaml"
 
-// definitionTypes are the media types of definitions. YAML has had several.
-var definitionTypes = []string{typeYAML, typeJSON, "text/yaml", "application/x-yaml", "text/plain"}
+// definitionMediaTypes are the media types of definitions. YAML has had several.
+var definitionMediaTypes = []string{mediaYAML, mediaJSON, "text/yaml", "application/x-yaml", "text/plain"}
 
-// definitionText is what the OpenAPI document says of the body.
-type definitionText struct{}
+// definitionSchema is what the OpenAPI document says of the body.
+type definitionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (definitionText) Schema(huma.Registry) *huma.Schema {
+func (definitionSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Description: "A definition: docs/workflows.md, and GET /v1/schemas/workflow.json for editors."}
 }
 
@@ -99,10 +99,10 @@ func (a *API) workflowResource() resource {
 		tag:    "workflows",
 		doc:    "Definitions of steps that are done one after the other, side by side, or for many items.",
 		routes: slices.Concat(a.workflowReadRoutes(), a.workflowWriteRoutes(), a.workflowPlanRoutes(), []route{a.workflowDiffRoute()}),
-		types: map[reflect.Type]reflect.Type{
-			typeOf[job.RunCounts](): typeOf[countsObject](),
+		schemaAliases: map[reflect.Type]reflect.Type{
+			typeOf[job.RunCounts](): typeOf[stateCountsSchema](),
 		},
-		fields: fieldDocs{
+		fieldDocs: fieldDocs{
 			"Workflow": {
 				"namespace":   "Where it is, and its runs with it; absent for the default one.",
 				"name":        "Runs name it.",
@@ -141,46 +141,46 @@ func (a *API) workflowResource() resource {
 }
 
 func (a *API) workflowReadRoutes() []route {
-	one := []answer{{status: http.StatusOK, doc: "The workflow. ETag begins with its revision.", body: typeOf[Workflow]()}}
+	one := []responseSpec{{status: http.StatusOK, doc: "The workflow. ETag begins with its revision.", body: typeOf[Workflow]()}}
 	return []route{
 		{
-			method: http.MethodGet, path: "/v1/workflows", id: "listWorkflows", tag: "workflows", permission: access.View,
+			method: http.MethodGet, path: "/v1/workflows", operationID: "listWorkflows", tag: "workflows", permission: access.View,
 			summary: "List workflows, by name",
 			params: slices.Concat([]param{
 				{name: "prefix", kind: "string", doc: "Only workflows whose name begins so."},
-			}, pageParams(), readParams()),
-			answers: []answer{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[WorkflowList]()}},
-			curl:    `$ORRERY/v1/workflows`,
-			handle:  a.listWorkflows,
+			}, pageParams(), consistencyParams()),
+			responses: []responseSpec{{status: http.StatusOK, doc: "One page. The Link header with rel=next is where the next one is.", body: typeOf[WorkflowList]()}},
+			curl:      `$ORRERY/v1/workflows`,
+			handle:    a.listWorkflows,
 		},
 		{
-			method: http.MethodGet, path: "/v1/workflows/{name}", id: "getWorkflow", tag: "workflows", permission: access.View,
+			method: http.MethodGet, path: "/v1/workflows/{name}", operationID: "getWorkflow", tag: "workflows", permission: access.View,
 			summary: "Get a workflow with its newest definition, or with an older one",
 			params: slices.Concat([]param{
 				{name: "version", kind: "integer", doc: "That of the definition; the newest by default."},
-			}, readParams(), []param{unlessParam()}),
-			answers: append(one, notModified()), refusals: []int{http.StatusNotFound},
+			}, consistencyParams(), []param{ifNoneMatchParam()}),
+			responses: append(one, notModifiedResponse()), errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/workflows/deploy-app`,
 			handle: a.getWorkflow,
 		},
 		{
-			method: http.MethodGet, path: "/v1/workflows/{name}/versions", id: "listWorkflowVersions", tag: "workflows", permission: access.View,
-			summary: "List the definitions that a workflow has had",
-			params:  readParams(),
-			answers: []answer{{status: http.StatusOK, doc: "The newest hundred.", body: typeOf[WorkflowVersions]()}}, refusals: []int{http.StatusNotFound},
+			method: http.MethodGet, path: "/v1/workflows/{name}/versions", operationID: "listWorkflowVersions", tag: "workflows", permission: access.View,
+			summary:   "List the definitions that a workflow has had",
+			params:    consistencyParams(),
+			responses: []responseSpec{{status: http.StatusOK, doc: "The newest hundred.", body: typeOf[WorkflowVersions]()}}, errorStatuses: []int{http.StatusNotFound},
 			curl:   `$ORRERY/v1/workflows/deploy-app/versions`,
 			handle: a.listVersions,
 		},
 		{
-			method: http.MethodPost, path: "/v1/workflows/validate", id: "validateWorkflow", tag: "workflows", permission: access.View,
-			summary:   "Say what is wrong with a definition, without setting it",
-			params:    []param{{name: "input", kind: "string", doc: "The input of a run as JSON, for a dry run of the definition."}},
-			body:      typeOf[definitionText](),
-			bodyTypes: definitionTypes,
-			answers:   []answer{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[WorkflowCheck]()}},
-			refusals:  []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			curl:      `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
-			handle:    a.validateWorkflow,
+			method: http.MethodPost, path: "/v1/workflows/validate", operationID: "validateWorkflow", tag: "workflows", permission: access.View,
+			summary:       "Say what is wrong with a definition, without setting it",
+			params:        []param{{name: "input", kind: "string", doc: "The input of a run as JSON, for a dry run of the definition."}},
+			body:          typeOf[definitionSchema](),
+			bodyTypes:     definitionMediaTypes,
+			responses:     []responseSpec{{status: http.StatusOK, doc: "What there is to say.", body: typeOf[WorkflowCheck]()}},
+			errorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			curl:          `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			handle:        a.validateWorkflow,
 		},
 	}
 }
@@ -190,29 +190,29 @@ func (a *API) workflowWriteRoutes() []route {
 	match := param{name: "If-Match", in: "header", kind: "string", doc: "Only when the workflow has this revision, as in the ETag of an answer; * means any.", example: `"1234"`}
 	return []route{
 		{
-			method: http.MethodPut, path: "/v1/workflows/{name}", id: "putWorkflow", tag: "workflows", permission: access.Operate,
+			method: http.MethodPut, path: "/v1/workflows/{name}", operationID: "putWorkflow", tag: "workflows", permission: access.Operate,
 			summary: "Set the definition of a workflow",
 			doc:     "It becomes the next version; the same text again changes nothing. Runs under way keep the version with which they began.",
 			params: []param{
 				match,
-				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: a workflow that is there is not changed.", values: []string{"*"}},
-				requestParam(),
+				{name: "If-None-Match", in: "header", kind: "string", doc: "* creates only: a workflow that is there is not changed.", enum: []string{"*"}},
+				requestIDParam(),
 			},
-			body: typeOf[definitionText](), bodyTypes: definitionTypes,
-			answers: []answer{
+			body: typeOf[definitionSchema](), bodyTypes: definitionMediaTypes,
+			responses: []responseSpec{
 				{status: http.StatusCreated, doc: "There was none of this name before.", body: typeOf[Workflow]()},
 				{status: http.StatusOK, doc: "The workflow as it is now.", body: typeOf[Workflow]()},
 			},
-			refusals: refusals,
-			curl:     `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
-			handle:   a.putWorkflow,
+			errorStatuses: refusals,
+			curl:          `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			handle:        a.putWorkflow,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/workflows/{name}", id: "deleteWorkflow", tag: "workflows", permission: access.Operate,
-			summary: "Remove a workflow with all versions",
-			doc:     "It must have no open runs, including child runs of other runs. Finished runs are kept.",
-			params:  []param{match, requestParam()},
-			answers: []answer{{status: http.StatusNoContent, doc: "It is there no more."}}, refusals: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
+			method: http.MethodDelete, path: "/v1/workflows/{name}", operationID: "deleteWorkflow", tag: "workflows", permission: access.Operate,
+			summary:   "Remove a workflow with all versions",
+			doc:       "It must have no open runs, including child runs of other runs. Finished runs are kept.",
+			params:    []param{match, requestIDParam()},
+			responses: []responseSpec{{status: http.StatusNoContent, doc: "It is there no more."}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
 			curl:   `-X DELETE $ORRERY/v1/workflows/deploy-app`,
 			handle: a.deleteWorkflow,
 		},
@@ -220,16 +220,16 @@ func (a *API) workflowWriteRoutes() []route {
 }
 
 func (a *API) listWorkflows(w *response, r *http.Request, q *query) error {
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
-	prefix, limit, scope, after := q.value("prefix", job.MaxName), int(q.number("limit", 50, 1, maxPage)), q.scope("workflows"), ""
-	if text, ok := q.text("cursor"); ok {
+	prefix, limit, scope, after := q.nonEmptyString("prefix", job.MaxName), int(q.integer("limit", 50, 1, maxPageSize)), q.cursorScope("workflows"), ""
+	if text, ok := q.string("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
 			q.badCursor()
 		}
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	list := WorkflowList{Workflows: []*Workflow{}}
@@ -239,32 +239,32 @@ func (a *API) listWorkflows(w *response, r *http.Request, q *query) error {
 		}
 		if n := len(list.Workflows); n == limit {
 			list.NextCursor = encodeNameCursor(list.Workflows[n-1].Name, scope)
-			link(w, r, list.NextCursor)
+			setNextLink(w, r, list.NextCursor)
 			break
 		}
 		list.Workflows = append(list.Workflows, &Workflow{Workflow: *row})
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
-// askedWorkflow returns the workflow that a request to read names.
-func (a *API) askedWorkflow(w *response, r *http.Request, q *query) (*job.Workflow, error) {
+// requestedWorkflow returns the workflow that a request to read names.
+func (a *API) requestedWorkflow(w *response, r *http.Request, q *query) (*job.Workflow, error) {
 	name, err := pathName(r, "name", "a workflow")
 	if err == nil {
-		_, err = accept(r, typeJSON)
+		_, err = negotiate(r, mediaJSON)
 	}
 	if err == nil {
-		err = a.fresh(r.Context(), w, q, false)
+		err = a.ensureFresh(r.Context(), w, q, false)
 	}
 	if err != nil {
 		return nil, err
 	}
-	row := a.machine.Workflow(w.key(name))
+	row := a.machine.Workflow(w.namespacedKey(name))
 	if row == nil {
-		if err := a.caughtUp(r.Context()); err != nil {
+		if err := a.catchUp(r.Context()); err != nil {
 			return nil, err
 		}
-		if row = a.machine.Workflow(w.key(name)); row == nil {
+		if row = a.machine.Workflow(w.namespacedKey(name)); row == nil {
 			return nil, fsm.ErrNoWorkflow(name)
 		}
 	}
@@ -272,36 +272,36 @@ func (a *API) askedWorkflow(w *response, r *http.Request, q *query) (*job.Workfl
 }
 
 func (a *API) getWorkflow(w *response, r *http.Request, q *query) error {
-	version := int(q.number("version", 0, 1, job.HighestVersion))
-	row, err := a.askedWorkflow(w, r, q)
+	version := int(q.integer("version", 0, 1, job.HighestVersion))
+	row, err := a.requestedWorkflow(w, r, q)
 	if err != nil {
 		return err
 	}
-	return a.replyWorkflow(w, r, http.StatusOK, row, version)
+	return a.writeWorkflow(w, r, http.StatusOK, row, version)
 }
 
-// replyWorkflow answers with a workflow and one of its definitions; the newest for version 0.
-func (a *API) replyWorkflow(w *response, r *http.Request, status int, row *job.Workflow, version int) error {
+// writeWorkflow answers with a workflow and one of its definitions; the newest for version 0.
+func (a *API) writeWorkflow(w *response, r *http.Request, status int, row *job.Workflow, version int) error {
 	if version == 0 {
 		version = row.Version
 	}
-	v, err := a.definitionOf(r, row, version)
+	v, err := a.workflowVersion(r, row, version)
 	if err != nil {
 		return err
 	}
 	x := &Workflow{Workflow: *row, Source: string(v.Source)}
 	x.Version = version
 	if d, err := a.definitions.Of(r.Context(), row.Key(), version); err == nil {
-		x.Steps, x.Input = graphOf(d), rawSchema(d.InputSchema())
+		x.Steps, x.Input = stepGraph(d), rawSchema(d.InputSchema())
 	}
 	applied, _ := a.machine.Applied()
-	w.coversAtLeast(applied)
-	w.tag(row.Rev)
-	return a.reply(w, status, x)
+	w.raiseIndex(applied)
+	w.setRevision(row.Rev)
+	return a.writeJSON(w, status, x)
 }
 
 func (a *API) listVersions(w *response, r *http.Request, q *query) error {
-	row, err := a.askedWorkflow(w, r, q)
+	row, err := a.requestedWorkflow(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -317,15 +317,15 @@ func (a *API) listVersions(w *response, r *http.Request, q *query) error {
 			list.Versions = append(list.Versions, v)
 		}
 	}
-	return a.reply(w, http.StatusOK, &list)
+	return a.writeJSON(w, http.StatusOK, &list)
 }
 
 // readDefinition reads a body that is a definition. What it returns shares no memory with buffers.
 func (a *API) readDefinition(w *response, r *http.Request) ([]byte, error) {
-	if _, err := contentType(r, definitionTypes...); err != nil {
+	if _, err := checkContentType(r, definitionMediaTypes...); err != nil {
 		return nil, err
 	}
-	b, err := a.read(w, r, job.MaxDefinition)
+	b, err := a.readBody(w, r, job.MaxDefinition)
 	if err != nil {
 		return nil, err
 	}
@@ -334,7 +334,7 @@ func (a *API) readDefinition(w *response, r *http.Request) ([]byte, error) {
 }
 
 func (a *API) validateWorkflow(w *response, r *http.Request, q *query) error {
-	input, dry := q.text("input")
+	input, dry := q.string("input")
 	if err := q.err(); err != nil {
 		return err
 	}
@@ -343,20 +343,20 @@ func (a *API) validateWorkflow(w *response, r *http.Request, q *query) error {
 		return err
 	}
 	d, problems := a.definitions.Parse(r.Context(), source)
-	check := WorkflowCheck{Valid: d != nil, Problems: problemsOf(problems)}
+	check := WorkflowCheck{Valid: d != nil, Problems: workflowProblems(problems)}
 	if d != nil {
-		check.Steps, check.Input = graphOf(d), rawSchema(d.InputSchema())
+		check.Steps, check.Input = stepGraph(d), rawSchema(d.InputSchema())
 	}
 	if d != nil && dry {
-		if check.Plan, err = dryRun(r.Context(), d, []byte(input)); err != nil {
+		if check.Plan, err = planForInput(r.Context(), d, []byte(input)); err != nil {
 			return err
 		}
 	}
-	return a.reply(w, http.StatusOK, &check)
+	return a.writeJSON(w, http.StatusOK, &check)
 }
 
-// errDefinition refuses a definition that is wrong.
-func errDefinition(problems []workflow.Problem) error {
+// errInvalidDefinition refuses a definition that is wrong.
+func errInvalidDefinition(problems []workflow.Problem) error {
 	var fields []job.FieldError
 	for _, p := range problems[:min(len(problems), maxFieldErrors)] {
 		text := p.Message
@@ -365,10 +365,10 @@ func errDefinition(problems []workflow.Problem) error {
 		}
 		fields = append(fields, job.FieldError{Pointer: p.Path, Detail: text})
 	}
-	f := invalidFields("invalid_workflow", fields)
-	f.public.Message = fields[0].Detail
+	f := errInvalidFields("invalid_workflow", fields)
+	f.cause.Message = fields[0].Detail
 	if n := len(problems) - 1; n > 0 {
-		f.public.Message += " (and " + strconv.Itoa(n) + " more)"
+		f.cause.Message += " (and " + strconv.Itoa(n) + " more)"
 	}
 	return f
 }
@@ -378,7 +378,7 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	when, err := readCondition(r)
+	when, err := readPrecondition(r)
 	if err != nil {
 		return err
 	}
@@ -388,24 +388,24 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	}
 	d, problems := a.definitions.Parse(r.Context(), source)
 	if d == nil {
-		return errDefinition(problems)
+		return errInvalidDefinition(problems)
 	}
 	if d.Name != "" && d.Name != name {
-		return invalidFields("invalid_workflow", []job.FieldError{{Pointer: "workflow", Detail: fmt.Sprintf("is %s, and the address names %s", d.Name, name)}})
+		return errInvalidFields("invalid_workflow", []job.FieldError{{Pointer: "workflow", Detail: fmt.Sprintf("is %s, and the address names %s", d.Name, name)}})
 	}
-	if err := a.hooksFree(r.Context(), w.namespace, d); err != nil {
+	if err := a.checkWebhooksUnique(r.Context(), w.namespace, d); err != nil {
 		return err
 	}
 	set := command.SetWorkflow{
 		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0, TriggerBytes: d.TriggerBytes(),
 		When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev},
 	}
-	res, err := a.changeWorkflow(w, r, name, when, new(set))
+	res, err := a.proposeWorkflowChange(w, r, name, when, new(set))
 	if errors.Is(err, command.ErrDiskFull) && !set.Triggered && !when.exists && !when.absent {
 		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
-		if old := a.machine.Workflow(w.key(name)); old != nil && old.HasTriggers {
+		if old := a.machine.Workflow(w.namespacedKey(name)); old != nil && old.HasTriggers {
 			set.When.Exists = true
-			res, err = a.changeWorkflow(w, r, name, when, &set)
+			res, err = a.proposeWorkflowChange(w, r, name, when, &set)
 		}
 	}
 	if err != nil {
@@ -414,29 +414,29 @@ func (a *API) putWorkflow(w *response, r *http.Request, _ *query) error {
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
-		w.Header().Set("Location", w.located("/v1/workflows/"+url.PathEscape(name)))
+		w.Header().Set("Location", w.namespacedURL("/v1/workflows/"+url.PathEscape(name)))
 	}
-	row := a.machine.Workflow(w.key(name))
+	row := a.machine.Workflow(w.namespacedKey(name))
 	if row == nil {
 		return fsm.ErrNoWorkflow(name)
 	}
-	return a.replyWorkflow(w, r, status, row, 0)
+	return a.writeWorkflow(w, r, status, row, 0)
 }
 
 func (a *API) deleteWorkflow(w *response, r *http.Request, _ *query) error {
 	name, err := pathName(r, "name", "a workflow")
 	if err == nil {
-		err = a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {})
+		err = a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {})
 	}
 	if err != nil {
 		return err
 	}
-	when, err := readCondition(r)
+	when, err := readPrecondition(r)
 	if err != nil {
 		return err
 	}
 	c := &command.DeleteWorkflow{Name: name, When: command.Condition{Exists: when.exists, Absent: when.absent, Rev: when.rev}}
-	if _, err := a.changeWorkflow(w, r, name, when, c); err != nil {
+	if _, err := a.proposeWorkflowChange(w, r, name, when, c); err != nil {
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "runs_open" {
 			return a.withOpenRuns(r.Context(), e, job.KeyOf(w.namespace, name))
 		}
@@ -471,28 +471,28 @@ func (a *API) withOpenRuns(ctx context.Context, e *job.Error, workflow job.Key) 
 	return e.WithHint("cancel them or wait until they finish; open runs include %s", strings.Join(names, ", "))
 }
 
-// changeWorkflow proposes a command about a workflow, on the request's condition.
-func (a *API) changeWorkflow(w *response, r *http.Request, name string, when condition, c command.Command) (command.Result, error) {
-	item, err := w.item(r, c)
+// proposeWorkflowChange proposes a command about a workflow, on the request's condition.
+func (a *API) proposeWorkflowChange(w *response, r *http.Request, name string, when precondition, c command.Command) (command.Result, error) {
+	item, err := w.commandItem(r, c)
 	if err != nil {
 		return command.Result{}, err
 	}
 	res, err := a.proposeOne(r.Context(), w, item)
-	e, ok := problemOf(err)
+	e, ok := publicProblem(err)
 	if !ok || e.Code != "revision_conflict" && !(when.exists && e.Code == "workflow_not_found") {
 		return res, err
 	}
 	if err := a.machine.WaitApplied(r.Context(), res.Index); err != nil {
 		return res, err
 	}
-	f := &fault{status: http.StatusPreconditionFailed}
-	row := a.machine.Workflow(w.key(name))
+	f := &httpError{status: http.StatusPreconditionFailed}
+	row := a.machine.Workflow(w.namespacedKey(name))
 	if row == nil {
-		f.public = job.Errorf(job.Conflict, "precondition_failed", "there is no workflow %q", name).WithHint("leave If-Match out to make it")
+		f.cause = job.Errorf(job.Conflict, "precondition_failed", "there is no workflow %q", name).WithHint("leave If-Match out to make it")
 		return res, f
 	}
 	f.revision = row.Rev
-	f.public = job.Errorf(job.Conflict, "precondition_failed", "workflow %s is there with the revision %d", name, row.Rev).
+	f.cause = job.Errorf(job.Conflict, "precondition_failed", "workflow %s is there with the revision %d", name, row.Rev).
 		WithHint("read it again, and repeat your change on what it is now")
 	return res, f
 }

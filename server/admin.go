@@ -28,7 +28,7 @@ func (a admin) Members(ctx context.Context) ([]cluster.Member, error) { return a
 // Join implements httpapi.Cluster: this node looks for a cluster at addr.
 func (a admin) Join(ctx context.Context, addr string) error {
 	if a.net == nil {
-		return httpapi.ErrAlone
+		return httpapi.ErrStandalone
 	}
 	return a.net.gossip.Join(ctx, addr)
 }
@@ -36,7 +36,7 @@ func (a admin) Join(ctx context.Context, addr string) error {
 // Remove implements httpapi.Cluster.
 func (a admin) Remove(ctx context.Context, id string, force bool) error {
 	if a.net == nil {
-		return httpapi.ErrAlone
+		return httpapi.ErrStandalone
 	}
 	return a.node.Remove(ctx, id, force)
 }
@@ -44,7 +44,7 @@ func (a admin) Remove(ctx context.Context, id string, force bool) error {
 // Transfer implements httpapi.Cluster.
 func (a admin) Transfer(ctx context.Context, to string) (string, error) {
 	if a.net == nil {
-		return "", httpapi.ErrAlone
+		return "", httpapi.ErrStandalone
 	}
 	return a.node.Transfer(ctx, to)
 }
@@ -57,7 +57,7 @@ type drainRequest struct {
 // Drain implements httpapi.Cluster.
 func (a admin) Drain(ctx context.Context, id string, on bool) error {
 	if a.net == nil {
-		return httpapi.ErrAlone
+		return httpapi.ErrStandalone
 	}
 	if id == a.data.id.Node {
 		return a.drain(ctx, on)

@@ -62,7 +62,7 @@ func notifyRequests(b *memory.Budget) int { return share(b, 16, 8, 256) / (64 <<
 // openCaches creates the caches that the API and the leader's services share.
 func (s *Server) openCaches() {
 	s.admitter = admission.NewSized(s.machine, 3*share(s.budget, 128, 1, 32))
-	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.StepTemplate}, share(s.budget, 32, 4, 128))
+	s.definitions = runs.NewDefinitions(s.machine, workflow.Options{Submission: httpapi.DecodeStepTemplate}, share(s.budget, 32, 4, 128))
 }
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.
@@ -99,13 +99,13 @@ func clusterMemory(b *memory.Budget, cfg cluster.Config) cluster.Config {
 
 // requestMemory bounds what clients need. The least of bodies lets a batch of the
 // largest size in.
-func requestMemory(b *memory.Budget) httpapi.Room {
-	return httpapi.Room{
-		Bodies:      b.Pool("bodies", b.Share(8, 40*mib, 1024*mib)),
-		Answers:     b.Pool("answers", b.Share(16, 8*mib, 512*mib)),
-		Streams:     b.Pool("streams", b.Share(16, 8*mib, 1024*mib)),
-		Multiplexed: b.Pool("http2_requests", b.Share(8, 16*mib, 2048*mib)),
-		Full:        b.Full,
+func requestMemory(b *memory.Budget) httpapi.MemoryBudget {
+	return httpapi.MemoryBudget{
+		Bodies:        b.Pool("bodies", b.Share(8, 40*mib, 1024*mib)),
+		Responses:     b.Pool("answers", b.Share(16, 8*mib, 512*mib)),
+		Streams:       b.Pool("streams", b.Share(16, 8*mib, 1024*mib)),
+		HTTP2Requests: b.Pool("http2_requests", b.Share(8, 16*mib, 2048*mib)),
+		Exhausted:     b.Full,
 	}
 }
 

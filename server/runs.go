@@ -27,7 +27,7 @@ func (s *Server) runs() (*runs.Service, error) {
 		Definitions: s.definitions,
 		Admitter:    s.admitter,
 		DiskLevel:   func() disk.Level { return s.node.DiskLevel() },
-		Agents:      func(namespace, selector string) []string { return s.api.NamedAgents(namespace, selector) },
+		Agents:      func(namespace, selector string) []string { return s.api.SelectAgents(namespace, selector) },
 		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.api.CallForRun(ctx, namespace, c)
 		},

@@ -242,7 +242,7 @@ func (s *Server) openBackups(context.Context) (err error) {
 	return err
 }
 
-func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
+func (s *Server) newAPI(room httpapi.MemoryBudget) *httpapi.API {
 	waiting := s.waiting
 	if s.alone() {
 		waiting = nil // it waits for nobody
@@ -252,27 +252,27 @@ func (s *Server) newAPI(room httpapi.Room) *httpapi.API {
 		expiry = func() time.Time { return s.certs.pair.Load().Leaf.NotAfter }
 	}
 	return httpapi.New(httpapi.Config{
-		Machine:     s.machine,
-		Node:        s.node,
-		Admitter:    s.admitter,
-		Definitions: s.definitions,
-		Cluster:     admin{s},
-		Scheduler:   s.relay,
-		Hub:         s.relay,
-		Caller:      s.relay,
-		Tokens:      s.tokens,
-		Secret:      s.webhookSecrets(),
-		Version:     s.cfg.Version,
-		Draining:    s.draining.Load,
-		Waiting:     waiting,
-		ReadOnly:    s.splitCluster,
-		Expiry:      expiry,
-		Scratch:     s.data.sub(scratchName),
-		DiskReserve: s.disk.Reserve,
-		DiskLow:     s.diskLow,
-		Room:        room,
-		Gatherer:    s.metrics,
-		Registerer:  s.metrics,
-		Log:         s.log,
+		Machine:           s.machine,
+		Node:              s.node,
+		Admitter:          s.admitter,
+		Definitions:       s.definitions,
+		Cluster:           admin{s},
+		Scheduler:         s.relay,
+		Hub:               s.relay,
+		Caller:            s.relay,
+		Tokens:            s.tokens,
+		WebhookSecret:     s.webhookSecrets(),
+		Version:           s.cfg.Version,
+		Draining:          s.draining.Load,
+		BootstrapStatus:   waiting,
+		ReadOnly:          s.splitCluster,
+		CertificateExpiry: expiry,
+		TempDir:           s.data.sub(scratchName),
+		DiskReserve:       s.disk.Reserve,
+		DiskLow:           s.diskLow,
+		Memory:            room,
+		Gatherer:          s.metrics,
+		Registerer:        s.metrics,
+		Log:               s.log,
 	})
 }

@@ -20,34 +20,34 @@ import (
 //go:embed web/index.html web/*.css web/*.js web/*.svg web/lib/*.js web/pages/*.js web/vendor/*.mjs web/vendor/lazy/*.mjs
 var embedded embed.FS
 
-// Policy is the Content-Security-Policy of the page: script and style come from the node
+// ContentSecurityPolicy is the Content-Security-Policy of the page: script and style come from the node
 // alone, as files, and no text becomes script.
-const Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
+const ContentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Files is where the files of the page are served; a version and a path follow.
-const Files = "/dashboard/"
+// AssetPrefix is where the files of the page are served; a version and a path follow.
+const AssetPrefix = "/dashboard/"
 
 // Site is the page with its files, as they are sent. It is safe for concurrent use.
 type Site struct {
-	index *file
-	files map[string]*file
+	index *asset
+	files map[string]*asset
 	// version names all of the files together. It stands in their addresses, so a browser may keep them for
 	// ever, and never mixes those of two versions of the program.
 	version string
 }
 
-// file is one file with all that is sent with it.
-type file struct {
-	kind  string
-	plain []byte
-	// packed returns plain compressed, which is done when the file is first asked for.
-	packed func() []byte
-	tag    string
+// asset is one file with all that is sent with it.
+type asset struct {
+	contentType string
+	plain       []byte
+	// gzipped returns plain compressed, which is done when the file is first asked for.
+	gzipped func() []byte
+	etag    string
 }
 
-// types are those of the files, by how their names end.
-var types = map[string]string{
+// contentTypes are those of the files, by how their names end.
+var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
@@ -65,7 +65,7 @@ var Load = sync.OnceValue(func() *Site {
 })
 
 func load(from fs.FS) (*Site, error) {
-	s := &Site{files: map[string]*file{}}
+	s := &Site{files: map[string]*asset{}}
 	sum := sha256.New()
 	err := fs.WalkDir(from, "web", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -77,7 +77,7 @@ func load(from fs.FS) (*Site, error) {
 		}
 		name = strings.TrimPrefix(name, "web/")
 		fmt.Fprintf(sum, "%s %d\n%s", name, len(content), content)
-		s.files[name], err = newFile(name, content)
+		s.files[name], err = newAsset(name, content)
 		return err
 	})
 	if err != nil {
@@ -86,16 +86,16 @@ func load(from fs.FS) (*Site, error) {
 	s.version = hex.EncodeToString(sum.Sum(nil))[:12]
 	index := s.files["index.html"]
 	delete(s.files, "index.html")
-	s.index, err = newFile("index.html", s.fill(index.plain))
+	s.index, err = newAsset("index.html", s.expandTemplate(index.plain))
 	return s, err
 }
 
-func newFile(name string, content []byte) (*file, error) {
-	f := &file{kind: types[path.Ext(name)], plain: content, tag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
-	if f.kind == "" {
+func newAsset(name string, content []byte) (*asset, error) {
+	f := &asset{contentType: contentTypes[path.Ext(name)], plain: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
+	if f.contentType == "" {
 		return nil, fmt.Errorf("%s: files of this kind have no type", name)
 	}
-	f.packed = sync.OnceValue(func() []byte {
+	f.gzipped = sync.OnceValue(func() []byte {
 		var b bytes.Buffer
 		z := gzip.NewWriter(&b)
 		_, _ = z.Write(content) // a buffer takes everything
@@ -105,9 +105,9 @@ func newFile(name string, content []byte) (*file, error) {
 	return f, nil
 }
 
-// fill puts into the page where its files are, and names those that every page needs, so that the browser asks
+// expandTemplate puts into the page where its files are, and names those that every page needs, so that the browser asks
 // for them at once instead of one after the other.
-func (s *Site) fill(page []byte) []byte {
+func (s *Site) expandTemplate(page []byte) []byte {
 	var first []string
 	for name := range s.files {
 		if dir := path.Dir(name); dir == "lib" || dir == "vendor" || name == "pages.js" {
@@ -115,7 +115,7 @@ func (s *Site) fill(page []byte) []byte {
 		}
 	}
 	slices.Sort(first)
-	base := strings.TrimPrefix(Files, "/") + s.version
+	base := strings.TrimPrefix(AssetPrefix, "/") + s.version
 	var preload strings.Builder
 	for _, name := range first {
 		fmt.Fprintf(&preload, "<link rel=\"modulepreload\" href=\"%s/%s\">\n", base, html.EscapeString(name))
@@ -127,7 +127,7 @@ func (s *Site) fill(page []byte) []byte {
 // ServePage answers with the page.
 func (s *Site) ServePage(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", Policy)
+	h.Set("Content-Security-Policy", ContentSecurityPolicy)
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cache-Control", "no-cache")
@@ -151,14 +151,14 @@ func (s *Site) ServeFile(w http.ResponseWriter, r *http.Request, version, name s
 	return true
 }
 
-func (f *file) serve(w http.ResponseWriter, r *http.Request) {
+func (f *asset) serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Type", f.kind)
+	h.Set("Content-Type", f.contentType)
 	h.Add("Vary", "Accept-Encoding")
-	body, tag := f.plain, f.tag
-	if takesGzip(r.Header.Get("Accept-Encoding")) {
+	body, tag := f.plain, f.etag
+	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
 		h.Set("Content-Encoding", "gzip")
-		body, tag = f.packed(), f.tag+"-gzip"
+		body, tag = f.gzipped(), f.etag+"-gzip"
 	}
 	h.Set("ETag", strconv.Quote(tag))
 	if strings.Contains(r.Header.Get("If-None-Match"), strconv.Quote(tag)) {
@@ -174,8 +174,8 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// takesGzip reports whether an Accept-Encoding header allows gzip.
-func takesGzip(header string) bool {
+// acceptsGzip reports whether an Accept-Encoding header allows gzip.
+func acceptsGzip(header string) bool {
 	for one := range strings.SplitSeq(header, ",") {
 		name, weight, _ := strings.Cut(one, ";")
 		if strings.TrimSpace(name) == "gzip" {

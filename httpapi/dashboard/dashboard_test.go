@@ -17,9 +17,9 @@ import (
 	"testing"
 )
 
-// TestVendored_are_released_files: but for the names by which they import each other they are what their projects have
+// TestVendoredFilesMatchReleases: but for the names by which they import each other they are what their projects have
 // released, by the hashes that were taken from the packages.
-func TestVendored_are_released_files(t *testing.T) {
+func TestVendoredFilesMatchReleases(t *testing.T) {
 	var list []struct{ File, Name, Package, Version, License, SHA256 string }
 	b, err := os.ReadFile("web/vendor/vendor.json")
 	if err != nil {
@@ -71,8 +71,8 @@ func TestVendored_are_released_files(t *testing.T) {
 	}
 }
 
-// TestImports_are_there: a browser finds a missing file when somebody opens the page that needs it.
-func TestImports_are_there(t *testing.T) {
+// TestImportsResolve: a browser finds a missing file when somebody opens the page that needs it.
+func TestImportsResolve(t *testing.T) {
 	s := Load()
 	imports := regexp.MustCompile(`(?:^|[^"\w.])(?:from|import)\s*\(?["']([\w@./-]+)["']`)
 	statements := regexp.MustCompile(`(?m)^(?:import|export) .* from ["'](.+)["']`)
@@ -92,10 +92,10 @@ func TestImports_are_there(t *testing.T) {
 // TestSize bounds what a browser has to load, without what is loaded when it is used.
 func TestSize(t *testing.T) {
 	const most = 300 << 10
-	size := len(Load().index.packed())
+	size := len(Load().index.gzipped())
 	for name, f := range Load().files {
 		if path.Dir(name) != "vendor/lazy" {
-			size += len(f.packed())
+			size += len(f.gzipped())
 		}
 	}
 	t.Logf("%d bytes", size)
@@ -128,7 +128,7 @@ func TestServePage(t *testing.T) {
 	r := get(s.ServePage)
 	page := body(t, r.Body)
 	for _, m := range regexp.MustCompile(`(?:href|src)="([^"]+)"`).FindAllStringSubmatch(page, -1) {
-		name, ours := strings.CutPrefix("/"+m[1], Files+s.version+"/")
+		name, ours := strings.CutPrefix("/"+m[1], AssetPrefix+s.version+"/")
 		if m[1] != "docs" && (!ours || s.files[name] == nil) {
 			t.Errorf("the page wants %s, which is not there", m[1])
 		}
@@ -175,8 +175,8 @@ func TestServeFile(t *testing.T) {
 	}
 }
 
-func TestLoad_refuses_what_has_no_type(t *testing.T) {
-	if _, err := newFile("a.exe", nil); err == nil {
+func TestLoadRejectsUnknownFileType(t *testing.T) {
+	if _, err := newAsset("a.exe", nil); err == nil {
 		t.Error("a file without a type is taken")
 	}
 	if _, err := load(fs.FS(os.DirFS(t.TempDir()))); err == nil {

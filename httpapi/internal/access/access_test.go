@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMay(t *testing.T) {
+func TestPrincipalPermissions(t *testing.T) {
 	local, ci := Principal{Kind: Local}, Principal{Kind: Token, Name: "ci"}
 	for need := Public; need <= Connect; need++ {
 		if got, want := (Principal{}).May(need), need == Public; got != want {
@@ -23,7 +23,7 @@ func TestMay(t *testing.T) {
 	}
 }
 
-func TestPermission_has_a_word(t *testing.T) {
+func TestEveryPermissionHasName(t *testing.T) {
 	seen := map[string]bool{}
 	for p := Public; p <= Connect; p++ {
 		if word := p.String(); seen[word] || strings.Contains(word, " ") {

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
-// heardTime is how long a request waits until the leader has decided what follows from what it told a
+// runMessageTimeout is how long a request waits until the leader has decided what follows from what it told a
 // run. That takes milliseconds; when nobody leads the answer is the run as it was.
-const heardTime = 2 * time.Second
+const runMessageTimeout = 2 * time.Second
 
 // VoteBody is an answer to a step that waits for an approval.
 type VoteBody struct {
@@ -27,19 +27,19 @@ type RetryBody struct {
 	Input job.JSON `json:"input,omitempty" doc:"Another input. What has completed keeps its result. The input cannot change after an approval step has completed."`
 }
 
-func (a *API) runToldRoutes() []route {
+func (a *API) runControlRoutes() []route {
 	refusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
 	one := func(word job.RunMessageKind, path, id, summary, doc, curl string) route {
 		return route{
-			method: http.MethodPost, path: "/v1/runs/{id}/" + path, id: id, tag: "runs", permission: access.Submit,
-			summary: summary, doc: doc, params: []param{requestParam()}, body: typeOf[Reason](), optional: true,
-			answers: oneRun(), refusals: refusals, curl: curl,
+			method: http.MethodPost, path: "/v1/runs/{id}/" + path, operationID: id, tag: "runs", permission: access.Submit,
+			summary: summary, doc: doc, params: []param{requestIDParam()}, body: typeOf[Reason](), bodyOptional: true,
+			responses: runResponses(), errorStatuses: refusals, curl: curl,
 			handle: func(w *response, r *http.Request, _ *query) error {
 				reason, err := a.readReason(w, r)
 				if err != nil {
 					return err
 				}
-				return a.tellRun(w, r, &job.RunMessage{Kind: word, Text: reason})
+				return a.sendRunMessage(w, r, &job.RunMessage{Kind: word, Text: reason})
 			},
 		}
 	}
@@ -50,20 +50,20 @@ func (a *API) runToldRoutes() []route {
 		one(job.RunCancel, "cancel", "cancelRun", "Cancel a run", "What it has begun is asked to stop. Then it undoes what it did, if its definition says so, and does what is to be done finally.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
 		{
-			method: http.MethodPost, path: "/v1/runs/{id}/retry", id: "retryRun", tag: "runs", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/runs/{id}/retry", operationID: "retryRun", tag: "runs", permission: access.Submit,
 			summary: "Have a run go on where it failed",
 			doc:     "Steps and items that have completed keep their results; only the others are done again. A descendant of a deleted run returns 404 parent_deleted.",
-			params:  []param{requestParam()}, body: typeOf[RetryBody](), optional: true,
-			answers: oneRun(), refusals: refusals,
+			params:  []param{requestIDParam()}, body: typeOf[RetryBody](), bodyOptional: true,
+			responses: runResponses(), errorStatuses: refusals,
 			curl:   `-X POST $ORRERY/v1/runs/42/retry`,
 			handle: a.retryRun,
 		},
 		{
-			method: http.MethodPost, path: "/v1/runs/{id}/signals/{name}", id: "signalRun", tag: "runs", permission: access.Submit,
+			method: http.MethodPost, path: "/v1/runs/{id}/signals/{name}", operationID: "signalRun", tag: "runs", permission: access.Submit,
 			summary: "Send a signal to a run",
 			doc:     "The first step that waits for a signal of this name gets the body, also when it begins to wait later.",
-			params:  []param{requestParam()}, body: typeOf[signalPayload](), optional: true,
-			answers: oneRun(), refusals: refusals,
+			params:  []param{requestIDParam()}, body: typeOf[signalPayloadSchema](), bodyOptional: true,
+			responses: runResponses(), errorStatuses: refusals,
 			curl:   `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
 			handle: a.signalRun,
 		},
@@ -74,15 +74,15 @@ func (a *API) runToldRoutes() []route {
 
 func (a *API) voteRoute(word string, yes bool, summary string) route {
 	return route{
-		method: http.MethodPost, path: "/v1/runs/{id}/steps/{step}/" + word, id: word + "Step", tag: "runs", permission: access.Submit,
-		summary: summary, params: []param{requestParam()}, body: typeOf[VoteBody](), optional: true,
-		answers: oneRun(), refusals: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		method: http.MethodPost, path: "/v1/runs/{id}/steps/{step}/" + word, operationID: word + "Step", tag: "runs", permission: access.Submit,
+		summary: summary, params: []param{requestIDParam()}, body: typeOf[VoteBody](), bodyOptional: true,
+		responses: runResponses(), errorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		curl: `$ORRERY/v1/runs/42/steps/verify/` + word + ` --json '{"reason":"looks good"}'`,
 		handle: func(w *response, r *http.Request, _ *query) error {
-			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: yes, By: w.who.Name}
-			err := a.object(w, r, maxSmall, true, []string{"reason", "form"}, func(d *decoder, p path, name string, value []byte) {
+			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: yes, By: w.principal.Name}
+			err := a.decodeBody(w, r, maxSmallBody, true, []string{"reason", "form"}, func(d *decoder, p fieldPath, name string, value []byte) {
 				if name == "reason" {
-					m.Text = d.text(p, value)
+					m.Text = d.string(p, value)
 				} else {
 					m.Payload = bytes.Clone(value)
 				}
@@ -91,25 +91,25 @@ func (a *API) voteRoute(word string, yes bool, summary string) route {
 				return err
 			}
 			if m.Payload.Depth() > job.MaxDepth {
-				return invalid("too_deep", "the form is nested more than %d levels deep", job.MaxDepth)
+				return errInvalid("too_deep", "the form is nested more than %d levels deep", job.MaxDepth)
 			}
-			return a.tellRun(w, r, m)
+			return a.sendRunMessage(w, r, m)
 		},
 	}
 }
 
 func (a *API) retryRun(w *response, r *http.Request, _ *query) error {
 	m := &job.RunMessage{Kind: job.RunRetry}
-	err := a.object(w, r, maxSubmission, true, []string{"input"}, func(_ *decoder, _ path, _ string, value []byte) { m.Payload = bytes.Clone(value) })
+	err := a.decodeBody(w, r, maxSubmissionBody, true, []string{"input"}, func(_ *decoder, _ fieldPath, _ string, value []byte) { m.Payload = bytes.Clone(value) })
 	if err != nil {
 		return err
 	}
 	if m.Payload.Depth() > job.MaxDepth {
-		return invalid("too_deep", "the input is nested more than %d levels deep", job.MaxDepth)
+		return errInvalid("too_deep", "the input is nested more than %d levels deep", job.MaxDepth)
 	}
-	err = a.tellRun(w, r, m)
+	err = a.sendRunMessage(w, r, m)
 	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return invalidFields("invalid_input", below(path{"", "input"}, wrong.Fields))
+		return errInvalidFields("invalid_input", prefixPointers(fieldPath{"", "input"}, wrong.Fields))
 	}
 	return err
 }
@@ -123,44 +123,44 @@ func (a *API) signalRun(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.tellRun(w, r, &job.RunMessage{Kind: job.RunSignal, Name: name, Payload: payload})
+	return a.sendRunMessage(w, r, &job.RunMessage{Kind: job.RunSignal, Name: name, Payload: payload})
 }
 
-// tellRun tells a run something that it can hear as it stands now, and answers with it once that was
+// sendRunMessage tells a run something that it can hear as it stands now, and answers with it once that was
 // heard.
-func (a *API) tellRun(w *response, r *http.Request, m *job.RunMessage) error {
-	id, err := pathRun(r)
+func (a *API) sendRunMessage(w *response, r *http.Request, m *job.RunMessage) error {
+	id, err := pathRunID(r)
 	if err != nil {
 		return err
 	}
-	run, err := a.runNow(r.Context(), w, id)
+	run, err := a.findRun(r.Context(), w, id)
 	if err != nil {
 		return err
 	}
 	if a.definitions.Hears(r.Context(), run, m) != nil {
 		// This node may know less than whoever asks.
-		if err := a.caughtUp(r.Context()); err != nil {
+		if err := a.catchUp(r.Context()); err != nil {
 			return err
 		}
-		if run, err = a.runNow(r.Context(), w, id); err != nil {
+		if run, err = a.findRun(r.Context(), w, id); err != nil {
 			return err
 		}
 		if err := a.definitions.Hears(r.Context(), run, m); err != nil {
 			return err
 		}
 	}
-	item, err := w.item(r, &command.TellRun{Run: id, Message: *m})
+	item, err := w.commandItem(r, &command.TellRun{Run: id, Message: *m})
 	if err != nil {
 		return err
 	}
 	if _, err := a.proposeOne(r.Context(), w, item); err != nil {
 		return err
 	}
-	run, err = awaitRow(r.Context(), a, id, heardTime, false, a.machine.WorkflowRun, func(r *job.Run) (bool, error) { return len(r.Inbox) == 0, nil })
+	run, err = awaitRow(r.Context(), a, id, runMessageTimeout, false, a.machine.WorkflowRun, func(r *job.Run) (bool, error) { return len(r.Inbox) == 0, nil })
 	if err != nil {
 		return err
 	}
 	applied, _ := a.machine.Applied()
-	w.coversAtLeast(applied)
-	return a.replyRun(w, r, http.StatusOK, run, false)
+	w.raiseIndex(applied)
+	return a.writeRun(w, r, http.StatusOK, run, false)
 }

@@ -24,7 +24,7 @@ type LogLine struct {
 
 // String is the line in plain text, after one that says what is missing before it.
 func (l LogLine) String() string {
-	text := oneLine(l.Text)
+	text := escapeNewlines(l.Text)
 	if l.Continued {
 		text += " …"
 	}
@@ -35,8 +35,8 @@ func (l LogLine) String() string {
 	return text
 }
 
-// gap says what is missing before the line, nil for nothing.
-func (l LogLine) gap() *LogCut {
+// gapBefore says what is missing before the line, nil for nothing.
+func (l LogLine) gapBefore() *LogCut {
 	if l.DroppedLines == 0 {
 		return nil
 	}
@@ -68,13 +68,13 @@ type JobEvents struct {
 	Events []job.Event `json:"events" doc:"Oldest first. Those that the feed no longer keeps are missing."`
 }
 
-func (a *API) historyRoutes() []route {
+func (a *API) logRoutes() []route {
 	follow := param{name: "follow", kind: "boolean", doc: "Go on until the job ends. By default only as text/event-stream."}
 	resume := param{name: "Last-Event-ID", in: "header", kind: "string", doc: "Where a stream of server-sent events goes on."}
 	return []route{
 		a.jobStreamRoute(),
 		{
-			method: http.MethodGet, path: "/v1/jobs/{id}/logs", id: "getJobLogs", tag: "jobs", permission: access.View,
+			method: http.MethodGet, path: "/v1/jobs/{id}/logs", operationID: "getJobLogs", tag: "jobs", permission: access.View,
 			summary: "Read or follow what a job logs",
 			doc:     "Lines are shown live and kept, up to a bound for each attempt. Followed, the stream goes on through all attempts to come until the job ends.",
 			params: slices.Concat([]param{
@@ -82,47 +82,47 @@ func (a *API) historyRoutes() []route {
 				{name: "tail", kind: "integer", doc: "Begin so many lines before the end."},
 				{name: "after", kind: "integer", doc: "Begin after the line with this number."},
 				{name: "before", kind: "integer", doc: "End before the line with this number: with tail, the way to read backwards."},
-				{name: "limit", kind: "integer", def: 1000, doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text; continue with next_after."},
+				{name: "limit", kind: "integer", defaultValue: 1000, doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text; continue with next_after."},
 				follow, resume,
-			}, readParams()),
-			answers: []answer{{
+			}, consistencyParams()),
+			responses: []responseSpec{{
 				status: http.StatusOK, doc: "The lines.", body: typeOf[JobLog](),
 				media: map[string]string{
-					typeSSE:    "Events: log (data = a line), cut before the line after a gap, progress, and last end (data = job and state).",
-					typeNDJSON: "One line of the log on each line; the one after a gap has cut and cut_bytes.",
-					typeText:   "Time, level and text on each line; a gap is a line that begins with …, and … at the end means that the text goes on in the next line.",
+					mediaSSE:    "Events: log (data = a line), cut before the line after a gap, progress, and last end (data = job and state).",
+					mediaNDJSON: "One line of the log on each line; the one after a gap has cut and cut_bytes.",
+					mediaText:   "Time, level and text on each line; a gap is a line that begins with …, and … at the end means that the text goes on in the next line.",
 				},
 			}},
-			refusals: []int{http.StatusNotFound},
-			curl:     `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
-			handle:   a.getLogs,
+			errorStatuses: []int{http.StatusNotFound},
+			curl:          `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
+			handle:        a.getLogs,
 		},
 		{
-			method: http.MethodGet, path: "/v1/jobs/{id}/events", id: "getJobEvents", tag: "jobs", permission: access.View,
+			method: http.MethodGet, path: "/v1/jobs/{id}/events", operationID: "getJobEvents", tag: "jobs", permission: access.View,
 			summary: "Read or follow what happens to a job",
-			params:  slices.Concat([]param{follow, resume}, readParams()),
-			answers: []answer{{
+			params:  slices.Concat([]param{follow, resume}, consistencyParams()),
+			responses: []responseSpec{{
 				status: http.StatusOK, doc: "The events.", body: typeOf[JobEvents](),
 				media: map[string]string{
-					typeSSE:    "One server-sent event each, and last end (data = job and state).",
-					typeNDJSON: "One event on each line.",
+					mediaSSE:    "One server-sent event each, and last end (data = job and state).",
+					mediaNDJSON: "One event on each line.",
 				},
 			}},
-			refusals: []int{http.StatusNotFound},
-			curl:     `$ORRERY/v1/jobs/42/events`,
-			handle:   a.getJobEvents,
+			errorStatuses: []int{http.StatusNotFound},
+			curl:          `$ORRERY/v1/jobs/42/events`,
+			handle:        a.getJobEvents,
 		},
 	}
 }
 
-// ended is the last event of a stream that follows a job.
-type ended struct {
+// endEvent is the last event of a stream that follows a job.
+type endEvent struct {
 	Job   job.ID    `json:"job"`
 	State job.State `json:"state"`
 }
 
-// maxLines bounds the lines of one answer.
-const maxLines = 10_000
+// maxLogLines bounds the lines of one answer.
+const maxLogLines = 10_000
 
 // logRequest is which lines are asked for.
 type logRequest struct {
@@ -132,31 +132,31 @@ type logRequest struct {
 	before  int64
 	tail    int
 	limit   int
-	// only means that the attempts after it are not followed.
-	only bool
+	// singleAttempt means that the attempts after it are not followed.
+	singleAttempt bool
 }
 
 func (a *API) getLogs(w *response, r *http.Request, q *query) error {
-	id, err := pathID(r)
+	id, err := pathJobID(r)
 	if err != nil {
 		return err
 	}
-	format, err := accept(r, typeJSON, typeSSE, typeNDJSON, typeText)
+	format, err := negotiate(r, mediaJSON, mediaSSE, mediaNDJSON, mediaText)
 	if err != nil {
 		return err
 	}
 	req := logRequest{
 		id:      id,
-		attempt: int(q.number("attempt", 0, 1, math.MaxInt32)),
-		after:   q.number("after", 0, 0, math.MaxInt64),
-		before:  q.number("before", 0, 1, math.MaxInt64),
-		tail:    int(q.number("tail", 0, 1, maxLines)),
-		limit:   int(q.number("limit", 1000, 1, maxLines)),
+		attempt: int(q.integer("attempt", 0, 1, math.MaxInt32)),
+		after:   q.integer("after", 0, 0, math.MaxInt64),
+		before:  q.integer("before", 0, 1, math.MaxInt64),
+		tail:    int(q.integer("tail", 0, 1, maxLogLines)),
+		limit:   int(q.integer("limit", 1000, 1, maxLogLines)),
 	}
-	req.only = req.attempt != 0
-	follow := q.boolean("follow", format == typeSSE)
-	if follow && format == typeJSON {
-		q.fail("invalid_value", "follow", "needs Accept: %s, %s or %s", typeSSE, typeNDJSON, typeText)
+	req.singleAttempt = req.attempt != 0
+	follow := q.boolean("follow", format == mediaSSE)
+	if follow && format == mediaJSON {
+		q.fail("invalid_value", "follow", "needs Accept: %s, %s or %s", mediaSSE, mediaNDJSON, mediaText)
 	}
 	if _, ok := q.values["limit"]; ok && follow {
 		q.fail("invalid_value", "limit", "is for pages; a stream that is followed has none")
@@ -165,7 +165,7 @@ func (a *API) getLogs(w *response, r *http.Request, q *query) error {
 		q.fail("invalid_value", "before", "is for pages; a stream that is followed has no end")
 	}
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
-		text, err := a.cutBaseSuffix(text)
+		text, err := a.cutRestoreSuffix(text)
 		if err != nil {
 			return err
 		}
@@ -173,20 +173,20 @@ func (a *API) getLogs(w *response, r *http.Request, q *query) error {
 		if err != nil {
 			return err
 		}
-		if req.only && attempt != req.attempt {
-			return headerInvalid("Last-Event-ID", "is of another attempt than the one asked for")
+		if req.singleAttempt && attempt != req.attempt {
+			return errInvalidHeader("Last-Event-ID", "is of another attempt than the one asked for")
 		}
 		req.attempt, req.after, req.tail = attempt, after, 0
 	}
 	if err := q.err(); err != nil {
 		return err
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	j, err := a.jobNow(r.Context(), w, id)
+	j, err := a.findJob(r.Context(), w, id)
 	if err != nil {
-		return unknownJob(id, err)
+		return wrapJobNotFound(id, err)
 	}
 	if req.attempt > j.Attempt() {
 		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, req.attempt, j.Attempt())
@@ -194,19 +194,19 @@ func (a *API) getLogs(w *response, r *http.Request, q *query) error {
 	if follow {
 		return a.followLog(w, r, format, req)
 	}
-	if format != typeJSON {
-		return a.streamLog(w, r, format, outline(j), req)
+	if format != mediaJSON {
+		return a.streamLog(w, r, format, jobSkeleton(j), req)
 	}
 	page, err := a.logPage(r.Context(), j, req, maxPageBytes)
 	if err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusOK, page)
+	return a.writeJSON(w, http.StatusOK, page)
 }
 
 // streamLog sends up to req.limit stored lines, reading one small page at a time.
 func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job, req logRequest) error {
-	ctx, stop, err := a.openStream(w, r, streamRoom)
+	ctx, stop, err := a.openStream(w, r, streamMemory)
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job,
 	for {
 		for _, l := range page.Lines {
 			if err := s.line(l); err != nil {
-				a.fail(ctx, s, err)
+				a.failStream(ctx, s, err)
 				return nil
 			}
 		}
@@ -232,17 +232,17 @@ func (a *API) streamLog(w *response, r *http.Request, format string, j *job.Job,
 			break
 		}
 		if page, err = a.logPage(ctx, j, req, streamPageBytes); err != nil {
-			a.fail(ctx, s, err)
+			a.failStream(ctx, s, err)
 			panic(http.ErrAbortHandler) // shows the client that the response is incomplete
 		}
 	}
-	if format == typeSSE {
-		if err := s.event("", "end", ended{j.ID, j.State}); err != nil {
+	if format == mediaSSE {
+		if err := s.event("", "end", endEvent{j.ID, j.State}); err != nil {
 			return err
 		}
 	}
 	if err := s.flush(); err != nil {
-		a.fail(ctx, s, err)
+		a.failStream(ctx, s, err)
 	}
 	return nil
 }
@@ -257,7 +257,7 @@ func parseLineID(text string) (attempt int, seq int64, err error) {
 	attempt, err1 := strconv.Atoi(before)
 	seq, err2 := strconv.ParseInt(after, 10, 64)
 	if err1 != nil || err2 != nil || attempt < 0 || seq < 0 {
-		return 0, 0, headerInvalid("Last-Event-ID", "is not an id of this stream, such as 1.42")
+		return 0, 0, errInvalidHeader("Last-Event-ID", "is not an id of this stream, such as 1.42")
 	}
 	return attempt, seq, nil
 }
@@ -265,17 +265,17 @@ func parseLineID(text string) (attempt int, seq int64, err error) {
 // getJobEvents answers with what happened to a job, and goes on until it ends when
 // asked to.
 func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
-	id, err := pathID(r)
+	id, err := pathJobID(r)
 	if err != nil {
 		return err
 	}
-	format, err := accept(r, typeJSON, typeSSE, typeNDJSON)
+	format, err := negotiate(r, mediaJSON, mediaSSE, mediaNDJSON)
 	if err != nil {
 		return err
 	}
-	follow := q.boolean("follow", format == typeSSE)
-	if follow && format == typeJSON {
-		q.fail("invalid_value", "follow", "needs Accept: %s or %s", typeSSE, typeNDJSON)
+	follow := q.boolean("follow", format == mediaSSE)
+	if follow && format == mediaJSON {
+		q.fail("invalid_value", "follow", "needs Accept: %s or %s", mediaSSE, mediaNDJSON)
 	}
 	if err := q.err(); err != nil {
 		return err
@@ -283,14 +283,14 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 	var last job.EventID
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
 		if last, err = job.ParseEventID(text); err != nil {
-			return headerInvalid("Last-Event-ID", err.Error())
+			return errInvalidHeader("Last-Event-ID", err.Error())
 		}
 	}
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
-	if _, err := a.jobNow(r.Context(), w, id); err != nil {
-		return unknownJob(id, err)
+	if _, err := a.findJob(r.Context(), w, id); err != nil {
+		return wrapJobNotFound(id, err)
 	}
 	if last != (job.EventID{}) {
 		if err := a.machine.CheckCursor(last); err != nil {
@@ -299,12 +299,12 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 	}
 	events, err := a.machine.JobEvents(r.Context(), id)
 	if err != nil {
-		return unknownJob(id, err)
+		return wrapJobNotFound(id, err)
 	}
-	if format == typeJSON {
-		return a.reply(w, http.StatusOK, &JobEvents{Events: append([]job.Event{}, events...)})
+	if format == mediaJSON {
+		return a.writeJSON(w, http.StatusOK, &JobEvents{Events: append([]job.Event{}, events...)})
 	}
-	ctx, stop, err := a.openStream(w, r, streamRoom)
+	ctx, stop, err := a.openStream(w, r, streamMemory)
 	if err != nil {
 		return err
 	}
@@ -314,9 +314,9 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 		return nil
 	}
 	a.endOnRestore(s)
-	s.retry()
+	s.sendRetryHint()
 	if err := a.streamJobEvents(ctx, s, id, last, follow); err != nil {
-		a.fail(ctx, s, err)
+		a.failStream(ctx, s, err)
 	}
 	return nil
 }
@@ -324,7 +324,7 @@ func (a *API) getJobEvents(w *response, r *http.Request, q *query) error {
 func (a *API) streamJobEvents(ctx context.Context, s *stream, id job.ID, last job.EventID, follow bool) error {
 	watch := a.watchers.watch(id, false)
 	defer watch.close()
-	alive := newTicker()
+	alive := newKeepAliveTicker()
 	defer alive.Stop()
 	for {
 		// The state is looked at first: events of what comes after it are at worst
@@ -351,8 +351,8 @@ func (a *API) streamJobEvents(ctx context.Context, s *stream, id job.ID, last jo
 			}
 		}
 		if j.State.Terminal() || !follow {
-			if s.format == typeSSE {
-				if err := s.event("", "end", ended{id, j.State}); err != nil {
+			if s.format == mediaSSE {
+				if err := s.event("", "end", endEvent{id, j.State}); err != nil {
 					return err
 				}
 			}
@@ -361,7 +361,7 @@ func (a *API) streamJobEvents(ctx context.Context, s *stream, id job.ID, last jo
 		if err := s.flush(); err != nil {
 			return err
 		}
-		if more, err := pauseStream(ctx, s, watch.wake, alive.C, last.String()); !more || err != nil {
+		if more, err := waitWithKeepAlive(ctx, s, watch.wake, alive.C, last.String()); !more || err != nil {
 			return err
 		}
 	}
@@ -387,7 +387,7 @@ func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes 
 	}
 	n := 0
 	for size := 0; n < min(len(rows), req.limit) && size <= maxBytes; n++ {
-		size += textSize(rows[n].Text)
+		size += jsonStringSize(rows[n].Text)
 	}
 	if n < len(rows) {
 		rows, page.NextAfter = rows[:n], rows[n-1].Seq
@@ -395,7 +395,7 @@ func (a *API) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes 
 	for i := range rows {
 		row := &rows[i]
 		l := LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
-		switch gap := l.gap(); {
+		switch gap := l.gapBefore(); {
 		case gap == nil:
 		case page.Cut == nil:
 			page.Cut = gap

@@ -14,36 +14,36 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// requestHeader carries the id by which the cluster recognises a repeated request, and
+// requestIDHeader carries the id by which the cluster recognises a repeated request, and
 // repeatedHeader says that an answer is the one of then.
 const (
-	requestHeader  = "Orrery-Request-Id"
-	repeatedHeader = "Orrery-Repeated"
+	requestIDHeader = "Orrery-Request-Id"
+	repeatedHeader  = "Orrery-Repeated"
 )
 
-// maxRequestID is how long a client's id may be.
-const maxRequestID = 100
+// maxRequestIDBytes is how long a client's id may be.
+const maxRequestIDBytes = 100
 
-func requestParam() param {
+func requestIDParam() param {
 	return param{
-		name: requestHeader, in: "header", kind: "string",
+		name: requestIDHeader, in: "header", kind: "string",
 		doc: "Up to 100 characters that the client chose for this request. Repeated with the same id within " + command.RequestKeep.String() + " of when it was recorded, on any node, it happens once: it gets the first one's result, with Orrery-Repeated: true. Another method, path, query, condition or body with the id is refused (422, request_id_reused). When the cluster can't remember more ids it refuses new ones (429, request_ids_full).",
 	}
 }
 
 // requestID returns the id of a request, "" when it has none.
 func requestID(r *http.Request) (string, error) {
-	id := r.Header.Get(requestHeader)
-	if len(id) > maxRequestID || strings.ContainsFunc(id, func(c rune) bool { return c <= ' ' || c >= 0x7f }) {
-		return "", headerInvalid(requestHeader, "must be 1 to "+strconv.Itoa(maxRequestID)+" printable ASCII characters without blanks")
+	id := r.Header.Get(requestIDHeader)
+	if len(id) > maxRequestIDBytes || strings.ContainsFunc(id, func(c rune) bool { return c <= ' ' || c >= 0x7f }) {
+		return "", errInvalidHeader(requestIDHeader, "must be 1 to "+strconv.Itoa(maxRequestIDBytes)+" printable ASCII characters without blanks")
 	}
 	return id, nil
 }
 
-// request returns what makes a request repeatable, nil when it has no id. Its body must
+// dedupRequest returns what makes a request repeatable, nil when it has no id. Its body must
 // have been read. It is the same request whatever the white space, the order of fields,
 // and how long its answer may wait.
-func (w *response) request(r *http.Request) (*command.Request, error) {
+func (w *response) dedupRequest(r *http.Request) (*command.Request, error) {
 	id, err := requestID(r)
 	if id == "" || err != nil {
 		return nil, err
@@ -55,18 +55,18 @@ func (w *response) request(r *http.Request) (*command.Request, error) {
 		q.Del("namespace") // it belongs to the id
 		query = q.Encode() // sorted
 	}
-	asks := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), w.body[:]}
+	asks := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), w.bodyDigest[:]}
 	for _, name := range [...]string{"Idempotency-Key", "If-Match", "If-None-Match"} {
 		if values := r.Header[name]; len(values) > 0 {
 			asks = append(asks, []byte(name), []byte(strings.Join(values, ",")))
 		}
 	}
-	return command.NewRequest(string(w.key(id)), asks...), nil
+	return command.NewRequest(string(w.namespacedKey(id)), asks...), nil
 }
 
-// remember keeps the digest of a body, which request needs.
-func (a *API) remember(w *response, r *http.Request, body []byte) {
-	if r.Header.Get(requestHeader) == "" {
+// hashBody keeps the digest of a body, which request needs.
+func (a *API) hashBody(w *response, r *http.Request, body []byte) {
+	if r.Header.Get(requestIDHeader) == "" {
 		return
 	}
 	b := a.buffers.get()
@@ -82,31 +82,31 @@ func (a *API) remember(w *response, r *http.Request, body []byte) {
 	} else {
 		text = jsonscan.AppendCanonical(text, body)
 	}
-	w.body = sha256.Sum256(text)
+	w.bodyDigest = sha256.Sum256(text)
 }
 
-// repeated says in the answer that nothing happened now.
-func (w *response) repeated() { w.Header().Set(repeatedHeader, "true") }
+// markRepeated says in the answer that nothing happened now.
+func (w *response) markRepeated() { w.Header().Set(repeatedHeader, "true") }
 
-// item makes the command of a request that takes only one.
-func (w *response) item(r *http.Request, c command.Command) (command.Item, error) {
-	q, err := w.request(r)
+// commandItem makes the command of a request that takes only one.
+func (w *response) commandItem(r *http.Request, c command.Command) (command.Item, error) {
+	q, err := w.dedupRequest(r)
 	return command.Item{Request: q, Command: c}, err
 }
 
-// knew reports whether a part of a request was recorded before, by its id or by the
+// alreadyRecorded reports whether a part of a request was recorded before, by its id or by the
 // idempotency key of its job: then it is proposed although it comes too late by now, and
 // gets the answer of then.
-func (a *API) knew(w *response, r *http.Request, part uint32, key string) bool {
-	q, err := w.request(r)
+func (a *API) alreadyRecorded(w *response, r *http.Request, part uint32, key string) bool {
+	q, err := w.dedupRequest(r)
 	if err != nil || q == nil && key == "" {
 		return false
 	}
-	if !w.current {
-		if a.caughtUp(r.Context()) != nil {
+	if !w.caughtUp {
+		if a.catchUp(r.Context()) != nil {
 			return false
 		}
-		w.current = true
+		w.caughtUp = true
 	}
 	if q != nil {
 		// The error may be that the id belongs to another request: that is said then.
@@ -117,12 +117,12 @@ func (a *API) knew(w *response, r *http.Request, part uint32, key string) bool {
 	if key == "" {
 		return false
 	}
-	found, err := a.machine.HasKey(r.Context(), w.key(key))
+	found, err := a.machine.HasKey(r.Context(), w.namespacedKey(key))
 	return found && err == nil
 }
 
-// gone says what became of the job of a request that was repeated.
-func gone(res *command.Result, err error) error {
+// wrapDeletedSince says what became of the job of a request that was repeated.
+func wrapDeletedSince(res *command.Result, err error) error {
 	if res.Repeated && errors.Is(err, job.ErrJobNotFound) {
 		e := *job.ErrJobNotFound
 		e.Message = "the request was recorded before, as job " + res.Job.String() + ", which was deleted since"
@@ -131,8 +131,8 @@ func gone(res *command.Result, err error) error {
 	return err
 }
 
-// refusedByID reports whether a whole request is refused because of its id.
-func refusedByID(err error) bool {
-	e, ok := problemOf(err)
+// isRequestIDError reports whether a whole request is refused because of its id.
+func isRequestIDError(err error) bool {
+	e, ok := publicProblem(err)
 	return ok && (e.Code == "request_id_reused" || e.Code == "request_ids_full")
 }

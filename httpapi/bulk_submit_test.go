@@ -8,12 +8,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func TestBatch(t *testing.T) {
+func TestBulkSubmit(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	const three = `[{"type":"echo"},{"type":"echo","priority":99},{"type":"echo","idempotency_key":"k"}]`
 	var a BatchAnswer
-	b.post("/v1/jobs/batch", three).want(200).into(&a)
+	b.post("/v1/jobs/batch", three).wantStatus(200).decode(&a)
 	if a.Accepted != 2 || a.Refused != 1 || len(a.Items) != 3 {
 		t.Fatalf("%+v", a)
 	}
@@ -28,24 +28,24 @@ func TestBatch(t *testing.T) {
 	if p := a.Items[1].Problem; a.Items[1].Status != 400 || p == nil || p.Code != "out_of_range" || p.Errors[0].Pointer != "/priority" {
 		t.Errorf("%+v", a.Items[1])
 	}
-	b.post("/v1/jobs/batch", `[{"type":"echo","idempotency_key":"k"}]`).want(200).into(&a)
+	b.post("/v1/jobs/batch", `[{"type":"echo","idempotency_key":"k"}]`).wantStatus(200).decode(&a)
 	if a.Items[0].Status != 200 || !a.Items[0].Existing || a.Accepted != 1 {
 		t.Errorf("%+v", a.Items)
 	}
-	b.post("/v1/jobs/batch", `[{"type":"other","idempotency_key":"k"}]`).want(200).into(&a)
+	b.post("/v1/jobs/batch", `[{"type":"other","idempotency_key":"k"}]`).wantStatus(200).decode(&a)
 	if a.Items[0].Status != 422 || a.Refused != 1 {
 		t.Errorf("%+v", a.Items)
 	}
 }
 
-func TestBatch_with_the_jobs(t *testing.T) {
+func TestBulkSubmitReturnsJobs(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	large := `{"type":"large","payload":"` + strings.Repeat("x", maxPageBytes-2) + `"}`
 	for _, target := range []string{"/v1/jobs/batch", "/v1/jobs/batch?atomic=true"} {
 		var a BatchAnswer
-		r := b.post(target, `[{"type":"a"},`+large+`,{"type":"c"}]`, "Prefer", "return=representation").want(200)
-		r.into(&a)
+		r := b.post(target, `[{"type":"a"},`+large+`,{"type":"c"}]`, "Prefer", "return=representation").wantStatus(200)
+		r.decode(&a)
 		if j := a.Items[0].Job; j == nil || j.ID != a.Items[0].ID || j.Type != "a" {
 			t.Errorf("%s: the job is %+v", target, j)
 		}
@@ -55,37 +55,37 @@ func TestBatch_with_the_jobs(t *testing.T) {
 	}
 	for preference, want := range map[string]string{"return=representation": "return=representation", "return=minimal": "", "wait=1": ""} {
 		var a BatchAnswer
-		r := b.post("/v1/jobs/batch", `[{"type":"a"},{"type":"b","priority":99}]`, "Prefer", preference).want(200)
-		r.into(&a)
+		r := b.post("/v1/jobs/batch", `[{"type":"a"},{"type":"b","priority":99}]`, "Prefer", preference).wantStatus(200)
+		r.decode(&a)
 		if got := r.header.Get("Preference-Applied"); got != want || (a.Items[0].Job != nil) != (want != "") || a.Items[1].Job != nil {
 			t.Errorf("%s: applied %q, %+v", preference, got, a.Items)
 		}
 	}
 }
 
-func TestBatch_as_rows(t *testing.T) {
+func TestBulkSubmitReturnsRows(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	headers := []string{"Prefer", "return=representation", "Accept", job.RowsMediaType + ", application/json"}
-	r := b.post("/v1/jobs/batch", `[{"type":"a","idempotency_key":"k"},{"type":"b","payload":2}]`, headers...).want(200)
+	r := b.post("/v1/jobs/batch", `[{"type":"a","idempotency_key":"k"},{"type":"b","payload":2}]`, headers...).wantStatus(200)
 	jobs, err := job.DecodeRows(r.body)
 	if err != nil || r.header.Get("Content-Type") != job.RowsMediaType || len(jobs) != 2 || jobs[0].Type != "a" || string(jobs[1].Payload) != "2" {
 		t.Fatalf("%+v, %v", jobs, err)
 	}
 	for second, want := range map[string]int{`{"type":"a","idempotency_key":"k"}`: 200, `{"type":"a","priority":99}`: 400} {
 		var a BatchAnswer
-		b.post("/v1/jobs/batch", `[{"type":"a"},`+second+`]`, headers...).want(200).into(&a)
+		b.post("/v1/jobs/batch", `[{"type":"a"},`+second+`]`, headers...).wantStatus(200).decode(&a)
 		if a.Items[0].Job == nil || a.Items[1].Status != want {
 			t.Errorf("with %s there is more to say than the jobs: %+v", second, a.Items)
 		}
 	}
 }
 
-func TestBatch_atomic(t *testing.T) {
+func TestBulkSubmitAtomic(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var a BatchAnswer
-	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b"}]`).want(200).into(&a)
+	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b"}]`).wantStatus(200).decode(&a)
 	if a.Accepted != 2 || a.Items[1].ID != a.Items[0].ID+1 {
 		t.Errorf("%+v", a)
 	}
@@ -98,19 +98,19 @@ func TestBatch_atomic(t *testing.T) {
 		t.Errorf("%d commands were proposed", n)
 	}
 	// Refused by the state machine: nothing of it is stored either.
-	b.post("/v1/jobs", `{"type":"a","idempotency_key":"k"}`).want(201)
+	b.post("/v1/jobs", `{"type":"a","idempotency_key":"k"}`).wantStatus(201)
 	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"other","idempotency_key":"k"}]`).problem(422, "idempotency_key_reused")
 	if n, err := b.machine.CountJobs(t.Context(), fsmFilter{}); err != nil || n != 3 {
 		t.Errorf("%d jobs, %v", n, err)
 	}
 }
 
-func TestBatch_NDJSON(t *testing.T) {
+func TestBulkSubmitNDJSON(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	body := `{"type":"echo"}` + "\n\n" + `{"type":` + "\r\n" + "{\"type\":\"\xff\"}\n" + ` {"type":"echo"}`
 	var a BatchAnswer
-	b.post("/v1/jobs/batch", body, "Content-Type", "application/x-ndjson").want(200).into(&a)
+	b.post("/v1/jobs/batch", body, "Content-Type", "application/x-ndjson").wantStatus(200).decode(&a)
 	var got []string
 	for _, it := range a.Items {
 		code := ""
@@ -129,9 +129,9 @@ func TestBatch_NDJSON(t *testing.T) {
 	b.post("/v1/jobs/batch?atomic=true", body, "Content-Type", "application/x-ndjson").problem(400, "invalid_json")
 }
 
-func TestBatch_bad_input(t *testing.T) {
+func TestBulkSubmitRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	many := "[" + strings.Repeat(`{"type":"a"},`, job.MaxBatch) + `{"type":"a"}]`
 	tests := []struct {
 		name, target, body string
@@ -159,7 +159,7 @@ func TestBatch_bad_input(t *testing.T) {
 		t.Errorf("%d commands were proposed", n)
 	}
 	var a BatchAnswer
-	b.post("/v1/jobs/batch", `[7,null,"x"]`).want(200).into(&a)
+	b.post("/v1/jobs/batch", `[7,null,"x"]`).wantStatus(200).decode(&a)
 	if a.Refused != 3 || a.Items[0].Problem.Code != "wrong_type" {
 		t.Errorf("%+v", a)
 	}

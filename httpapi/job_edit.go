@@ -19,61 +19,61 @@ type JobPatch struct {
 	PayloadBytes []byte       `json:"payload_bytes,omitempty" doc:"Raw bytes in base64, instead of payload."`
 }
 
-var changeNames = []string{"priority", "queue", "run_at", "delay", "payload", "payload_bytes"}
+var jobPatchFields = []string{"priority", "queue", "run_at", "delay", "payload", "payload_bytes"}
 
-func (a *API) changeRoutes() []route {
+func (a *API) jobEditRoutes() []route {
 	return []route{
 		{
-			method: http.MethodPatch, path: "/v1/jobs/{id}", id: "patchJob", tag: "jobs", permission: access.Submit,
+			method: http.MethodPatch, path: "/v1/jobs/{id}", operationID: "patchJob", tag: "jobs", permission: access.Submit,
 			summary: "Change a job that waits",
 			doc: "What is named is changed, at once: priority, queue, time, payload. A job that an agent has, or that has ended, is refused (409, wrong_state); " +
 				"a dead letter gets another payload or queue when it is redriven. A job that was put into another queue keeps its age. " +
 				"A new payload must match the schema of the job's type (400, invalid_payload). " +
 				"An edit must not change a value by which the job is unique, or a key that was computed from an expression (400, key_changed).",
-			params: []param{jobMatchParam(), requestParam()},
-			body:   typeOf[JobPatch](), bodyTypes: []string{typeMergePatch, typeJSON},
-			answers:  []answer{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}},
-			refusals: []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			curl:     `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
-			handle:   a.patchJob,
+			params: []param{jobIfMatchParam(), requestIDParam()},
+			body:   typeOf[JobPatch](), bodyTypes: []string{mediaMergePatch, mediaJSON},
+			responses:     []responseSpec{{status: http.StatusOK, doc: "The job as it is now.", body: typeOf[job.Job]()}},
+			errorStatuses: []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			curl:          `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
+			handle:        a.patchJob,
 		},
 		{
-			method: http.MethodDelete, path: "/v1/jobs/{id}", id: "deleteJob", tag: "jobs", permission: access.Operate,
-			summary: "Remove a job that has ended",
-			doc:     "With its attempts, its log and its idempotency key.",
-			params:  []param{requestParam()},
-			answers: []answer{{status: http.StatusNoContent, doc: "It is gone."}}, refusals: []int{http.StatusNotFound, http.StatusConflict},
+			method: http.MethodDelete, path: "/v1/jobs/{id}", operationID: "deleteJob", tag: "jobs", permission: access.Operate,
+			summary:   "Remove a job that has ended",
+			doc:       "With its attempts, its log and its idempotency key.",
+			params:    []param{requestIDParam()},
+			responses: []responseSpec{{status: http.StatusNoContent, doc: "It is gone."}}, errorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			curl:   `-X DELETE $ORRERY/v1/jobs/42`,
 			handle: a.deleteJob,
 		},
 	}
 }
 
-// change reads the object at p. null for the time means at once; the others have none.
-func (d *decoder) change(p path, raw []byte) (c job.Change) {
-	faults := len(d.fields)
-	d.object(p, raw, changeNames, func(n int, value []byte) {
-		at := path{p.String(), changeNames[n]}
-		switch changeNames[n] {
+// jobPatch reads the object at p. null for the time means at once; the others have none.
+func (d *decoder) jobPatch(p fieldPath, raw []byte) (c job.Change) {
+	faults := len(d.fieldErrors)
+	d.object(p, raw, jobPatchFields, func(n int, value []byte) {
+		at := fieldPath{p.String(), jobPatchFields[n]}
+		switch jobPatchFields[n] {
 		case "priority":
-			c.Priority = new(int(d.number(at, value, 0, job.MaxPriority)))
+			c.Priority = new(int(d.integer(at, value, 0, job.MaxPriority)))
 		case "queue":
-			if c.Queue = d.text(at, value); c.Queue == "" && value[0] == '"' {
+			if c.Queue = d.string(at, value); c.Queue == "" && value[0] == '"' {
 				d.fail("invalid_value", at, "is empty")
 			}
 		case "run_at":
-			c.RunAt = d.moment(at, value)
+			c.RunAt = d.timestamp(at, value)
 		case "delay":
 			if c.Delay = d.duration(at, value, true); c.Delay == 0 {
-				c.RunAt = longAgo
+				c.RunAt = distantPast
 			}
 		case "payload":
 			c.Payload = append(job.JSON(nil), value...)
 		case "payload_bytes":
-			c.PayloadBytes = d.bytes(at, value)
+			c.PayloadBytes = d.base64(at, value)
 		}
 	})
-	if len(d.fields) > faults {
+	if len(d.fieldErrors) > faults {
 		return c
 	}
 	for key, value := range jsonscan.Members(jsonscan.Trim(raw)) {
@@ -81,25 +81,25 @@ func (d *decoder) change(p path, raw []byte) (c job.Change) {
 		switch {
 		case !isNull(value):
 		case name == "run_at" || name == "delay":
-			c.RunAt = longAgo
+			c.RunAt = distantPast
 		default:
-			d.fail("invalid_value", path{p.String(), name}, "can't be taken away: give another value")
+			d.fail("invalid_value", fieldPath{p.String(), name}, "can't be taken away: give another value")
 		}
 	}
 	for _, e := range c.Validate() {
-		d.add("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
+		d.addError("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
 	}
 	return c
 }
 
-// longAgo is a time that has passed by every clock.
-const longAgo job.Time = 1
+// distantPast is a time that has passed by every clock.
+const distantPast job.Time = 1
 
 func (a *API) patchJob(w *response, r *http.Request, _ *query) error {
-	if _, err := contentType(r, typeMergePatch, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaMergePatch, mediaJSON); err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxSubmission)
+	b, err := a.readBody(w, r, maxSubmissionBody)
 	if err != nil {
 		return err
 	}
@@ -108,41 +108,41 @@ func (a *API) patchJob(w *response, r *http.Request, _ *query) error {
 		return f
 	}
 	var d decoder
-	c := d.change(path{}, b.Bytes())
+	c := d.jobPatch(fieldPath{}, b.Bytes())
 	if err := d.err(); err != nil {
 		return err
 	}
-	id, err := pathID(r)
+	id, err := pathJobID(r)
 	if err != nil {
 		return err
 	}
 	// A job's type never changes, so the result still holds when the command is applied.
-	j, err := a.jobNow(r.Context(), w, id)
+	j, err := a.findJob(r.Context(), w, id)
 	if err == nil {
 		err = admitEdit(a.admitter.Edit(&c), j)
 	}
-	if err != nil && !a.knew(w, r, 0, "") {
-		return unknownJob(id, err)
+	if err != nil && !a.alreadyRecorded(w, r, 0, "") {
+		return wrapJobNotFound(id, err)
 	}
-	return a.actOn(w, r, func(id job.ID, rev uint64) command.Command { return &command.SetJob{Job: id, Rev: rev, Set: c} })
+	return a.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command { return &command.SetJob{Job: id, Rev: rev, Set: c} })
 }
 
 func (a *API) deleteJob(w *response, r *http.Request, _ *query) error {
-	id, err := pathID(r)
+	id, err := pathJobID(r)
 	if err != nil {
 		return err
 	}
-	if err := a.object(w, r, maxSmall, true, nil, func(*decoder, path, string, []byte) {}); err != nil {
+	if err := a.decodeBody(w, r, maxSmallBody, true, nil, func(*decoder, fieldPath, string, []byte) {}); err != nil {
 		return err
 	}
-	item, err := w.item(r, &command.Delete{Jobs: []job.ID{id}})
+	item, err := w.commandItem(r, &command.Delete{Jobs: []job.ID{id}})
 	if err != nil {
 		return err
 	}
 	// The command itself is for jobs of all namespaces. Whoever repeats the request finds
 	// none any more, and gets the first answer.
-	if _, err := a.jobNow(r.Context(), w, id); err != nil && !a.knew(w, r, 0, "") {
-		return unknownJob(id, err)
+	if _, err := a.findJob(r.Context(), w, id); err != nil && !a.alreadyRecorded(w, r, 0, "") {
+		return wrapJobNotFound(id, err)
 	}
 	res, err := a.proposeOne(r.Context(), w, item)
 	if err != nil {
@@ -151,7 +151,7 @@ func (a *API) deleteJob(w *response, r *http.Request, _ *query) error {
 	if res.Count == 0 {
 		j, err := a.machine.Job(r.Context(), id)
 		if err != nil {
-			return unknownJob(id, err)
+			return wrapJobNotFound(id, err)
 		}
 		if j.State.Terminal() {
 			return job.Errorf(job.Conflict, "awaited", "jobs wait for job %d to be run again, so it can't be deleted", id).

@@ -20,14 +20,14 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
-// roomy is an API with room for little.
-func roomy(t *testing.T) (*testBundle, *Room) {
-	r := &Room{Bodies: memory.NewPool("bodies", 4<<20), Answers: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*waitRoom)}
+// newMemoryTestAPI is an API with room for little.
+func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
+	r := &MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*waitMemory)}
 	full := false
-	r.Full = func() bool { return full }
-	b := setup(t, func(c *Config) { c.Room = *r })
+	r.Exhausted = func() bool { return full }
+	b := newTestAPI(t, func(c *Config) { c.Memory = *r })
 	t.Cleanup(func() {
-		if n := r.Bodies.Used() + r.Answers.Used() + r.Streams.Used(); n != 0 {
+		if n := r.Bodies.Used() + r.Responses.Used() + r.Streams.Used(); n != 0 {
 			t.Errorf("%d bytes were not given back", n)
 		}
 	})
@@ -40,10 +40,10 @@ func largeBody() string {
 	return largest + strings.Repeat("x", job.MaxPayload-2) + `"}`
 }
 
-func TestRoom_for_bodies(t *testing.T) {
+func TestBodyMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := roomy(t)
-	b.post("/v1/jobs", largeBody()).want(201)
+	b, r := newMemoryTestAPI(t)
+	b.post("/v1/jobs", largeBody()).wantStatus(201)
 	r.Bodies.Acquire(3 << 20)
 	p := b.post("/v1/jobs", largeBody())
 	p.problem(429, "memory_full")
@@ -51,58 +51,58 @@ func TestRoom_for_bodies(t *testing.T) {
 		t.Error("no Retry-After")
 	}
 	b.post("/v1/jobs/batch", "["+largeBody()+"]").problem(429, "memory_full")
-	b.post("/v1/jobs", `{"type":"echo"}`).want(201) // what is small goes through
+	b.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201) // what is small goes through
 	r.Bodies.Release(3 << 20)
-	b.post("/v1/jobs/batch", "["+largeBody()+"]").want(200)
+	b.post("/v1/jobs/batch", "["+largeBody()+"]").wantStatus(200)
 }
 
-func TestRoom_of_a_node_without_memory(t *testing.T) {
+func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Room.Full = func() bool { return true } })
+	b := newTestAPI(t, func(c *Config) { c.Memory.Exhausted = func() bool { return true } })
 	id := b.submit()
 	b.post("/v1/jobs", `{"type":"echo"}`).problem(429, "memory_full")
 	b.post("/v1/jobs/batch", `[{"type":"echo"}]`).problem(429, "memory_full")
-	b.put("/v1/schedules/s", nightly).problem(429, "memory_full")
-	b.get("/v1/jobs/" + id.String()).want(200)
-	b.post("/v1/jobs/"+id.String()+"/cancel", "").want(200)
-	b.post("/v1/operations", `{"action":"cancel","filter":{}}`).want(202)
-	b.post("/v1/operations", `{"action":"delete","filter":{}}`).want(202)
+	b.put("/v1/schedules/s", nightlySchedule).problem(429, "memory_full")
+	b.get("/v1/jobs/" + id.String()).wantStatus(200)
+	b.post("/v1/jobs/"+id.String()+"/cancel", "").wantStatus(200)
+	b.post("/v1/operations", `{"action":"cancel","filter":{}}`).wantStatus(202)
+	b.post("/v1/operations", `{"action":"delete","filter":{}}`).wantStatus(202)
 	b.post("/v1/operations", `{"action":"retry","filter":{}}`).problem(429, "memory_full")
 }
 
-// TestRoom_is_taken_as_a_body_arrives: many may announce much and send little.
-func TestRoom_is_taken_as_a_body_arrives(t *testing.T) {
+// TestBodyMemoryIsReservedIncrementally: many may announce much and send little.
+func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("bodies", 4<<20)
-	h := holds{room: &Room{Bodies: pool}}
+	h := reservation{budget: &MemoryBudget{Bodies: pool}}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
-	b, err := h.fill(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
+	b, err := h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
 	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
 		t.Errorf("%d of %d bytes, %d taken, %v", b.Len(), b.Cap(), pool.Used(), err)
 	}
 	text := strings.Repeat("y", 1<<20)
 	for _, announced := range []int64{-1, 1 << 20} {
-		b, err = h.fill(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), announced, 2<<20)
-		if err != nil || b.String() != text || h.body < 2<<20 {
-			t.Errorf("%d bytes, %d held, %v", b.Len(), h.body, err)
+		b, err = h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), announced, 2<<20)
+		if err != nil || b.String() != text || h.bodyBytes < 2<<20 {
+			t.Errorf("%d bytes, %d held, %v", b.Len(), h.bodyBytes, err)
 		}
-		if h.end(); pool.Used() != 0 {
+		if h.releaseAll(); pool.Used() != 0 {
 			t.Errorf("%d are taken", pool.Used())
 		}
 	}
 }
 
-func TestRoom_for_answers(t *testing.T) {
+func TestResponseMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := roomy(t)
+	b, r := newMemoryTestAPI(t)
 	for range 5 {
-		b.post("/v1/jobs", largeBody()).want(201)
+		b.post("/v1/jobs", largeBody()).wantStatus(201)
 	}
 	path := "/v1/jobs?limit=500&consistency=linearizable"
 	count := 0
 	for pages := 0; path != ""; pages++ {
 		var list JobList
-		b.get(path).want(200).into(&list)
+		b.get(path).wantStatus(200).decode(&list)
 		if len(list.Jobs) > 1 || pages > 6 {
 			t.Fatalf("page %d has %d jobs", pages, len(list.Jobs))
 		}
@@ -112,46 +112,46 @@ func TestRoom_for_answers(t *testing.T) {
 			path = "/v1/jobs?limit=500&cursor=" + list.NextCursor
 		}
 	}
-	if count != 5 || r.Answers.Used() != 0 {
-		t.Errorf("%d jobs, %d bytes held", count, r.Answers.Used())
+	if count != 5 || r.Responses.Used() != 0 {
+		t.Errorf("%d jobs, %d bytes held", count, r.Responses.Used())
 	}
 	synctest.Test(t, func(t *testing.T) {
 		p := memory.NewPool("answers", 100)
 		p.Acquire(100)
-		h := holds{room: &Room{Answers: p}}
-		if err := h.holdAnswer(t.Context(), 1); !errors.Is(err, errNoMemory) {
+		h := reservation{budget: &MemoryBudget{Responses: p}}
+		if err := h.waitForResponseMemory(t.Context(), 1); !errors.Is(err, errNoMemory) {
 			t.Errorf("got %v", err)
 		}
 	})
 }
 
-func TestRoom_for_streams(t *testing.T) {
+func TestStreamMemoryLimit(t *testing.T) {
 	t.Parallel()
-	b, r := roomy(t)
+	b, r := newMemoryTestAPI(t)
 	id := b.submit()
-	r.Streams.Acquire(4 * waitRoom)
+	r.Streams.Acquire(4 * waitMemory)
 	b.get("/v1/jobs/"+id.String()+"?wait=10s").problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/events", "", "Accept", typeSSE).problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", typeSSE).problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", typeSSE).problem(503, "too_many_streams")
-	r.Streams.Release(4 * waitRoom)
-	b.get("/v1/jobs/" + id.String() + "?wait=1ms").want(200)
+	b.send(http.MethodGet, "/v1/events", "", "Accept", mediaSSE).problem(503, "too_many_streams")
+	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", mediaSSE).problem(503, "too_many_streams")
+	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", mediaSSE).problem(503, "too_many_streams")
+	r.Streams.Release(4 * waitMemory)
+	b.get("/v1/jobs/" + id.String() + "?wait=1ms").wantStatus(200)
 }
 
-// TestRoom_who_waits_holds_no_row has many requests wait, for the end of a large job and
+// TestWaitingRequestRetainsNoRow has many requests wait, for the end of a large job and
 // for room to be told of one: none of them keeps the job in memory meanwhile.
-func TestRoom_who_waits_holds_no_row(t *testing.T) {
+func TestWaitingRequestRetainsNoRow(t *testing.T) {
 	for _, c := range []struct{ name, query string }{{"for the end", "?wait=1m"}, {"for room", ""}} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { whoWaitsHoldsNoRow(t, c.query) })
+			synctest.Test(t, func(t *testing.T) { checkWaiterRetainsNoRow(t, c.query) })
 		})
 	}
 }
 
-func whoWaitsHoldsNoRow(t *testing.T, query string) {
+func checkWaiterRetainsNoRow(t *testing.T, query string) {
 	const count = 32
 	answers := memory.NewPool("answers", 8<<20)
-	b := setupMachine(t, fsm.Config{CachedBytes: 1 << 20, DirtyBytes: 1 << 20, RingBytes: 1 << 20}, func(c *Config) { c.Room.Answers = answers })
+	b := newTestAPIWithMachine(t, fsm.Config{CachedBytes: 1 << 20, DirtyBytes: 1 << 20, RingBytes: 1 << 20}, func(c *Config) { c.Memory.Responses = answers })
 	var ids []job.ID
 	for range count {
 		ids = append(ids, b.submit(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`) }))
@@ -190,7 +190,7 @@ func whoWaitsHoldsNoRow(t *testing.T, query string) {
 func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("http2_requests", 100<<10)
-	b := setup(t, func(c *Config) { c.Room.Multiplexed = pool })
+	b := newTestAPI(t, func(c *Config) { c.Memory.HTTP2Requests = pool })
 	status := func(protoMajor, headerBytes int) int {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/queues", nil)
 		r.ProtoMajor = protoMajor
@@ -211,13 +211,13 @@ func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 func TestUnpagedListsReserveMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, r := roomy(t)
-		r.Answers.Acquire(8 << 20)
-		defer r.Answers.Release(8 << 20)
+		b, r := newMemoryTestAPI(t)
+		r.Responses.Acquire(8 << 20)
+		defer r.Responses.Release(8 << 20)
 		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
 			b.get(path).problem(429, "memory_full")
 		}
-		b.get("/healthz").want(200)
-		b.get("/v1/jobs/" + b.submit().String()).want(200)
+		b.get("/healthz").wantStatus(200)
+		b.get("/v1/jobs/" + b.submit().String()).wantStatus(200)
 	})
 }

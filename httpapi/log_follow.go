@@ -11,19 +11,19 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// lookEvery is how often the kept log is looked at for lines that did not come
+// logPollInterval is how often the kept log is looked at for lines that did not come
 // live: those of an agent on another node, or dropped because the client was slow.
-const lookEvery = time.Second
+const logPollInterval = time.Second
 
-// maxEarly bounds the live lines that wait for those in front of them, in bytes; those
+// maxOutOfOrderBytes bounds the live lines that wait for those in front of them, in bytes; those
 // beyond come from the kept log.
-const maxEarly = 256 << 10
+const maxOutOfOrderBytes = 256 << 10
 
-func newTicker() *time.Ticker { return time.NewTicker(keepAliveEvery) }
+func newKeepAliveTicker() *time.Ticker { return time.NewTicker(keepAliveInterval) }
 
-// pauseStream waits until something wakes a stream that has sent all there is, and
+// waitWithKeepAlive waits until something wakes a stream that has sent all there is, and
 // keeps it alive meanwhile. more is false when the stream is to end.
-func pauseStream(ctx context.Context, s *stream, wake <-chan struct{}, alive <-chan time.Time, id string) (more bool, err error) {
+func waitWithKeepAlive(ctx context.Context, s *stream, wake <-chan struct{}, alive <-chan time.Time, id string) (more bool, err error) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -31,7 +31,7 @@ func pauseStream(ctx context.Context, s *stream, wake <-chan struct{}, alive <-c
 		case <-wake:
 			return true, nil
 		case <-alive:
-			if err := s.alive(id); err != nil {
+			if err := s.keepAlive(id); err != nil {
 				return false, err
 			}
 		}
@@ -43,28 +43,28 @@ func pauseStream(ctx context.Context, s *stream, wake <-chan struct{}, alive <-c
 type logFollower struct {
 	api *API
 	id  job.ID
-	// to is whom lines and progress are shown.
-	to logReader
-	// only is the one attempt that was asked for; 0 means all from the newest on.
-	only int
+	// sink is whom lines and progress are shown.
+	sink logSink
+	// onlyAttempt is the one attempt that was asked for; 0 means all from the newest on.
+	onlyAttempt int
 	// attempt is the one being shown, after its last line that was.
 	attempt int
-	after   int64
+	lastSeq int64
 	tail    int
-	// early are live lines that came before those in front of them.
-	early      []LogLine
-	earlyBytes int
+	// outOfOrder are live lines that came before those in front of them.
+	outOfOrder      []LogLine
+	outOfOrderBytes int
 }
 
-// logReader is shown what a job logs, in order, and how far its handler is.
-type logReader interface {
+// logSink is shown what a job logs, in order, and how far its handler is.
+type logSink interface {
 	line(l LogLine) error
 	progress(p *job.Progress) error
 }
 
 // followLog streams lines until the job ends.
 func (a *API) followLog(w *response, r *http.Request, format string, req logRequest) error {
-	ctx, stop, err := a.openStream(w, r, followRoom)
+	ctx, stop, err := a.openStream(w, r, followMemory)
 	if err != nil {
 		return err
 	}
@@ -79,19 +79,19 @@ func (a *API) followLog(w *response, r *http.Request, format string, req logRequ
 		return nil
 	}
 	a.endOnRestore(s)
-	s.retry()
-	f := &logFollower{api: a, to: s, id: req.id, attempt: req.attempt, after: req.after, tail: req.tail}
-	if req.only {
-		f.only = req.attempt
+	s.sendRetryHint()
+	f := &logFollower{api: a, sink: s, id: req.id, attempt: req.attempt, lastSeq: req.after, tail: req.tail}
+	if req.singleAttempt {
+		f.onlyAttempt = req.attempt
 	}
 	if err := f.run(ctx, s, live.C, watch.wake); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.restored()) {
-		a.fail(ctx, s, err)
+		a.failStream(ctx, s, err)
 	}
 	return nil
 }
 
 func (f *logFollower) run(ctx context.Context, s *stream, live <-chan agentconn.Update, wake <-chan struct{}) error {
-	alive, look := newTicker(), time.NewTicker(lookEvery)
+	alive, look := newKeepAliveTicker(), time.NewTicker(logPollInterval)
 	defer alive.Stop()
 	defer look.Stop()
 	j, over, err := f.catchUp(ctx)
@@ -107,20 +107,20 @@ func (f *logFollower) run(ctx context.Context, s *stream, live <-chan agentconn.
 				live = nil // the hub has ended; what is kept goes on
 				continue
 			}
-			j, over, err = f.show(ctx, j, u)
+			j, over, err = f.handleLiveUpdate(ctx, j, u)
 		case <-wake:
 			j, over, err = f.catchUp(ctx)
 		case <-look.C:
 			j, over, err = f.catchUp(ctx)
 		case <-alive.C:
-			err = s.alive("")
+			err = s.keepAlive("")
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if s.format == typeSSE {
-		if err := s.event("", "end", ended{f.id, j.State}); err != nil {
+	if s.format == mediaSSE {
+		if err := s.event("", "end", endEvent{f.id, j.State}); err != nil {
 			return err
 		}
 	}
@@ -139,23 +139,23 @@ func (f *logFollower) catchUp(ctx context.Context) (j *job.Job, over bool, err e
 		f.attempt = newest
 	}
 	for f.attempt > 0 {
-		if err := f.kept(ctx, j); err != nil {
+		if err := f.sendStoredLines(ctx, j); err != nil {
 			return j, false, err
 		}
-		if f.only != 0 || f.attempt >= newest {
+		if f.onlyAttempt != 0 || f.attempt >= newest {
 			break
 		}
-		f.attempt, f.after = f.attempt+1, 0
+		f.attempt, f.lastSeq = f.attempt+1, 0
 	}
-	if err := f.drain(); err != nil {
+	if err := f.flushOutOfOrder(); err != nil {
 		return j, false, err
 	}
-	over = j.State.Terminal() || f.only != 0 && (f.only < newest || attemptOver(j, f.only))
-	return outline(j), over, nil
+	over = j.State.Terminal() || f.onlyAttempt != 0 && (f.onlyAttempt < newest || attemptFinished(j, f.onlyAttempt))
+	return jobSkeleton(j), over, nil
 }
 
-// outline is what a follower keeps of a job while it waits: not what may be large.
-func outline(j *job.Job) *job.Job {
+// jobSkeleton is what a follower keeps of a job while it waits: not what may be large.
+func jobSkeleton(j *job.Job) *job.Job {
 	small := &job.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
@@ -164,7 +164,7 @@ func outline(j *job.Job) *job.Job {
 	return small
 }
 
-func attemptOver(j *job.Job, number int) bool {
+func attemptFinished(j *job.Job, number int) bool {
 	for i := range j.Attempts {
 		if j.Attempts[i].Number == number {
 			return j.Attempts[i].FinishedAt != 0
@@ -173,16 +173,16 @@ func attemptOver(j *job.Job, number int) bool {
 	return true // so old that it is no longer kept
 }
 
-// kept shows the kept lines of the current attempt, page by page.
-func (f *logFollower) kept(ctx context.Context, j *job.Job) error {
+// sendStoredLines shows the kept lines of the current attempt, page by page.
+func (f *logFollower) sendStoredLines(ctx context.Context, j *job.Job) error {
 	for {
-		page, err := f.api.logPage(ctx, j, logRequest{id: f.id, attempt: f.attempt, after: f.after, tail: f.tail, limit: 1000}, streamPageBytes)
+		page, err := f.api.logPage(ctx, j, logRequest{id: f.id, attempt: f.attempt, after: f.lastSeq, tail: f.tail, limit: 1000}, streamPageBytes)
 		if err != nil {
 			return err
 		}
 		f.tail = 0
 		for _, l := range page.Lines {
-			if err := f.line(l); err != nil {
+			if err := f.sendLine(l); err != nil {
 				return err
 			}
 		}
@@ -192,68 +192,68 @@ func (f *logFollower) kept(ctx context.Context, j *job.Job) error {
 	}
 }
 
-// show takes a live update. Lines that do not follow what was shown wait until the
+// handleLiveUpdate takes a live update. Lines that do not follow what was shown wait until the
 // kept log has closed the gap.
-func (f *logFollower) show(ctx context.Context, j *job.Job, u agentconn.Update) (*job.Job, bool, error) {
-	number, over := attemptOf(j, u.Fence), false
-	if number == 0 || f.only == 0 && number > f.attempt {
+func (f *logFollower) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.Update) (*job.Job, bool, error) {
+	number, over := attemptForFence(j, u.Fence), false
+	if number == 0 || f.onlyAttempt == 0 && number > f.attempt {
 		var err error
 		if j, over, err = f.catchUp(ctx); err != nil || over {
 			return j, over, err
 		}
-		number = attemptOf(j, u.Fence)
+		number = attemptForFence(j, u.Fence)
 	}
 	if number == 0 || number != f.attempt {
 		return j, over, nil
 	}
 	if u.Progress != nil {
-		if err := f.to.progress(u.Progress); err != nil {
+		if err := f.sink.progress(u.Progress); err != nil {
 			return j, over, err
 		}
 	}
 	if u.Dropped > 0 {
-		f.early, f.earlyBytes = nil, 0 // what was dropped comes from the kept log
+		f.outOfOrder, f.outOfOrderBytes = nil, 0 // what was dropped comes from the kept log
 	}
 	for _, l := range u.Lines {
-		f.early = append(f.early, LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
-		f.earlyBytes += lineBytes(l)
+		f.outOfOrder = append(f.outOfOrder, LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
+		f.outOfOrderBytes += lineMemory(l)
 	}
-	return j, over, f.drain()
+	return j, over, f.flushOutOfOrder()
 }
 
-// drain shows the early lines that follow what was shown.
-func (f *logFollower) drain() error {
+// flushOutOfOrder shows the early lines that follow what was shown.
+func (f *logFollower) flushOutOfOrder() error {
 	n := 0
-	for _, l := range f.early {
-		if l.Attempt == f.attempt && l.Seq-l.DroppedLines > f.after+1 {
+	for _, l := range f.outOfOrder {
+		if l.Attempt == f.attempt && l.Seq-l.DroppedLines > f.lastSeq+1 {
 			break
 		}
 		n++
 		if l.Attempt != f.attempt {
 			continue
 		}
-		if err := f.line(l); err != nil {
+		if err := f.sendLine(l); err != nil {
 			return err
 		}
 	}
-	for i := range f.early {
-		if i >= n && f.earlyBytes <= maxEarly {
+	for i := range f.outOfOrder {
+		if i >= n && f.outOfOrderBytes <= maxOutOfOrderBytes {
 			break
 		}
 		n = max(n, i+1)
-		f.earlyBytes -= lineBytes(f.early[i].LogLine)
+		f.outOfOrderBytes -= lineMemory(f.outOfOrder[i].LogLine)
 	}
 	if n > 0 {
-		f.early = slices.Delete(f.early, 0, n)
+		f.outOfOrder = slices.Delete(f.outOfOrder, 0, n)
 	}
 	return nil
 }
 
-// lineBytes is about what a line keeps in memory.
-func lineBytes(l job.LogLine) int { return 64 + len(l.Text) }
+// lineMemory is about what a line keeps in memory.
+func lineMemory(l job.LogLine) int { return 64 + len(l.Text) }
 
-// attemptOf is the number of the attempt with that fence, 0 when there is none.
-func attemptOf(j *job.Job, fence job.Fence) int {
+// attemptForFence is the number of the attempt with that fence, 0 when there is none.
+func attemptForFence(j *job.Job, fence job.Fence) int {
 	for i := range j.Attempts {
 		if j.Attempts[i].Fence == fence {
 			return j.Attempts[i].Number
@@ -262,23 +262,23 @@ func attemptOf(j *job.Job, fence job.Fence) int {
 	return 0
 }
 
-func (f *logFollower) line(l LogLine) error {
-	if l.Seq <= f.after {
+func (f *logFollower) sendLine(l LogLine) error {
+	if l.Seq <= f.lastSeq {
 		return nil
 	}
-	if missing := l.Seq - f.after - 1; missing < l.DroppedLines {
+	if missing := l.Seq - f.lastSeq - 1; missing < l.DroppedLines {
 		l.DroppedLines = missing // the others were shown live
 		if missing == 0 {
 			l.DroppedBytes = 0
 		}
 	}
-	f.after = l.Seq
-	return f.to.line(l)
+	f.lastSeq = l.Seq
+	return f.sink.line(l)
 }
 
 // line adds a line of a job's log, and before it what is missing in front of it.
 func (s *stream) line(l LogLine) error {
-	if gap := l.gap(); gap != nil && s.format == typeSSE {
+	if gap := l.gapBefore(); gap != nil && s.format == mediaSSE {
 		if err := s.event("", "cut", gap); err != nil {
 			return err
 		}
@@ -288,7 +288,7 @@ func (s *stream) line(l LogLine) error {
 
 // progress adds how far a handler is, where the format has a place for it.
 func (s *stream) progress(p *job.Progress) error {
-	if s.format != typeSSE {
+	if s.format != mediaSSE {
 		return nil
 	}
 	return s.event("", "progress", p)

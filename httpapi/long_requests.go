@@ -7,17 +7,17 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// lasting are requests that may last, streams and waits: they end when the API closes. The
+// longRequests are requests that may last, streams and waits: they end when the API closes. The
 // zero lasting has none. Safe for concurrent use.
-type lasting struct {
+type longRequests struct {
 	mu      sync.Mutex
 	cancels map[int64]context.CancelCauseFunc
-	newest  int64
+	lastID  int64
 	closed  bool
 }
 
 // add has cancel called at the end, at once when that has come, until forget is called.
-func (l *lasting) add(cancel context.CancelCauseFunc) (forget func()) {
+func (l *longRequests) add(cancel context.CancelCauseFunc) (forget func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -27,8 +27,8 @@ func (l *lasting) add(cancel context.CancelCauseFunc) (forget func()) {
 	if l.cancels == nil {
 		l.cancels = map[int64]context.CancelCauseFunc{}
 	}
-	l.newest++
-	n := l.newest
+	l.lastID++
+	n := l.lastID
 	l.cancels[n] = cancel
 	return func() {
 		l.mu.Lock()
@@ -37,7 +37,7 @@ func (l *lasting) add(cancel context.CancelCauseFunc) (forget func()) {
 	}
 }
 
-func (l *lasting) close() {
+func (l *longRequests) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
@@ -46,13 +46,13 @@ func (l *lasting) close() {
 	}
 }
 
-func (l *lasting) isClosed() bool {
+func (l *longRequests) isClosed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closed
 }
 
-func (l *lasting) count() int {
+func (l *longRequests) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.cancels)

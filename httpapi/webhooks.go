@@ -25,8 +25,8 @@ import (
 
 var errNoSecret = errors.New("this node has no secrets")
 
-// hookSkew is how old, or early, a signed time may be.
-const hookSkew = 5 * time.Minute
+// maxWebhookClockSkew is how old, or early, a signed time may be.
+const maxWebhookClockSkew = 5 * time.Minute
 
 // HookAnswer says which run a webhook has begun.
 type HookAnswer struct {
@@ -34,9 +34,9 @@ type HookAnswer struct {
 	Existing bool   `json:"existing,omitempty" doc:"It had begun already: the delivery was repeated."`
 }
 
-func (a *API) hookRoute() route {
+func (a *API) webhookRoute() route {
 	return route{
-		method: http.MethodPost, path: "/v1/hooks/{name}", id: "receiveWebhook", tag: "runs", permission: access.Public,
+		method: http.MethodPost, path: "/v1/hooks/{name}", operationID: "receiveWebhook", tag: "runs", permission: access.Public,
 		summary: "Begin a run by a webhook",
 		doc: "The workflow that has a trigger with this webhook gets the body. It must be signed with the webhook's secret, in webhook-signature with webhook-id and webhook-timestamp, or in X-Hub-Signature-256; " +
 			"without a secret a token is needed. A delivery that is repeated, by webhook-id, X-GitHub-Delivery or Idempotency-Key, begins one run; X-Hub-Signature-256 signs no id, so with it the same body is the same delivery.",
@@ -46,11 +46,11 @@ func (a *API) hookRoute() route {
 			{name: "webhook-signature", in: "header", kind: "string", doc: "v1, and the HMAC-SHA256 of id.timestamp.body in base64."},
 			{name: "X-Hub-Signature-256", in: "header", kind: "string", doc: "sha256= and the HMAC-SHA256 of the body in hexadecimal."},
 		},
-		body:     typeOf[job.JSON](),
-		answers:  []answer{{status: http.StatusAccepted, doc: "The run was recorded.", body: typeOf[HookAnswer]()}},
-		refusals: []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-		curl:     `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
-		handle:   a.receiveWebhook,
+		body:          typeOf[job.JSON](),
+		responses:     []responseSpec{{status: http.StatusAccepted, doc: "The run was recorded.", body: typeOf[HookAnswer]()}},
+		errorStatuses: []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		curl:          `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
+		handle:        a.receiveWebhook,
 	}
 }
 
@@ -59,25 +59,25 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	owner, of := a.hooked(r.Context(), w.namespace, name)
+	owner, of := a.findWebhookTrigger(r.Context(), w.namespace, name)
 	if of == nil || of.Webhook.Secret == "" {
-		if err := a.guard.admit(w, r, access.Submit); err != nil {
+		if err := a.auth.authorize(w, r, access.Submit); err != nil {
 			return err // a stranger does not learn which there are
 		}
 		if of == nil {
 			return job.Errorf(job.NotFound, "webhook_not_found", "no workflow has a trigger with the webhook %q", name)
 		}
 	}
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxSubmission)
+	b, err := a.readBody(w, r, maxSubmissionBody)
 	if err != nil {
 		return err
 	}
 	defer a.buffers.put(b)
 	if of.Webhook.Secret != "" {
-		if err := a.signed(r, of.Webhook.Secret, b.Bytes()); err != nil {
+		if err := a.verifySignature(r, of.Webhook.Secret, b.Bytes()); err != nil {
 			return err
 		}
 	}
@@ -86,10 +86,10 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	}
 	spec, err := a.definitions.Because(r.Context(), w.namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
 	if err != nil {
-		return invalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
+		return errInvalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}
-	delivery := delivered(r.Header)
-	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: clip(delivery)}
+	delivery := deliveryID(r.Header)
+	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: truncate(delivery)}
 	c := &command.StartRun{Spec: *spec}
 	if of.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
 		delivery = b.String() // nothing else is signed: who replays it can make up an id
@@ -102,11 +102,11 @@ func (a *API) receiveWebhook(w *response, r *http.Request, _ *query) error {
 	if err != nil {
 		return err
 	}
-	return a.reply(w, http.StatusAccepted, &HookAnswer{Run: res.Job, Existing: res.Existing})
+	return a.writeJSON(w, http.StatusAccepted, &HookAnswer{Run: res.Job, Existing: res.Existing})
 }
 
-// hooked returns the trigger that has a webhook, and the name of its workflow; nil when none has.
-func (a *API) hooked(ctx context.Context, namespace, name string) (string, *workflow.Trigger) {
+// findWebhookTrigger returns the trigger that has a webhook, and the name of its workflow; nil when none has.
+func (a *API) findWebhookTrigger(ctx context.Context, namespace, name string) (string, *workflow.Trigger) {
 	for _, row := range a.machine.Workflows() {
 		if !row.HasTriggers || row.Namespace != namespace {
 			continue
@@ -124,13 +124,13 @@ func (a *API) hooked(ctx context.Context, namespace, name string) (string, *work
 	return "", nil
 }
 
-// hooksFree refuses a definition with a webhook that another workflow has: only one would get its requests.
-func (a *API) hooksFree(ctx context.Context, namespace string, d *workflow.Definition) error {
+// checkWebhooksUnique refuses a definition with a webhook that another workflow has: only one would get its requests.
+func (a *API) checkWebhooksUnique(ctx context.Context, namespace string, d *workflow.Definition) error {
 	for _, x := range d.Triggers {
 		if x.Webhook == nil {
 			continue
 		}
-		if owner, of := a.hooked(ctx, namespace, x.Webhook.Name); of != nil && owner != d.Name {
+		if owner, of := a.findWebhookTrigger(ctx, namespace, x.Webhook.Name); of != nil && owner != d.Name {
 			return job.Errorf(job.Conflict, "webhook_taken", "workflow %s has the webhook %q already", owner, x.Webhook.Name).
 				WithHint("give this one another name")
 		}
@@ -138,8 +138,8 @@ func (a *API) hooksFree(ctx context.Context, namespace string, d *workflow.Defin
 	return nil
 }
 
-// delivered is what tells a delivery from others, "" for nothing.
-func delivered(h http.Header) string {
+// deliveryID is what tells a delivery from others, "" for nothing.
+func deliveryID(h http.Header) string {
 	for _, name := range []string{"Webhook-Id", "X-Github-Delivery", "Idempotency-Key"} {
 		if id := h.Get(name); id != "" {
 			return id
@@ -148,19 +148,19 @@ func delivered(h http.Header) string {
 	return ""
 }
 
-// signed refuses a body that isn't signed with a secret.
-func (a *API) signed(r *http.Request, name string, body []byte) error {
+// verifySignature refuses a body that isn't signed with a secret.
+func (a *API) verifySignature(r *http.Request, name string, body []byte) error {
 	no := func(why string) error {
 		return job.Errorf(job.Unauthorized, "bad_signature", "the webhook is not signed as it must be: %s", why)
 	}
-	secret, err := a.guard.secret(name)
+	secret, err := a.auth.webhookSecret(name)
 	if err != nil {
 		return job.Errorf(job.Unavailable, "no_secret", "this node does not have the secret of the webhook").
 			WithHint("start every node with --webhook-secrets FILE, which has a line %s=SECRET", name)
 	}
 	if hub, ok := strings.CutPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256="); ok {
 		given, err := hex.DecodeString(hub)
-		if err != nil || !hmac.Equal(given, mac(secret, body)) {
+		if err != nil || !hmac.Equal(given, hmacSHA256(secret, body)) {
 			return no("X-Hub-Signature-256 is that of another body or secret")
 		}
 		return nil
@@ -170,7 +170,7 @@ func (a *API) signed(r *http.Request, name string, body []byte) error {
 	if err != nil || id == "" {
 		return no("webhook-id, webhook-timestamp and webhook-signature are needed, or X-Hub-Signature-256")
 	}
-	if off := time.Since(time.Unix(seconds, 0)); off > hookSkew || off < -hookSkew {
+	if off := time.Since(time.Unix(seconds, 0)); off > maxWebhookClockSkew || off < -maxWebhookClockSkew {
 		return no("webhook-timestamp is more than five minutes off")
 	}
 	if text, ok := strings.CutPrefix(string(secret), "whsec_"); ok {
@@ -178,7 +178,7 @@ func (a *API) signed(r *http.Request, name string, body []byte) error {
 			secret = key
 		}
 	}
-	want := mac(secret, []byte(id+"."+at+"."), body)
+	want := hmacSHA256(secret, []byte(id+"."+at+"."), body)
 	for one := range strings.FieldsSeq(r.Header.Get("Webhook-Signature")) {
 		if text, ok := strings.CutPrefix(one, "v1,"); ok {
 			if given, err := base64.StdEncoding.DecodeString(text); err == nil && hmac.Equal(given, want) {
@@ -189,7 +189,7 @@ func (a *API) signed(r *http.Request, name string, body []byte) error {
 	return no("webhook-signature is that of another body or secret")
 }
 
-func mac(secret []byte, parts ...[]byte) []byte {
+func hmacSHA256(secret []byte, parts ...[]byte) []byte {
 	h := hmac.New(sha256.New, secret)
 	for _, p := range parts {
 		_, _ = h.Write(p)

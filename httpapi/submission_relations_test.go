@@ -13,9 +13,9 @@ import (
 
 func TestUnique(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	first := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":true}`).want(http.StatusCreated).job()
-	r := b.post("/v1/jobs", `{"payload":{ "b":[2], "a":1 },"unique":{},"type":"echo","priority":9}`).want(http.StatusOK)
+	b := newTestAPI(t)
+	first := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":true}`).wantStatus(http.StatusCreated).job()
+	r := b.post("/v1/jobs", `{"payload":{ "b":[2], "a":1 },"unique":{},"type":"echo","priority":9}`).wantStatus(http.StatusOK)
 	if j := r.job(); j.ID != first.ID || j.Priority != 4 || r.header.Get(joinedHeader) != "returned" || r.header.Get("Content-Location") != "/v1/jobs/"+first.ID.String() {
 		t.Errorf("got %+v, %v", j, r.header)
 	}
@@ -23,15 +23,15 @@ func TestUnique(t *testing.T) {
 	if p.Job != first.ID || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
-	r = b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"replace"},"tags":["x"]}`).want(http.StatusOK)
+	r = b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"replace"},"tags":["x"]}`).wantStatus(http.StatusOK)
 	if j := r.job(); j.ID != first.ID || len(j.Tags) != 1 || r.header.Get(joinedHeader) != "replaced" {
 		t.Errorf("got %+v, %v", j, r.header)
 	}
-	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[3]},"unique":true}`).want(http.StatusCreated)
-	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]}}`).want(http.StatusCreated) // it doesn't ask
+	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[3]},"unique":true}`).wantStatus(http.StatusCreated)
+	b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]}}`).wantStatus(http.StatusCreated) // it doesn't ask
 
 	var a BatchAnswer
-	b.post("/v1/jobs/batch", `[{"type":"echo","payload":{"a":1,"b":[2]},"unique":true},{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}]`).want(http.StatusOK).into(&a)
+	b.post("/v1/jobs/batch", `[{"type":"echo","payload":{"a":1,"b":[2]},"unique":true},{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}]`).wantStatus(http.StatusOK).decode(&a)
 	if x := a.Items[0]; x.Status != http.StatusOK || x.ID != first.ID || x.Joined != "returned" {
 		t.Errorf("%+v", x)
 	}
@@ -44,7 +44,7 @@ func TestUniqueDigest(t *testing.T) {
 	t.Parallel()
 	digest := func(body string) string {
 		t.Helper()
-		s, err := decodeSubmission(path{}, []byte(body))
+		s, err := decodeSubmission(fieldPath{}, []byte(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,9 +82,9 @@ func TestUniqueDigest(t *testing.T) {
 	}
 }
 
-func TestTies_bad_input(t *testing.T) {
+func TestJobRelationsRejectBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tt := range []struct{ body, pointer, detail string }{
 		{`"unique":1`, "/unique", "must be an object"},
 		{`"unique":{"by":["body"]}`, "/unique/by/0", `is "body"; it must be payload`},
@@ -108,13 +108,13 @@ func TestTies_bad_input(t *testing.T) {
 		{`"depends_on":{"jobs":[0]}`, "/depends_on/jobs/0", "it must be 1 to"},
 		{`"depends_on":{"items":[0]}`, "/depends_on/items", "this is none"},
 	} {
-		r := b.post("/v1/jobs", `{"type":"echo",`+tt.body+`}`).want(http.StatusBadRequest)
+		r := b.post("/v1/jobs", `{"type":"echo",`+tt.body+`}`).wantStatus(http.StatusBadRequest)
 		if !strings.Contains(string(r.body), `"pointer":"`+tt.pointer+`"`) || !strings.Contains(strings.ReplaceAll(string(r.body), `\"`, `"`), tt.detail) {
 			t.Errorf("%s: %s", tt.body, r.body)
 		}
 	}
 	for _, x := range []string{`"debounce":{"wait":"1s"}`, `"collect":{"wait":"1s"}`, `"depends_on":[1]`} {
-		b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"echo",`+x+`}}`).want(http.StatusBadRequest)
+		b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"echo",`+x+`}}`).wantStatus(http.StatusBadRequest)
 	}
 	if n := b.node.proposed(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
@@ -124,14 +124,14 @@ func TestTies_bad_input(t *testing.T) {
 // TestCollect has everybody who waits hear of the end of the job that they share.
 func TestCollect(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	answers := make(chan *reply, 3)
+	b := newTestAPI(t)
+	answers := make(chan *testResponse, 3)
 	for i := range cap(answers) {
 		go func() {
 			answers <- b.post("/v1/jobs?wait=30s", fmt.Sprintf(`{"type":"echo","payload":%d,"collect":{"key":"k","max":3,"wait":"1h"}}`, i))
 		}()
 	}
-	b.waitOpen(cap(answers))
+	b.waitForOpenStreams(cap(answers))
 	id := job.ID(1)
 	b.finish(id, b.dispatch(id), job.Completed)
 	var codes []int
@@ -150,18 +150,18 @@ func TestCollect(t *testing.T) {
 
 func TestDependsOn(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	first := b.submit()
-	second := b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)).want(http.StatusCreated).job()
+	second := b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)).wantStatus(http.StatusCreated).job()
 	if second.State != job.Scheduled || !slices.Equal(second.WaitingFor, []job.ID{first}) || second.ReadyAt != 0 {
 		t.Errorf("got %+v", second)
 	}
 	var a BatchAnswer
-	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b","depends_on":{"items":[0],"on_failure":"go_on"}}]`, "Prefer", "return=representation").want(http.StatusOK).into(&a)
+	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b","depends_on":{"items":[0],"on_failure":"go_on"}}]`, "Prefer", "return=representation").wantStatus(http.StatusOK).decode(&a)
 	if j := a.Items[1].Job; !slices.Equal(j.WaitingFor, []job.ID{a.Items[0].ID}) || !slices.Equal(j.DependsOn.Jobs, j.WaitingFor) || j.DependsOn.Items != nil {
 		t.Errorf("got %+v", j)
 	}
-	b.post("/v1/jobs/batch", `[{"type":"a"},{"type":"b","depends_on":{"items":[0]}}]`).want(http.StatusOK).into(&a)
+	b.post("/v1/jobs/batch", `[{"type":"a"},{"type":"b","depends_on":{"items":[0]}}]`).wantStatus(http.StatusOK).decode(&a)
 	if a.Refused != 1 || a.Items[1].Problem == nil {
 		t.Errorf("places in a batch that is not atomic: %+v", a.Items)
 	}
@@ -176,13 +176,13 @@ func TestDependsOn(t *testing.T) {
 	b.post("/v1/jobs/batch", "["+strings.Join(many, ",")+"]").problem(http.StatusRequestEntityTooLarge, "too_large")
 }
 
-func TestExplain_ties(t *testing.T) {
+func TestExplainJobRelations(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	explain := func(body string) (x Explanation) {
 		t.Helper()
 		j := b.post("/v1/jobs", body).job()
-		b.get("/v1/jobs/" + j.ID.String() + "/explain").want(http.StatusOK).into(&x)
+		b.get("/v1/jobs/" + j.ID.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
 	says := func(x Explanation, stuck bool, reason, next string) {
@@ -191,19 +191,19 @@ func TestExplain_ties(t *testing.T) {
 			t.Errorf("got %+v, want %q and %q", x, reason, next)
 		}
 	}
-	first, dead := b.submit(), b.die()
+	first, dead := b.submit(), b.deadLetter()
 	says(explain(fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)), false, "it waits for the end of job 1, which is pending", "/v1/jobs/1/explain")
 	x := explain(fmt.Sprintf(`{"type":"echo","depends_on":{"jobs":[%d],"on_failure":"wait"}}`, dead))
 	says(x, true, "it waits for job 2, which has ended as failed and must complete", "POST /v1/jobs/2/retry")
 	// What it says helps.
-	b.post("/v1/jobs/2/retry", "").want(http.StatusOK)
+	b.post("/v1/jobs/2/retry", "").wantStatus(http.StatusOK)
 	b.finish(dead, b.dispatch(dead), job.Completed)
 	if j := b.get("/v1/jobs/" + x.Job.String()).job(); j.State != job.Pending {
 		t.Errorf("afterwards it is %s", j.State)
 	}
 	x = explain(`{"type":"echo","debounce":{"key":"k","wait":"1h","max_wait":"2h"}}`)
 	says(x, false, `no job with the key "k" was submitted for 1h`, fmt.Sprintf("POST /v1/jobs/%d/promote", x.Job))
-	b.post(fmt.Sprintf("/v1/jobs/%d/promote", x.Job), "").want(http.StatusOK)
+	b.post(fmt.Sprintf("/v1/jobs/%d/promote", x.Job), "").wantStatus(http.StatusOK)
 	explain(`{"type":"echo","collect":{"wait":"1h"}}`)
 	says(explain(`{"type":"echo","collect":{"wait":"1h"}}`), false, "has 2 of 100", "runs it now")
 }

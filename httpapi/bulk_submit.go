@@ -32,84 +32,84 @@ type BatchItem struct {
 	Problem  *Problem `json:"problem,omitempty" doc:"Why the job was refused."`
 }
 
-// batch is a batch while it is being recorded.
-type batch struct {
-	answer BatchAnswer
+// bulkSubmission is a batch while it is being recorded.
+type bulkSubmission struct {
+	response BatchAnswer
 	// submits are the good ones, places where they stand in the answer.
-	submits []*command.Submit
-	places  []int
-	to      addition
-	reads   submission // one job after the other
-	// unchecked means that the text of a job may not be JSON.
-	unchecked bool
+	submits      []*command.Submit
+	indexes      []int
+	target       batchTarget
+	decodeBuffer submission // one job after the other
+	// needsJSONCheck means that the text of a job may not be JSON.
+	needsJSONCheck bool
 }
 
-func (b *batch) refuse(place int, p *Problem) {
-	b.answer.Items[place] = BatchItem{Index: place, Status: p.Status, Problem: p}
-	b.answer.Refused++
+func (b *bulkSubmission) rejectItem(place int, p *Problem) {
+	b.response.Items[place] = BatchItem{Index: place, Status: p.Status, Problem: p}
+	b.response.Refused++
 }
 
 // submitBatch answers POST /v1/jobs/batch.
 func (a *API) submitBatch(w *response, r *http.Request, q *query) error {
-	return a.submitMany(w, r, q, addition{})
+	return a.submitBulk(w, r, q, batchTarget{})
 }
 
 func batchBodyLimit(atomic bool) int64 {
 	if atomic {
-		return maxAtomic
+		return maxAtomicBody
 	}
-	return maxBatch
+	return maxBatchBody
 }
 
-// submitMany records the jobs of a request, and answers for each of them.
-func (a *API) submitMany(w *response, r *http.Request, q *query, to addition) error {
+// submitBulk records the jobs of a request, and answers for each of them.
+func (a *API) submitBulk(w *response, r *http.Request, q *query, to batchTarget) error {
 	atomic := q.boolean("atomic", false)
 	if err := q.err(); err != nil {
 		return err
 	}
-	if _, err := accept(r, typeJSON); err != nil {
+	if _, err := negotiate(r, mediaJSON); err != nil {
 		return err
 	}
 	if r.Header.Get("Idempotency-Key") != "" {
-		return headerInvalid("Idempotency-Key", "is for one job; give each job of a batch its own idempotency_key, or send Orrery-Request-Id")
+		return errInvalidHeader("Idempotency-Key", "is for one job; give each job of a batch its own idempotency_key, or send Orrery-Request-Id")
 	}
-	media, err := contentType(r, typeJSON, typeNDJSON)
+	media, err := checkContentType(r, mediaJSON, mediaNDJSON)
 	if err != nil {
 		return err
 	}
-	body, err := a.read(w, r, batchBodyLimit(atomic))
+	body, err := a.readBody(w, r, batchBodyLimit(atomic))
 	if err != nil {
 		return err
 	}
-	b, err := a.decodeMany(w, r, manyJobs{body.Bytes(), media == typeNDJSON, atomic}, to)
+	b, err := a.decodeBulk(w, r, bulkBody{body.Bytes(), media == mediaNDJSON, atomic}, to)
 	a.buffers.put(body)
 	if err != nil {
 		return err
 	}
-	request, err := w.request(r)
+	request, err := w.dedupRequest(r)
 	if err != nil {
 		return err
 	}
 	if atomic {
-		err = a.recordAll(r.Context(), w, b, request)
+		err = a.proposeAtomic(r.Context(), w, b, request)
 	} else {
-		err = a.recordEach(r.Context(), w, b, request)
+		err = a.proposeEach(r.Context(), w, b, request)
 	}
 	if err != nil {
 		return err
 	}
 	if wantsRepresentation(r) {
-		a.addJobs(r.Context(), w, &b.answer)
-		if jobs := b.answer.created(); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
-			return a.replyRows(w, jobs)
+		a.attachJobs(r.Context(), w, &b.response)
+		if jobs := b.response.createdJobs(); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
+			return a.writeJobRows(w, jobs)
 		}
 	}
-	return a.reply(w, http.StatusOK, &b.answer)
+	return a.writeJSON(w, http.StatusOK, &b.response)
 }
 
-// created returns the jobs when they are all that there is to say: each submission has made a
+// createdJobs returns the jobs when they are all that there is to say: each submission has made a
 // new one. Otherwise it returns nil.
-func (b *BatchAnswer) created() []*job.Job {
+func (b *BatchAnswer) createdJobs() []*job.Job {
 	jobs := make([]*job.Job, len(b.Items))
 	for i, item := range b.Items {
 		if item.Status != http.StatusCreated || item.Job == nil {
@@ -120,8 +120,8 @@ func (b *BatchAnswer) created() []*job.Job {
 	return jobs
 }
 
-// replyRows answers with jobs as job.RowsMediaType.
-func (a *API) replyRows(w *response, jobs []*job.Job) error {
+// writeJobRows answers with jobs as job.RowsMediaType.
+func (a *API) writeJobRows(w *response, jobs []*job.Job) error {
 	b := a.buffers.get()
 	defer a.buffers.put(b)
 	rows, err := job.AppendRows(b.AvailableBuffer(), jobs)
@@ -129,52 +129,52 @@ func (a *API) replyRows(w *response, jobs []*job.Job) error {
 		return err
 	}
 	b.Write(rows)
-	w.send(http.StatusOK, job.RowsMediaType, b)
+	w.writeBody(http.StatusOK, job.RowsMediaType, b)
 	return nil
 }
 
-// manyJobs is the body of a request with many jobs.
-type manyJobs struct {
-	text   []byte
-	lines  bool // it is NDJSON, not an array
+// bulkBody is the body of a request with many jobs.
+type bulkBody struct {
+	raw    []byte
+	ndjson bool // it is NDJSON, not an array
 	atomic bool
 }
 
-// decodeMany makes the commands of a batch, which share no memory with its text.
-func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to addition) (*batch, error) {
+// decodeBulk makes the commands of a batch, which share no memory with its text.
+func (a *API) decodeBulk(w *response, r *http.Request, body bulkBody, to batchTarget) (*bulkSubmission, error) {
 	raw, err := body.split()
 	if err != nil {
 		return nil, err
 	}
 	if len(raw) == 0 {
-		return nil, invalid("empty_batch", "the batch has no jobs")
+		return nil, errInvalid("empty_batch", "the batch has no jobs")
 	}
-	b := &batch{to: to, unchecked: body.lines, submits: make([]*command.Submit, 0, len(raw)), places: make([]int, 0, len(raw))}
-	b.answer.Items = make([]BatchItem, len(raw))
+	b := &bulkSubmission{target: to, needsJSONCheck: body.ndjson, submits: make([]*command.Submit, 0, len(raw)), indexes: make([]int, 0, len(raw))}
+	b.response.Items = make([]BatchItem, len(raw))
 	now := job.TimeOf(time.Now())
 	var wrong []job.FieldError
 	var first error
 	states := map[job.ID]job.State{}
-	expanded := a.newExpansion(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
+	expanded := a.newExpansionBudget(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
 	for i := range raw {
 		// Each job may evaluate a schema and expressions.
 		if err := r.Context().Err(); err != nil {
 			return nil, err
 		}
-		p := path{"", strconv.Itoa(i)}
+		p := fieldPath{"", strconv.Itoa(i)}
 		if !body.atomic {
 			// Each job is answered for on its own: what is wrong with it stands at
 			// its own pointers.
-			p = path{}
+			p = fieldPath{}
 		}
 		submit, err := a.decodeBatchItem(w, b, p, raw[i], now)
 		if err == nil && !body.atomic {
-			err = errItems(p, submit)
+			err = checkNoBatchItems(p, submit)
 		}
 		if err == nil {
-			err = a.dependencies(r.Context(), w, p, submit, states)
+			err = a.resolveDependencies(r.Context(), w, p, submit, states)
 		}
-		if err != nil && submit != nil && a.knew(w, r, part(body.atomic, i), submit.Spec.IdempotencyKey) {
+		if err != nil && submit != nil && a.alreadyRecorded(w, r, requestPart(body.atomic, i), submit.Spec.IdempotencyKey) {
 			err = nil
 		}
 		if err := expanded.addJob(submit, err); err != nil {
@@ -182,29 +182,29 @@ func (a *API) decodeMany(w *response, r *http.Request, body manyJobs, to additio
 		}
 		switch {
 		case err == nil:
-			b.submits, b.places = append(b.submits, submit), append(b.places, i)
+			b.submits, b.indexes = append(b.submits, submit), append(b.indexes, i)
 		case body.atomic:
 			if first == nil {
 				first = err
 			}
-			wrong = append(wrong, fieldsOf(err, p)...)
+			wrong = append(wrong, fieldErrorsOf(err, p)...)
 		default:
-			b.refuse(i, a.problem(r.Context(), err))
+			b.rejectItem(i, a.toProblem(r.Context(), err))
 		}
 	}
 	if first != nil {
-		return nil, atomicRefusal(first, wrong)
+		return nil, atomicBatchError(first, wrong)
 	}
-	if err := errDependencies(b.submits); err != nil {
+	if err := checkDependencyCount(b.submits); err != nil {
 		return nil, err
 	}
 	return b, nil
 }
 
-// addJobs puts the jobs beside their ids, as far as there is room. Without a job the client
+// attachJobs puts the jobs beside their ids, as far as there is room. Without a job the client
 // has to ask for it.
-func (a *API) addJobs(ctx context.Context, w *response, answer *BatchAnswer) {
-	w.endBody()
+func (a *API) attachJobs(ctx context.Context, w *response, answer *BatchAnswer) {
+	w.releaseBody()
 	size := 0
 	for i := range answer.Items {
 		item := &answer.Items[i]
@@ -215,17 +215,17 @@ func (a *API) addJobs(ctx context.Context, w *response, answer *BatchAnswer) {
 		if err != nil {
 			continue // deleted since, or the client's next request hears why
 		}
-		if size += jobSize(j); size > maxPageBytes || size > freeAnswer && !w.takeAnswer(3*int64(size)) {
+		if size += jobJSONSize(j); size > maxPageBytes || size > unmeteredResponseBytes && !w.tryReserveResponse(3*int64(size)) {
 			return
 		}
 		item.Job = j
-		w.coversAtLeast(lastChange(j))
+		w.raiseIndex(lastChangeIndex(j))
 	}
 	w.Header().Set("Preference-Applied", "return=representation")
 }
 
-// part is which part of a request the job at a place of a batch is.
-func part(atomic bool, place int) uint32 {
+// requestPart is which part of a request the job at a place of a batch is.
+func requestPart(atomic bool, place int) uint32 {
 	if atomic {
 		return 0
 	}
@@ -233,21 +233,21 @@ func part(atomic bool, place int) uint32 {
 }
 
 // decodeBatchItem reads one job, which stands at p.
-func (a *API) decodeBatchItem(w *response, b *batch, p path, raw []byte, now job.Time) (*command.Submit, error) {
-	if b.unchecked {
+func (a *API) decodeBatchItem(w *response, b *bulkSubmission, p fieldPath, raw []byte, now job.Time) (*command.Submit, error) {
+	if b.needsJSONCheck {
 		if f := checkJSON("the job", raw); f != nil {
 			return nil, f
 		}
 	}
-	s, to := &b.reads, &b.to
+	s, to := &b.decodeBuffer, &b.target
 	err := s.decode(p, raw)
 	if err == nil {
-		err = to.take(p, s)
+		err = to.assign(p, s)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c, err := a.command(w, s, p, now)
+	c, err := a.admitSubmission(w, s, p, now)
 	if c != nil {
 		c.From = to.from
 	}
@@ -255,13 +255,13 @@ func (a *API) decodeBatchItem(w *response, b *batch, p path, raw []byte, now job
 }
 
 // split returns the text of each job. Those of an array are valid JSON.
-func (m manyJobs) split() (items [][]byte, _ error) {
-	body := m.text
-	if m.lines {
+func (m bulkBody) split() (items [][]byte, _ error) {
+	body := m.raw
+	if m.ndjson {
 		for line := range bytes.Lines(body) {
 			if line = jsonscan.Trim(line); len(line) > 0 {
 				if items = append(items, line); len(items) > job.MaxBatch {
-					return nil, errBatchSize()
+					return nil, errTooManyJobs()
 				}
 			}
 		}
@@ -272,24 +272,24 @@ func (m manyJobs) split() (items [][]byte, _ error) {
 	}
 	body = jsonscan.Trim(body)
 	if body[0] != '[' {
-		return nil, invalidFields("wrong_type", []job.FieldError{{Pointer: "", Detail: "must be an array of jobs, not " + kindOf(body)}})
+		return nil, errInvalidFields("wrong_type", []job.FieldError{{Pointer: "", Detail: "must be an array of jobs, not " + jsonTypeName(body)}})
 	}
 	for _, item := range jsonscan.Elements(body) {
 		if items = append(items, item); len(items) > job.MaxBatch {
-			return nil, errBatchSize()
+			return nil, errTooManyJobs()
 		}
 	}
 	return items, nil
 }
 
-func errBatchSize() error {
+func errTooManyJobs() error {
 	return errTooLarge("", fmt.Sprintf("has more than %d jobs, which is the limit", job.MaxBatch))
 }
 
-// fieldsOf makes entries for the answer to an atomic batch of what is wrong with
+// fieldErrorsOf makes entries for the answer to an atomic batch of what is wrong with
 // the job at p.
-func fieldsOf(err error, p path) []job.FieldError {
-	problem, ok := problemOf(err)
+func fieldErrorsOf(err error, p fieldPath) []job.FieldError {
+	problem, ok := publicProblem(err)
 	if !ok {
 		return nil
 	}
@@ -299,20 +299,20 @@ func fieldsOf(err error, p path) []job.FieldError {
 	return problem.Errors
 }
 
-// atomicRefusal refuses a batch as a whole. Its kind is that of the first mistake.
-func atomicRefusal(first error, wrong []job.FieldError) error {
-	problem, ok := problemOf(first)
+// atomicBatchError refuses a batch as a whole. Its kind is that of the first mistake.
+func atomicBatchError(first error, wrong []job.FieldError) error {
+	problem, ok := publicProblem(first)
 	if !ok {
 		return first
 	}
 	n := len(wrong)
 	wrong = wrong[:min(n, maxFieldErrors)]
-	e := job.Errorf(job.KindOf(first), problem.Code, "%s; %d mistakes in the batch, of which nothing was recorded", sentence(wrong[0]), n)
-	return &fault{public: e, fields: wrong}
+	e := job.Errorf(job.KindOf(first), problem.Code, "%s; %d mistakes in the batch, of which nothing was recorded", formatFieldError(wrong[0]), n)
+	return &httpError{cause: e, fields: wrong}
 }
 
-// recordAll records all jobs in one command, or none.
-func (a *API) recordAll(ctx context.Context, w *response, b *batch, request *command.Request) error {
+// proposeAtomic records all jobs in one command, or none.
+func (a *API) proposeAtomic(ctx context.Context, w *response, b *bulkSubmission, request *command.Request) error {
 	all := &command.SubmitAll{Jobs: make([]command.Submit, len(b.submits))}
 	for i, s := range b.submits {
 		all.Jobs[i] = *s
@@ -325,20 +325,20 @@ func (a *API) recordAll(ctx context.Context, w *response, b *batch, request *com
 		return fmt.Errorf("atomic batch of %d: %d ids", len(b.submits), len(res.Jobs))
 	}
 	for i, jobID := range res.Jobs {
-		b.answer.Items[i] = BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
+		b.response.Items[i] = BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
 	}
-	b.answer.Accepted = len(res.Jobs)
+	b.response.Accepted = len(res.Jobs)
 	return nil
 }
 
-// recordEach records each job on its own.
-func (a *API) recordEach(ctx context.Context, w *response, b *batch, request *command.Request) error {
+// proposeEach records each job on its own.
+func (a *API) proposeEach(ctx context.Context, w *response, b *bulkSubmission, request *command.Request) error {
 	if len(b.submits) == 0 {
 		return nil
 	}
 	items := make([]command.Item, len(b.submits))
 	for i, s := range b.submits {
-		items[i] = command.Item{Request: request, Part: part(false, b.places[i]), Command: s}
+		items[i] = command.Item{Request: request, Part: requestPart(false, b.indexes[i]), Command: s}
 	}
 	results, err := a.propose(ctx, w, items...)
 	if err != nil {
@@ -347,13 +347,13 @@ func (a *API) recordEach(ctx context.Context, w *response, b *batch, request *co
 	var last uint64
 	again := true
 	for i, res := range results {
-		place := b.places[i]
+		place := b.indexes[i]
 		again = again && res.Repeated
 		if err := res.Error(); err != nil {
-			if refusedByID(err) || b.answer.Accepted == 0 && b.to.refuses(err) {
+			if isRequestIDError(err) || b.response.Accepted == 0 && b.target.rejectsRequest(err) {
 				return err
 			}
-			b.refuse(place, a.problem(ctx, err))
+			b.rejectItem(place, a.toProblem(ctx, err))
 			continue
 		}
 		item := BatchItem{Index: place, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
@@ -363,15 +363,15 @@ func (a *API) recordEach(ctx context.Context, w *response, b *batch, request *co
 		if res.Joined != 0 {
 			item.Joined = res.Joined.String()
 		}
-		b.answer.Items[place] = item
-		b.answer.Accepted++
+		b.response.Items[place] = item
+		b.response.Accepted++
 		last = max(last, res.Index)
 	}
 	if again {
-		w.repeated()
+		w.markRepeated()
 	}
 	if last > 0 {
-		w.index(last)
+		w.setIndex(last)
 	}
 	return a.machine.WaitApplied(ctx, last)
 }

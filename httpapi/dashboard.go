@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
-// serveDashboard registers the page at / and its files. They hold nothing of the cluster, so everybody gets them: the
+// registerDashboard registers the page at / and its files. They hold nothing of the cluster, so everybody gets them: the
 // page asks for a token when the API wants one. Programs that ask for / are sent to the documentation.
-func (a *API) serveDashboard() {
+func (a *API) registerDashboard() {
 	site := dashboard.Load()
 	public := func(serve func(w *response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {
@@ -18,12 +18,12 @@ func (a *API) serveDashboard() {
 			if !ok {
 				w = &response{ResponseWriter: rw}
 			}
-			err := a.guard.admit(w, r, access.Public)
+			err := a.auth.authorize(w, r, access.Public)
 			if err == nil {
 				err = serve(w, r)
 			}
 			if err != nil {
-				a.refuse(w, r, err)
+				a.writeError(w, r, err)
 			}
 		}
 	}
@@ -36,13 +36,13 @@ func (a *API) serveDashboard() {
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+dashboard.Files+"{version}/{file...}", public(func(w *response, r *http.Request) error {
+	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(w *response, r *http.Request) error {
 		if !site.ServeFile(w, r, r.PathValue("version"), r.PathValue("file")) {
 			return errNoRoute(r.Method, r.URL.Path, "")
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+sessionPath, public(func(w *response, _ *http.Request) error { return a.replySession(w) }))
+	a.mux.HandleFunc("GET "+sessionPath, public(func(w *response, _ *http.Request) error { return a.writeSession(w) }))
 	a.mux.HandleFunc("PUT "+sessionPath, public(a.signIn))
 	a.mux.HandleFunc("DELETE "+sessionPath, public(func(w *response, _ *http.Request) error {
 		signOut(w)

@@ -10,17 +10,17 @@ import (
 	"github.com/orrery-io/orrery/scheduler"
 )
 
-// TestForesee compares what is said of submissions with what becomes of them.
-func TestForesee(t *testing.T) {
+// TestSubmissionDryRun compares what is said of submissions with what becomes of them.
+func TestSubmissionDryRun(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.waits[0] = nil // an agent is free
-	dead, open := b.die(), b.submit()
+	b := newTestAPI(t)
+	b.explainer[0] = nil // an agent is free
+	dead, open := b.deadLetter(), b.submit()
 	for _, before := range []string{
 		`{"type":"u","payload":1,"unique":true}`, `{"type":"r","payload":1,"unique":{"on_conflict":"reject"}}`,
 		`{"type":"d","debounce":{"wait":"1h"}}`, `{"type":"c","payload":1,"collect":{"wait":"1h"}}`, `{"type":"k","idempotency_key":"k"}`,
 	} {
-		b.post("/v1/jobs", before).want(http.StatusCreated)
+		b.post("/v1/jobs", before).wantStatus(http.StatusCreated)
 	}
 	for _, tt := range []struct {
 		name, body, outcome, says string
@@ -44,8 +44,8 @@ func TestForesee(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			proposed := b.node.proposed()
-			var x Foreseen
-			b.post("/v1/explain", tt.body).want(http.StatusOK).into(&x)
+			var x SubmissionDryRun
+			b.post("/v1/explain", tt.body).wantStatus(http.StatusOK).decode(&x)
 			if b.node.proposed() != proposed {
 				t.Error("something was recorded")
 			}
@@ -60,7 +60,7 @@ func TestForesee(t *testing.T) {
 					t.Errorf("%q is about a job that isn't there", next)
 				}
 			}
-			r := b.post("/v1/jobs", tt.body).want(tt.status)
+			r := b.post("/v1/jobs", tt.body).wantStatus(tt.status)
 			switch {
 			case x.Problem != nil:
 				if p := r.problem(tt.status, x.Problem.Code); p.Detail != x.Problem.Detail {
@@ -78,18 +78,18 @@ func TestForesee(t *testing.T) {
 	b.post("/v1/explain", `x`, "Content-Type", "text/plain").problem(http.StatusUnsupportedMediaType, "unsupported_media_type")
 }
 
-func TestForesee_says_what_the_leader_knows(t *testing.T) {
+func TestSubmissionDryRunUsesScheduler(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	ask := func(body string) (x Foreseen) {
+	b := newTestAPI(t)
+	ask := func(body string) (x SubmissionDryRun) {
 		t.Helper()
-		b.post("/v1/explain", body).want(http.StatusOK).into(&x)
+		b.post("/v1/explain", body).wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
 	if x := ask(`{"type":"x"}`); x.Outcome != "waits" || x.Reasons[0] != "there is no leader to ask, and without one no job is dispatched" {
 		t.Errorf("%+v", x)
 	}
-	b.waits[0] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
+	b.explainer[0] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
 	if x := ask(`{"type":"x"}`); x.Outcome != "waits" || !x.Stuck || x.Reasons[0] != "no agent handles x" || !strings.HasPrefix(x.Next[0], "start an agent") {
 		t.Errorf("%+v", x)
 	}
@@ -97,7 +97,7 @@ func TestForesee_says_what_the_leader_knows(t *testing.T) {
 		t.Errorf("%+v", x)
 	}
 	// What the type adds is shown.
-	b.put("/v1/types/x", `{"defaults":{"queue":"slow","timeout":"1m"}}`).want(http.StatusCreated)
+	b.put("/v1/types/x", `{"defaults":{"queue":"slow","timeout":"1m"}}`).wantStatus(http.StatusCreated)
 	if x := ask(`{"type":"x","payload":"large"}`); x.Submission.Queue != "slow" || x.Submission.Timeout != job.Minute || x.Submission.Payload != nil {
 		t.Errorf("%+v", x.Submission)
 	}

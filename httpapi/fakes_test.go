@@ -106,9 +106,9 @@ func (w *discardWriter) Header() http.Header         { return w.header }
 func (w *discardWriter) WriteHeader(status int)      { w.status = status }
 func (w *discardWriter) Write(b []byte) (int, error) { return len(b), nil }
 
-type body struct{ *strings.Reader }
+type reusableBody struct{ *strings.Reader }
 
-func (body) Close() error { return nil }
+func (reusableBody) Close() error { return nil }
 
 // benchRequest is what the server would make of POST /v1/jobs.
 func benchRequest(text string) *http.Request {
@@ -116,7 +116,7 @@ func benchRequest(text string) *http.Request {
 		Method: http.MethodPost, URL: &url.URL{Path: "/v1/jobs"}, RequestURI: "/v1/jobs", Host: "127.0.0.1:7700",
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header:        http.Header{"Content-Type": {"application/json"}, "Accept": {"*/*"}, "User-Agent": {"bench"}},
-		ContentLength: int64(len(text)), Body: body{strings.NewReader(text)},
+		ContentLength: int64(len(text)), Body: reusableBody{strings.NewReader(text)},
 	}
 }
 
@@ -124,12 +124,12 @@ func textLog(w *strings.Builder) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// waitOpen waits until so many streams and waiting requests are open. It watches
+// waitForOpenStreams waits until so many streams and waiting requests are open. It watches
 // the API's own count, whose changes nothing else announces.
-func (b *testBundle) waitOpen(n int) {
+func (b *testAPI) waitForOpenStreams(n int) {
 	b.t.Helper()
 	for {
-		if b.lasting.count() >= n {
+		if b.longRequests.count() >= n {
 			return
 		}
 		if err := b.t.Context().Err(); err != nil {
@@ -139,11 +139,11 @@ func (b *testBundle) waitOpen(n int) {
 	}
 }
 
-// waitClosed waits until no streams are open.
-func (b *testBundle) waitClosed() {
+// waitForClosedStreams waits until no streams are open.
+func (b *testAPI) waitForClosedStreams() {
 	b.t.Helper()
 	for {
-		if b.lasting.count() == 0 {
+		if b.longRequests.count() == 0 {
 			return
 		}
 		if err := b.t.Context().Err(); err != nil {

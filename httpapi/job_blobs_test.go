@@ -7,31 +7,31 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestJobParts(t *testing.T) {
+func TestJobBlobs(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 	at := "/v1/jobs/" + id.String()
 	f := b.dispatch(id)
 	b.propose(&command.SaveCheckpoint{Job: id, Fence: f, Seq: 1, Data: []byte("0123456789")})
-	if r := b.get(at + "/checkpoint").want(200); string(r.body) != "0123456789" || r.header.Get("Content-Type") != "application/octet-stream" {
+	if r := b.get(at + "/checkpoint").wantStatus(200); string(r.body) != "0123456789" || r.header.Get("Content-Type") != "application/octet-stream" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	part := b.get(at+"/checkpoint", "Range", "bytes=2-4").want(206)
+	part := b.get(at+"/checkpoint", "Range", "bytes=2-4").wantStatus(206)
 	if string(part.body) != "234" || part.header.Get("Content-Range") != "bytes 2-4/10" {
 		t.Errorf("%q, %v", part.body, part.header)
 	}
-	if r := b.get(at+"/checkpoint", "Range", "bytes=2-4", "If-Range", `"another"`).want(200); len(r.body) != 10 {
+	if r := b.get(at+"/checkpoint", "Range", "bytes=2-4", "If-Range", `"another"`).wantStatus(200); len(r.body) != 10 {
 		t.Errorf("%q", r.body)
 	}
-	b.get(at+"/checkpoint", "If-None-Match", part.header.Get("ETag")).want(304)
+	b.get(at+"/checkpoint", "If-None-Match", part.header.Get("ETag")).wantStatus(304)
 	if r := b.get(at+"/checkpoint", "Range", "bytes=10-"); r.header.Get("Content-Range") != "bytes */10" {
 		t.Errorf("%v", r.header)
 	} else {
 		r.problem(416, "range_not_satisfiable")
 	}
 	b.get(at+"/checkpoint", "Accept", "application/json").problem(406, "not_acceptable")
-	if r := b.get(at + "/payload").want(200); !job.JSON(r.body).Valid() || r.header.Get("Content-Type") != "application/json" {
+	if r := b.get(at + "/payload").wantStatus(200); !job.JSON(r.body).Valid() || r.header.Get("Content-Type") != "application/json" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
 	b.get(at+"/result").problem(404, "no_result")

@@ -15,14 +15,14 @@ import (
 
 // What runs of workflows ask of agents is what others ask of them through the API.
 
-// NamedAgents returns the ids of the agents that are ready and that a selector takes, in their order.
-func (a *API) NamedAgents(namespace, text string) []string {
+// SelectAgents returns the ids of the agents that are ready and that a selector takes, in their order.
+func (a *API) SelectAgents(namespace, text string) []string {
 	s, err := selector.Parse(text)
 	if err != nil {
 		return nil // it was good when the definition was set
 	}
 	// A selector that is too expensive matches no agent, which fails the step.
-	agents, _ := a.selected(context.Background(), s, a.agentsIn(namespace))
+	agents, _ := a.selectAgents(context.Background(), s, a.agentsInNamespace(namespace))
 	var ids []string
 	for _, x := range agents {
 		if x.Status == job.AgentReady {
@@ -58,29 +58,29 @@ func (a *API) tryCall(ctx context.Context, namespace string, of *workflow.Call) 
 	}
 	call := wire.Call{Type: of.Type, Payload: of.Payload, Timeout: int64(of.Timeout)}
 	if err := a.admitCall(namespace, &call); err != nil {
-		return nil, runError(err)
+		return nil, toRunError(err)
 	}
-	all := a.agentsIn(namespace)
-	fit, err := a.selected(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+	all := a.agentsInNamespace(namespace)
+	fit, err := a.selectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
 		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == of.Type })
 	}))
 	if err != nil {
-		return nil, runError(err)
+		return nil, toRunError(err)
 	}
 	if len(fit) == 0 {
-		return nil, runError(a.noAgent(ctx, of.Type, s, all))
+		return nil, toRunError(a.errNoAgent(ctx, of.Type, s, all))
 	}
 	rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })
-	c := &calling{
-		call: call,
-		to:   fit[:1], spare: fit[1:], timeout: of.Timeout.Duration(),
+	c := &callRequest{
+		call:   call,
+		agents: fit[:1], fallbackAgents: fit[1:], timeout: of.Timeout.Duration(),
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var last *CallAnswer
 	var parts []string
 	size := 0
-	end, err := a.ask(ctx, stop, c, func(p *CallPart) error {
+	end, err := a.executeCall(ctx, stop, c, func(p *CallPart) error {
 		if p.Answer != nil {
 			last = p.Answer
 		} else if len(p.Data) > 0 && size <= job.MaxOutput { // beyond it, the step fails or ignores the parts
@@ -89,19 +89,19 @@ func (a *API) tryCall(ctx context.Context, namespace string, of *workflow.Call) 
 		return nil
 	})
 	if err == nil {
-		err = callFault(last, end)
+		err = callError(last, end)
 	}
 	switch {
 	case err != nil:
-		return nil, runError(err)
+		return nil, toRunError(err)
 	case len(last.Result) > 0 || len(parts) == 0:
 		return last.Result, nil
 	}
 	return job.JSON("[" + strings.Join(parts, ",") + "]"), nil // what it has sent in parts
 }
 
-func runError(err error) *job.RunError {
-	if e, ok := problemOf(err); ok {
+func toRunError(err error) *job.RunError {
+	if e, ok := publicProblem(err); ok {
 		return &job.RunError{Kind: e.Code, Message: e.Detail}
 	}
 	return &job.RunError{Kind: "internal", Message: err.Error()}

@@ -7,26 +7,26 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// deadMost is how many dead letters a request changes by a filter while it waits.
-const deadMost = 2000
+// maxInlineDeadLetters is how many dead letters a request changes by a filter while it waits.
+const maxInlineDeadLetters = 2000
 
-// changeMany begins an operation when the filter selects many dead letters, or has been
+// startBulkIfLarge begins an operation when the filter selects many dead letters, or has been
 // begun by this request before, and reports whether that was the answer.
-func (a *API) changeMany(w *response, r *http.Request, s *selection, action job.BulkAction) (done bool, err error) {
+func (a *API) startBulkIfLarge(w *response, r *http.Request, s *deadLetterSelection, action job.BulkAction) (done bool, err error) {
 	if !s.hasFilter || s.dryRun {
 		return false, nil
 	}
-	q, err := w.request(r)
+	q, err := w.dedupRequest(r)
 	if err != nil {
 		return false, err
 	}
-	if err := a.caughtUp(r.Context()); err != nil {
+	if err := a.catchUp(r.Context()); err != nil {
 		return false, err
 	}
 	if err := a.machine.Flush(r.Context()); err != nil {
 		return false, err
 	}
-	n, all, err := a.machine.CountJobsFor(r.Context(), s.filter, countTime)
+	n, all, err := a.machine.CountJobsFor(r.Context(), s.filter, maxCountTime)
 	if err != nil {
 		return false, err
 	}
@@ -36,10 +36,10 @@ func (a *API) changeMany(w *response, r *http.Request, s *selection, action job.
 			if first.Job == 0 {
 				return false, nil
 			}
-			n, all = max(n, deadMost+1), true
+			n, all = max(n, maxInlineDeadLetters+1), true
 		}
 	}
-	if all && n <= deadMost {
+	if all && n <= maxInlineDeadLetters {
 		return false, nil
 	}
 	o, err := a.proposeOperation(w, r, &command.StartOperation{
@@ -48,6 +48,6 @@ func (a *API) changeMany(w *response, r *http.Request, s *selection, action job.
 	if err != nil {
 		return false, err
 	}
-	w.Header().Set("Location", w.located("/v1/operations/"+o.ID.String()))
-	return true, a.reply(w, http.StatusAccepted, &DeadAnswer{Matched: o.Total, IDs: []job.ID{}, Operation: new(showOperation(o))})
+	w.Header().Set("Location", w.namespacedURL("/v1/operations/"+o.ID.String()))
+	return true, a.writeJSON(w, http.StatusAccepted, &DeadAnswer{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
 }

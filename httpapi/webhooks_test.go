@@ -14,8 +14,8 @@ import (
 
 func TestWebhook(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) {
-		c.Secret = func(name string) ([]byte, error) {
+	b := newTestAPI(t, func(c *Config) {
+		c.WebhookSecret = func(name string) ([]byte, error) {
 			if name != "s" {
 				return nil, errors.New("no such secret")
 			}
@@ -23,21 +23,21 @@ func TestWebhook(t *testing.T) {
 		}
 	})
 	source := "workflow: w\ninput: {ref: {type: string}}\ntriggers: [{webhook: {name: hook, secret: s}, input: {ref: \"${{ body.ref }}\"}}]\nsteps: [{id: a, job: one}]\n"
-	b.send(http.MethodPut, "/v1/workflows/w", source, "Content-Type", "application/yaml").want(http.StatusCreated)
+	b.send(http.MethodPut, "/v1/workflows/w", source, "Content-Type", "application/yaml").wantStatus(http.StatusCreated)
 	const body = `{"ref":"main"}`
-	post := func(headers ...string) *reply {
+	post := func(headers ...string) *testResponse {
 		return b.send(http.MethodPost, "/v1/hooks/hook", body, append([]string{"Content-Type", "application/json"}, headers...)...)
 	}
 	post().problem(http.StatusUnauthorized, "bad_signature")
 	post("X-Hub-Signature-256", "sha256=00").problem(http.StatusUnauthorized, "bad_signature")
-	hub := "sha256=" + hex.EncodeToString(mac([]byte("hush"), []byte(body)))
+	hub := "sha256=" + hex.EncodeToString(hmacSHA256([]byte("hush"), []byte(body)))
 	var first, again HookAnswer
-	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").want(http.StatusAccepted).into(&first)
-	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").want(http.StatusAccepted).into(&again)
+	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&first)
+	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&again)
 	if first.Run == 0 || again.Run != first.Run || !again.Existing {
 		t.Errorf("runs %+v and %+v", first, again)
 	}
-	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "made up").want(http.StatusAccepted).into(&again)
+	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "made up").wantStatus(http.StatusAccepted).decode(&again)
 	if again.Run != first.Run {
 		t.Errorf("a replay with another id has begun run %d", again.Run)
 	}
@@ -45,17 +45,17 @@ func TestWebhook(t *testing.T) {
 		problem(http.StatusConflict, "webhook_taken")
 	sign := func(at time.Time) []string {
 		seconds := strconv.FormatInt(at.Unix(), 10)
-		sum := mac([]byte("hush"), []byte("2."+seconds+"."), []byte(body))
+		sum := hmacSHA256([]byte("hush"), []byte("2."+seconds+"."), []byte(body))
 		return []string{"Webhook-Id", "2", "Webhook-Timestamp", seconds, "Webhook-Signature", "v1," + base64.StdEncoding.EncodeToString(sum)}
 	}
 	post(sign(time.Now().Add(-time.Hour))...).problem(http.StatusUnauthorized, "bad_signature")
 	again = HookAnswer{}
-	post(sign(time.Now())...).want(http.StatusAccepted).into(&again)
+	post(sign(time.Now())...).wantStatus(http.StatusAccepted).decode(&again)
 	if again.Run == first.Run || again.Existing {
 		t.Errorf("another delivery has begun run %+v", again)
 	}
 	var run Run
-	b.get("/v1/runs/" + first.Run.String()).want(http.StatusOK).into(&run)
+	b.get("/v1/runs/" + first.Run.String()).wantStatus(http.StatusOK).decode(&run)
 	if run.Cause != (job.RunCause{Kind: "webhook", Name: "hook", ID: "1"}) || string(run.RunSpec.Input) != body {
 		t.Errorf("run %+v", run)
 	}

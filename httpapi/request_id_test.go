@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// TestRequest_reused sends another request with an id that was used, after each kind
+// TestRequestIDReuseIsRejected sends another request with an id that was used, after each kind
 // of request.
-func TestRequest_reused(t *testing.T) {
+func TestRequestIDReuseIsRejected(t *testing.T) {
 	t.Parallel()
 	const id = "the-id"
 	const dead = `{"filter":{}}`
@@ -37,8 +37,8 @@ func TestRequest_reused(t *testing.T) {
 		{"redrive", "POST", "/v1/dead-letters/redrive", dead},
 		{"purge", "POST", "/v1/dead-letters/purge", dead},
 		{"purge by id", "POST", "/v1/dead-letters/purge", `{"ids":[3]}`},
-		{"set a schedule", "PUT", "/v1/schedules/s", nightly},
-		{"set another schedule", "PUT", "/v1/schedules/other", nightly},
+		{"set a schedule", "PUT", "/v1/schedules/s", nightlySchedule},
+		{"set another schedule", "PUT", "/v1/schedules/other", nightlySchedule},
 		{"patch a schedule", "PATCH", "/v1/schedules/s", `{"overlap":"skip"}`},
 		{"run a schedule", "POST", "/v1/schedules/s/run", ""},
 		{"pause a schedule", "POST", "/v1/schedules/s/pause", ""},
@@ -46,7 +46,7 @@ func TestRequest_reused(t *testing.T) {
 		{"backfill", "POST", "/v1/schedules/s/backfill", `{"from":"2026-01-01T00:00:00Z","to":"2026-01-03T00:00:00Z"}`},
 		{"delete a schedule", "DELETE", "/v1/schedules/s", ""},
 	}
-	b := setup(t)
+	b := newTestAPI(t)
 	n := 0
 	for _, first := range requests {
 		for _, second := range requests {
@@ -55,7 +55,7 @@ func TestRequest_reused(t *testing.T) {
 			}
 			n++
 			request := fmt.Sprint(id, n)
-			b.put("/v1/schedules/s", nightly)
+			b.put("/v1/schedules/s", nightlySchedule)
 			if r := b.send(first.method, first.target, first.body, "Orrery-Request-Id", request); r.header.Get("Orrery-Repeated") != "" || r.status == 422 {
 				t.Fatalf("%s: %d %s", first.name, r.status, r.body)
 			}
@@ -75,28 +75,28 @@ func TestRequest_reused(t *testing.T) {
 	}
 }
 
-func TestRequest_repeated(t *testing.T) {
+func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 	t.Parallel()
 	t.Run("whatever the white space, the order of fields, and how long the answer may wait", func(t *testing.T) {
-		b := setup(t)
-		r := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":"x"}}`, "Orrery-Request-Id", "a").want(201)
+		b := newTestAPI(t)
+		r := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":"x"}}`, "Orrery-Request-Id", "a").wantStatus(201)
 		if r.header.Get("Orrery-Repeated") != "" {
 			t.Error("the first one is called repeated")
 		}
 		for _, body := range []string{`{"payload": {"b":"\u0078", "a":1}, "type":"echo"}`, `{"type":"echo","payload":{"a":1,"b":"x"}}`} {
-			again := b.post("/v1/jobs?wait=1ms", body, "Orrery-Request-Id", "a").want(201)
+			again := b.post("/v1/jobs?wait=1ms", body, "Orrery-Request-Id", "a").wantStatus(201)
 			if again.job().ID != r.job().ID || again.header.Get("Orrery-Repeated") != "true" || again.header.Get("Location") != r.header.Get("Location") {
 				t.Errorf("%v %s", again.header, again.body)
 			}
 		}
 	})
 	t.Run("a batch, as an array and as lines", func(t *testing.T) {
-		b := setup(t)
+		b := newTestAPI(t)
 		var first, again BatchAnswer
 		const batch = `[{"type":"echo"},{"type":"echo","priority":99},{"type":"echo"}]`
-		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").want(200).into(&first)
-		r := b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").want(200)
-		r.into(&again)
+		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200).decode(&first)
+		r := b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "a").wantStatus(200)
+		r.decode(&again)
 		if r.header.Get("Orrery-Repeated") != "true" || again.Items[0].ID != first.Items[0].ID || again.Items[2].ID != first.Items[2].ID || again.Items[1].Status != 400 {
 			t.Errorf("%v %+v, first %+v", r.header, again, first)
 		}
@@ -104,79 +104,79 @@ func TestRequest_repeated(t *testing.T) {
 			t.Errorf("%d answers", n)
 		}
 		lines := "{\"type\":\"echo\"}\n{\"type\":\"echo\"}\n"
-		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", typeNDJSON, "Orrery-Request-Id", "b").want(200).into(&first)
-		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", typeNDJSON, "Orrery-Request-Id", "b").want(200).into(&again)
+		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", mediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&first)
+		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", mediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
 		if first.Items[1].ID != again.Items[1].ID {
 			t.Errorf("%+v, first %+v", again, first)
 		}
-		b.send("POST", "/v1/jobs/batch", lines+lines, "Content-Type", typeNDJSON, "Orrery-Request-Id", "b").problem(422, "request_id_reused")
+		b.send("POST", "/v1/jobs/batch", lines+lines, "Content-Type", mediaNDJSON, "Orrery-Request-Id", "b").problem(422, "request_id_reused")
 	})
 	t.Run("an id that looks like that of a part is another one", func(t *testing.T) {
-		b := setup(t)
-		b.post("/v1/jobs/batch", `[{"type":"echo"},{"type":"echo"}]`, "Orrery-Request-Id", "a").want(200)
-		r := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a/1").want(201)
+		b := newTestAPI(t)
+		b.post("/v1/jobs/batch", `[{"type":"echo"},{"type":"echo"}]`, "Orrery-Request-Id", "a").wantStatus(200)
+		r := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a/1").wantStatus(201)
 		if r.job().ID != 3 || r.header.Get("Orrery-Repeated") != "" {
 			t.Errorf("%v %s", r.header, r.body)
 		}
 	})
 	t.Run("a condition that was met is not asked again", func(t *testing.T) {
-		b := setup(t)
-		b.put("/v1/schedules/s", nightly, "If-None-Match", "*", "Orrery-Request-Id", "a").want(201)
-		r := b.put("/v1/schedules/s", nightly, "If-None-Match", "*", "Orrery-Request-Id", "a").want(201)
+		b := newTestAPI(t)
+		b.put("/v1/schedules/s", nightlySchedule, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
+		r := b.put("/v1/schedules/s", nightlySchedule, "If-None-Match", "*", "Orrery-Request-Id", "a").wantStatus(201)
 		if r.header.Get("Orrery-Repeated") != "true" {
 			t.Errorf("%v", r.header)
 		}
 		match := r.header.Get("ETag")
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").want(200)
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").want(200)
+		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
+		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
 		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match).problem(412, "precondition_failed")
 	})
 	t.Run("what changed nothing is bound, too", func(t *testing.T) {
-		b := setup(t)
-		rev := b.put("/v1/schedules/s", nightly).want(201).header.Get("ETag")
-		if r := b.put("/v1/schedules/s", nightly, "Orrery-Request-Id", "a").want(200); r.header.Get("ETag") != rev {
+		b := newTestAPI(t)
+		rev := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
+		if r := b.put("/v1/schedules/s", nightlySchedule, "Orrery-Request-Id", "a").wantStatus(200); r.header.Get("ETag") != rev {
 			t.Errorf("it changed from %s to %s", rev, r.header.Get("ETag"))
 		}
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`).want(200)
-		if r := b.put("/v1/schedules/s", nightly, "Orrery-Request-Id", "a").want(200); r.schedule().Overlap != job.OverlapSkip {
+		b.patch("/v1/schedules/s", `{"overlap":"skip"}`).wantStatus(200)
+		if r := b.put("/v1/schedules/s", nightlySchedule, "Orrery-Request-Id", "a").wantStatus(200); r.schedule().Overlap != job.OverlapSkip {
 			t.Errorf("a late repetition undid somebody's change: %s", r.body)
 		}
 	})
 }
 
-// TestRequest_late repeats requests that would be refused by now.
-func TestRequest_late(t *testing.T) {
+// TestRepeatedRequestAfterDeadline repeats requests that would be refused by now.
+func TestRepeatedRequestAfterDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t)
+		b := newTestAPI(t)
 		soon := time.Now().Add(time.Minute).UTC().Format(time.RFC3339)
 		body := `{"type":"echo","start_by":"` + soon + `"}`
 		delayed := `{"type":"echo","delay":"30s","start_by":"` + soon + `","idempotency_key":"k"}`
 		batch := `[{"type":"echo"},` + body + `]`
-		first := b.post("/v1/jobs", body, "Orrery-Request-Id", "a").want(201).job()
-		keyed := b.post("/v1/jobs", delayed).want(201).job()
+		first := b.post("/v1/jobs", body, "Orrery-Request-Id", "a").wantStatus(201).job()
+		keyed := b.post("/v1/jobs", delayed).wantStatus(201).job()
 		var each, all, again BatchAnswer
-		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").want(200).into(&each)
-		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").want(200).into(&all)
-		b.put("/v1/schedules/s", nightly).want(201)
-		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").want(200)
+		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&each)
+		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&all)
+		b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
+		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
 
 		time.Sleep(2 * time.Minute)
-		if j := b.post("/v1/jobs", body, "Orrery-Request-Id", "a").want(201).job(); j.ID != first.ID {
+		if j := b.post("/v1/jobs", body, "Orrery-Request-Id", "a").wantStatus(201).job(); j.ID != first.ID {
 			t.Errorf("job %d, first %d", j.ID, first.ID)
 		}
-		if j := b.post("/v1/jobs", delayed).want(200).job(); j.ID != keyed.ID {
+		if j := b.post("/v1/jobs", delayed).wantStatus(200).job(); j.ID != keyed.ID {
 			t.Errorf("job %d, first %d", j.ID, keyed.ID)
 		}
-		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").want(200).into(&again)
+		b.post("/v1/jobs/batch", batch, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
 		if !slices.Equal(again.Items, each.Items) {
 			t.Errorf("%+v, first %+v", again, each)
 		}
-		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").want(200).into(&again)
+		b.post("/v1/jobs/batch?atomic=true", batch, "Orrery-Request-Id", "c").wantStatus(200).decode(&again)
 		if !slices.Equal(again.Items, all.Items) {
 			t.Errorf("%+v, first %+v", again, all)
 		}
-		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").want(200)
+		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
 
 		// What was not asked for before is too late, and says so.
 		b.post("/v1/jobs", body, "Orrery-Request-Id", "e").problem(400, "invalid_value")
@@ -186,45 +186,45 @@ func TestRequest_late(t *testing.T) {
 	})
 }
 
-func TestRequest_gone(t *testing.T) {
+func TestRepeatedRequestAfterJobDeletion(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	j := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").want(201).job()
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", j.ID), "").want(200)
+	b := newTestAPI(t)
+	j := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").wantStatus(201).job()
+	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", j.ID), "").wantStatus(200)
 	b.propose(&command.Delete{Jobs: []job.ID{j.ID}})
 	if p := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").problem(404, "job_not_found"); !strings.Contains(p.Detail, "as job 1, which was deleted") {
 		t.Errorf("%+v", p)
 	}
 }
 
-// TestRequest_deadLetters breaks a redrive off, and repeats it.
-func TestRequest_deadLetters(t *testing.T) {
+// TestRepeatedDeadLetterRequest breaks a redrive off, and repeats it.
+func TestRepeatedDeadLetterRequest(t *testing.T) {
 	t.Parallel()
 	for _, by := range []string{"filter", "ids"} {
 		t.Run(by, func(t *testing.T) {
-			b := setup(t)
+			b := newTestAPI(t)
 			var ids []string
-			for range 2*deadChunk + 10 {
-				ids = append(ids, fmt.Sprint(b.die()))
+			for range 2*deadLettersPerCommand + 10 {
+				ids = append(ids, fmt.Sprint(b.deadLetter()))
 			}
 			body := `{"filter":{}}`
 			if by == "ids" {
 				body = `{"ids":[` + strings.Join(ids, ",") + `]}`
 			}
-			send := func() *reply {
+			send := func() *testResponse {
 				return b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "r")
 			}
 			b.node.failAfter(1, job.ErrOutcomeUnknown)
 			send().problem(504, "outcome_unknown")
 			b.node.fail(nil)
 			var first, again DeadAnswer
-			send().want(200).into(&first)
-			if first.Matched != 2*deadChunk+10 || first.Changed != first.Matched || len(first.IDs) != shownIDs {
+			send().wantStatus(200).decode(&first)
+			if first.Matched != 2*deadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != maxReportedIDs {
 				t.Errorf("matched %d, changed %d", first.Matched, first.Changed)
 			}
-			b.die()
-			r := send().want(200)
-			r.into(&again)
+			b.deadLetter()
+			r := send().wantStatus(200)
+			r.decode(&again)
 			if again.Matched != first.Matched || again.Changed != first.Changed || !slices.Equal(again.IDs, first.IDs) || r.header.Get("Orrery-Repeated") != "true" {
 				t.Errorf("again: matched %d, changed %d", again.Matched, again.Changed)
 			}
@@ -235,20 +235,20 @@ func TestRequest_deadLetters(t *testing.T) {
 	}
 }
 
-// TestRequest_everywhere looks for routes that change something and don't say that they
+// TestEveryWriteAcceptsRequestID looks for routes that change something and don't say that they
 // can be repeated.
-func TestRequest_everywhere(t *testing.T) {
+func TestEveryWriteAcceptsRequestID(t *testing.T) {
 	t.Parallel()
 	// What isn't recorded by commands: nothing is changed, or it is asked for what shall
 	// be true, and may be asked twice.
 	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "callMany", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "makeBackup", "restoreBackup"}
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, rt := range b.routes {
-		if rt.method == http.MethodGet || slices.Contains(without, rt.id) {
+		if rt.method == http.MethodGet || slices.Contains(without, rt.operationID) {
 			continue
 		}
-		if !slices.ContainsFunc(rt.params, func(p param) bool { return p.name == requestHeader }) {
-			t.Errorf("%s %s doesn't know %s", rt.method, rt.path, requestHeader)
+		if !slices.ContainsFunc(rt.params, func(p param) bool { return p.name == requestIDHeader }) {
+			t.Errorf("%s %s doesn't know %s", rt.method, rt.path, requestIDHeader)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 // The bounds of one request with many runs.
 const (
-	maxRuns     = 1000
-	maxManyRuns = 4 << 20 // bytes
+	maxRunsPerRequest = 1000
+	maxRunBatchBody   = 4 << 20 // bytes
 )
 
 // RunsAnswer says what became of each run of a request with many.
@@ -27,28 +27,28 @@ type RunAnswer struct {
 	Problem  *Problem `json:"problem,omitempty" doc:"Why there is none."`
 }
 
-func (a *API) runManyRoute() route {
+func (a *API) runBatchRoute() route {
 	return route{
-		method: http.MethodPost, path: "/v1/workflows/{name}/runs/batch", id: "startRuns", tag: "runs", permission: access.Submit,
+		method: http.MethodPost, path: "/v1/workflows/{name}/runs/batch", operationID: "startRuns", tag: "runs", permission: access.Submit,
 		summary: "Begin many runs of a workflow",
 		doc:     "Up to 1000, each on its own: one that is refused leaves the others alone. The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied, or if validating them exceeds the work limit of a request.",
-		params:  []param{requestParam()}, body: typeOf[[]RunBody](),
-		answers:  []answer{{status: http.StatusOK, doc: "What became of each run.", body: typeOf[RunsAnswer]()}},
-		refusals: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-		curl:     `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
-		handle:   a.startRuns,
+		params:  []param{requestIDParam()}, body: typeOf[[]RunBody](),
+		responses:     []responseSpec{{status: http.StatusOK, doc: "What became of each run.", body: typeOf[RunsAnswer]()}},
+		errorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
+		curl:          `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
+		handle:        a.startRuns,
 	}
 }
 
 func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
-	name, err := a.workflowToRun(w, r)
+	name, err := a.pathWorkflowName(w, r)
 	if err != nil {
 		return err
 	}
-	if _, err := contentType(r, typeJSON); err != nil {
+	if _, err := checkContentType(r, mediaJSON); err != nil {
 		return err
 	}
-	b, err := a.read(w, r, maxManyRuns)
+	b, err := a.readBody(w, r, maxRunBatchBody)
 	if err != nil {
 		return err
 	}
@@ -56,16 +56,16 @@ func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
 	if f := checkJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	request, err := w.request(r)
+	request, err := w.dedupRequest(r)
 	if err != nil {
 		return err
 	}
 	var d decoder
 	answer := RunsAnswer{Runs: []RunAnswer{}}
 	var items []command.Item
-	expanded := a.newExpansion(r.Context(), w, "runs", maxManyRuns)
+	expanded := a.newExpansionBudget(r.Context(), w, "runs", maxRunBatchBody)
 	var stopped error
-	d.list(path{}, b.Bytes(), "runs", maxRuns, func(p path, raw []byte) {
+	d.array(fieldPath{}, b.Bytes(), "runs", maxRunsPerRequest, func(p fieldPath, raw []byte) {
 		if stopped = cmp.Or(stopped, r.Context().Err()); stopped != nil {
 			return
 		}
@@ -76,10 +76,10 @@ func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
 			return
 		}
 		if err != nil {
-			answer.Runs[place].Problem = a.problem(r.Context(), err)
+			answer.Runs[place].Problem = a.toProblem(r.Context(), err)
 			return
 		}
-		items = append(items, command.Item{Request: request, Part: part(false, place), Command: c})
+		items = append(items, command.Item{Request: request, Part: requestPart(false, place), Command: c})
 	})
 	if err := cmp.Or(stopped, d.err()); err != nil {
 		return err
@@ -91,12 +91,12 @@ func (a *API) startRuns(w *response, r *http.Request, _ *query) error {
 	for i := range results {
 		x := &answer.Runs[items[i].Part]
 		if e := results[i].Err; e != nil {
-			x.Problem = a.problem(r.Context(), e)
+			x.Problem = a.toProblem(r.Context(), e)
 			continue
 		}
 		x.ID, x.Existing = results[i].Job, results[i].Existing
 	}
 	applied, _ := a.machine.Applied()
-	w.coversAtLeast(applied)
-	return a.reply(w, http.StatusOK, &answer)
+	w.raiseIndex(applied)
+	return a.writeJSON(w, http.StatusOK, &answer)
 }

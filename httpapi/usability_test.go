@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-// TestProblem_says_the_first_fault: whoever reads only the detail knows what to change.
-func TestProblem_says_the_first_fault(t *testing.T) {
+// TestProblemDetailIsFirstFieldError: whoever reads only the detail knows what to change.
+func TestProblemDetailIsFirstFieldError(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for _, tc := range []struct{ name, method, target, body, want string }{
 		{"a parameter", "GET", "/v1/jobs?stat=failed", "", `stat is not a parameter here; did you mean "state"?`},
 		{"a field", "POST", "/v1/jobs", `{"typ":"echo"}`, `typ is not a field here; did you mean "type"?`},
@@ -25,7 +25,7 @@ func TestProblem_says_the_first_fault(t *testing.T) {
 		{"an atomic batch", "POST", "/v1/jobs/batch?atomic=true", `[{"type":"x"},{"typ":"x"}]`, "1/typ is not a field here"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := problemIn(t, b.send(tc.method, tc.target, tc.body))
+			p := decodeProblem(t, b.send(tc.method, tc.target, tc.body))
 			if p.Status < 400 || !strings.HasPrefix(p.Detail, tc.want) {
 				t.Errorf("%d %q, want %q", p.Status, p.Detail, tc.want)
 			}
@@ -33,7 +33,7 @@ func TestProblem_says_the_first_fault(t *testing.T) {
 	}
 }
 
-func problemIn(t *testing.T, r *reply) *Problem {
+func decodeProblem(t *testing.T, r *testResponse) *Problem {
 	t.Helper()
 	p := new(Problem)
 	if err := json.Unmarshal(r.body, p); err != nil {
@@ -42,50 +42,50 @@ func problemIn(t *testing.T, r *reply) *Problem {
 	return p
 }
 
-// TestGet_unchanged: whoever has an answer already is told so in a few bytes.
-func TestGet_unchanged(t *testing.T) {
+// TestGetNotModified: whoever has an answer already is told so in a few bytes.
+func TestGetNotModified(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	id := b.die()
-	b.put("/v1/schedules/s", nightly).want(201)
+	b := newTestAPI(t)
+	id := b.deadLetter()
+	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
 	for _, target := range []string{fmt.Sprintf("/v1/jobs/%d", id), "/v1/schedules/s", "/v1/settings", "/openapi.json", "/docs"} {
-		tag := b.get(target).want(200).header.Get("ETag")
+		tag := b.get(target).wantStatus(200).header.Get("ETag")
 		if tag == "" {
 			t.Errorf("%s has no ETag", target)
 		}
 		for _, method := range []string{"GET", "HEAD"} {
-			r := b.send(method, target, "", "If-None-Match", `"other", W/`+tag).want(304)
+			r := b.send(method, target, "", "If-None-Match", `"other", W/`+tag).wantStatus(304)
 			if len(r.body) > 0 || r.header.Get("ETag") != tag || r.header.Get("Content-Type") != "" {
 				t.Errorf("%s %s: %q, %v", method, target, r.body, r.header)
 			}
 		}
-		b.get(target, "If-None-Match", `"other"`).want(200)
+		b.get(target, "If-None-Match", `"other"`).wantStatus(200)
 	}
 	// What a schedule shows changes without its definition.
 	before := b.get("/v1/schedules/s").header.Get("ETag")
-	b.post("/v1/schedules/s/run", "").want(201)
-	after := b.get("/v1/schedules/s", "If-None-Match", before).want(200).header.Get("ETag")
-	b.post("/v1/schedules/s/pause", "", "If-Match", before).want(200)
-	b.post("/v1/schedules/s/resume", "", "If-Match", after).want(412)
-	b.post("/v1/jobs", `{"type":"x"}`, "If-None-Match", "*").want(201)
+	b.post("/v1/schedules/s/run", "").wantStatus(201)
+	after := b.get("/v1/schedules/s", "If-None-Match", before).wantStatus(200).header.Get("ETag")
+	b.post("/v1/schedules/s/pause", "", "If-Match", before).wantStatus(200)
+	b.post("/v1/schedules/s/resume", "", "If-Match", after).wantStatus(412)
+	b.post("/v1/jobs", `{"type":"x"}`, "If-None-Match", "*").wantStatus(201)
 	// A condition that nobody looks at must not seem to hold.
 	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "If-None-Match", `"1"`).problem(400, "invalid_header")
 }
 
-func TestHome_leads_to_the_documentation(t *testing.T) {
+func TestRootRedirectsToDocs(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	if r := b.get("/").want(302); r.header.Get("Location") != "/docs" {
+	b := newTestAPI(t)
+	if r := b.get("/").wantStatus(302); r.header.Get("Location") != "/docs" {
 		t.Errorf("Location %q", r.header.Get("Location"))
 	}
-	if r := b.send("POST", "/", "").want(405); r.header.Get("Allow") != "GET, HEAD" {
+	if r := b.send("POST", "/", "").wantStatus(405); r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("Allow %q", r.header.Get("Allow"))
 	}
 }
 
-func TestUnrouted_names_the_nearest(t *testing.T) {
+func TestUnknownRouteSuggestsNearest(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for path, want := range map[string]string{
 		"/v1/jobs/42/log":          "/v1/jobs/42/logs",
 		"/v1/jobs/42/":             "/v1/jobs/42",
@@ -96,19 +96,19 @@ func TestUnrouted_names_the_nearest(t *testing.T) {
 		"/v1/deadletters":          "/v1/dead-letters",
 		"/v1/queues/mail/pauze":    "/v1/queues/mail/pause",
 	} {
-		p := problemIn(t, b.get(path).want(404))
+		p := decodeProblem(t, b.get(path).wantStatus(404))
 		if !strings.HasPrefix(p.Hint, "did you mean "+want+"?") {
 			t.Errorf("%s: %q, want %s", path, p.Hint, want)
 		}
 	}
 }
 
-// TestHead_works on everything that can be read at once.
-func TestHead_works(t *testing.T) {
+// TestHeadRequests on everything that can be read at once.
+func TestHeadRequests(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	id := b.die()
-	b.put("/v1/schedules/s", nightly).want(201)
+	b := newTestAPI(t)
+	id := b.deadLetter()
+	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
 	for i := range b.routes {
 		rt := &b.routes[i]
 		if rt.method != "GET" || rt.path == "/v1/agents/connect" || rt.path == "/v1/agents/{id}/messages" || strings.HasPrefix(rt.path, "/v1/cluster") {
@@ -130,35 +130,35 @@ func TestHead_works(t *testing.T) {
 	}
 }
 
-func TestLabels_as_made_clients_send_them(t *testing.T) {
+func TestDeepObjectQueryParameters(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"prod"}}`).want(201)
-	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"test"}}`).want(201)
+	b := newTestAPI(t)
+	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"prod"}}`).wantStatus(201)
+	b.post("/v1/jobs", `{"type":"x","metadata":{"env":"test"}}`).wantStatus(201)
 	for _, q := range []string{"meta.env=prod", "meta[env]=prod", "meta%5Benv%5D=prod"} {
 		var list JobList
-		b.get("/v1/jobs?consistency=linearizable&" + q).want(200).into(&list)
+		b.get("/v1/jobs?consistency=linearizable&" + q).wantStatus(200).decode(&list)
 		if len(list.Jobs) != 1 {
 			t.Errorf("%s: %d jobs", q, len(list.Jobs))
 		}
 	}
-	b.get("/v1/jobs?meta[env]=prod&meta.env=test").want(400)
-	b.get("/v1/jobs?meta[]=prod").want(400)
-	b.get("/v1/jobs?state[a]=failed").want(400)
+	b.get("/v1/jobs?meta[env]=prod&meta.env=test").wantStatus(400)
+	b.get("/v1/jobs?meta[]=prod").wantStatus(400)
+	b.get("/v1/jobs?state[a]=failed").wantStatus(400)
 }
 
-// schemaWords are what JSON Schema and OpenAPI know and this document uses.
-var schemaWords = []string{
+// schemaKeywords are what JSON Schema and OpenAPI know and this document uses.
+var schemaKeywords = []string{
 	"$ref", "type", "format", "description", "properties", "required", "additionalProperties", "items", "enum", "oneOf", "default", "example", "examples",
 	"minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems", "pattern", "contentEncoding", "readOnly",
 }
 
-// TestOpenAPI_for_generators holds the document against what linters and generators of
+// TestOpenAPISuitsCodeGenerators holds the document against what linters and generators of
 // clients want.
-func TestOpenAPI_for_generators(t *testing.T) {
+func TestOpenAPISuitsCodeGenerators(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	doc, raw := document(t, b)
+	b := newTestAPI(t)
+	doc, raw := loadOpenAPI(t, b)
 	var all map[string]any
 	if err := json.Unmarshal(raw, &all); err != nil {
 		t.Fatal(err)
@@ -170,7 +170,7 @@ func TestOpenAPI_for_generators(t *testing.T) {
 	check = func(at string, schema any) {
 		object, _ := schema.(map[string]any)
 		for word, v := range object {
-			if !slices.Contains(schemaWords, word) {
+			if !slices.Contains(schemaKeywords, word) {
 				t.Errorf("%s has %q", at, word)
 			}
 			switch word {
@@ -195,7 +195,7 @@ func TestOpenAPI_for_generators(t *testing.T) {
 	}
 	for path, item := range doc.Paths {
 		for method, op := range item {
-			checkRefusals(t, method+" "+path, path, &op)
+			checkErrorResponses(t, method+" "+path, path, &op)
 			for _, p := range op.Parameters {
 				check(method+" "+path+" "+p.Name, p.Schema)
 				if p.Schema["type"] == "object" && p.Style != "deepObject" {
@@ -206,8 +206,8 @@ func TestOpenAPI_for_generators(t *testing.T) {
 	}
 }
 
-// checkRefusals wants the statuses documented that an operation may answer with.
-func checkRefusals(t *testing.T, at, path string, op *openAPIOperation) {
+// checkErrorResponses wants the statuses documented that an operation may answer with.
+func checkErrorResponses(t *testing.T, at, path string, op *openAPIOperation) {
 	t.Helper()
 	want := []string{"400", "403", "default"}
 	if !regexp.MustCompile(`^/(healthz|readyz|openapi.json|docs)$`).MatchString(path) {
@@ -223,11 +223,11 @@ func checkRefusals(t *testing.T, at, path string, op *openAPIOperation) {
 	}
 }
 
-// TestDocs_have_the_payloads_of_built_in_handlers, every field of them.
-func TestDocs_have_the_payloads_of_built_in_handlers(t *testing.T) {
+// TestDocsHavePayloadsOfBuiltInHandlers, every field of them.
+func TestDocsHavePayloadsOfBuiltInHandlers(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	_, raw := document(t, b)
+	b := newTestAPI(t)
+	_, raw := loadOpenAPI(t, b)
 	text, err := os.ReadFile("../docs/handlers.md")
 	if err != nil {
 		t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 )
 
-// Foreseen says what would become of a submission.
-type Foreseen struct {
+// SubmissionDryRun says what would become of a submission.
+type SubmissionDryRun struct {
 	Outcome string   `json:"outcome" doc:"It would begin at once; wait; be answered with a job that is there, and make none; fail at once, because a job that it depends on has failed; or be refused." enum:"starts,waits,joins,fails,refused"`
 	Stuck   bool     `json:"stuck" doc:"Nothing would happen to the job until somebody acts, or an agent comes."`
 	Reasons []string `json:"reasons" doc:"Why that is so, a sentence each."`
@@ -24,25 +24,25 @@ type Foreseen struct {
 	Submission *job.Spec `json:"submission,omitempty" doc:"What would be recorded but for the payload, with what the job's type adds to it."`
 }
 
-func (a *API) foreseeRoutes() []route {
+func (a *API) dryRunRoutes() []route {
 	return []route{{
-		method: http.MethodPost, path: "/v1/explain", id: "explainSubmission", tag: "jobs", permission: access.View,
+		method: http.MethodPost, path: "/v1/explain", operationID: "explainSubmission", tag: "jobs", permission: access.View,
 		summary: "Say what would become of a submission",
 		doc: "The body is that of POST /v1/jobs, and nothing is recorded. Any node answers, by what the leader knows at the moment. " +
 			"A submission that would be refused is a success here: problem has all its faults.",
 		params: append([]param{
 			{name: "Idempotency-Key", in: "header", kind: "string", doc: "The same as the field idempotency_key."},
-		}, readParams()...),
-		body:     typeOf[Submission](),
-		answers:  []answer{{status: http.StatusOK, doc: "In sentences.", body: typeOf[Foreseen]()}},
-		refusals: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-		curl:     `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
-		handle:   a.explainSubmission,
+		}, consistencyParams()...),
+		body:          typeOf[Submission](),
+		responses:     []responseSpec{{status: http.StatusOK, doc: "In sentences.", body: typeOf[SubmissionDryRun]()}},
+		errorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		curl:          `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
+		handle:        a.explainSubmission,
 	}}
 }
 
 func (a *API) explainSubmission(w *response, r *http.Request, q *query) error {
-	if err := a.fresh(r.Context(), w, q, false); err != nil {
+	if err := a.ensureFresh(r.Context(), w, q, false); err != nil {
 		return err
 	}
 	b, err := a.readSubmissionBody(w, r)
@@ -51,29 +51,29 @@ func (a *API) explainSubmission(w *response, r *http.Request, q *query) error {
 	}
 	defer a.buffers.put(b)
 	now := job.TimeOf(time.Now())
-	x, err := a.foresee(r, w, b.Bytes(), now)
+	x, err := a.dryRunSubmission(r, w, b.Bytes(), now)
 	if err != nil {
-		p, ok := problemOf(err)
+		p, ok := publicProblem(err)
 		if !ok || p.Status >= http.StatusInternalServerError {
 			return err
 		}
-		x = &Foreseen{Outcome: "refused", Reasons: []string{p.Detail}, Next: []string{}, Job: p.Job, Problem: p}
+		x = &SubmissionDryRun{Outcome: "refused", Reasons: []string{p.Detail}, Next: []string{}, Job: p.Job, Problem: p}
 		if p.Hint != "" {
 			x.Next = append(x.Next, p.Hint)
 		}
 	}
-	return a.reply(w, http.StatusOK, x)
+	return a.writeJSON(w, http.StatusOK, x)
 }
 
-// foresee says what would become of a submission. The error is what it would be refused with.
-func (a *API) foresee(r *http.Request, w *response, body []byte, now job.Time) (*Foreseen, error) {
-	s, err := submissionOf(r, body)
+// dryRunSubmission says what would become of a submission. The error is what it would be refused with.
+func (a *API) dryRunSubmission(r *http.Request, w *response, body []byte, now job.Time) (*SubmissionDryRun, error) {
+	s, err := parseSubmission(r, body)
 	if err != nil {
 		return nil, err
 	}
-	c, err := a.commandAlone(r.Context(), w, s, now)
+	c, err := a.admitSingle(r.Context(), w, s, now)
 	if err == nil {
-		err = a.tooNew(r.Context(), c)
+		err = a.checkSupported(r.Context(), c)
 	}
 	if err == nil {
 		err = a.checkRelatedJobs(command.Item{Namespace: w.namespace, Command: c})
@@ -85,21 +85,21 @@ func (a *API) foresee(r *http.Request, w *response, body []byte, now job.Time) (
 	if err != nil {
 		return nil, err
 	}
-	x := &Foreseen{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Found}
+	x := &SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Found}
 	if p.Job != nil {
-		a.foreseeJob(r.Context(), x, p.Job, now)
+		a.dryRunNewJob(r.Context(), x, p.Job, now)
 		return x, nil
 	}
 	if p.Joined != 0 {
 		x.Joined = p.Joined.String()
 	}
-	x.Reasons = append(x.Reasons, joinText(p.Found, p.Joined))
+	x.Reasons = append(x.Reasons, describeJoin(p.Found, p.Joined))
 	x.Next = append(x.Next, "GET /v1/jobs/"+p.Found.String()+"/explain says where that one stands")
 	return x, nil
 }
 
-// joinText says how a submission becomes a part of a job.
-func joinText(id job.ID, how job.DedupOutcome) string {
+// describeJoin says how a submission becomes a part of a job.
+func describeJoin(id job.ID, how job.DedupOutcome) string {
 	it := "job " + id.String()
 	switch how {
 	case job.DedupReturned:
@@ -114,9 +114,9 @@ func joinText(id job.ID, how job.DedupOutcome) string {
 	return "the idempotency key was used before, with the same body: " + it + " would be the answer"
 }
 
-// foreseeJob is about a submission that would make a job of its own. It is explained as that
+// dryRunNewJob is about a submission that would make a job of its own. It is explained as that
 // job would be.
-func (a *API) foreseeJob(ctx context.Context, x *Foreseen, j *job.Job, now job.Time) {
+func (a *API) dryRunNewJob(ctx context.Context, x *SubmissionDryRun, j *job.Job, now job.Time) {
 	spec := *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
 	x.Submission = &spec
@@ -137,10 +137,10 @@ func (a *API) foreseeJob(ctx context.Context, x *Foreseen, j *job.Job, now job.T
 			}
 		}
 	} else {
-		a.explain(ctx, why, j, now)
+		a.explainJobState(ctx, why, j, now)
 		for _, r := range outlook.Reasons {
 			if r.Lasts() {
-				why.because("as things are, it would not begin then either: %s", r.Text)
+				why.addReason("as things are, it would not begin then either: %s", r.Text)
 			}
 		}
 	}

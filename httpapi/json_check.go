@@ -11,12 +11,12 @@ import (
 
 // checkJSON says what is wrong with a text, which the answer calls what; nil means
 // that it is one JSON value in valid UTF-8.
-func checkJSON(what string, b []byte) *fault {
+func checkJSON(what string, b []byte) *httpError {
 	if job.JSON(b).Valid() {
 		return nil
 	}
 	if len(jsonscan.Trim(b)) == 0 {
-		return invalid("invalid_json", "%s is empty; it must be JSON", what)
+		return errInvalid("invalid_json", "%s is empty; it must be JSON", what)
 	}
 	if !utf8.Valid(b) {
 		at := 0
@@ -27,19 +27,19 @@ func checkJSON(what string, b []byte) *fault {
 			}
 			at += n
 		}
-		return invalid("invalid_utf8", "%s is not valid UTF-8 at byte %d", what, at)
+		return errInvalid("invalid_utf8", "%s is not valid UTF-8 at byte %d", what, at)
 	}
 	var ignored json.RawMessage
 	err := json.Unmarshal(b, &ignored)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		line, column := position(b, int(syntax.Offset))
-		return invalid("invalid_json", "%s is not valid JSON at line %d, column %d: %s", what, line, column, syntax.Error())
+		line, column := lineAndColumn(b, int(syntax.Offset))
+		return errInvalid("invalid_json", "%s is not valid JSON at line %d, column %d: %s", what, line, column, syntax.Error())
 	}
-	return invalid("invalid_json", "%s is not valid JSON: %v", what, err)
+	return errInvalid("invalid_json", "%s is not valid JSON: %v", what, err)
 }
 
-// position turns an offset into line and column, counted from 1.
-func position(b []byte, offset int) (line, column int) {
+// lineAndColumn turns an offset into line and column, counted from 1.
+func lineAndColumn(b []byte, offset int) (line, column int) {
 	line, column = 1, 1
 	for _, c := range b[:max(0, min(offset-1, len(b)))] {
 		column++
@@ -50,8 +50,8 @@ func position(b []byte, offset int) (line, column int) {
 	return line, column
 }
 
-// kindOf says what sort of value b is, for people.
-func kindOf(b []byte) string {
+// jsonTypeName says what sort of value b is, for people.
+func jsonTypeName(b []byte) string {
 	if len(b) == 0 {
 		return "nothing"
 	}

@@ -13,21 +13,21 @@ import (
 	"time"
 )
 
-// TestCallLines makes many calls in one request.
-func TestCallLines(t *testing.T) {
+// TestMultiplexedCalls makes many calls in one request.
+func TestMultiplexedCalls(t *testing.T) {
 	t.Parallel()
-	b := callBundle(t)
+	b := newCallTestAPI(t)
 	var lines strings.Builder
-	for i := range 2 * callsAtOnce {
+	for i := range 2 * maxConcurrentCalls {
 		fmt.Fprintf(&lines, `{"id":%d,"agent":"a%d","type":"echo","payload":[%d]}`+"\n\n", i+1, (i+1)%3+1, i+1)
 	}
 	for i, line := range []string{
 		`{"id":%d,"agent":"a1","type":"fail"}`, `{"id":%d,"agent":"nobody","type":"echo"}`, `{"id":%d,"agent":"a1","typ":"echo"}`,
-		`{"id":%d,"agent":"a2","type":"silent","timeout":"1ms"}`, `{"id":%d,"agent":"a1","type":"echo","payload":"` + strings.Repeat("x", maxCallLine*7/8) + `"}`,
+		`{"id":%d,"agent":"a2","type":"silent","timeout":"1ms"}`, `{"id":%d,"agent":"a1","type":"echo","payload":"` + strings.Repeat("x", maxCallLineBytes*7/8) + `"}`,
 	} {
 		fmt.Fprintf(&lines, line+"\n", 1000+i)
 	}
-	r := b.send("POST", "/v1/calls", lines.String(), "Content-Type", typeNDJSON).want(200)
+	r := b.send("POST", "/v1/calls", lines.String(), "Content-Type", mediaNDJSON).wantStatus(200)
 	kinds := map[uint64]string{}
 	for line := range strings.Lines(string(r.body)) {
 		var a CallReply
@@ -38,7 +38,7 @@ func TestCallLines(t *testing.T) {
 		switch {
 		case a.Error != nil:
 			kind = a.Error.Kind
-		case a.ID >= 1000 && len(a.Result) > maxCallLine/2, string(a.Result) == fmt.Sprintf("[%d]", a.ID) && a.Agent == fmt.Sprintf("a%d", a.ID%3+1):
+		case a.ID >= 1000 && len(a.Result) > maxCallLineBytes/2, string(a.Result) == fmt.Sprintf("[%d]", a.ID) && a.Agent == fmt.Sprintf("a%d", a.ID%3+1):
 			kind = "answered"
 		}
 		if kinds[a.ID] != "" {
@@ -59,19 +59,19 @@ func TestCallLines(t *testing.T) {
 			t.Errorf("call %d: %s", id, kind)
 		}
 	}
-	if len(kinds) != 2*callsAtOnce {
+	if len(kinds) != 2*maxConcurrentCalls {
 		t.Errorf("%d calls have an answer", len(kinds))
 	}
-	if r := b.send("POST", "/v1/calls", "{", "Content-Type", typeNDJSON).want(200); !strings.Contains(string(r.body), `{"id":0,"agent":"","outcome":"failed","error":{"kind":"invalid_json"`) {
+	if r := b.send("POST", "/v1/calls", "{", "Content-Type", mediaNDJSON).wantStatus(200); !strings.Contains(string(r.body), `{"id":0,"agent":"","outcome":"failed","error":{"kind":"invalid_json"`) {
 		t.Errorf("after no JSON: %s", r.body)
 	}
 	b.send("POST", "/v1/calls", `{}`).problem(http.StatusUnsupportedMediaType, "unsupported_media_type")
 }
 
-// TestCallLines_over_one_connection asks again after each answer, and hangs up.
-func TestCallLines_over_one_connection(t *testing.T) {
+// TestMultiplexedCallsShareConnection asks again after each answer, and hangs up.
+func TestMultiplexedCallsShareConnection(t *testing.T) {
 	t.Parallel()
-	b := callBundle(t)
+	b := newCallTestAPI(t)
 	url := b.serve()
 	in, out := io.Pipe()
 	defer out.Close()
@@ -79,7 +79,7 @@ func TestCallLines_over_one_connection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Header.Set("Content-Type", typeNDJSON)
+	req.Header.Set("Content-Type", mediaNDJSON)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
@@ -99,18 +99,18 @@ func TestCallLines_over_one_connection(t *testing.T) {
 	if answers.Scan() {
 		t.Errorf("another answer: %s", answers.Text())
 	}
-	b.waitClosed()
+	b.waitForClosedStreams()
 }
 
-func TestCallLinesOutlastTheReadTimeout(t *testing.T) {
+func TestMultiplexedCallsOutlastReadTimeout(t *testing.T) {
 	t.Parallel()
-	srv := httptest.NewUnstartedServer(callBundle(t).API)
+	srv := httptest.NewUnstartedServer(newCallTestAPI(t).API)
 	srv.Config.ReadHeaderTimeout, srv.Config.ReadTimeout = time.Minute, 200*time.Millisecond
 	srv.Start()
 	defer srv.Close()
 	in, out := io.Pipe()
 	defer out.Close()
-	resp, err := srv.Client().Post(srv.URL+"/v1/calls", typeNDJSON, in)
+	resp, err := srv.Client().Post(srv.URL+"/v1/calls", mediaNDJSON, in)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func TestGuard_host(t *testing.T) {
+func TestAuthChecksHost(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Hosts = []string{"orrery.test"} })
+	b := newTestAPI(t, func(c *Config) { c.AllowedHosts = []string{"orrery.test"} })
 	for _, host := range []string{
 		"127.0.0.1", "127.0.0.1:7700", "127.9.9.9:80", "localhost", "LOCALHOST:7700", "dev.localhost:1", "localhost.", "[::1]:7700", "[::1]",
 		"[::ffff:127.0.0.1]:7700", "orrery.test", "Orrery.Test:7700",
@@ -38,27 +38,27 @@ func TestGuard_host(t *testing.T) {
 		}
 	}
 	// With a token, whoever knows it may come from anywhere.
-	b = setup(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
-	b.get("/v1/queues", "Host", "cluster.example", "Authorization", "Bearer secret").want(200)
+	b = newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	b.get("/v1/queues", "Host", "cluster.example", "Authorization", "Bearer secret").wantStatus(200)
 }
 
-// TestActor finds in every command which token its request came with.
-func TestActor(t *testing.T) {
+// TestCommandsRecordTokenName finds in every command which token its request came with.
+func TestCommandsRecordTokenName(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	with := []string{"Authorization", "Bearer secret"}
 	clear(b.node.actors) // of what prepared the machine
-	b.post("/v1/jobs", `{"type":"echo"}`, with...).want(201)
+	b.post("/v1/jobs", `{"type":"echo"}`, with...).wantStatus(201)
 	for _, query := range []string{"", "?atomic=true"} {
 		b.post("/v1/jobs/batch"+query, `[{"type":"echo"},{"type":"echo"}]`, with...)
 	}
-	b.post("/v1/jobs/1/cancel", "", with...).want(200)
-	b.post("/v1/queues/q/pause", "", with...).want(200)
-	b.post("/v1/jobs", `{"type":"echo","queue":"q"}`, with...).want(201)
-	if r := b.get("/v1/queues/q", with...).want(200); !strings.Contains(string(r.body), `"paused_by":"ci"`) {
+	b.post("/v1/jobs/1/cancel", "", with...).wantStatus(200)
+	b.post("/v1/queues/q/pause", "", with...).wantStatus(200)
+	b.post("/v1/jobs", `{"type":"echo","queue":"q"}`, with...).wantStatus(201)
+	if r := b.get("/v1/queues/q", with...).wantStatus(200); !strings.Contains(string(r.body), `"paused_by":"ci"`) {
 		t.Errorf("the queue is %s", r.body)
 	}
-	settings, _ := b.patch("/v1/settings", `{"max_lost":2}`, with...).want(200).setting("max_lost")
+	settings, _ := b.patch("/v1/settings", `{"max_lost":2}`, with...).wantStatus(200).setting("max_lost")
 	if settings.UpdatedBy != "ci" {
 		t.Errorf("settings %+v", settings)
 	}
@@ -72,20 +72,20 @@ func TestActor(t *testing.T) {
 	}
 }
 
-// TestRoutes_name_a_permission that fits what they do.
-func TestRoutes_name_a_permission(t *testing.T) {
+// TestEveryRouteHasPermission that fits what they do.
+func TestEveryRouteHasPermission(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	for i := range b.routes {
 		rt := &b.routes[i]
-		changes := rt.method != http.MethodGet && rt.id != "previewSchedule" && rt.id != "explainSubmission" && rt.id != "validateWorkflow" && rt.id != "receiveWebhook" && rt.id != "planRun"
+		changes := rt.method != http.MethodGet && rt.operationID != "previewSchedule" && rt.operationID != "explainSubmission" && rt.operationID != "validateWorkflow" && rt.operationID != "receiveWebhook" && rt.operationID != "planRun"
 		switch rt.permission {
 		case access.Public, access.View:
 			if changes {
 				t.Errorf("%s needs only %s", rt.pattern(), rt.permission)
 			}
 		case access.Submit, access.Operate, access.Admin, access.Connect:
-			if !changes && rt.id != "connectAgent" {
+			if !changes && rt.operationID != "connectAgent" {
 				t.Errorf("%s needs %s", rt.pattern(), rt.permission)
 			}
 		default:
@@ -93,13 +93,13 @@ func TestRoutes_name_a_permission(t *testing.T) {
 		}
 	}
 	// Were it forgotten nevertheless:
-	b.register(b.mux, []route{{method: "GET", path: "/forgotten", handle: func(*response, *http.Request, *query) error { return nil }}})
+	b.registerRoutes(b.mux, []route{{method: "GET", path: "/forgotten", handle: func(*response, *http.Request, *query) error { return nil }}})
 	b.get("/forgotten").problem(403, "not_permitted")
 }
 
-func TestGuard_cross_origin(t *testing.T) {
+func TestAuthRejectsCrossOrigin(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	const good = `{"type":"echo"}`
 	refused := [][]string{
 		{"Sec-Fetch-Site", "cross-site"},
@@ -116,8 +116,8 @@ func TestGuard_cross_origin(t *testing.T) {
 		// So do lists, waits and streams, which cost something; a link is no danger.
 		b.get("/v1/jobs", headers...).problem(403, "cross_origin")
 		b.get("/v1/events", headers...).problem(403, "cross_origin")
-		b.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).want(200)
-		b.get("/healthz", headers...).want(200)
+		b.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).wantStatus(200)
+		b.get("/healthz", headers...).wantStatus(200)
 		// A body that needs no preflight does not help.
 		b.post("/v1/jobs", good, append([]string{"Content-Type", "text/plain"}, headers...)...).problem(403, "cross_origin")
 	}
@@ -125,13 +125,13 @@ func TestGuard_cross_origin(t *testing.T) {
 		t.Errorf("%d commands were proposed", n)
 	}
 	for _, headers := range [][]string{{"Sec-Fetch-Site", "same-origin"}, {"Sec-Fetch-Site", "none"}, {"Origin", "http://127.0.0.1:7700"}, {}} {
-		b.post("/v1/jobs", good, headers...).want(201)
+		b.post("/v1/jobs", good, headers...).wantStatus(201)
 	}
 }
 
-func TestGuard_token(t *testing.T) {
+func TestAuthChecksToken(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	tests := []struct{ name, header, code string }{
 		{"none", "", "no_token"},
 		{"basic", "Basic c2VjcmV0", "no_token"},
@@ -153,10 +153,10 @@ func TestGuard_token(t *testing.T) {
 		})
 	}
 	for _, path := range []string{"/healthz", "/readyz", "/docs", "/openapi.json"} {
-		b.get(path).want(200)
+		b.get(path).wantStatus(200)
 	}
 	for _, header := range []string{"Bearer secret", "bearer secret", "Bearer  secret"} {
-		b.get("/v1/jobs", "Authorization", header).want(200)
+		b.get("/v1/jobs", "Authorization", header).wantStatus(200)
 	}
 	b.post("/v1/jobs", `{"type":"echo"}`, "Sec-Fetch-Site", "cross-site", "Authorization", "Bearer secret").problem(403, "cross_origin")
 }
@@ -164,7 +164,7 @@ func TestGuard_token(t *testing.T) {
 func TestInternalErrorsAreConcealed(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	b := setup(t, func(c *Config) { c.Log = textLog(&log) })
+	b := newTestAPI(t, func(c *Config) { c.Log = textLog(&log) })
 	for _, err := range []error{
 		errors.New("disk /var/secret is full"),
 		fmt.Errorf("wrapped: %w", errors.New("/var/secret")),
@@ -183,18 +183,18 @@ func TestInternalErrorsAreConcealed(t *testing.T) {
 	}
 }
 
-func TestPanicsAreAnswered(t *testing.T) {
+func TestPanicReturns500(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	b := setup(t, func(c *Config) { c.Log = textLog(&log) })
-	b.register(b.mux, []route{{method: "GET", path: "/boom", permission: access.Public, handle: func(*response, *http.Request, *query) error { panic("secret") }}})
+	b := newTestAPI(t, func(c *Config) { c.Log = textLog(&log) })
+	b.registerRoutes(b.mux, []route{{method: "GET", path: "/boom", permission: access.Public, handle: func(*response, *http.Request, *query) error { panic("secret") }}})
 	r := b.get("/boom")
 	r.problem(500, "internal")
 	if strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
 		t.Errorf("client: %s; log: %s", r.body, log.String())
 	}
 	// Half an answer is cut off rather than ended well.
-	b.register(b.mux, []route{{method: "GET", path: "/half", permission: access.Public, handle: func(w *response, _ *http.Request, _ *query) error {
+	b.registerRoutes(b.mux, []route{{method: "GET", path: "/half", permission: access.Public, handle: func(w *response, _ *http.Request, _ *query) error {
 		_, _ = w.Write([]byte("{"))
 		panic("later")
 	}}})
@@ -213,7 +213,7 @@ func TestStatusOfEveryKind(t *testing.T) {
 		job.Unauthorized: 401, job.Forbidden: 403, job.Unavailable: 503, job.Overloaded: 429, job.Unknown: 504,
 	}
 	for k := job.Internal; k <= job.Unknown; k++ {
-		if got := statusOf(k); got != want[k] {
+		if got := statusForKind(k); got != want[k] {
 			t.Errorf("kind %d: %d, want %d", k, got, want[k])
 		}
 	}
@@ -221,12 +221,12 @@ func TestStatusOfEveryKind(t *testing.T) {
 
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.post("/v1/jobs", `{"type":"echo"}`).want(201)
-	b.post("/v1/jobs", `{`).want(400)
-	b.get("/v1/jobs/7").want(404)
+	b := newTestAPI(t)
+	b.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201)
+	b.post("/v1/jobs", `{`).wantStatus(400)
+	b.get("/v1/jobs/7").wantStatus(404)
 	b.get("/some/scanner/path")
-	text := string(b.get("/metrics").want(200).body)
+	text := string(b.get("/metrics").wantStatus(200).body)
 	for _, line := range []string{
 		`orrery_httpapi_requests_total{route="POST /v1/jobs",status="201"} 1`,
 		`orrery_httpapi_requests_total{route="POST /v1/jobs",status="400"} 1`,
@@ -242,25 +242,25 @@ func TestMetrics(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
+	b := newTestAPI(t)
 	var h Health
-	b.get("/healthz").want(200).into(&h)
+	b.get("/healthz").wantStatus(200).decode(&h)
 	if h.Status != "ok" || h.Version != "1.2.3" {
 		t.Errorf("%+v", h)
 	}
-	b.get("/readyz").want(200)
+	b.get("/readyz").wantStatus(200)
 	b.node.status.Leader = ""
 	r := b.get("/readyz")
 	r.problem(503, "no_leader")
 	if r.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
-	b.get("/healthz").want(200)
+	b.get("/healthz").wantStatus(200)
 	b.node.status.Leader = "n1"
 	b.Close()
 	b.get("/readyz").problem(503, "shutting_down")
 	var c ClusterInfo
-	b.get("/v1/cluster").want(200).into(&c)
+	b.get("/v1/cluster").wantStatus(200).decode(&c)
 	if c.Node != "n1" || c.Leader != "n1" || len(c.Servers) != 1 || c.Version != "1.2.3" {
 		t.Errorf("%+v", c)
 	}
