@@ -22,51 +22,51 @@ import (
 // needs a moment: one that was told to stop, stands still, or is too slow for good holds
 // nobody up.
 
-// errOverloaded refuses new jobs.
-var errOverloaded = job.Errorf(job.Overloaded, "overloaded", "the cluster takes no new jobs until all its nodes have caught up").
+// errFollowersLagging refuses new jobs.
+var errFollowersLagging = job.Errorf(job.Overloaded, "overloaded", "the cluster takes no new jobs until all its nodes have caught up").
 	WithHint("try again in a second")
 
-// errBacklog replaces errOverloaded when the cause is the leader's own queue.
-var errBacklog = job.Errorf(job.Overloaded, "overloaded", "the leader is rejecting new jobs because writes are waiting too long in its queue").
+// errProposalBacklog replaces errFollowersLagging when the cause is the leader's own queue.
+var errProposalBacklog = job.Errorf(job.Overloaded, "overloaded", "the leader is rejecting new jobs because writes are waiting too long in its queue").
 	WithHint("try again in a second; if this persists, check the leader's CPU and the disk latency of all nodes")
 
-// errNoMemory refuses what would take more memory.
-var errNoMemory = job.Errorf(job.Overloaded, "memory_full", "the leader has no memory left for new jobs at the moment").
+// errMemoryFull refuses what would take more memory.
+var errMemoryFull = job.Errorf(job.Overloaded, "memory_full", "the leader has no memory left for new jobs at the moment").
 	WithHint("try again in a second; --memory is how much it may have")
 
-// errCrowded refuses one more row that would stay in memory.
-var errCrowded = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have used their share of the node's memory").
+// errResidentMemoryFull refuses one more row that would stay in memory.
+var errResidentMemoryFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have used their share of the node's memory").
 	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
 
 const (
-	// watchEvery is how often the leader looks at the others.
-	watchEvery = 250 * time.Millisecond
-	// trend is over how many looks a lag must shrink to be left alone.
-	trend = 4
-	// leastBytes and leastEntries are how far behind a server may always be.
-	leastBytes, leastEntries = 1 << 20, 256
-	// stillFor is after how long without any progress a server is left alone that is
+	// admissionCheckInterval is how often the leader looks at the others.
+	admissionCheckInterval = 250 * time.Millisecond
+	// lagTrendSamples is over how many looks a lag must shrink to be left alone.
+	lagTrendSamples = 4
+	// minLagBytes and minLagEntries are how far behind a server may always be.
+	minLagBytes, minLagEntries = 1 << 20, 256
+	// followerStallTimeout is after how long without any progress a server is left alone that is
 	// behind: it is stuck, and may stay so.
-	stillFor = membership.LivenessTimeout
-	// holdFor is for how long new jobs are refused at most for the sake of one server. If
+	followerStallTimeout = membership.LivenessTimeout
+	// maxThrottleDuration is for how long new jobs are refused at most for the sake of one server. If
 	// that was not enough it is left behind, gets a copy of the database when it needs
 	// one, and counts again when it has caught up.
-	holdFor = 10 * time.Second
-	// queueTime is how long commands may wait for the proposer, queueCalm after how
+	maxThrottleDuration = 10 * time.Second
+	// queueDelayHigh is how long commands may wait for the proposer, queueDelayLow after how
 	// much less new ones are taken again.
-	queueTime, queueCalm = 2 * time.Second, 500 * time.Millisecond
-	// sampled is how many looks are remembered; older entries count as if they were of
+	queueDelayHigh, queueDelayLow = 2 * time.Second, 500 * time.Millisecond
+	// maxLogSamples is how many looks are remembered; older entries count as if they were of
 	// the oldest.
-	sampled = 2400
+	maxLogSamples = 2400
 )
 
-// admission decides whether new jobs are taken. Its own goroutine uses it; closed may
+// admissionControl decides whether new jobs are taken. Its own goroutine uses it; closed may
 // be read by anybody.
-type admission struct {
-	shared
-	closed atomic.Bool
-	// backlog is set if closed is due to the leader's own queue.
-	backlog atomic.Bool
+type admissionControl struct {
+	nodeDeps
+	throttling atomic.Bool
+	// queueBacklogged is set if closed is due to the leader's own queue.
+	queueBacklogged atomic.Bool
 	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
 	// that a change of the leader's level takes effect immediately.
 	diskLevels [disk.Full + 1]atomic.Int32
@@ -74,120 +74,120 @@ type admission struct {
 	cleanupBytes [disk.Full + 1]atomic.Int64
 	writes       unmeasuredWrites
 
-	samples []sample         // oldest first
-	paces   map[string]*pace // of each server
-	why     string
-	left    []string // who is left behind since the newest look
+	samples        []logSample                  // oldest first
+	followers      map[string]*followerProgress // of each server
+	throttleReason string
+	newlyAbandoned []string // who is left behind since the newest look
 }
 
-// sample is the leader's log at one moment.
-type sample struct {
-	at     time.Time
-	index  uint64 // of the newest entry
-	bytes  int64  // of all entries that were written since the start
-	queued uint64 // commands that ever came into the proposer's queue
+// logSample is the leader's log at one moment.
+type logSample struct {
+	at          time.Time
+	index       uint64 // of the newest entry
+	bytes       int64  // of all entries that were written since the start
+	totalQueued uint64 // commands that ever came into the proposer's queue
 
-	finished int64 // unmeasuredWrites.finished
+	finishedBytes int64 // unmeasuredWrites.finished
 }
 
-// lag is how far a server is behind, as a share of the high watermark.
-type lag float64
+// lagRatio is how far a server is behind, as a share of the high watermark.
+type lagRatio float64
 
-// limits are the high watermarks; low ones are half of them.
-type limits struct {
+// lagLimits are the high watermarks; low ones are half of them.
+type lagLimits struct {
 	entries, bytes float64
 	grace          time.Duration // in which a server that is catching up must have done so
 }
 
-func newAdmission(part shared) *admission {
-	a := &admission{shared: part, paces: map[string]*pace{}}
+func newAdmissionControl(part nodeDeps) *admissionControl {
+	a := &admissionControl{nodeDeps: part, followers: map[string]*followerProgress{}}
 	a.reset(disk.Unlimited)
 	return a
 }
 
 // reset discards the state of a term of leadership. Room is that of this node's disk.
-func (a *admission) reset(room disk.Allowance) {
-	a.writes.room.Store(&room) // until the followers' reports are known
+func (a *admissionControl) reset(room disk.Allowance) {
+	a.writes.allowance.Store(&room) // until the followers' reports are known
 	a.writes.measured.Store(a.writes.finished.Load())
-	a.closed.Store(false)
+	a.throttling.Store(false)
 	for own := range disk.Full + 1 {
 		a.diskLevels[own].Store(int32(own)) // until the followers' levels are known
 		a.cleanupBytes[own].Store(0)
 	}
-	a.samples, a.why = nil, ""
-	clear(a.paces)
+	a.samples, a.throttleReason = nil, ""
+	clear(a.followers)
 }
 
-// add takes note of the leader's log.
-func (a *admission) add(s sample) {
-	if len(a.samples) == sampled {
+// addSample takes note of the leader's log.
+func (a *admissionControl) addSample(s logSample) {
+	if len(a.samples) == maxLogSamples {
 		copy(a.samples, a.samples[1:])
-		a.samples = a.samples[:sampled-1]
+		a.samples = a.samples[:maxLogSamples-1]
 	}
 	a.samples = append(a.samples, s)
 }
 
-// when returns the log as it was at a moment.
-func (a *admission) when(t time.Time) sample {
+// sampleAtTime returns the log as it was at a moment.
+func (a *admissionControl) sampleAtTime(t time.Time) logSample {
 	for i := len(a.samples) - 1; i > 0; i-- {
 		if !a.samples[i-1].at.After(t) {
-			return between(a.samples[i-1], a.samples[i], float64(t.Sub(a.samples[i-1].at))/float64(a.samples[i].at.Sub(a.samples[i-1].at)))
+			return interpolateSample(a.samples[i-1], a.samples[i], float64(t.Sub(a.samples[i-1].at))/float64(a.samples[i].at.Sub(a.samples[i-1].at)))
 		}
 	}
 	return a.samples[0]
 }
 
-// upTo returns the log as it was when it ended with an entry.
-func (a *admission) upTo(index uint64) sample {
+// sampleAtIndex returns the log as it was when it ended with an entry.
+func (a *admissionControl) sampleAtIndex(index uint64) logSample {
 	for i := len(a.samples) - 1; i > 0; i-- {
 		if x, y := a.samples[i-1], a.samples[i]; x.index <= index {
 			if y.index <= x.index {
 				return y
 			}
-			return between(x, y, float64(index-x.index)/float64(y.index-x.index))
+			return interpolateSample(x, y, float64(index-x.index)/float64(y.index-x.index))
 		}
 	}
 	return a.samples[0]
 }
 
-// between is the log after a share of the way from one sample to the next.
-func between(x, y sample, share float64) sample {
+// interpolateSample is the log after a share of the way from one sample to the next.
+func interpolateSample(x, y logSample, share float64) logSample {
 	share = min(max(share, 0), 1)
-	return sample{
+	return logSample{
 		index: x.index + uint64(share*float64(y.index-x.index)),
 		bytes: x.bytes + int64(share*float64(y.bytes-x.bytes)),
 	}
 }
 
-// behind is how far a server was behind when it was heard of.
-func (a *admission) behind(f *membership.Follower, l limits) lag {
-	then := a.when(f.LastContact)
+// followerLag is how far a server was behind when it was heard of.
+func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagRatio {
+	then := a.sampleAtTime(f.LastContact)
 	if f.Report.Applied >= then.index {
 		return 0
 	}
-	entries, size := float64(then.index-f.Report.Applied), float64(then.bytes-a.upTo(f.Report.Applied).bytes)
-	return lag(max(entries/l.entries, size/l.bytes))
+	entries, size := float64(then.index-f.Report.Applied), float64(then.bytes-a.sampleAtIndex(f.Report.Applied).bytes)
+	return lagRatio(max(entries/l.entries, size/l.bytes))
 }
 
-// look decides anew. now is the newest sample, waits what waits in the queue.
-func (a *admission) look(now sample, waits uint64, others []membership.Follower, l limits) {
-	a.add(now)
-	a.left = a.left[:0]
-	why := a.slowServer(now.at, others, l)
-	backlog := why == "" && a.queueStands(now, waits)
-	a.backlog.Store(backlog)
+// updateThrottle decides anew. now is the newest sample, waits what waits in the queue.
+func (a *admissionControl) updateThrottle(now logSample, waits uint64, others []membership.Follower, l lagLimits) {
+	a.addSample(now)
+	a.newlyAbandoned = a.newlyAbandoned[:0]
+	why := a.slowFollowerReason(now.at, others, l)
+	backlog := why == "" && a.queueDelayed(now, waits)
+	a.queueBacklogged.Store(backlog)
 	if backlog {
 		why = "commands wait too long for the log of this node"
 	}
-	a.why = why
-	a.closed.Store(why != "")
+	a.throttleReason = why
+	a.throttling.Store(why != "")
 }
 
-// slowServer says which server is too far behind, "" for none.
-func (a *admission) slowServer(now time.Time, others []membership.Follower, l limits) (why string) {
-	for id := range a.paces {
-		if !contains(others, id) {
-			delete(a.paces, id)
+// slowFollowerReason says which server is too far behind, "" for none.
+func (a *admissionControl) slowFollowerReason(now time.Time, others []membership.Follower, l lagLimits) (why string) {
+	for id := range a.followers {
+		if !hasFollower(others, id) {
+			delete(a.followers, id)
 		}
 	}
 	for i := range others {
@@ -195,64 +195,64 @@ func (a *admission) slowServer(now time.Time, others []membership.Follower, l li
 		if !f.Alive || f.LastContact.IsZero() || f.Report.Installing != nil || f.Report.Stopping {
 			// Whoever receives a copy keeps its part of the log, and whoever is dead or
 			// about to go must not hold up the others.
-			delete(a.paces, f.ID)
+			delete(a.followers, f.ID)
 			continue
 		}
-		p := a.paces[f.ID]
+		p := a.followers[f.ID]
 		if p == nil {
-			p = &pace{moved: now}
-			a.paces[f.ID] = p
+			p = &followerProgress{lastProgress: now}
+			a.followers[f.ID] = p
 		}
-		if p.holds(now, f.Report.Applied, a.behind(f, l), a.closed.Load(), l.grace) {
+		if p.shouldThrottle(now, f.Report.Applied, a.followerLag(f, l), a.throttling.Load(), l.grace) {
 			why = "node " + f.ID + " can't follow"
-		} else if p.left && !p.logged {
-			p.logged = true
-			a.left = append(a.left, f.ID)
+		} else if p.abandoned && !p.abandonLogged {
+			p.abandonLogged = true
+			a.newlyAbandoned = append(a.newlyAbandoned, f.ID)
 		}
 	}
 	return why
 }
 
-// pace is how a server follows.
-type pace struct {
-	lags    []lag // the newest last
-	applied uint64
-	moved   time.Time // when applied changed last, or it had nothing to apply
-	held    time.Time // since when new jobs are refused for its sake; zero: they are not
-	left    bool      // they were, for long enough; it must catch up by itself
-	logged  bool      // that it is left behind
+// followerProgress is how a server follows.
+type followerProgress struct {
+	lags            []lagRatio // the newest last
+	applied         uint64
+	lastProgress    time.Time // when applied changed last, or it had nothing to apply
+	throttlingSince time.Time // since when new jobs are refused for its sake; zero: they are not
+	abandoned       bool      // they were, for long enough; it must catch up by itself
+	abandonLogged   bool      // that it is left behind
 }
 
-// holds reports whether new jobs are to wait for the server, which is so far behind.
-func (p *pace) holds(now time.Time, applied uint64, behind lag, closed bool, grace time.Duration) bool {
+// shouldThrottle reports whether new jobs are to wait for the server, which is so far behind.
+func (p *followerProgress) shouldThrottle(now time.Time, applied uint64, behind lagRatio, closed bool, grace time.Duration) bool {
 	p.lags = append(p.lags, behind)
-	if len(p.lags) > trend+1 {
+	if len(p.lags) > lagTrendSamples+1 {
 		p.lags = p.lags[1:]
 	}
 	if applied != p.applied || behind == 0 {
-		p.applied, p.moved = applied, now
+		p.applied, p.lastProgress = applied, now
 	}
-	high := lag(1)
-	if closed || p.left {
+	high := lagRatio(1)
+	if closed || p.abandoned {
 		high = 0.5
 	}
 	switch {
 	case behind <= high:
-		p.held, p.left, p.logged = time.Time{}, false, false
+		p.throttlingSince, p.abandoned, p.abandonLogged = time.Time{}, false, false
 		return false
-	case p.left:
+	case p.abandoned:
 		return false
-	case now.Sub(p.moved) >= stillFor, !closed && recovering(p.lags, grace):
-		p.held = time.Time{}
+	case now.Sub(p.lastProgress) >= followerStallTimeout, !closed && isCatchingUp(p.lags, grace):
+		p.throttlingSince = time.Time{}
 		return false
-	case p.held.IsZero():
-		p.held = now
+	case p.throttlingSince.IsZero():
+		p.throttlingSince = now
 	}
-	p.left = now.Sub(p.held) >= holdFor
-	return !p.left
+	p.abandoned = now.Sub(p.throttlingSince) >= maxThrottleDuration
+	return !p.abandoned
 }
 
-func contains(others []membership.Follower, id string) bool {
+func hasFollower(others []membership.Follower, id string) bool {
 	for i := range others {
 		if others[i].ID == id {
 			return true
@@ -261,46 +261,46 @@ func contains(others []membership.Follower, id string) bool {
 	return false
 }
 
-// recovering reports whether a lag shrinks so fast that it is gone in half of grace.
-func recovering(past []lag, grace time.Duration) bool {
-	if len(past) <= trend {
+// isCatchingUp reports whether a lag shrinks so fast that it is gone in half of grace.
+func isCatchingUp(past []lagRatio, grace time.Duration) bool {
+	if len(past) <= lagTrendSamples {
 		return true // a moment more
 	}
 	now := past[len(past)-1]
-	return past[0]-now >= now*lag(float64(trend*watchEvery)/float64(grace/2))
+	return past[0]-now >= now*lagRatio(float64(lagTrendSamples*admissionCheckInterval)/float64(grace/2))
 }
 
-// queueStands reports whether what came into the queue some time ago still waits.
-func (a *admission) queueStands(now sample, waits uint64) bool {
-	ago := queueTime
-	if a.closed.Load() {
-		ago = queueCalm
+// queueDelayed reports whether what came into the queue some time ago still waits.
+func (a *admissionControl) queueDelayed(now logSample, waits uint64) bool {
+	ago := queueDelayHigh
+	if a.throttling.Load() {
+		ago = queueDelayLow
 	}
-	i := len(a.samples) - 1 - int(ago/watchEvery)
-	return i >= 0 && waits > 0 && now.queued-waits < a.samples[i].queued
+	i := len(a.samples) - 1 - int(ago/admissionCheckInterval)
+	return i >= 0 && waits > 0 && now.totalQueued-waits < a.samples[i].totalQueued
 }
 
-// limits are the watermarks for the log as it is: half of what it keeps for a follower
+// lagLimits are the watermarks for the log as it is: half of what it keeps for a follower
 // after a marker.
-func (a *admission) limits(s sample, first sample) limits {
+func (a *admissionControl) lagLimits(s logSample, first logSample) lagLimits {
 	average := int64(1)
 	if s.index > first.index {
 		average = max((s.bytes-first.bytes)/int64(s.index-first.index), 1) //nolint:gosec // positive
 	}
 	keeps := min(float64(a.cfg.TrailingLogs), float64(a.cfg.SnapshotThreshold/2/average))
-	return limits{
-		entries: max(keeps/2, leastEntries),
-		bytes:   max(float64(a.cfg.SnapshotThreshold)/4, leastBytes),
+	return lagLimits{
+		entries: max(keeps/2, minLagEntries),
+		bytes:   max(float64(a.cfg.SnapshotThreshold)/4, minLagBytes),
 		grace:   a.cfg.PinGrace,
 	}
 }
 
 // watchFollowers takes new jobs or refuses them, as long as this node leads, until ctx
 // ends.
-func (a *admission) watchFollowers(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
+func (a *admissionControl) watchFollowers(ctx context.Context) {
+	tick := time.NewTicker(admissionCheckInterval)
 	defer tick.Stop()
-	a.writes.room.Store(new(a.cfg.DiskAllowance()))
+	a.writes.allowance.Store(new(a.cfg.DiskAllowance()))
 	for {
 		select {
 		case <-ctx.Done():
@@ -308,14 +308,14 @@ func (a *admission) watchFollowers(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if a.node.term.Load() == 0 {
+		if a.node.leaderTerm.Load() == 0 {
 			a.reset(a.cfg.DiskAllowance())
 			continue
 		}
-		before := a.why
-		now := sample{at: time.Now(), index: a.node.applier.LastCommand(), bytes: a.node.store.TotalBytesWritten(), finished: a.writes.finished.Load()}
+		before := a.throttleReason
+		now := logSample{at: time.Now(), index: a.node.applier.LastCommand(), bytes: a.node.logStore.TotalBytesWritten(), finishedBytes: a.writes.finished.Load()}
 		var waits uint64
-		now.queued, waits = a.node.proposer.QueueStats()
+		now.totalQueued, waits = a.node.proposer.QueueStats()
 		first := now
 		if len(a.samples) > 0 {
 			first = a.samples[0]
@@ -324,103 +324,103 @@ func (a *admission) watchFollowers(ctx context.Context) {
 		for own := range disk.Full + 1 {
 			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
 		}
-		a.writes.room.Store(new(quorumRoom(a.cfg.DiskAllowance(), followers)))
-		if i := len(a.samples) - int(measureDelay/watchEvery); i >= 0 {
-			a.writes.measured.Store(a.samples[i].finished)
+		a.writes.allowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), followers)))
+		if i := len(a.samples) - int(measureDelay/admissionCheckInterval); i >= 0 {
+			a.writes.measured.Store(a.samples[i].finishedBytes)
 		}
 		for level := a.node.DiskLevel() + 1; level <= disk.Full; level++ {
 			a.cleanupBytes[level].Store(0)
 		}
-		a.look(now, waits, followers, a.limits(now, first))
-		for _, id := range a.left {
-			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Took(holdFor))
+		a.updateThrottle(now, waits, followers, a.lagLimits(now, first))
+		for _, id := range a.newlyAbandoned {
+			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Took(maxThrottleDuration))
 		}
 		switch {
-		case a.why != "" && before == "":
+		case a.throttleReason != "" && before == "":
 			a.metrics.throttled.Set(1)
-			a.log.WarnContext(ctx, "rejecting new jobs because the cluster is overloaded", obs.Reason(a.why))
-		case a.why == "" && before != "":
+			a.log.WarnContext(ctx, "rejecting new jobs because the cluster is overloaded", obs.Reason(a.throttleReason))
+		case a.throttleReason == "" && before != "":
 			a.metrics.throttled.Set(0)
-			a.log.InfoContext(ctx, "new jobs are taken again", slog.Int64("refused", a.metrics.turnedAway.Swap(0)))
+			a.log.InfoContext(ctx, "new jobs are taken again", slog.Int64("refused", a.metrics.rejectedSinceThrottle.Swap(0)))
 		}
 	}
 }
 
-// screen refuses commands by what they are, before they are in the log. The zero one
+// commandFilter refuses commands by what they are, before they are in the log. The zero one
 // refuses none.
-type screen struct {
-	full *job.Error // refuses what creates something; nil when there is room
-	// crowded knows what adds to the rows that stay in memory, which have taken their
+type commandFilter struct {
+	memoryErr *job.Error // refuses what creates something; nil when there is room
+	// residentChecker knows what adds to the rows that stay in memory, which have taken their
 	// part of it; nil when there is room.
-	crowded Machine
-	// triggers is set if the commands include a workflow with event triggers.
-	triggers Machine
-	// schema is the version that the cluster has; zero when it is the newest.
-	schema int
+	residentChecker Machine
+	// triggerChecker is set if the commands include a workflow with event triggers.
+	triggerChecker Machine
+	// clusterSchema is the version that the cluster has; zero when it is the newest.
+	clusterSchema int
 	// diskFull is set while only allow-listed commands are accepted. It looks up operations.
 	diskFull Machine
 	// cleanupBytes is set while disk space is low; see chargeCleanup.
 	cleanupBytes *atomic.Int64
 	// diskLow is set while clients may attach only small payloads to existing jobs and runs.
 	diskLow bool
-	// service is true for commands that a leader service generated.
-	service bool
+	// fromService is true for commands that a leader service generated.
+	fromService bool
 }
 
-// screen returns the current restrictions for a call of the given size in bytes. Unmeasured is the
+// currentFilter returns the current restrictions for a call of the given size in bytes. Unmeasured is the
 // size of all admitted commands that the disk level does not include yet, including this call.
-func (a *admission) screen(service bool, size, unmeasured int64) (s screen) {
-	room := a.writes.room.Load()
+func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (s commandFilter) {
+	room := a.writes.allowance.Load()
 	switch level := a.node.DiskLevel(); {
-	case a.node.term.Load() == 0:
+	case a.node.leaderTerm.Load() == 0:
 		return s // another node decides
 	case level == disk.Full, service && unmeasured > room.Writes:
-		s.full, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[disk.Full]
+		s.memoryErr, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[disk.Full]
 	case level != disk.OK:
-		s.full, s.diskLow, s.cleanupBytes = errDiskLow, true, &a.cleanupBytes[level]
+		s.memoryErr, s.diskLow, s.cleanupBytes = errDiskLow, true, &a.cleanupBytes[level]
 	case size > room.NewWork:
-		s.full, s.diskLow = errDiskTooSmall, true
+		s.memoryErr, s.diskLow = errDiskTooSmall, true
 	case unmeasured > room.NewWork:
-		s.full, s.diskLow = errDiskBurst, true
+		s.memoryErr, s.diskLow = errDiskBurst, true
 	case a.cfg.MemoryFull():
-		s.full = errNoMemory
-	case a.closed.Load() && a.backlog.Load():
-		s.full = errBacklog
-	case a.closed.Load():
-		s.full = errOverloaded
+		s.memoryErr = errMemoryFull
+	case a.throttling.Load() && a.queueBacklogged.Load():
+		s.memoryErr = errProposalBacklog
+	case a.throttling.Load():
+		s.memoryErr = errFollowersLagging
 	}
 	if a.cfg.Machine.Crowded() {
-		s.crowded = a.cfg.Machine
+		s.residentChecker = a.cfg.Machine
 	}
-	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newest {
-		s.schema = have
+	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchema {
+		s.clusterSchema = have
 	}
 	return s
 }
 
-// refusal returns the error that rejects the item, or nil if it may be proposed.
-func (s screen) refusal(it *command.Item) *job.Error {
+// check returns the error that rejects the item, or nil if it may be proposed.
+func (s commandFilter) check(it *command.Item) *job.Error {
 	if it.Command == nil {
 		return nil // the proposer refuses it
 	}
-	if s.triggers != nil {
-		if err := s.triggers.CheckTriggers(it); err != nil {
+	if s.triggerChecker != nil {
+		if err := s.triggerChecker.CheckTriggers(it); err != nil {
 			return err
 		}
 	}
 	switch k := it.Command.Kind(); {
-	case s.schema != 0 && command.Since(it.Command) > s.schema:
+	case s.clusterSchema != 0 && command.Since(it.Command) > s.clusterSchema:
 		return command.ErrTooNew(k)
-	case s.crowded != nil && s.crowded.Stays(it):
-		return errCrowded
+	case s.residentChecker != nil && s.residentChecker.Stays(it):
+		return errResidentMemoryFull
 	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
 		return s.chargeCleanup(it.Command)
 	case s.diskFull != nil && !s.allowedWhenFull(it):
-		return s.full
-	case s.full != nil && k.Creates():
-		return s.full
+		return s.memoryErr
+	case s.memoryErr != nil && k.Creates():
+		return s.memoryErr
 	case s.diskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
-		return s.full
+		return s.memoryErr
 	}
 	return nil
 }
@@ -434,9 +434,9 @@ func hasEventTriggers(it command.Item) bool {
 // pass to a.writes.finish when the proposal has returned. If admit rejects some of the items, fill
 // inserts the rejections among the results of the others. An error rejects all of them. Service is
 // true if a leader service generated the items.
-func (a *admission) admit(service bool, items []command.Item) (pass []command.Item, size int64, fill func([]command.Result) []command.Result, err error) {
+func (a *admissionControl) admit(service bool, items []command.Item) (pass []command.Item, size int64, fill func([]command.Result) []command.Result, err error) {
 	size = a.writeSize(items)
-	pass, fill, err = a.filter(a.screen(service, size, a.writes.add(size)), service, items)
+	pass, fill, err = a.applyFilter(a.currentFilter(service, size, a.writes.add(size)), service, items)
 	if len(pass) < len(items) {
 		rejected := size - a.writeSize(pass)
 		a.writes.cancel(rejected)
@@ -445,30 +445,30 @@ func (a *admission) admit(service bool, items []command.Item) (pass []command.It
 	return pass, size, fill, err
 }
 
-// filter applies the restrictions s to items. See admit for the results.
-func (a *admission) filter(s screen, service bool, items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
-	if a.node.term.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
-		s.triggers = a.cfg.Machine
+// applyFilter applies the restrictions s to items. See admit for the results.
+func (a *admissionControl) applyFilter(s commandFilter, service bool, items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
+	if a.node.leaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
+		s.triggerChecker = a.cfg.Machine
 	}
-	if s == (screen{}) {
+	if s == (commandFilter{}) {
 		return items, nil, nil
 	}
-	s.service = service
+	s.fromService = service
 	refusals := make([]*job.Error, len(items))
 	refused, full := 0, 0
 	for i := range items {
-		if refusals[i] = s.refusal(&items[i]); refusals[i] == nil {
+		if refusals[i] = s.check(&items[i]); refusals[i] == nil {
 			continue
 		}
 		refused++
-		if refusals[i] == s.full {
+		if refusals[i] == s.memoryErr {
 			full++
 		}
 	}
 	if refused == 0 {
 		return items, nil, nil
 	}
-	a.metrics.turnAway(full)
+	a.metrics.countRejected(full)
 	if refused == len(items) {
 		return nil, nil, refusals[0]
 	}

@@ -14,19 +14,19 @@ import (
 // watching drives an admission from look to look: a leader that writes 100 entries of
 // 10 KB each time, and one follower.
 type watching struct {
-	*admission
-	now     sample
+	*admissionControl
+	now     logSample
 	waits   uint64
 	applied uint64
 	alive   bool
 	leaves  bool
-	limits  limits
+	limits  lagLimits
 }
 
 func watch() *watching {
 	w := &watching{
-		admission: newAdmission(shared{}), alive: true, now: sample{at: time.Unix(1000, 0)},
-		limits: limits{entries: 1000, bytes: 50 << 20, grace: 30 * time.Second},
+		admissionControl: newAdmissionControl(nodeDeps{}), alive: true, now: logSample{at: time.Unix(1000, 0)},
+		limits: lagLimits{entries: 1000, bytes: 50 << 20, grace: 30 * time.Second},
 	}
 	w.look(0)
 	return w
@@ -34,11 +34,11 @@ func watch() *watching {
 
 // look lets a moment pass in which the follower applies some entries.
 func (w *watching) look(applies uint64) {
-	w.now.at = w.now.at.Add(watchEvery)
+	w.now.at = w.now.at.Add(admissionCheckInterval)
 	w.now.index += 100
 	w.now.bytes += 100 * 10_000
 	w.applied = min(w.applied+applies, w.now.index)
-	w.admission.look(w.now, w.waits, []membership.Follower{{
+	w.admissionControl.updateThrottle(w.now, w.waits, []membership.Follower{{
 		Server: Server{ID: "n2", Voter: true}, Alive: w.alive, LastContact: w.now.at, Report: membership.Report{Applied: w.applied, Stopping: w.leaves},
 	}}, w.limits)
 }
@@ -48,14 +48,14 @@ func TestAdmission(t *testing.T) {
 	t.Run("who follows is not noticed", func(t *testing.T) {
 		w := watch()
 		for range 1000 {
-			if w.look(100); w.closed.Load() {
+			if w.look(100); w.throttling.Load() {
 				t.Fatal("closed")
 			}
 		}
 	})
 	t.Run("who falls behind closes it until it has caught up", func(t *testing.T) {
 		w := watch()
-		for n := 0; !w.closed.Load(); n++ {
+		for n := 0; !w.throttling.Load(); n++ {
 			if w.look(50); n > 50 {
 				t.Fatal("never closed")
 			}
@@ -63,7 +63,7 @@ func TestAdmission(t *testing.T) {
 		if behind := w.now.index - w.applied; behind < 1000 || behind > 1200 {
 			t.Errorf("closed at %d", behind)
 		}
-		for n := 0; w.closed.Load(); n++ {
+		for n := 0; w.throttling.Load(); n++ {
 			if w.look(150); n > 50 {
 				t.Fatal("never opened")
 			}
@@ -75,7 +75,7 @@ func TestAdmission(t *testing.T) {
 	t.Run("bytes count too", func(t *testing.T) {
 		w := watch()
 		w.limits.bytes = 1 << 20
-		for n := 0; !w.closed.Load(); n++ {
+		for n := 0; !w.throttling.Load(); n++ {
 			if w.look(50); n > 50 {
 				t.Fatal("never closed")
 			}
@@ -91,13 +91,13 @@ func TestAdmission(t *testing.T) {
 		}
 		w.alive = false
 		for range 400 {
-			if w.look(0); w.closed.Load() {
+			if w.look(0); w.throttling.Load() {
 				t.Fatal("a dead server closed it")
 			}
 		}
 		w.alive = true
 		for w.applied < w.now.index {
-			if w.look(3000); w.closed.Load() {
+			if w.look(3000); w.throttling.Load() {
 				t.Fatal("closed while it catches up")
 			}
 		}
@@ -106,7 +106,7 @@ func TestAdmission(t *testing.T) {
 			w.look(0)
 		}
 		w.alive = true
-		for n := 0; !w.closed.Load(); n++ {
+		for n := 0; !w.throttling.Load(); n++ {
 			if w.look(110); n > 10 {
 				t.Fatal("never closed")
 			}
@@ -114,12 +114,12 @@ func TestAdmission(t *testing.T) {
 	})
 	t.Run("who was told to stop holds nobody up", func(t *testing.T) {
 		w := watch()
-		for w.leaves = false; !w.closed.Load(); {
+		for w.leaves = false; !w.throttling.Load(); {
 			w.look(50)
 		}
 		w.leaves = true
 		for range 100 {
-			if w.look(10); w.closed.Load() {
+			if w.look(10); w.throttling.Load() {
 				t.Fatal("closed")
 			}
 		}
@@ -131,14 +131,14 @@ func TestAdmission(t *testing.T) {
 		}
 		closed := 0
 		for range 1000 {
-			if w.look(0); w.closed.Load() {
+			if w.look(0); w.throttling.Load() {
 				closed++
 			}
 		}
-		if most := int(stillFor / watchEvery); closed > most {
+		if most := int(followerStallTimeout / admissionCheckInterval); closed > most {
 			t.Errorf("closed in %d looks, want at most %d", closed, most)
 		}
-		for n := 0; !w.closed.Load(); n++ { // it moves again, and doesn't come nearer
+		for n := 0; !w.throttling.Load(); n++ { // it moves again, and doesn't come nearer
 			if w.look(50); n > 10 {
 				t.Fatal("never closed")
 			}
@@ -148,18 +148,18 @@ func TestAdmission(t *testing.T) {
 		w := watch()
 		closed, left := 0, 0
 		for range 1000 {
-			if w.look(90); w.closed.Load() {
+			if w.look(90); w.throttling.Load() {
 				closed++
 			}
-			left += len(w.left)
+			left += len(w.newlyAbandoned)
 		}
-		if most := int(holdFor/watchEvery) + 1; closed == 0 || closed > most || left != 1 {
+		if most := int(maxThrottleDuration/admissionCheckInterval) + 1; closed == 0 || closed > most || left != 1 {
 			t.Errorf("closed in %d looks, want at most %d; left behind %d times", closed, most, left)
 		}
 		for w.applied < w.now.index {
 			w.look(1000)
 		}
-		for n := 0; !w.closed.Load(); n++ {
+		for n := 0; !w.throttling.Load(); n++ {
 			if w.look(50); n > 50 {
 				t.Fatal("never closed again")
 			}
@@ -168,14 +168,14 @@ func TestAdmission(t *testing.T) {
 	t.Run("a queue that stands closes it until it moves", func(t *testing.T) {
 		w := watch()
 		for range 20 {
-			w.now.queued += 100
+			w.now.totalQueued += 100
 			w.waits = 100 // of the last moment: that is no long time
-			if w.look(100); w.closed.Load() {
+			if w.look(100); w.throttling.Load() {
 				t.Fatal("closed")
 			}
 		}
-		for n := 0; !w.closed.Load(); n++ {
-			w.now.queued += 100
+		for n := 0; !w.throttling.Load(); n++ {
+			w.now.totalQueued += 100
 			w.waits += 100
 			if w.look(100); n > 20 {
 				t.Fatal("never closed")
@@ -183,10 +183,10 @@ func TestAdmission(t *testing.T) {
 		}
 		w.waits = 100
 		for range 3 {
-			w.now.queued += 100
+			w.now.totalQueued += 100
 			w.look(100)
 		}
-		if w.closed.Load() {
+		if w.throttling.Load() {
 			t.Error("still closed")
 		}
 	})
@@ -196,26 +196,26 @@ func TestOverloaded(t *testing.T) {
 	t.Parallel()
 	r := start(t, Config{})
 	r.awaitLead(t)
-	r.admission.closed.Store(true)
+	r.admission.throttling.Store(true)
 	cancel := func() command.Item { return command.Item{Command: &command.Cancel{Job: 1}} }
 	if _, err := r.Propose(t.Context(), submit("1")); job.KindOf(err) != job.Overloaded {
 		t.Errorf("Submit: %v", err)
 	}
-	if _, err := r.Propose(t.Context(), command.Item{Command: &command.SubmitAll{}}); !errors.Is(err, errOverloaded) {
+	if _, err := r.Propose(t.Context(), command.Item{Command: &command.SubmitAll{}}); !errors.Is(err, errFollowersLagging) {
 		t.Errorf("SubmitAll: %v", err)
 	}
 	if results, err := r.Propose(t.Context(), cancel()); err != nil || results[0].Err != nil {
 		t.Errorf("Cancel: %+v, %v", results, err)
 	}
 	results, err := r.Propose(t.Context(), cancel(), submit("2"), cancel())
-	if err != nil || len(results) != 3 || results[0].Err != nil || results[2].Index == 0 || !errors.Is(results[1].Error(), errOverloaded) {
+	if err != nil || len(results) != 3 || results[0].Err != nil || results[2].Index == 0 || !errors.Is(results[1].Error(), errFollowersLagging) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
-	r.admission.backlog.Store(true)
-	if s := r.admission.screen(false, 0, 0); s.full != errBacklog {
-		t.Errorf("with a backlog in the leader's queue: %v", s.full)
+	r.admission.queueBacklogged.Store(true)
+	if s := r.admission.currentFilter(false, 0, 0); s.memoryErr != errProposalBacklog {
+		t.Errorf("with a backlog in the leader's queue: %v", s.memoryErr)
 	}
-	r.admission.closed.Store(false)
+	r.admission.throttling.Store(false)
 	r.record(t, submit("3"))
 	if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[3]" {
 		t.Errorf("jobs %s", got)

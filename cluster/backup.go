@@ -61,12 +61,12 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (an
 	if err != nil {
 		return 0, err
 	}
-	if !n.life.enter() {
+	if !n.lifecycle.beginCall() {
 		return 0, job.ErrClosed
 	}
-	defer n.life.inflight.Done()
+	defer n.lifecycle.inflight.Done()
 	consumed := false
-	err = n.withLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
+	err = n.retryWithLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
 		if consumed {
 			return job.Errorf(job.Unavailable, "restore_interrupted", "nothing was restored, because the leader changed").WithHint("try again")
 		}
@@ -74,14 +74,14 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (an
 			taken, err := n.restorer.sendBackup(ctx, leader, path, info, how)
 			if err == nil {
 				anomalies = taken.Anomalies
-				n.catchUp(ctx, taken.Index)
+				n.waitApplied(ctx, taken.Index)
 			}
 			return err
 		}
 		if how.Consume {
-			if mine, err := n.snaps.AdoptBackup(path); err == nil {
+			if mine, err := n.snapshots.AdoptBackup(path); err == nil {
 				consumed = true
-				anomalies, err = n.restorer.restoreHere(ctx, mine, how)
+				anomalies, err = n.restorer.restoreOnLeader(ctx, mine, how)
 				return err
 			}
 		}
@@ -89,7 +89,7 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (an
 		if err != nil {
 			return err
 		}
-		anomalies, err = n.restorer.restoreHere(ctx, mine, how)
+		anomalies, err = n.restorer.restoreOnLeader(ctx, mine, how)
 		return err
 	})
 	return anomalies, err
@@ -97,10 +97,10 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (an
 
 // restorer brings a backup into the cluster.
 type restorer struct {
-	shared
-	waiting chan *restoration // to be restored between two terms
-	running atomic.Bool       // one of them is under way
-	upload  upload
+	nodeDeps
+	pending chan *restoreRequest // to be restored between two terms
+	running atomic.Bool          // one of them is under way
+	upload  backupUpload
 }
 
 // RestoreOptions says what becomes of what a backup holds.
@@ -113,18 +113,18 @@ type RestoreOptions struct {
 	Consume bool `json:"-"`
 }
 
-// restoration is a backup to be restored between two terms.
-type restoration struct {
+// restoreRequest is a backup to be restored between two terms.
+type restoreRequest struct {
 	path string // of a file in the folder of snapshots, removed by restore
 	info fsm.BackupInfo
 	done chan error // capacity 1
 }
 
-// restoreHere restores a file on the leader, deletes it, and returns its number of anomalies.
-func (s *restorer) restoreHere(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
+// restoreOnLeader restores a file on the leader, deletes it, and returns its number of anomalies.
+func (s *restorer) restoreOnLeader(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
 	info, err := fsm.CheckBackup(ctx, path)
 	if err == nil {
-		err = s.checkRoom(info.Size)
+		err = s.checkDiskSpace(info.Size)
 	}
 	if err == nil && how.PauseSchedules {
 		_, err = fsm.PauseSchedules(ctx, path, "restored from a backup")
@@ -136,12 +136,12 @@ func (s *restorer) restoreHere(ctx context.Context, path string, how RestoreOpti
 	if err != nil {
 		return 0, errors.Join(err, os.Remove(path))
 	}
-	req := &restoration{path: path, info: info, done: make(chan error, 1)}
+	req := &restoreRequest{path: path, info: info, done: make(chan error, 1)}
 	select {
-	case s.waiting <- req:
+	case s.pending <- req:
 	case <-ctx.Done():
 		return 0, errors.Join(context.Cause(ctx), os.Remove(path))
-	case <-s.node.life.over:
+	case <-s.node.lifecycle.done:
 		return 0, job.ErrClosed
 	}
 	select {
@@ -149,18 +149,18 @@ func (s *restorer) restoreHere(ctx context.Context, path string, how RestoreOpti
 		return info.Anomalies.Count, err
 	case <-ctx.Done():
 		return 0, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, context.Cause(ctx))
-	case <-s.node.life.over:
+	case <-s.node.lifecycle.done:
 		return 0, job.ErrOutcomeUnknown
 	}
 }
 
 // restore replaces the state. It is called between two terms. When ctx ends it waits no
 // longer for the others to get what was restored here: from a node that stops they won't.
-func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoration) error {
+func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
 	var f *os.File
 	err := error(job.ErrNotLeader)
-	if s.node.terms.barrier(ctx, r) {
-		err = s.cfg.fault("restore")
+	if s.node.leaderLoop.barrier(ctx, r) {
+		err = s.cfg.failpoint("restore")
 	}
 	if err == nil {
 		f, err = os.Open(req.path)
@@ -193,9 +193,9 @@ func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoration) 
 	return job.ErrOutcomeUnknown
 }
 
-func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoration, f *os.File) error {
+func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
 	before, _ := s.cfg.Machine.Applied()
-	base, err := s.cfg.baseAbove(max(r.LastIndex(), req.info.Index, uint64(req.info.LastID))) //nolint:gosec // IDs are positive
+	base, err := s.cfg.nextBaseIndex(max(r.LastIndex(), req.info.Index, uint64(req.info.LastID))) //nolint:gosec // IDs are positive
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restorati
 	if s.cfg.Peers != nil {
 		waiting, end := context.WithCancel(ctx)
 		defer end()
-		go s.spread(waiting, r)
+		go s.monitorReplication(waiting, r)
 	}
 	s.log.InfoContext(ctx, "restoring a backup", obs.Index(before))
 	// Raft installs the snapshot at the index after the given one.
@@ -225,9 +225,9 @@ func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restorati
 	return job.Errorf(job.Unavailable, "restore_refused", "the backup could not be restored now (%v)", err).WithHint("try again in a few seconds")
 }
 
-// baseAbove returns the log index at which the cluster continues after a restore or recovery. It
+// nextBaseIndex returns the log index at which the cluster continues after a restore or recovery. It
 // is above known and above the IDs that this node has applied.
-func (cfg *Config) baseAbove(known uint64) (uint64, error) {
+func (cfg *Config) nextBaseIndex(known uint64) (uint64, error) {
 	return cfg.nextBase(max(known, uint64(cfg.Machine.LastID())), wallclock.Now()) //nolint:gosec // IDs are positive
 }
 
@@ -238,7 +238,7 @@ func (s *restorer) copyBackup(ctx context.Context, path string, size int64) (_ s
 		return "", job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
 	}
 	defer from.Close()
-	to, err := s.node.snaps.CreateBackupFile(size)
+	to, err := s.node.snapshots.CreateBackupFile(size)
 	if err != nil {
 		return "", err
 	}

@@ -192,7 +192,7 @@ func TestRestore(t *testing.T) {
 		dir := t.TempDir()
 		var w *dbNode
 		w = launch(t, dir, func(cfg *Config) {
-			cfg.fault = func(step string) error {
+			cfg.failpoint = func(step string) error {
 				if step == "announced" {
 					go w.stop()
 					<-w.runCtx().Done()
@@ -251,7 +251,7 @@ func TestRestore(t *testing.T) {
 				if by == "the log" { // without a gap, so that the log of the others reaches the marker
 					cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				}
-				cfg.fault = func(step string) error {
+				cfg.failpoint = func(step string) error {
 					if step == "restore" {
 						c.cut(i, true) // it doesn't know yet
 					}
@@ -288,7 +288,7 @@ func TestRestore(t *testing.T) {
 					t.Errorf("job %d: %v", id, err)
 				}
 			}
-			for !c.node(l).lifted() {
+			for !c.node(l).tryLiftVoteFloor() {
 				time.Sleep(time.Second)
 			}
 		})
@@ -299,7 +299,7 @@ func TestRestore(t *testing.T) {
 		path, _, _ := backedUp(t, old)
 		var c *dbCluster
 		c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-			cfg.fault = func(step string) error {
+			cfg.failpoint = func(step string) error {
 				if step == "restore" {
 					c.cut(i, true)
 				}
@@ -334,7 +334,7 @@ func TestRestore(t *testing.T) {
 				// Without a gap, so that the log of the others can reach the marker.
 				cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				cut := false
-				cfg.fault = func(step string) error {
+				cfg.failpoint = func(step string) error {
 					if step == "restore" {
 						c.cut(i, true)
 						cut = true
@@ -350,7 +350,7 @@ func TestRestore(t *testing.T) {
 				t.Fatalf("it says %v", err)
 			}
 			next := c.leader(t, l)
-			marker := c.node(l).snaps.Marker()
+			marker := c.node(l).snapshots.Marker()
 			for i := 0; c.node(next).raft.Load().LastIndex() <= marker; i++ {
 				c.record(t, next, fmt.Sprint(i))
 				if i == 5 && by == "a copy" {

@@ -80,7 +80,7 @@ func chaos(t *testing.T, seed uint64) {
 	}
 	whole := func() bool { // nobody waits for what it had
 		for i := range c.nodes {
-			if n := c.node(i); n == nil || n.raft.Load() == nil || !n.lifted() {
+			if n := c.node(i); n == nil || n.raft.Load() == nil || !n.tryLiftVoteFloor() {
 				return false
 			}
 		}
@@ -107,7 +107,7 @@ func chaos(t *testing.T, seed uint64) {
 		case what == 3:
 			heal()
 		case what == 4 && n != nil && n.raft.Load() != nil:
-			_ = n.snapshot(n.raft.Load()) // it may be ending
+			_ = n.takeSnapshot(n.raft.Load()) // it may be ending
 		case what == 5 && n != nil && n.IsLeader():
 			n.raft.Load().LeadershipTransfer()
 		case what == 6 && whole():

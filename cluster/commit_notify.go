@@ -26,54 +26,54 @@ import (
 
 const methodCommit = "cluster.commit"
 
-// notifyLimit bounds one notification: raft's own comes anyway.
-const notifyLimit = time.Second
+// commitNotifyTimeout bounds one notification: raft's own comes anyway.
+const commitNotifyTimeout = time.Second
 
 // commitNotifier tells the other servers what is committed, on the leader, and keeps what was
 // received on a follower until the entry is there.
 type commitNotifier struct {
-	shared
+	nodeDeps
 	wake chan struct{} // capacity 1: an entry was committed
 
 	mu        sync.Mutex
-	followers map[string]*notified
-	// newest is what a follower was told; pending means that its entry is not in the log yet.
-	newest  notification
+	followers map[string]*followerNotifyState
+	// latest is what a follower was told; pending means that its entry is not in the log yet.
+	latest  commitNotification
 	pending bool
 }
 
-// notified is what the leader knows of a server.
-type notified struct {
-	told     notification // last; it may have been lost
-	busy     bool         // a notification is on its way
-	forwards int          // its requests that are not answered yet
+// followerNotifyState is what the leader knows of a server.
+type followerNotifyState struct {
+	lastSent        commitNotification // last; it may have been lost
+	sending         bool               // a notification is on its way
+	pendingForwards int                // its requests that are not answered yet
 }
 
-// notification says that the entry at an index, of that term, is committed. Zero says nothing.
-type notification = logstore.Position
+// commitNotification says that the entry at an index, of that term, is committed. Zero says nothing.
+type commitNotification = logstore.Position
 
-func appendNotification(b []byte, n notification) []byte {
+func appendNotification(b []byte, n commitNotification) []byte {
 	return msgp.AppendUint64(msgp.AppendUint64(b, n.Term), n.Index)
 }
 
-func newCommitNotifier(part shared) *commitNotifier {
-	return &commitNotifier{shared: part, wake: make(chan struct{}, 1), followers: map[string]*notified{}}
+func newCommitNotifier(part nodeDeps) *commitNotifier {
+	return &commitNotifier{nodeDeps: part, wake: make(chan struct{}, 1), followers: map[string]*followerNotifyState{}}
 }
 
 func (s *commitNotifier) commitHandlers() map[string]Handler {
-	return map[string]Handler{methodCommit: s.answerCommit}
+	return map[string]Handler{methodCommit: s.handleCommit}
 }
 
-// committed takes note that an entry of this leader was committed.
-func (s *commitNotifier) committed() {
+// onCommit takes note that an entry of this leader was committed.
+func (s *commitNotifier) onCommit() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// notify sends notifications until ctx ends.
-func (s *commitNotifier) notify(ctx context.Context, r *raft.Raft) {
+// run sends notifications until ctx ends.
+func (s *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for {
@@ -85,99 +85,99 @@ func (s *commitNotifier) notify(ctx context.Context, r *raft.Raft) {
 		for range 4 { // callers that have just got their answer may have the next entry
 			runtime.Gosched()
 		}
-		now := s.commit(r)
+		now := s.commitPosition(r)
 		if now.Term == 0 || now.Index != r.LastIndex() {
 			continue // raft sends what is committed with the next entry
 		}
 		for _, other := range membership.Servers(r) {
-			if other.ID != s.cfg.ID && s.begin(other.ID, now) {
+			if other.ID != s.cfg.ID && s.beginSend(other.ID, now) {
 				sending.Go(func() { s.send(ctx, r, other.ID, now) })
 			}
 		}
 	}
 }
 
-// commit returns the newest entry that is committed, zero when this node doesn't lead.
-func (s *commitNotifier) commit(r *raft.Raft) notification {
-	now := notification{Term: s.node.term.Load(), Index: r.CommitIndex()}
-	if now.Term == 0 || r.CurrentTerm() != now.Term || s.node.term.Load() != now.Term {
-		return notification{}
+// commitPosition returns the newest entry that is committed, zero when this node doesn't lead.
+func (s *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
+	now := commitNotification{Term: s.node.leaderTerm.Load(), Index: r.CommitIndex()}
+	if now.Term == 0 || r.CurrentTerm() != now.Term || s.node.leaderTerm.Load() != now.Term {
+		return commitNotification{}
 	}
 	return now
 }
 
-// with changes what is known of a server.
-func (s *commitNotifier) with(id string, change func(*notified)) {
+// updateFollower changes what is known of a server.
+func (s *commitNotifier) updateFollower(id string, change func(*followerNotifyState)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.followers[id] == nil {
-		s.followers[id] = new(notified)
+		s.followers[id] = new(followerNotifyState)
 	}
 	change(s.followers[id])
 }
 
-// begin reports whether a server needs a notification of its own, which the caller sends then.
-func (s *commitNotifier) begin(id string, now notification) (needs bool) {
-	s.with(id, func(f *notified) {
-		if needs = !f.busy && f.forwards == 0 && f.told.Before(now); needs {
-			f.busy, f.told = true, now
+// beginSend reports whether a server needs a notification of its own, which the caller sends then.
+func (s *commitNotifier) beginSend(id string, now commitNotification) (needs bool) {
+	s.updateFollower(id, func(f *followerNotifyState) {
+		if needs = !f.sending && f.pendingForwards == 0 && f.lastSent.Before(now); needs {
+			f.sending, f.lastSent = true, now
 		}
 	})
 	return needs
 }
 
 // send notifies one server.
-func (s *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now notification) {
-	ctx, cancel := context.WithTimeout(ctx, notifyLimit)
+func (s *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
+	ctx, cancel := context.WithTimeout(ctx, commitNotifyTimeout)
 	defer cancel()
 	_, err := s.cfg.Peers.Call(ctx, id, methodCommit, appendNotification(nil, now))
-	s.with(id, func(f *notified) { f.busy = false })
-	if err == nil && now.Before(s.commit(r)) {
-		s.committed() // it was left out meanwhile
+	s.updateFollower(id, func(f *followerNotifyState) { f.sending = false })
+	if err == nil && now.Before(s.commitPosition(r)) {
+		s.onCommit() // it was left out meanwhile
 	}
 }
 
-// notifying puts a notification before the answers of h, for call.
-func (s *commitNotifier) notifying(h Handler) Handler {
+// piggyback puts a notification before the answers of h, for call.
+func (s *commitNotifier) piggyback(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		s.with(from, func(f *notified) { f.forwards++ })
+		s.updateFollower(from, func(f *followerNotifyState) { f.pendingForwards++ })
 		answer, err := h(ctx, from, body)
-		var now notification
-		s.with(from, func(f *notified) {
-			if f.forwards--; err == nil {
-				now = s.commit(s.node.raft.Load())
-				f.told = now
+		var now commitNotification
+		s.updateFollower(from, func(f *followerNotifyState) {
+			if f.pendingForwards--; err == nil {
+				now = s.commitPosition(s.node.raft.Load())
+				f.lastSent = now
 			}
 		})
 		if err != nil {
-			s.committed() // it may have been left out meanwhile
+			s.onCommit() // it may have been left out meanwhile
 			return nil, err
 		}
 		return append(appendNotification(nil, now), answer...), nil
 	}
 }
 
-// call is Peers.Call for a method whose handler is notifying.
-func (s *commitNotifier) call(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
+// callWithPiggyback is Peers.Call for a method whose handler is notifying.
+func (s *commitNotifier) callWithPiggyback(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
 	answer, err := s.cfg.Peers.Call(ctx, leader, method, body)
 	if err != nil {
 		return nil, err
 	}
-	if answer, err = s.take(leader, answer); err != nil {
+	if answer, err = s.receive(leader, answer); err != nil {
 		return nil, job.ErrOutcomeUnknown
 	}
 	return answer, nil
 }
 
-// answerCommit takes a notification that came alone.
-func (s *commitNotifier) answerCommit(_ context.Context, from string, body []byte) ([]byte, error) {
-	_, err := s.take(from, body)
+// handleCommit takes a notification that came alone.
+func (s *commitNotifier) handleCommit(_ context.Context, from string, body []byte) ([]byte, error) {
+	_, err := s.receive(from, body)
 	return nil, err
 }
 
-// take takes the notification of the leader with which b begins, and returns the rest.
-func (s *commitNotifier) take(from string, b []byte) (rest []byte, err error) {
-	var got notification
+// receive takes the notification of the leader with which b begins, and returns the rest.
+func (s *commitNotifier) receive(from string, b []byte) (rest []byte, err error) {
+	var got commitNotification
 	if got.Term, b, err = msgp.ReadUint64Bytes(b); err == nil {
 		got.Index, rest, err = msgp.ReadUint64Bytes(b)
 	}
@@ -192,20 +192,20 @@ func (s *commitNotifier) take(from string, b []byte) (rest []byte, err error) {
 		return rest, nil
 	}
 	s.mu.Lock()
-	if s.newest.Before(got) {
-		s.newest, s.pending = got, true
+	if s.latest.Before(got) {
+		s.latest, s.pending = got, true
 	}
 	s.mu.Unlock()
-	s.stored(s.node.store.LastPosition().Index) // raft gets it after a write that is under way
+	s.onLogStored(s.node.logStore.LastPosition().Index) // raft gets it after a write that is under way
 	return rest, nil
 }
 
-// stored hands what is pending to raft when the log reaches so far. Raft's own
+// onLogStored hands what is pending to raft when the log reaches so far. Raft's own
 // goroutine calls it too.
-func (s *commitNotifier) stored(last uint64) {
+func (s *commitNotifier) onLogStored(last uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	got := s.newest
+	got := s.latest
 	if !s.pending || got.Index > last {
 		return
 	}

@@ -194,15 +194,15 @@ type Config struct {
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
 
-	cleanup    time.Duration // for tests: in the place of the setting node_cleanup_after
-	newest     int           // for tests: the schema that this program knows; zero means fsm.NewestSchema
-	recovering bool          // the node won't run: it is about to be alone
+	cleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
+	newestSchema int           // for tests: the schema that this program knows; zero means fsm.NewestSchema
+	recovering   bool          // the node won't run: it is about to be alone
 
-	logFile func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
+	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
 
-	free     func(folder string) (int64, error)                // for tests: in the place of disk.Free
-	fault    func(step string) error                           // for tests: called between two steps; an error ends the work there
-	nextBase func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextBase
+	diskFree  func(folder string) (int64, error)                // for tests: in the place of disk.Free
+	failpoint func(step string) error                           // for tests: called between two steps; an error ends the work there
+	nextBase  func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextBase
 }
 
 func (cfg Config) withDefaults() (Config, error) {
@@ -235,14 +235,14 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.OnHang == nil {
 		cfg.OnHang = func(error) {}
 	}
-	if cfg.free == nil {
-		cfg.free = disk.Free
+	if cfg.diskFree == nil {
+		cfg.diskFree = disk.Free
 	}
 	if cfg.nextBase == nil {
 		cfg.nextBase = fsm.NextBase
 	}
-	if cfg.fault == nil {
-		cfg.fault = func(string) error { return nil }
+	if cfg.failpoint == nil {
+		cfg.failpoint = func(string) error { return nil }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -250,7 +250,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflicts(cfg.Log)
 	}
-	cfg.newest = cmp.Or(cfg.newest, fsm.NewestSchema)
+	cfg.newestSchema = cmp.Or(cfg.newestSchema, fsm.NewestSchema)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
 	cfg.LeaseTimeout = cmp.Or(cfg.LeaseTimeout, 250*time.Millisecond)

@@ -44,7 +44,7 @@ func TestKilledInstall(t *testing.T) {
 				var c *dbCluster
 				c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 					short(i, cfg)
-					cfg.fault = func(at string) error {
+					cfg.failpoint = func(at string) error {
 						if at != step || int(armed.Load()) != i+1 {
 							return nil
 						}
@@ -106,7 +106,7 @@ func TestKilledRestore(t *testing.T) {
 				var c *dbCluster
 				c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 					short(i, cfg)
-					cfg.fault = func(at string) error {
+					cfg.failpoint = func(at string) error {
 						if at == step && left.Load() == nil {
 							c.cut(i, true)
 							dir := image(t, c.dirs[i])
@@ -200,7 +200,7 @@ func TestLostDatabase(t *testing.T) {
 						t.Fatalf("job %d: %v", id, err)
 					}
 				}
-				for !c.node(lost).lifted() {
+				for !c.node(lost).tryLiftVoteFloor() {
 					time.Sleep(time.Second)
 				}
 				c.stop(t, lost)

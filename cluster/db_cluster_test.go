@@ -211,7 +211,7 @@ func (c *dbCluster) cutLog(t *testing.T) {
 		if err := n.machine.WaitApplied(t.Context(), index); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.snapshot(n.raft.Load()); err != nil {
+		if err := n.takeSnapshot(n.raft.Load()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -37,7 +37,7 @@ const (
 )
 
 // chargeCleanup counts c toward cleanupAllowance, or returns an error if it does not fit.
-func (s screen) chargeCleanup(c command.Command) *job.Error {
+func (s commandFilter) chargeCleanup(c command.Command) *job.Error {
 	size := int64(c.Msgsize() + cleanupOverhead)
 	if s.cleanupBytes.Add(size) > cleanupAllowance {
 		s.cleanupBytes.Add(-size)
@@ -82,8 +82,8 @@ func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level
 	return quorumValue(own, followers, func(r *membership.Report) disk.Level { return r.Disk })
 }
 
-// quorumRoom returns the room that a majority of voters has.
-func quorumRoom(own disk.Allowance, followers []membership.Follower) disk.Allowance {
+// quorumDiskAllowance returns the room that a majority of voters has.
+func quorumDiskAllowance(own disk.Allowance, followers []membership.Follower) disk.Allowance {
 	return disk.Allowance{
 		NewWork: -quorumValue(-own.NewWork, followers, func(r *membership.Report) int64 { return -r.DiskAllowance.NewWork }),
 		Writes:  -quorumValue(-own.Writes, followers, func(r *membership.Report) int64 { return -r.DiskAllowance.Writes }),
@@ -115,8 +115,8 @@ const measureDelay = 4 * membership.PollInterval
 type unmeasuredWrites struct {
 	// Running totals in bytes. Measured is the value that finished had measureDelay ago.
 	admitted, finished, measured atomic.Int64
-	// room is the limit for admitted minus measured.
-	room atomic.Pointer[disk.Allowance]
+	// allowance is the limit for admitted minus measured.
+	allowance atomic.Pointer[disk.Allowance]
 }
 
 // add counts commands of the given size, and returns the unmeasured bytes including them.
@@ -130,7 +130,7 @@ func (w *unmeasuredWrites) finish(size int64) { w.finished.Add(size) }
 
 // writeSize estimates the bytes that items write: their encoded size, plus the templates and
 // payloads that applying them copies.
-func (a *admission) writeSize(items []command.Item) (size int64) {
+func (a *admissionControl) writeSize(items []command.Item) (size int64) {
 	for i := range items {
 		if items[i].Command != nil {
 			size += int64(items[i].Size() + a.cfg.Machine.Expansion(&items[i]))
@@ -140,8 +140,8 @@ func (a *admission) writeSize(items []command.Item) (size int64) {
 }
 
 // allowedWhenFull reports whether the item is on the allow-list for a full disk.
-func (s screen) allowedWhenFull(it *command.Item) bool {
-	from := command.Origin{Service: s.service}
+func (s commandFilter) allowedWhenFull(it *command.Item) bool {
+	from := command.Origin{Service: s.fromService}
 	if c, ok := it.Command.(*command.StepOperation); ok {
 		if o, err := s.diskFull.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
 			from.Action = o.Action

@@ -147,10 +147,10 @@ func TestForwardedCallReportsRejectedPieces(t *testing.T) {
 	t.Parallel()
 	inBubble(t, "three nodes", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.DiskAllowance = func() disk.Allowance { return disk.Allowance{NewWork: forwardCall, Writes: 10 * forwardCall} }
+			cfg.DiskAllowance = func() disk.Allowance { return disk.Allowance{NewWork: maxForwardBytes, Writes: 10 * maxForwardBytes} }
 		})
 		w.record("1")
-		large := func() command.Item { return submit(strings.Repeat("1", forwardCall*3/4)) }
+		large := func() command.Item { return submit(strings.Repeat("1", maxForwardBytes*3/4)) }
 		results, err := w.node(w.pickOther(w.leader().cfg.ID)).Propose(t.Context(), large(), large(), large())
 		if err != nil || len(results) != 3 {
 			t.Fatalf("got %d results and the error %v", len(results), err)

@@ -47,7 +47,7 @@ func onBadDisk(t *testing.T, cfg Config) (n *Node, disk *badDisk, ended <-chan e
 	cfg.ID, cfg.Dir, cfg.Machine, cfg.Log = "n1", t.TempDir(), machinetest.New(nil), testLog(t)
 	leads := make(chan struct{}, 1)
 	cfg.OnLeadership = func(ctx context.Context, _ uint64) error { leads <- struct{}{}; <-ctx.Done(); return nil }
-	cfg.logFile = func(file logstore.Backend) logstore.Backend {
+	cfg.wrapLogBackend = func(file logstore.Backend) logstore.Backend {
 		disk = &badDisk{Backend: file}
 		return disk
 	}

@@ -40,15 +40,15 @@ const (
 // chosen as the majority hash.
 const inconsistentRows = "inconsistent"
 
-// comparison holds the checksum of each node's state at one log entry, by node ID.
-type comparison struct {
+// checksumComparison holds the checksum of each node's state at one log entry, by node ID.
+type checksumComparison struct {
 	Index uint64            `json:"index"`
 	Sums  map[string]string `json:"sums"`
 }
 
 // majority returns the checksum that more than half of all voters have, or "" if there is none. A
 // single node never outvotes another, even if it is the only voter.
-func (c comparison) majority(voters []string) string {
+func (c checksumComparison) majority(voters []string) string {
 	need := len(voters)/2 + 1
 	if !c.unanimous() {
 		need = max(need, 2)
@@ -65,7 +65,7 @@ func (c comparison) majority(voters []string) string {
 }
 
 // outvoted returns the sorted IDs of the nodes that differ from a majority of the voters.
-func (c comparison) outvoted(voters []string) (ids []string) {
+func (c checksumComparison) outvoted(voters []string) (ids []string) {
 	majority := c.majority(voters)
 	for _, id := range slices.Sorted(maps.Keys(c.Sums)) {
 		if majority != "" && c.Sums[id] != majority {
@@ -75,12 +75,12 @@ func (c comparison) outvoted(voters []string) (ids []string) {
 	return ids
 }
 
-func (c comparison) unanimous() bool {
+func (c checksumComparison) unanimous() bool {
 	return len(slices.Compact(slices.Sorted(maps.Values(c.Sums)))) <= 1
 }
 
 // String lists the checksums for logs and alarms.
-func (c comparison) String() string {
+func (c checksumComparison) String() string {
 	var sums []string
 	for _, id := range slices.Sorted(maps.Keys(c.Sums)) {
 		sums = append(sums, fmt.Sprintf("%s has %.16s", id, c.Sums[id]))
@@ -92,7 +92,7 @@ func (c comparison) String() string {
 // checks itself, so the leader is treated like any other node. See
 // docs/decisions/0027-replica-digest.md.
 type divergenceDetector struct {
-	shared
+	nodeDeps
 	resyncOnce sync.Once
 
 	mu sync.Mutex
@@ -122,8 +122,8 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 		methodVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
 			return d.localVoters(), nil
 		}),
-		methodVerified: peers.JSONHandler(func(ctx context.Context, _ string, c comparison) (struct{}, error) {
-			d.verified(ctx, c)
+		methodVerified: peers.JSONHandler(func(ctx context.Context, _ string, c checksumComparison) (struct{}, error) {
+			d.handleVerification(ctx, c)
 			return struct{}{}, nil
 		}),
 	}
@@ -174,20 +174,20 @@ func (d *divergenceDetector) run(ctx context.Context) {
 			continue
 		}
 		voters := d.voters(ctx)
-		c := d.compare(ctx, voters, latest.Index)
+		c := d.compareDigests(ctx, voters, latest.Index)
 		switch majority := c.majority(voters); {
 		case c.Sums[d.cfg.ID] == "": // nothing could be compared
 		case majority == "" && !c.unanimous():
 			disputed = c.Index
 			if disputes++; disputes >= alarmRounds {
-				d.raise(&d.digestAlarm, "apply results differ "+c.String())
+				d.raiseAlarm(&d.digestAlarm, "apply results differ "+c.String())
 			}
 		case majority == "" || c.Index < disputed && majority == c.Sums[d.cfg.ID]: // inconclusive
 		case majority != c.Sums[d.cfg.ID]:
 			d.resync("apply results differ " + c.String())
 		default:
 			disputes = 0
-			d.clear(&d.digestAlarm)
+			d.clearAlarm(&d.digestAlarm)
 			if c.Index == latest.Index {
 				confirmed = latest
 			}
@@ -195,11 +195,11 @@ func (d *divergenceDetector) run(ctx context.Context) {
 	}
 }
 
-// compare returns the digests of this node and the voters at one common entry, at or before index.
+// compareDigests returns the digests of this node and the voters at one common entry, at or before index.
 // That is the earliest entry at which a voter is known to differ from this node or, if none
 // differs, the latest entry that a majority has applied.
-func (d *divergenceDetector) compare(ctx context.Context, voters []string, index uint64) comparison {
-	replies := d.fetch(ctx, voters, index)
+func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string, index uint64) checksumComparison {
+	replies := d.fetchDigests(ctx, voters, index)
 	var agreed, differing []uint64
 	for _, theirs := range replies {
 		switch mine := d.cfg.Machine.Digest(theirs.Index); {
@@ -211,14 +211,14 @@ func (d *divergenceDetector) compare(ctx context.Context, voters []string, index
 	}
 	if len(differing) > 0 {
 		index = slices.Min(differing)
-		replies = d.fetch(ctx, voters, index)
+		replies = d.fetchDigests(ctx, voters, index)
 	} else if need := len(voters)/2 + 1; len(agreed) >= need {
 		slices.Sort(agreed)
 		index = agreed[len(agreed)-need]
 	}
 	// Read this node's digest last, in case a snapshot has replaced its state in the meantime.
 	mine := d.cfg.Machine.Digest(index)
-	c := comparison{Index: index, Sums: map[string]string{}}
+	c := checksumComparison{Index: index, Sums: map[string]string{}}
 	if mine.Index != index {
 		return c
 	}
@@ -238,9 +238,9 @@ func (d *divergenceDetector) compare(ctx context.Context, voters []string, index
 // restore that never reached a majority leaves one node with a different log.
 func samePosition(a, b fsm.Digest) bool { return a.Index == b.Index && a.Term == b.Term }
 
-// fetch returns each voter's latest digest at or before index. It omits voters that have none, do
+// fetchDigests returns each voter's latest digest at or before index. It omits voters that have none, do
 // not respond or belong to another cluster.
-func (d *divergenceDetector) fetch(ctx context.Context, voters []string, index uint64) map[string]fsm.Digest {
+func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, index uint64) map[string]fsm.Digest {
 	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
 	digests := map[string]fsm.Digest{}
@@ -267,15 +267,15 @@ func (d *divergenceDetector) fetch(ctx context.Context, voters []string, index u
 	return digests
 }
 
-// announce sends the result of a verification to every node that took part, and returns the IDs
+// broadcastVerification sends the result of a verification to every node that took part, and returns the IDs
 // of those that must resynchronize. This node comes last because it may stop as a result.
-func (d *divergenceDetector) announce(ctx context.Context, v *Verification) (outvoted []string) {
-	c := comparison{Index: v.Index, Sums: maps.Clone(v.Hashes)}
+func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *Verification) (outvoted []string) {
+	c := checksumComparison{Index: v.Index, Sums: maps.Clone(v.Hashes)}
 	for id := range v.Inconsistencies {
 		c.Sums[id] = inconsistentRows
 	}
 	outvoted = c.outvoted(d.voters(ctx))
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), membersLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), membersTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for id := range c.Sums {
@@ -288,16 +288,16 @@ func (d *divergenceDetector) announce(ctx context.Context, v *Verification) (out
 		}
 	}
 	wg.Wait()
-	d.verified(context.WithoutCancel(ctx), c)
+	d.handleVerification(context.WithoutCancel(ctx), c)
 	return outvoted
 }
 
-// verified acts on the hashes that a verification has collected.
-func (d *divergenceDetector) verified(ctx context.Context, c comparison) {
+// handleVerification acts on the hashes that a verification has collected.
+func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumComparison) {
 	// Ignore the result if this node has been resynchronized since it reported its hash.
 	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
-	answer, err := d.node.hash(ctx, c.Index)
+	answer, err := d.node.localHash(ctx, c.Index)
 	mine := answer.Hash
 	if isInconsistent(err) {
 		mine = inconsistentRows
@@ -307,11 +307,11 @@ func (d *divergenceDetector) verified(ctx context.Context, c comparison) {
 	}
 	switch majority := c.majority(d.voters(ctx)); {
 	case majority == mine:
-		d.clear(&d.verifyAlarm)
+		d.clearAlarm(&d.verifyAlarm)
 	case majority != "":
 		d.resync("rows differ " + c.String())
 	case !c.unanimous():
-		d.raise(&d.verifyAlarm, "rows differ "+c.String())
+		d.raiseAlarm(&d.verifyAlarm, "rows differ "+c.String())
 	}
 }
 
@@ -322,17 +322,17 @@ func (d *divergenceDetector) resync(reason string) {
 	d.resyncOnce.Do(func() {
 		d.log.Error("this node has diverged from the majority; it stops, quarantines its database and resynchronizes", obs.Reason(reason))
 		// A failed write to the store stops the node by itself.
-		if d.node.store.SetUint64(logstore.KeyDiscard, 1) != nil {
+		if d.node.logStore.SetUint64(logstore.KeyDiscard, 1) != nil {
 			return
 		}
-		if n, err := d.node.store.Uint64OrZero(logstore.KeyResyncs); err == nil {
-			_ = d.node.store.SetUint64(logstore.KeyResyncs, n+1)
+		if n, err := d.node.logStore.Uint64OrZero(logstore.KeyResyncs); err == nil {
+			_ = d.node.logStore.SetUint64(logstore.KeyResyncs, n+1)
 		}
-		d.node.life.fail(fmt.Errorf("this node has diverged from the majority (%s); %w", reason, ErrRestartToResync))
+		d.node.lifecycle.fail(fmt.Errorf("this node has diverged from the majority (%s); %w", reason, ErrRestartToResync))
 	})
 }
 
-func (d *divergenceDetector) raise(alarm *string, reason string) {
+func (d *divergenceDetector) raiseAlarm(alarm *string, reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if *alarm == "" {
@@ -341,7 +341,7 @@ func (d *divergenceDetector) raise(alarm *string, reason string) {
 	}
 }
 
-func (d *divergenceDetector) clear(alarm *string) {
+func (d *divergenceDetector) clearAlarm(alarm *string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if *alarm != "" {

@@ -69,7 +69,7 @@ func (c *dbCluster) awaitResync(t *testing.T, i int) {
 	if _, err := os.Stat(filepath.Join(c.dirs[i], "db", "quarantine-1", "gen-1", "state.db")); err != nil {
 		t.Error(err)
 	}
-	if count, err := c.node(i).store.Uint64OrZero(logstore.KeyResyncs); count != 1 {
+	if count, err := c.node(i).logStore.Uint64OrZero(logstore.KeyResyncs); count != 1 {
 		t.Errorf("%d resyncs were counted, error %v", count, err)
 	}
 	c.wantAlarm(t, false)
@@ -84,10 +84,10 @@ func (c *dbCluster) wantAlarm(t *testing.T, want bool) {
 		if n == nil {
 			continue
 		}
-		if n.life.isClosed() {
+		if n.lifecycle.isClosed() {
 			t.Fatalf("node %d stopped: %v", i, n.stop())
 		}
-		if alarm := n.report().Divergence; (alarm != "") != want {
+		if alarm := n.statusReport().Divergence; (alarm != "") != want {
 			t.Errorf("the alarm of node %d is %q", i, alarm)
 		}
 	}
@@ -150,7 +150,7 @@ func TestDivergence(t *testing.T) {
 		for range 2 { // the second start must remember that the snapshot was corrupt
 			c.start(t, replaced)
 			time.Sleep(15 * time.Second) // Raft's replication backoff
-			if alarm := c.node(replaced).report().Divergence; !strings.Contains(alarm, "corrupt") {
+			if alarm := c.node(replaced).statusReport().Divergence; !strings.Contains(alarm, "corrupt") {
 				t.Fatalf("the alarm is %q", alarm)
 			}
 			c.stop(t, replaced)
@@ -252,7 +252,7 @@ func TestComparisonOutvoted(t *testing.T) {
 		{"abcde", "112--", ""},
 		{"abcde", "11123", "de"},
 	} {
-		c := comparison{Sums: map[string]string{}}
+		c := checksumComparison{Sums: map[string]string{}}
 		for i, sum := range strings.Split(tt.sums, "") {
 			if sum != "-" {
 				c.Sums["abcde"[i:i+1]] = strings.ReplaceAll(sum, "!", inconsistentRows)

@@ -36,7 +36,7 @@ func TestElectionOnSlowDisks(t *testing.T) {
 				for _, s := range founders {
 					w.build(string(s.ID), func(cfg *Config) {
 						cfg.InitialVoters = founders
-						cfg.logFile = func(b logstore.Backend) logstore.Backend { return slowVotes{b, fsync} }
+						cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return slowVotes{b, fsync} }
 					})
 				}
 				for _, s := range founders {

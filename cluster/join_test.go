@@ -258,9 +258,9 @@ func TestJoinRefused(t *testing.T) {
 	inBubble(t, "and a node that can never join ends with it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.record("1")
-		w.build("n4", func(cfg *Config) { cfg.newest = -1 })
+		w.build("n4", func(cfg *Config) { cfg.newestSchema = -1 })
 		n := w.start("n4")
-		<-n.life.over
+		<-n.lifecycle.done
 		if err := w.stop("n4"); err == nil || !strings.Contains(err.Error(), "schema version") {
 			t.Errorf("it ended with %v", err)
 		}
@@ -283,7 +283,7 @@ func TestJoinRefused(t *testing.T) {
 		}
 		w.await("n7 is refused", func() bool { return w.lines.count("if this is the cluster that you want to keep") > 0 })
 		w.awaitVoters("n1", "n2", "n3")
-		if w.node("n7").life.dead.Err() != nil {
+		if w.node("n7").lifecycle.failed.Err() != nil {
 			t.Error("it ended, although its cluster may come back")
 		}
 		w.start("n8")

@@ -22,13 +22,13 @@ const (
 
 // lifecycle is how a node's life goes on and ends.
 type lifecycle struct {
-	shared
-	dead     context.Context //nolint:containedctx // the life of the node itself: ends with fail
-	fail     context.CancelCauseFunc
-	hung     chan struct{} // closed by hang
-	onHang   sync.Once
-	onDamage sync.Once
-	leftOpen bool // the disk hangs: Run must not touch the log again
+	nodeDeps
+	failed         context.Context //nolint:containedctx // the life of the node itself: ends with fail
+	fail           context.CancelCauseFunc
+	diskHung       chan struct{} // closed by hang
+	hangOnce       sync.Once
+	corruptionOnce sync.Once
+	logLeftOpen    bool // the disk hangs: Run must not touch the log again
 
 	stalls stallDetector
 
@@ -38,26 +38,26 @@ type lifecycle struct {
 	mu     sync.Mutex
 	stop   context.CancelFunc // of Run; nil while it doesn't run
 	closed bool
-	over   chan struct{} // closed when Run has returned, or Close without it
+	done   chan struct{} // closed when Run has returned, or Close without it
 }
 
-func newLifecycle(part shared) *lifecycle {
-	l := &lifecycle{shared: part, stalls: stallDetector{shared: part}, hung: make(chan struct{}), over: make(chan struct{})}
-	l.dead, l.fail = context.WithCancelCause(context.Background())
+func newLifecycle(part nodeDeps) *lifecycle {
+	l := &lifecycle{nodeDeps: part, stalls: stallDetector{nodeDeps: part}, diskHung: make(chan struct{}), done: make(chan struct{})}
+	l.failed, l.fail = context.WithCancelCause(context.Background())
 	return l
 }
 
-// hang ends Run without waiting for the disk.
-func (l *lifecycle) hang(err error) {
-	l.onHang.Do(func() {
+// failOnDiskHang ends Run without waiting for the disk.
+func (l *lifecycle) failOnDiskHang(err error) {
+	l.hangOnce.Do(func() {
 		l.fail(err)
-		close(l.hung)
+		close(l.diskHung)
 		l.cfg.OnHang(err)
 	})
 }
 
-// refusal says why this node answers nothing: it has ended, or doesn't lead.
-func (l *lifecycle) refusal() error {
+// unavailableError says why this node answers nothing: it has ended, or doesn't lead.
+func (l *lifecycle) unavailableError() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed || l.isClosed() {
@@ -66,9 +66,9 @@ func (l *lifecycle) refusal() error {
 	return job.ErrNotLeader
 }
 
-// enter lets a call in that another node may answer; inflight.Done must follow. It
+// beginCall lets a call in that another node may answer; inflight.Done must follow. It
 // reports false when this node takes nothing any more.
-func (l *lifecycle) enter() bool {
+func (l *lifecycle) beginCall() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isClosed() {
@@ -78,22 +78,22 @@ func (l *lifecycle) enter() bool {
 	return true
 }
 
-func (l *lifecycle) isClosed() bool { return l.phase.Load() == phaseClosed || l.dead.Err() != nil }
+func (l *lifecycle) isClosed() bool { return l.phase.Load() == phaseClosed || l.failed.Err() != nil }
 
 func (l *lifecycle) setPhase(p int32) {
 	l.mu.Lock()
 	l.phase.Store(p)
 	l.mu.Unlock()
-	l.node.leaders.touch()
+	l.node.leaderTracker.notifyWaiters()
 }
 
 // Bounds on stopping.
 const (
-	// resignLimit is how long a leader tries to hand over. Then it stops anyway: the
+	// resignTimeout is how long a leader tries to hand over. Then it stops anyway: the
 	// others elect a leader without it.
-	resignLimit = time.Second
-	// inflightLimit is how long calls that another node answers are waited for.
-	inflightLimit = 250 * time.Millisecond
+	resignTimeout = time.Second
+	// inflightDrainTimeout is how long calls that another node answers are waited for.
+	inflightDrainTimeout = 250 * time.Millisecond
 )
 
 // resign leaves the cluster in order when Run ends: a leader finishes what is in
@@ -101,31 +101,31 @@ const (
 // from the next leader. led is closed when the term is over. Everything is bounded.
 func (n *Node) resign(r *raft.Raft, led <-chan struct{}) {
 	// While a backup is being restored nobody else could lead with it.
-	if n.life.dead.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.Restoring() {
-		n.life.setPhase(phaseResigning)
-		limit, cancel := context.WithTimeout(n.life.dead, resignLimit)
-		n.endTerm(limit, r, led)
+	if n.lifecycle.failed.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.Restoring() {
+		n.lifecycle.setPhase(phaseResigning)
+		limit, cancel := context.WithTimeout(n.lifecycle.failed, resignTimeout)
+		n.handOverLeadership(limit, r, led)
 		cancel()
 	}
-	n.life.setPhase(phaseClosed)
+	n.lifecycle.setPhase(phaseClosed)
 	n.proposer.Close(job.ErrClosed)
-	if n.life.dead.Err() != nil {
+	if n.lifecycle.failed.Err() != nil {
 		return
 	}
 	gone := make(chan struct{})
-	go func() { n.life.inflight.Wait(); close(gone) }()
-	limit := time.NewTimer(inflightLimit)
+	go func() { n.lifecycle.inflight.Wait(); close(gone) }()
+	limit := time.NewTimer(inflightDrainTimeout)
 	defer limit.Stop()
 	select {
 	case <-gone:
 	case <-limit.C:
-	case <-n.life.dead.Done():
+	case <-n.lifecycle.failed.Done():
 	}
 }
 
-// endTerm hands the leadership to another voter once everything in flight is answered, and
+// handOverLeadership hands the leadership to another voter once everything in flight is answered, and
 // waits until one leads.
-func (n *Node) endTerm(ctx context.Context, r *raft.Raft, led <-chan struct{}) {
+func (n *Node) handOverLeadership(ctx context.Context, r *raft.Raft, led <-chan struct{}) {
 	began := time.Now()
 	select {
 	case <-led: // the term is over, and the proposer is closed

@@ -31,16 +31,16 @@ type (
 // ErrRemoved is what Run and New return on a node that was removed from its cluster.
 var ErrRemoved = membership.ErrRemoved
 
-// membersLimit is how long Members waits for the leader's answer before it tells what this
+// membersTimeout is how long Members waits for the leader's answer before it tells what this
 // node knows itself.
-const membersLimit = 2 * time.Second
+const membersTimeout = 2 * time.Second
 
 // Members returns all servers of the cluster, as the leader sees them. When there is
 // no leader to ask it returns what this node knows itself, and marks it as stale.
 func (n *Node) Members(ctx context.Context) ([]Member, error) {
-	limited, cancel := context.WithTimeoutCause(ctx, membersLimit, job.ErrNotLeader)
+	limited, cancel := context.WithTimeoutCause(ctx, membersTimeout, job.ErrNotLeader)
 	defer cancel()
-	b, err := n.ask(limited, n.members.LeaderWait(), membership.MethodMembers, nil)
+	b, err := n.callLeader(limited, n.members.LeaderWait(), membership.MethodMembers, nil)
 	if err != nil && ctx.Err() == nil && (limited.Err() != nil || job.KindOf(err) == job.Unavailable) {
 		return n.members.LocalMembers(), nil
 	}
@@ -76,9 +76,9 @@ type Verification struct {
 // Refusals are *job.Error of kind job.Conflict with the codes "foreign_cluster",
 // "schema_too_new", "node_removed", "duplicate_node" and "address_taken".
 func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.JoinReply, error) {
-	a, err := askLeader[membership.JoinReply](ctx, n, membership.MethodAdmit, j)
+	a, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodAdmit, j)
 	if err == nil {
-		n.see(ctx, func(r *raft.Raft) bool {
+		n.awaitLocalView(ctx, func(r *raft.Raft) bool {
 			s, ok := membership.FindServer(membership.Servers(r), j.ID)
 			return ok && s.Address == j.Address
 		})
@@ -96,11 +96,11 @@ func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.J
 // is tried nevertheless, and takes effect only when a majority of them comes back.
 // Other errors: job.NotFound, and job.Conflict for the only voter ("last_voter").
 func (n *Node) Remove(ctx context.Context, id string, force bool) error {
-	_, err := askLeader[struct{}](ctx, n, membership.MethodRemove, membership.RemoveRequest{ID: id, Force: force})
+	_, err := callLeaderJSON[struct{}](ctx, n, membership.MethodRemove, membership.RemoveRequest{ID: id, Force: force})
 	if err != nil {
 		return err
 	}
-	n.see(ctx, func(r *raft.Raft) bool {
+	n.awaitLocalView(ctx, func(r *raft.Raft) bool {
 		_, ok := membership.FindServer(membership.Servers(r), id)
 		return !ok
 	})
@@ -113,47 +113,51 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 // Errors: job.NotFound, job.Conflict for a node that can't lead now, job.Unavailable
 // when it did not succeed.
 func (n *Node) Transfer(ctx context.Context, to string) (leader string, err error) {
-	if leader, err = askLeader[string](ctx, n, membership.MethodTransfer, to); err == nil {
-		n.see(ctx, func(*raft.Raft) bool { return n.Leader() == leader })
+	if leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransfer, to); err == nil {
+		n.awaitLocalView(ctx, func(*raft.Raft) bool { return n.Leader() == leader })
 	}
 	return leader, err
 }
 
-// host is the node in the eyes of its membership.
-type host struct{ *Node }
+// membershipAdapter is the node in the eyes of its membership.
+type membershipAdapter struct{ *Node }
 
 // Raft implements membership.Node.
-func (h host) Raft() *raft.Raft { return h.raft.Load() }
+func (h membershipAdapter) Raft() *raft.Raft { return h.raft.Load() }
 
 // Term implements membership.Node.
-func (h host) Term() uint64 { return h.term.Load() }
+func (h membershipAdapter) Term() uint64 { return h.leaderTerm.Load() }
 
 // CurrentLeader implements membership.Node.
-func (h host) CurrentLeader() (string, <-chan struct{}) { return h.leaders.now() }
+func (h membershipAdapter) CurrentLeader() (string, <-chan struct{}) {
+	return h.leaderTracker.current()
+}
 
 // LeaderlessDuration implements membership.Node.
-func (h host) LeaderlessDuration() (time.Duration, bool) { return h.leaders.unknown() }
+func (h membershipAdapter) LeaderlessDuration() (time.Duration, bool) {
+	return h.leaderTracker.leaderlessDuration()
+}
 
 // UnavailableError implements membership.Node.
-func (h host) UnavailableError() error { return h.life.refusal() }
+func (h membershipAdapter) UnavailableError() error { return h.lifecycle.unavailableError() }
 
 // Fail implements membership.Node.
-func (h host) Fail(err error) { h.life.fail(err) }
+func (h membershipAdapter) Fail(err error) { h.lifecycle.fail(err) }
 
 // Applied implements membership.Node.
-func (h host) Applied() uint64 { return h.applier.LastCommand() }
+func (h membershipAdapter) Applied() uint64 { return h.applier.LastCommand() }
 
 // LastEntry implements membership.Node.
-func (h host) LastEntry(ctx context.Context, id string) (uint64, error) {
-	_, last, err := h.reads.askTerm(ctx, id)
+func (h membershipAdapter) LastEntry(ctx context.Context, id string) (uint64, error) {
+	_, last, err := h.readBatcher.fetchPeerTerm(ctx, id)
 	return last, err
 }
 
 // Report implements membership.Node.
-func (h host) Report() membership.Report { return h.report() }
+func (h membershipAdapter) Report() membership.Report { return h.statusReport() }
 
 // Migrate implements membership.Node.
-func (h host) Migrate(ctx context.Context, to int) error {
+func (h membershipAdapter) Migrate(ctx context.Context, to int) error {
 	results, err := h.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{To: to}}})
 	if err == nil {
 		err = results[0].Error()
@@ -161,12 +165,12 @@ func (h host) Migrate(ctx context.Context, to int) error {
 	return err
 }
 
-// report describes this node.
-func (n *Node) report() membership.Report {
+// statusReport describes this node.
+func (n *Node) statusReport() membership.Report {
 	st := n.Status()
 	rep := membership.Report{
 		ID: st.ID, Cluster: st.ClusterID, State: st.State, Applied: st.Applied, LogLast: st.LogLast, Leader: st.Leader,
-		Version: n.cfg.Version, Schema: n.cfg.newest,
+		Version: n.cfg.Version, Schema: n.cfg.newestSchema,
 		Address: n.cfg.Address, HTTP: n.cfg.HTTP,
 	}
 	if !st.LastContact.IsZero() {
@@ -177,7 +181,7 @@ func (n *Node) report() membership.Report {
 		rep.LogLast = max(rep.LogLast, r.LastIndex()) // after an install the log is empty
 	}
 	rep.Restoring = n.restorer.running.Load()
-	rep.Stopping = n.life.phase.Load() != phaseServing || n.cfg.Stopping != nil && n.cfg.Stopping()
+	rep.Stopping = n.lifecycle.phase.Load() != phaseServing || n.cfg.Stopping != nil && n.cfg.Stopping()
 	if n.cfg.Draining != nil {
 		rep.Draining = n.cfg.Draining()
 	}
@@ -187,7 +191,7 @@ func (n *Node) report() membership.Report {
 	}
 	if n.cfg.DiskFree != nil {
 		rep.DiskFree, rep.DiskReserve = max(n.cfg.DiskFree(), 1), n.cfg.DiskReserve()
-	} else if free, err := n.cfg.free(n.cfg.Dir); err == nil {
+	} else if free, err := n.cfg.diskFree(n.cfg.Dir); err == nil {
 		rep.DiskFree, rep.DiskReserve = max(free, 1), n.cfg.DiskReserve()
 	}
 	rep.DiskAllowance = n.cfg.DiskAllowance()
@@ -197,7 +201,7 @@ func (n *Node) report() membership.Report {
 	if rep.Disk == disk.Full {
 		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.DiskFree>>20)
 	}
-	if shortage := n.snaps.DiskShortage(); shortage != "" {
+	if shortage := n.snapshots.DiskShortage(); shortage != "" {
 		rep.DiskProblem = shortage
 	}
 	return rep

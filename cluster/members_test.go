@@ -17,11 +17,11 @@ func TestWholeLife(t *testing.T) {
 }
 
 func testWholeLife(t *testing.T) {
-	w := newMemCluster(t, 3, func(cfg *Config) { cfg.cleanup = time.Minute })
+	w := newMemCluster(t, 3, func(cfg *Config) { cfg.cleanupAfter = time.Minute })
 	w.record("1")
 
 	// Two join, at the same time.
-	quick := func(cfg *Config) { cfg.cleanup = time.Minute }
+	quick := func(cfg *Config) { cfg.cleanupAfter = time.Minute }
 	w.build("n4", quick)
 	w.build("n5", quick)
 	w.start("n4")
@@ -39,7 +39,7 @@ func testWholeLife(t *testing.T) {
 	if err := asker.Remove(t.Context(), old.cfg.ID, false); err != nil {
 		t.Fatal(err)
 	}
-	<-old.life.over
+	<-old.lifecycle.done
 	if err := w.stop(old.cfg.ID); !errors.Is(err, ErrRemoved) {
 		t.Errorf("the removed leader ended with %v", err)
 	}
@@ -85,7 +85,7 @@ func testWholeLife(t *testing.T) {
 	// Those who were removed while they were away are told when they come back.
 	for _, id := range []string{dead, next} {
 		n := w.start(id)
-		<-n.life.over
+		<-n.lifecycle.done
 		if err := w.stop(id); !errors.Is(err, ErrRemoved) {
 			t.Errorf("%s ended with %v", id, err)
 		}
@@ -220,7 +220,7 @@ func TestMigrateTogether(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			w.memNode(id).cfg.newest = fsm.NewestSchema + 1
+			w.memNode(id).cfg.newestSchema = fsm.NewestSchema + 1
 			w.start(id)
 			w.record(id)
 			w.agree(id)
@@ -241,7 +241,7 @@ func TestMigrateTogether(t *testing.T) {
 		// A node with the older program can't join any more.
 		w.build("n4", nil)
 		n := w.start("n4")
-		<-n.life.over
+		<-n.lifecycle.done
 		if err := w.stop("n4"); err == nil || !strings.Contains(err.Error(), "schema version") {
 			t.Errorf("it ended with %v", err)
 		}

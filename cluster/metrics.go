@@ -9,27 +9,27 @@ import (
 
 // metrics is everything that this package measures.
 type metrics struct {
-	write    prometheus.Histogram
-	terms    prometheus.Counter
-	restores prometheus.Counter
+	logWriteSeconds prometheus.Histogram
+	terms           prometheus.Counter
+	restores        prometheus.Counter
 	// of Verify
-	verifications prometheus.Counter
-	unequal       prometheus.Gauge
+	verifications   prometheus.Counter
+	replicasUnequal prometheus.Gauge
 	// of admission
-	throttled  prometheus.Gauge
-	turned     prometheus.Counter
-	turnedAway atomic.Int64 // since new jobs were last taken
+	throttled             prometheus.Gauge
+	rejected              prometheus.Counter
+	rejectedSinceThrottle atomic.Int64 // since new jobs were last taken
 }
 
-// turnAway counts refused commands.
-func (m *metrics) turnAway(n int) {
-	m.turned.Add(float64(n))
-	m.turnedAway.Add(int64(n))
+// countRejected counts refused commands.
+func (m *metrics) countRejected(n int) {
+	m.rejected.Add(float64(n))
+	m.rejectedSinceThrottle.Add(int64(n))
 }
 
 func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	m := &metrics{
-		write: prometheus.NewHistogram(prometheus.HistogramOpts{
+		logWriteSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_cluster_log_write_seconds",
 			Help:    "Time for writing entries to the log, with fsync.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
@@ -42,7 +42,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			Name: "orrery_cluster_verifications_total",
 			Help: "Comparisons of the rows of all nodes that were asked of this one.",
 		}),
-		unequal: prometheus.NewGauge(prometheus.GaugeOpts{
+		replicasUnequal: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "orrery_cluster_unequal_nodes",
 			Help: "Nodes whose rows differed from those of most others at the last comparison.",
 		}),
@@ -54,21 +54,21 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			Name: "orrery_cluster_throttled",
 			Help: "1 while this node leads and rejects new jobs because a follower or its own write queue is behind.",
 		}),
-		turned: prometheus.NewCounter(prometheus.CounterOpts{
+		rejected: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "orrery_cluster_refused_submissions_total",
 			Help: "Commands that make new jobs, refused because a node could not follow.",
 		}),
 	}
 	if reg != nil {
-		reg.MustRegister(m.write, m.terms, m.restores, m.verifications, m.unequal, m.throttled, m.turned,
+		reg.MustRegister(m.logWriteSeconds, m.terms, m.restores, m.verifications, m.replicasUnequal, m.throttled, m.rejected,
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_divergence_alarm",
 				Help: "1 while this node's state differs from another node's and no majority agrees on either.",
-			}, func() float64 { return oneIf(n.divergence.alarm() != "") }),
+			}, func() float64 { return boolToFloat(n.divergence.alarm() != "") }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_write_path_stuck",
 				Help: "1 while a stage of this node's write path makes no progress.",
-			}, func() float64 { return oneIf(n.life.stalls.cause() != "") }),
+			}, func() float64 { return boolToFloat(n.lifecycle.stalls.cause() != "") }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_conflicts",
 				Help: "Nodes of other clusters with the same key, duplicate node IDs and unknown members seen in the last two minutes.",
@@ -77,7 +77,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 				Name: "orrery_cluster_resyncs_total",
 				Help: "Times that this node diverged from the majority and resynchronized. The count survives restarts.",
 			}, func() float64 {
-				count, _ := n.store.Uint64OrZero(logstore.KeyResyncs) // 0 after the store is closed
+				count, _ := n.logStore.Uint64OrZero(logstore.KeyResyncs) // 0 after the store is closed
 				return float64(count)
 			}),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -91,7 +91,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_is_leader",
 				Help: "1 while this node leads.",
-			}, func() float64 { return oneIf(n.IsLeader()) }),
+			}, func() float64 { return boolToFloat(n.IsLeader()) }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_cluster_applied_index",
 				Help: "Index of the newest applied entry.",
@@ -103,7 +103,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	return m
 }
 
-func oneIf(condition bool) float64 {
+func boolToFloat(condition bool) float64 {
 	if condition {
 		return 1
 	}

@@ -24,33 +24,33 @@ type Node struct {
 	cfg        Config
 	log        *slog.Logger
 	metrics    *metrics
-	store      *logstore.Store
-	cache      *logstore.Cache // of store, once raft has started
-	snaps      *snapshot.Store
+	logStore   *logstore.Store
+	logCache   *logstore.Cache // of store, once raft has started
+	snapshots  *snapshot.Store
 	applier    *snapshot.Applier
 	proposer   *proposer.Proposer
 	transport  raft.Transport
-	guard      *guard // nil when this node is alone
-	startup    *startup
+	guard      *guardedTransport // nil when this node is alone
+	startup    *startupChecker
 	members    *membership.Manager
 	restorer   *restorer
 	divergence *divergenceDetector
 
-	raft      atomic.Pointer[raft.Raft]         // nil until Run has started it
-	term      atomic.Uint64                     // the term in which this node leads and takes proposals; zero: none
-	floor     atomic.Pointer[logstore.Position] // below it this node takes no part in elections; nil: none
-	ctx       atomic.Pointer[context.Context]
-	terms     *terms
-	leaders   *leadership
-	forward   *proposer.Forwarder
-	reads     *reads
-	commits   *commitNotifier
-	admission *admission
-	life      *lifecycle
+	raft           atomic.Pointer[raft.Raft]         // nil until Run has started it
+	leaderTerm     atomic.Uint64                     // the term in which this node leads and takes proposals; zero: none
+	voteFloor      atomic.Pointer[logstore.Position] // below it this node takes no part in elections; nil: none
+	ctx            atomic.Pointer[context.Context]
+	leaderLoop     *leaderLoop
+	leaderTracker  *leaderTracker
+	forwarder      *proposer.Forwarder
+	readBatcher    *readBatcher
+	commitNotifier *commitNotifier
+	admission      *admissionControl
+	lifecycle      *lifecycle
 }
 
-// shared is what the parts of a node have in common.
-type shared struct {
+// nodeDeps is what the parts of a node have in common.
+type nodeDeps struct {
 	node    *Node
 	cfg     *Config
 	log     *slog.Logger
@@ -65,13 +65,13 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := open(cfg)
+	n, err := openNode(cfg)
 	if err == nil {
-		if n.startup.plan, err = n.startup.examine(); err != nil {
-			err = errors.Join(err, n.store.Close())
+		if n.startup.plan, err = n.startup.makePlan(); err != nil {
+			err = errors.Join(err, n.logStore.Close())
 		}
 	}
-	if unusableLog(err) {
+	if isUnusableLog(err) {
 		return nil, fmt.Errorf("%w; %s", err, cfg.logRemedy())
 	}
 	if err != nil {
@@ -80,48 +80,48 @@ func New(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// open opens the log and builds the node without comparing the log with the database. The caller
+// openNode opens the log and builds the node without comparing the log with the database. The caller
 // has applied the defaults to cfg.
-func open(cfg Config) (*Node, error) {
+func openNode(cfg Config) (*Node, error) {
 	file, err := logstore.Open(cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
 	cfg.Pins.Set("log", logstore.Paths(cfg.Dir)...)
-	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaders: newLeadership()}
+	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaderTracker: newLeaderTracker()}
 	n.metrics = newMetrics(n, cfg.Registerer)
-	part := shared{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
-	n.life = newLifecycle(part)
-	n.startup = &startup{shared: part, settled: make(chan struct{})}
-	n.restorer = &restorer{shared: part, waiting: make(chan *restoration)}
-	n.terms = &terms{part}
-	n.divergence = &divergenceDetector{shared: part}
-	n.reads, n.commits, n.admission = newReads(part), newCommitNotifier(part), newAdmission(part)
+	part := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
+	n.lifecycle = newLifecycle(part)
+	n.startup = &startupChecker{nodeDeps: part, checked: make(chan struct{})}
+	n.restorer = &restorer{nodeDeps: part, pending: make(chan *restoreRequest)}
+	n.leaderLoop = &leaderLoop{part}
+	n.divergence = &divergenceDetector{nodeDeps: part}
+	n.readBatcher, n.commitNotifier, n.admission = newReadBatcher(part), newCommitNotifier(part), newAdmissionControl(part)
 	n.proposer = proposer.New(n.proposerConfig())
-	n.forward = proposer.NewForwarder(n.forwarderConfig())
-	if n.store, err = logstore.New(n.logConfig(file)); err != nil {
+	n.forwarder = proposer.NewForwarder(n.forwarderConfig())
+	if n.logStore, err = logstore.New(n.logConfig(file)); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	n.members = membership.New(membership.Config{
-		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTP, Version: cfg.Version, Schema: cfg.newest,
-		Node: host{n}, Machine: cfg.Machine, Store: n.store, Peers: cfg.Peers, SeedNodes: cfg.SeedNodes, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
-		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, CleanupAfter: cfg.cleanup, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
+		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTP, Version: cfg.Version, Schema: cfg.newestSchema,
+		Node: membershipAdapter{n}, Machine: cfg.Machine, Store: n.logStore, Peers: cfg.Peers, SeedNodes: cfg.SeedNodes, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
+		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, CleanupAfter: cfg.cleanupAfter, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
-	n.snaps = snapshot.New(snapshot.Config{
-		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: watchedMachine{cfg.Machine, &n.life.stalls.applying}, Log: cfg.Log, Store: n.store, Grace: cfg.PinGrace,
-		Context: n.runCtx, AwaitDemand: n.awaitNeed, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
+	n.snapshots = snapshot.New(snapshot.Config{
+		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stalls.applying}, Log: cfg.Log, Store: n.logStore, Grace: cfg.PinGrace,
+		Context: n.runCtx, AwaitDemand: n.awaitSnapshotDemand, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
 		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK },
 	})
-	n.applier = snapshot.NewApplier(n.snaps, snapshot.ApplierConfig{Fail: n.life.fail, OnCorruption: func(err error) error {
-		if n.damaged() {
-			return n.startAgain(err)
+	n.applier = snapshot.NewApplier(n.snapshots, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: func(err error) error {
+		if n.markForResync() {
+			return n.restartError(err)
 		}
 		return err
-	}, Failpoint: cfg.fault})
+	}, Failpoint: cfg.failpoint})
 	if n.transport == nil {
-		n.transport = alone(cfg.ID)
+		n.transport = loopbackTransport(cfg.ID)
 	} else {
-		n.guard = newGuard(n)
+		n.guard = newGuardedTransport(n)
 		n.transport = n.guard
 	}
 	return n, nil
@@ -129,23 +129,23 @@ func open(cfg Config) (*Node, error) {
 
 // logConfig describes the log in a file.
 func (n *Node) logConfig(file logstore.Backend) logstore.Config {
-	if n.cfg.logFile != nil {
-		file = n.cfg.logFile(file)
+	if n.cfg.wrapLogBackend != nil {
+		file = n.cfg.wrapLogBackend(file)
 	}
 	return logstore.Config{
-		Backend: file, Pins: n.cfg.Pins, WriteTimeout: n.cfg.WriteTimeout, WriteSeconds: n.metrics.write,
+		Backend: file, Pins: n.cfg.Pins, WriteTimeout: n.cfg.WriteTimeout, WriteSeconds: n.metrics.logWriteSeconds,
 		Applied:   func() uint64 { i, _ := n.cfg.Machine.Applied(); return i },
-		Trimmable: func() uint64 { return n.snaps.Trimmable() },
-		Marker:    func() uint64 { return n.snaps.Marker() },
-		TermAt:    func(index uint64) (uint64, bool) { return n.snaps.TermAt(index) },
-		OnStored:  n.commits.stored, Fail: n.life.fail, OnHang: n.life.hang,
+		Trimmable: func() uint64 { return n.snapshots.Trimmable() },
+		Marker:    func() uint64 { return n.snapshots.Marker() },
+		TermAt:    func(index uint64) (uint64, bool) { return n.snapshots.TermAt(index) },
+		OnStored:  n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnHang: n.lifecycle.failOnDiskHang,
 		OnStableWrite: (&electionTuner{node: n}).observe,
 	}
 }
 
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
-		Version: n.cfg.Version, Prepare: n.life.stalls.prepare, OnCommit: n.commits.committed, Fail: n.life.fail, EstimateTouchedRows: touches(n.cfg.Machine),
+		Version: n.cfg.Version, Prepare: n.lifecycle.stalls.prepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, EstimateTouchedRows: touchedRowsEstimator(n.cfg.Machine),
 		Apply: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.Checksum(data)}, 0)
 		},
@@ -156,17 +156,17 @@ func (n *Node) proposerConfig() proposer.Config {
 
 func (n *Node) forwarderConfig() proposer.ForwarderConfig {
 	return proposer.ForwarderConfig{
-		Call: n.commits.call, Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
+		Call: n.commitNotifier.callWithPiggyback, Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
 		Log: n.log, Registerer: n.cfg.Registerer,
 	}
 }
 
 // StartupChecked is closed when Run has decided about the database. Before that it may yet be
 // quarantined, so nobody should be shown what is in it.
-func (n *Node) StartupChecked() <-chan struct{} { return n.startup.settled }
+func (n *Node) StartupChecked() <-chan struct{} { return n.startup.checked }
 
-// alone is the transport of a node without others. It reaches only itself.
-func alone(id string) raft.Transport {
+// loopbackTransport is the transport of a node without others. It reaches only itself.
+func loopbackTransport(id string) raft.Transport {
 	addr, t := raft.NewInmemTransport(raft.ServerAddress(id))
 	t.Connect(addr, t)
 	return t
@@ -177,37 +177,37 @@ func (n *Node) runCtx() context.Context {
 	if ctx := n.ctx.Load(); ctx != nil {
 		return *ctx
 	}
-	return n.life.dead
+	return n.lifecycle.failed
 }
 
 // IsLeader reports whether this node leads and takes proposals.
 func (n *Node) IsLeader() bool {
 	r := n.raft.Load()
-	return n.term.Load() != 0 && r != nil && r.State() == raft.Leader
+	return n.leaderTerm.Load() != 0 && r != nil && r.State() == raft.Leader
 }
 
 // Close releases the log. While Run runs it ends Run and waits for it. It may be
 // called more than once.
 func (n *Node) Close() {
-	n.life.mu.Lock()
-	stop, was := n.life.stop, n.life.closed
-	n.life.closed = true
-	n.life.mu.Unlock()
+	n.lifecycle.mu.Lock()
+	stop, was := n.lifecycle.stop, n.lifecycle.closed
+	n.lifecycle.closed = true
+	n.lifecycle.mu.Unlock()
 	switch {
 	case stop != nil:
 		stop()
-		<-n.life.over
+		<-n.lifecycle.done
 	case !was:
-		n.release()
-		close(n.life.over)
+		n.closeLog()
+		close(n.lifecycle.done)
 	default:
-		<-n.life.over
+		<-n.lifecycle.done
 	}
 }
 
-// release closes the log.
-func (n *Node) release() {
-	if err := n.store.Close(); err != nil {
+// closeLog closes the log.
+func (n *Node) closeLog() {
+	if err := n.logStore.Close(); err != nil {
 		n.log.Error("close the log", obs.Err(err))
 	}
 }
@@ -250,8 +250,8 @@ type Status struct {
 func (n *Node) Status() Status {
 	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", Synced: n.cfg.Machine.Synced()}
 	st.Applied, _ = n.cfg.Machine.Applied()
-	st.Snapshot, st.Stuck = n.snaps.Marker(), n.life.stalls.cause()
-	st.Refetching = st.ClusterID == "" && n.floor.Load() != nil
+	st.Snapshot, st.Stuck = n.snapshots.Marker(), n.lifecycle.stalls.cause()
+	st.Refetching = st.ClusterID == "" && n.voteFloor.Load() != nil
 	if n.cfg.SnapshotProgress != nil {
 		if got, size := n.cfg.SnapshotProgress(); size > 0 {
 			st.Installing = &Installing{Bytes: got, Size: size}
@@ -275,8 +275,8 @@ func (n *Node) Status() Status {
 		st.State = "follower"
 		st.LastContact = r.LastContact()
 	}
-	st.LogFirst, _ = n.store.FirstIndex() // zero when the node is stopping
-	st.LogLast, _ = n.store.LastIndex()
+	st.LogFirst, _ = n.logStore.FirstIndex() // zero when the node is stopping
+	st.LogLast, _ = n.logStore.LastIndex()
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		st.Servers = append(st.Servers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}

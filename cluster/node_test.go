@@ -92,7 +92,7 @@ func (r *running) awaitLead(t testing.TB) uint64 {
 	case <-t.Context().Done():
 		t.Fatal("the test ended before the node led")
 		return 0
-	case <-r.life.over:
+	case <-r.lifecycle.done:
 		t.Fatal("the node ended before it led")
 		return 0
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func (n *Node) proposeHandlers() map[string]Handler {
-	return map[string]Handler{proposer.MethodPropose: n.commits.notifying(n.answerCalls)}
+	return map[string]Handler{proposer.MethodPropose: n.commitNotifier.piggyback(n.handleForwardedCalls)}
 }
 
 // Propose records items, in this order, and returns one result per item. Items of one
@@ -36,18 +36,18 @@ func (n *Node) proposeHandlers() map[string]Handler {
 // other *job.Error refuses the whole call. A command that was refused is no error of
 // Propose but of its Result.
 func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	results, err := n.proposeHere(ctx, items)
-	lost := repeatable(items, err)
-	if err == nil || !lost && !refused(err) || !n.movable(ctx) {
+	results, err := n.proposeLocal(ctx, items)
+	lost := canRetryUnknownOutcome(items, err)
+	if err == nil || !lost && !isNotRecorded(err) || !n.canRetryElsewhere(ctx) {
 		return results, err
 	}
-	if !n.life.enter() {
+	if !n.lifecycle.beginCall() {
 		return nil, job.ErrClosed
 	}
-	defer n.life.inflight.Done()
+	defer n.lifecycle.inflight.Done()
 	var all []command.Result
-	for piece := range pieces(items, forwardCall) {
-		results, err := n.proposeAnywhere(ctx, piece)
+	for piece := range splitBySize(items, maxForwardBytes) {
+		results, err := n.proposeViaLeader(ctx, piece)
 		rejection, _ := errors.AsType[*job.Error](err)
 		switch {
 		case err == nil:
@@ -64,20 +64,20 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	return all, nil
 }
 
-// proposeAnywhere has whoever leads record what one request to the leader can carry.
-func (n *Node) proposeAnywhere(ctx context.Context, items []command.Item) (results []command.Result, err error) {
+// proposeViaLeader has whoever leads record what one request to the leader can carry.
+func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (results []command.Result, err error) {
 	var lost error // of the last try that may have recorded them
-	err = n.withLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
+	err = n.retryWithLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
 		proposer.ClearAssignments(items)
 		if leader == n.cfg.ID {
-			results, err = n.proposeHere(ctx, items)
+			results, err = n.proposeLocal(ctx, items)
 		} else {
 			var index uint64
-			if index, results, err = n.forward.Propose(ctx, items); err == nil {
-				n.catchUp(ctx, index)
+			if index, results, err = n.forwarder.Propose(ctx, items); err == nil {
+				n.waitApplied(ctx, index)
 			}
 		}
-		if repeatable(items, err) && ctx.Err() == nil {
+		if canRetryUnknownOutcome(items, err) && ctx.Err() == nil {
 			lost = err
 			return job.ErrNotLeader
 		}
@@ -89,20 +89,20 @@ func (n *Node) proposeAnywhere(ctx context.Context, items []command.Item) (resul
 	return results, err
 }
 
-// repeatable reports whether err says that items may have been recorded, and they may be
+// canRetryUnknownOutcome reports whether err says that items may have been recorded, and they may be
 // recorded again because each has a request id.
-func repeatable(items []command.Item, err error) bool {
+func canRetryUnknownOutcome(items []command.Item, err error) bool {
 	return job.KindOf(err) == job.Unknown &&
 		!slices.ContainsFunc(items, func(i command.Item) bool { return i.Request == nil })
 }
 
-// forwardCall bounds what of one call goes to the leader at once, in bytes: half of
+// maxForwardBytes bounds what of one call goes to the leader at once, in bytes: half of
 // what Peers must be able to carry, because the encoding adds to it.
-const forwardCall = 4 << 20
+const maxForwardBytes = 4 << 20
 
-// pieces divides items into runs of at most so many bytes. One item that is larger is
+// splitBySize divides items into runs of at most so many bytes. One item that is larger is
 // a piece of its own.
-func pieces(items []command.Item, most int) iter.Seq[[]command.Item] {
+func splitBySize(items []command.Item, most int) iter.Seq[[]command.Item] {
 	return func(yield func([]command.Item) bool) {
 		begin, size := 0, 0
 		for i := range items {
@@ -122,15 +122,15 @@ func pieces(items []command.Item, most int) iter.Seq[[]command.Item] {
 	}
 }
 
-// proposeHere records items when this node leads.
-func (n *Node) proposeHere(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	pass, size, fill, err := n.admission.admit(ctx.Value(termKey{}) != nil, items)
+// proposeLocal records items when this node leads.
+func (n *Node) proposeLocal(ctx context.Context, items []command.Item) ([]command.Result, error) {
+	pass, size, fill, err := n.admission.admit(ctx.Value(termContextKey{}) != nil, items)
 	if err != nil {
 		return nil, err
 	}
 	defer n.admission.writes.finish(size)
 	propose := n.proposer.Propose
-	if ctx.Value(backgroundKey{}) != nil {
+	if ctx.Value(backgroundContextKey{}) != nil {
 		propose = n.proposer.ProposeBackground
 	}
 	results, err := propose(ctx, pass)
@@ -143,23 +143,23 @@ func (n *Node) proposeHere(ctx context.Context, items []command.Item) ([]command
 // WithBackgroundPriority returns a context for proposals that must not crowd out clients and the scheduler. On
 // the leader they share a small part of the proposer's queue, and wait while it is in use.
 func WithBackgroundPriority(ctx context.Context) context.Context {
-	return context.WithValue(ctx, backgroundKey{}, true)
+	return context.WithValue(ctx, backgroundContextKey{}, true)
 }
 
-type backgroundKey struct{}
+type backgroundContextKey struct{}
 
-// termKey marks the contexts of a term of leadership.
-type termKey struct{}
+// termContextKey marks the contexts of a term of leadership.
+type termContextKey struct{}
 
-// movable reports whether a call that failed here may be answered by another node, or by
+// canRetryElsewhere reports whether a call that failed here may be answered by another node, or by
 // this one later.
-func (n *Node) movable(ctx context.Context) bool {
-	return n.cfg.Peers != nil && ctx.Err() == nil && ctx.Value(termKey{}) == nil && !n.life.isClosed()
+func (n *Node) canRetryElsewhere(ctx context.Context) bool {
+	return n.cfg.Peers != nil && ctx.Err() == nil && ctx.Value(termContextKey{}) == nil && !n.lifecycle.isClosed()
 }
 
-// refused reports whether err says that nothing was recorded because the node that was
+// isNotRecorded reports whether err says that nothing was recorded because the node that was
 // asked doesn't lead, is stopping, or was not reached.
-func refused(err error) bool {
+func isNotRecorded(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
 	return ok && e.Kind == job.Unavailable &&
 		(e.Code == job.ErrNotLeader.Code || e.Code == job.ErrClosed.Code || e.Code == codeUnreachable)
@@ -171,71 +171,71 @@ const codeUnreachable = "node_unreachable"
 // Bounds of the pauses between two attempts while nothing else tells that another one
 // makes sense.
 const (
-	firstPause   = 5 * time.Millisecond
-	longestPause = 250 * time.Millisecond
+	minRetryBackoff = 5 * time.Millisecond
+	maxRetryBackoff = 250 * time.Millisecond
 )
 
-// withLeader calls try with the leader, again and again while it is refused, for up to
+// retryWithLeader calls try with the leader, again and again while it is refused, for up to
 // wait; with zero, once at most. try is given this node's own id while it takes proposals.
-func (n *Node) withLeader(ctx context.Context, wait time.Duration, try func(leader string) error) error {
+func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func(leader string) error) error {
 	limit := time.NewTimer(wait)
 	defer limit.Stop()
-	pause := firstPause
+	pause := minRetryBackoff
 	for {
-		leader, changed := n.leaders.now()
+		leader, changed := n.leaderTracker.current()
 		err := error(job.ErrNotLeader)
-		if n.term.Load() != 0 {
+		if n.leaderTerm.Load() != 0 {
 			leader = n.cfg.ID
 		}
-		if leader != "" && (leader != n.cfg.ID || n.term.Load() != 0) {
-			if err = try(leader); !refused(err) {
+		if leader != "" && (leader != n.cfg.ID || n.leaderTerm.Load() != 0) {
+			if err = try(leader); !isNotRecorded(err) {
 				return err
 			}
 		}
 		again := time.NewTimer(pause)
 		select {
 		case <-changed:
-			pause = firstPause
+			pause = minRetryBackoff
 		case <-again.C:
-			pause = min(2*pause, longestPause)
+			pause = min(2*pause, maxRetryBackoff)
 		case <-limit.C:
 			again.Stop()
 			return err
 		case <-ctx.Done():
 			again.Stop()
 			return context.Cause(ctx)
-		case <-n.life.over:
+		case <-n.lifecycle.done:
 			again.Stop()
 			return job.ErrClosed
 		}
 		again.Stop()
-		if n.life.isClosed() {
+		if n.lifecycle.isClosed() {
 			return job.ErrClosed
 		}
 	}
 }
 
-// catchUp waits until index is applied here. What was recorded stays recorded: it only
+// waitApplied waits until index is applied here. What was recorded stays recorded: it only
 // makes the caller see it.
-func (n *Node) catchUp(ctx context.Context, index uint64) {
+func (n *Node) waitApplied(ctx context.Context, index uint64) {
 	if applied, _ := n.cfg.Machine.Applied(); applied >= index {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.LeaderWait)
 	defer cancel()
-	defer context.AfterFunc(n.life.dead, cancel)()
+	defer context.AfterFunc(n.lifecycle.failed, cancel)()
 	if err := n.cfg.Machine.WaitApplied(ctx, index); err != nil {
 		n.log.DebugContext(ctx, "this node has not applied yet what the leader has recorded", obs.Index(index), obs.Err(err))
 	}
 }
 
-// answerCalls records what another node has forwarded.
-func (n *Node) answerCalls(ctx context.Context, _ string, body []byte) ([]byte, error) {
+// handleForwardedCalls records what another node has forwarded.
+func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	calls, err := proposer.DecodeCalls(body, n.cfg.Version)
 	if err != nil {
 		return nil, err
 	}
-	if err := n.awaitTerm(ctx); err != nil {
+	if err := n.awaitLeaderReady(ctx); err != nil {
 		return nil, err
 	}
 	var admitted int64
@@ -251,24 +251,24 @@ func (n *Node) answerCalls(ctx context.Context, _ string, body []byte) ([]byte, 
 	return proposer.AppendCallResults(nil, n.applier.LastCommand(), verdicts)
 }
 
-// awaitTerm waits while this node has been elected but doesn't take proposals yet,
+// awaitLeaderReady waits while this node has been elected but doesn't take proposals yet,
 // so that those who know it already need not come again.
-func (n *Node) awaitTerm(ctx context.Context) error {
+func (n *Node) awaitLeaderReady(ctx context.Context) error {
 	limit := time.NewTimer(n.cfg.LeaderWait)
 	defer limit.Stop()
 	for {
-		leader, changed := n.leaders.now()
+		leader, changed := n.leaderTracker.current()
 		switch {
-		case n.term.Load() != 0:
+		case n.leaderTerm.Load() != 0:
 			return nil
-		case leader != n.cfg.ID || n.life.phase.Load() != phaseServing:
-			return n.life.refusal()
+		case leader != n.cfg.ID || n.lifecycle.phase.Load() != phaseServing:
+			return n.lifecycle.unavailableError()
 		}
 		select {
 		case <-changed:
 		case <-limit.C:
 			return job.ErrNotLeader
-		case <-n.life.over:
+		case <-n.lifecycle.done:
 			return job.ErrClosed
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -276,8 +276,8 @@ func (n *Node) awaitTerm(ctx context.Context) error {
 	}
 }
 
-// touches returns the machine's estimate of the rows that commands load; see proposer.Config.Touches.
-func touches(m Machine) func([]command.Item, int) (int, int) {
+// touchedRowsEstimator returns the machine's estimate of the rows that commands load; see proposer.Config.Touches.
+func touchedRowsEstimator(m Machine) func([]command.Item, int) (int, int) {
 	if w, ok := m.(interface {
 		Touches(items []command.Item, limit int) (n, bytes int)
 	}); ok {

@@ -74,7 +74,7 @@ func (w *randomChanges) pick(is func(*memNode) bool) string {
 	return ids[w.rnd.IntN(len(ids))]
 }
 
-func runs(h *memNode) bool { return h.node != nil && h.node.life.dead.Err() == nil }
+func runs(h *memNode) bool { return h.node != nil && h.node.lifecycle.failed.Err() == nil }
 
 // act does one thing.
 func (w *randomChanges) act() {

@@ -203,7 +203,7 @@ func TestRealMembers(t *testing.T) {
 		if err := s.machine.WaitApplied(t.Context(), n1.applier.LastCommand()); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.snapshot(s.raft.Load()); err != nil {
+		if err := s.takeSnapshot(s.raft.Load()); err != nil {
 			t.Fatal(err)
 		}
 	}

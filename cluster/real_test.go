@@ -246,7 +246,7 @@ func TestRealInstall(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := make([]*dbNode, 3)
 	begin := func(i int) {
-		// A snapshot sent to a stopped node blocks for ten times this timeout, which must stay below stopLimit.
+		// A snapshot sent to a stopped node blocks for ten times this timeout, which must stay below raftShutdownTimeout.
 		_, trans := raft.NewInmemTransportWithTimeout(founders[i].Address, 300*time.Millisecond)
 		if i < len(transports) {
 			transports[i] = trans
@@ -300,7 +300,7 @@ func TestRealInstall(t *testing.T) {
 		if err := n.machine.WaitApplied(t.Context(), nodes[l].applier.LastCommand()); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.snapshot(n.raft.Load()); err != nil {
+		if err := n.takeSnapshot(n.raft.Load()); err != nil {
 			t.Fatal(err)
 		}
 	}

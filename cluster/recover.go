@@ -47,7 +47,7 @@ type Inspection struct {
 	// Warnings are further reasons to prefer another node.
 	Warnings []string
 
-	replay bool // the log continues the database, up to Index
+	canReplay bool // the log continues the database, up to Index
 }
 
 // ErrNothingToRecover means that a node has neither a database nor a log that can rebuild it.
@@ -63,14 +63,14 @@ func Inspect(cfg Config) (in Inspection, err error) {
 	}
 	in.Index, in.Term = cfg.Machine.Applied()
 	if _, conf := cfg.Machine.Configuration(); conf != nil {
-		in.setOthers(raft.DecodeConfiguration(conf).Servers, cfg.ID)
+		in.setOtherServers(raft.DecodeConfiguration(conf).Servers, cfg.ID)
 	}
-	n, err := open(cfg)
+	n, err := openNode(cfg)
 	if err == nil {
 		defer n.Close()
 		err = n.inspectLog(&in)
 	}
-	if unusableLog(err) {
+	if isUnusableLog(err) {
 		in.LogProblem, err = err.Error(), nil
 	}
 	if err == nil && in.Index == 0 {
@@ -79,7 +79,7 @@ func Inspect(cfg Config) (in Inspection, err error) {
 	return in, err
 }
 
-func (in *Inspection) setOthers(servers []raft.Server, self string) {
+func (in *Inspection) setOtherServers(servers []raft.Server, self string) {
 	in.OtherServers = nil
 	for _, s := range servers {
 		if string(s.ID) != self {
@@ -91,40 +91,40 @@ func (in *Inspection) setOthers(servers []raft.Server, self string) {
 // inspectLog advances in to the last entry that can be replayed onto the database. It returns a
 // logError if a new cluster cannot append to this log.
 func (n *Node) inspectLog(in *Inspection) error {
-	st, err := n.startup.standing()
+	st, err := n.startup.readState()
 	if err != nil {
 		return err
 	}
 	if st.discard > 0 {
 		in.Warnings = append(in.Warnings, "This node found its database damaged or different from the majority's. Run `orrery cluster verify` after the recovery.")
 	}
-	if st.floor != (logstore.Position{}) {
-		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before that, it had entry %d of term %d.", st.floor.Index, st.floor.Term))
+	if st.voteFloor != (logstore.Position{}) {
+		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before that, it had entry %d of term %d.", st.voteFloor.Index, st.voteFloor.Term))
 	}
-	p, err := n.startup.examine()
+	p, err := n.startup.makePlan()
 	if err != nil {
 		return err
 	}
-	same, err := n.startup.matches(st, st.applied, st.appliedT)
+	same, err := n.startup.entryHasTerm(st, st.applied, st.appliedTerm)
 	if err != nil {
 		return err
 	}
-	if st.last > 0 && (p.wipe || !same || st.last < st.applied) {
+	if st.lastIndex > 0 && (p.wipeLog || !same || st.lastIndex < st.applied) {
 		return logErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.Dir)
 	}
-	if last := n.store.LastIntact(st.applied + 1); last > st.applied {
-		term, err := n.store.Term(last)
+	if last := n.logStore.LastIntact(st.applied + 1); last > st.applied {
+		term, err := n.logStore.Term(last)
 		if err != nil {
 			return err
 		}
-		in.Index, in.Term, in.replay = last, term, true
+		in.Index, in.Term, in.canReplay = last, term, true
 	}
-	if last := n.store.LastIntact(max(st.first, 1)); last < st.last {
-		return logErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.Dir, st.last)
+	if last := n.logStore.LastIntact(max(st.firstIndex, 1)); last < st.lastIndex {
+		return logErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.Dir, st.lastIndex)
 	}
-	others, err := n.others()
+	others, err := n.otherServers()
 	if err == nil {
-		in.setOthers(others, n.cfg.ID)
+		in.setOtherServers(others, n.cfg.ID)
 	}
 	return err
 }
@@ -148,8 +148,8 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 		return rec, err
 	}
 	former := cfg.Machine.ClusterID() // the log may hold the entries of an interrupted recovery
-	if in.replay {
-		if err := replay(ctx, cfg, in); err != nil {
+	if in.canReplay {
+		if err := replayLog(ctx, cfg, in); err != nil {
 			return rec, err
 		}
 	}
@@ -165,21 +165,21 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 		if aside != "" {
 			rec.MovedAside = append(rec.MovedAside, aside)
 		}
-		if err := cfg.fault("aside"); err != nil {
+		if err := cfg.failpoint("aside"); err != nil {
 			return rec, err
 		}
 	}
-	n, err := open(cfg)
+	n, err := openNode(cfg)
 	if err != nil {
 		return rec, err
 	}
 	defer n.Close()
 	rec.Time = cfg.Machine.LastTime()
-	if err := n.begin(ctx, &rec); err != nil {
+	if err := n.startRecoveredCluster(ctx, &rec); err != nil {
 		return rec, err
 	}
 	// These refer to the former cluster.
-	if err := errors.Join(n.store.Set(logstore.KeyRemoved, nil), n.store.SetUint64(logstore.KeyDiscard, 0), n.store.SetVoteFloor(logstore.Position{})); err != nil {
+	if err := errors.Join(n.logStore.Set(logstore.KeyRemoved, nil), n.logStore.SetUint64(logstore.KeyDiscard, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
 		return rec, err
 	}
 	n.log.WarnContext(ctx, "this node goes on alone; what the others had recorded after its last entry is lost",
@@ -198,10 +198,10 @@ func moveLogAside(dir string) (string, error) {
 	return atomicfs.MoveAside(filepath.Join(dir, logstore.FileName)) // logstore.Open then moves the journal
 }
 
-// replay applies the log's entries up to in.Index, committed or not. If the log is about to be
+// replayLog applies the log's entries up to in.Index, committed or not. If the log is about to be
 // moved aside, it also makes them durable in the database.
-func replay(ctx context.Context, cfg Config, in Inspection) error {
-	n, err := open(cfg)
+func replayLog(ctx context.Context, cfg Config, in Inspection) error {
+	n, err := openNode(cfg)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func replay(ctx context.Context, cfg Config, in Inspection) error {
 	applied, _ := m.Applied()
 	for i := applied + 1; i <= in.Index; i++ {
 		var l raft.Log
-		if err := n.store.GetLog(i, &l); err != nil {
+		if err := n.logStore.GetLog(i, &l); err != nil {
 			return fmt.Errorf("read entry %d of the log: %w", i, err)
 		}
 		if l.Type == raft.LogConfiguration {
@@ -231,17 +231,17 @@ func replay(ctx context.Context, cfg Config, in Inspection) error {
 	return m.Mark(ctx, fsm.Marker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
-// begin starts the new cluster, with a new ID and this node as its only member, at a log index above
+// startRecoveredCluster starts the new cluster, with a new ID and this node as its only member, at a log index above
 // every number that the lost nodes can have issued. The log cannot have a gap, so this works like
 // the installation of a snapshot: one transaction moves the database, and then the log is dropped.
-func (n *Node) begin(ctx context.Context, rec *Recovery) error {
-	term, err := n.store.Uint64OrZero(logstore.KeyCurrentTerm)
+func (n *Node) startRecoveredCluster(ctx context.Context, rec *Recovery) error {
+	term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
 	if err != nil {
 		return err
 	}
 	_, appliedTerm := n.cfg.Machine.Applied()
-	term = max(term, appliedTerm, n.store.LastPosition().Term) + 1
-	address, err := n.address()
+	term = max(term, appliedTerm, n.logStore.LastPosition().Term) + 1
+	address, err := n.ownAddress()
 	if err != nil {
 		return err
 	}
@@ -253,24 +253,24 @@ func (n *Node) begin(ctx context.Context, rec *Recovery) error {
 	if err != nil {
 		return err
 	}
-	base, err := n.cfg.baseAbove(rec.LastIndex)
+	base, err := n.cfg.nextBaseIndex(rec.LastIndex)
 	if err != nil {
 		return err
 	}
-	if err := n.cfg.fault("apply"); err != nil {
+	if err := n.cfg.failpoint("apply"); err != nil {
 		return err
 	}
-	if err := n.store.SetUint64(logstore.KeyCurrentTerm, term); err != nil {
+	if err := n.logStore.SetUint64(logstore.KeyCurrentTerm, term); err != nil {
 		return err
 	}
-	if err := n.cfg.fault("term"); err != nil {
+	if err := n.cfg.failpoint("term"); err != nil {
 		return err
 	}
 	// With this set, a start after a crash drops the old log instead of reporting that it was cut.
-	if err := n.store.SetUint64(logstore.KeyInstalled, base); err != nil {
+	if err := n.logStore.SetUint64(logstore.KeyInstalled, base); err != nil {
 		return err
 	}
-	if err := n.cfg.fault("announced"); err != nil {
+	if err := n.cfg.failpoint("announced"); err != nil {
 		return err
 	}
 	results, err := n.cfg.Machine.Apply([]fsm.Entry{{Index: base, Term: term, Data: data}})
@@ -281,21 +281,21 @@ func (n *Node) begin(ctx context.Context, rec *Recovery) error {
 		return err
 	}
 	n.cfg.Machine.StoreConfiguration(base, conf)
-	if err := n.snaps.Mark(ctx, fsm.Marker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
+	if err := n.snapshots.Mark(ctx, fsm.Marker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
 		return err
 	}
-	if err := n.cfg.fault("marked"); err != nil {
+	if err := n.cfg.failpoint("marked"); err != nil {
 		return err
 	}
-	return errors.Join(n.store.DeleteAll(), n.startup.claim())
+	return errors.Join(n.logStore.DeleteAll(), n.startup.claimLog())
 }
 
-// address is where this node is, as the cluster knows it.
-func (n *Node) address() (raft.ServerAddress, error) {
+// ownAddress is where this node is, as the cluster knows it.
+func (n *Node) ownAddress() (raft.ServerAddress, error) {
 	if n.cfg.Address != "" {
 		return raft.ServerAddress(n.cfg.Address), nil
 	}
-	conf, err := n.store.Configuration()
+	conf, err := n.logStore.Configuration()
 	if err != nil {
 		return "", err
 	}

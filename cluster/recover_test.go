@@ -26,7 +26,7 @@ func recoverNode(t *testing.T, dir, id string, fault func(string) error) (Recove
 			t.Error(err)
 		}
 	}()
-	return Recover(t.Context(), Config{ID: id, Dir: filepath.Join(dir, "raft"), Machine: m, fault: fault})
+	return Recover(t.Context(), Config{ID: id, Dir: filepath.Join(dir, "raft"), Machine: m, failpoint: fault})
 }
 
 func TestRecover(t *testing.T) {

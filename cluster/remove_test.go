@@ -36,7 +36,7 @@ func TestRemove(t *testing.T) {
 		if err := leader.Remove(t.Context(), l, false); err != nil {
 			t.Fatal(err)
 		}
-		<-leader.life.over
+		<-leader.lifecycle.done
 		if err := w.stop(l); !errors.Is(err, ErrRemoved) {
 			t.Errorf("it ended with %v", err)
 		}
@@ -78,7 +78,7 @@ func TestRemove(t *testing.T) {
 		if err := n.Remove(t.Context(), "n2", false); err != nil {
 			t.Fatal(err)
 		}
-		<-n.life.over
+		<-n.lifecycle.done
 		if err := w.stop("n2"); !errors.Is(err, ErrRemoved) {
 			t.Errorf("it ended with %v", err)
 		}
@@ -98,7 +98,7 @@ func TestRemove(t *testing.T) {
 
 func TestCleanUp(t *testing.T) {
 	t.Parallel()
-	minute := func(cfg *Config) { cfg.cleanup = time.Minute }
+	minute := func(cfg *Config) { cfg.cleanupAfter = time.Minute }
 	inBubble(t, "three voters stay", func(t *testing.T) {
 		w := newMemCluster(t, 3, minute)
 		w.record("1")
@@ -113,7 +113,7 @@ func TestCleanUp(t *testing.T) {
 		w.agree(dead)
 	})
 	inBubble(t, "as many stay as were to begin the cluster", func(t *testing.T) {
-		w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanup, cfg.MinVotersAfterCleanup = time.Minute, 5 })
+		w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
 		w.record("1")
 		dead := remove([]string{"n1", "n2", "n3", "n4", "n5"}, w.leader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
@@ -124,7 +124,7 @@ func TestCleanUp(t *testing.T) {
 	})
 	inBubble(t, "two of five go one by one, and nobody when it is switched off", func(t *testing.T) {
 		for _, after := range []time.Duration{time.Minute, -1} {
-			w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanup = after })
+			w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanupAfter = after })
 			w.record("1")
 			all := []string{"n1", "n2", "n3", "n4", "n5"}
 			dead := remove(all, w.leader().cfg.ID)[:2]
@@ -178,7 +178,7 @@ func TestSeeWhatWasAskedFor(t *testing.T) {
 			if _, ok := membership.FindServer(asker.Status().Servers, old); ok {
 				t.Errorf("%s still has %s", asker.cfg.ID, old)
 			}
-			<-w.node(old).life.over
+			<-w.node(old).lifecycle.done
 			if err := w.stop(old); !errors.Is(err, ErrRemoved) {
 				t.Errorf("%s ended with %v", old, err)
 			}

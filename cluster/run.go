@@ -15,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// stopLimit bounds how long Run waits for raft when it ends: everything that it waits
+// raftShutdownTimeout bounds how long Run waits for raft when it ends: everything that it waits
 // for has been interrupted by then, so only a disk that is slow takes time.
-const stopLimit = 5 * time.Second
+const raftShutdownTimeout = 5 * time.Second
 
 // Run takes part in the cluster until ctx ends, and returns nil then. Any other return
 // is a reason for the process to end: the state machine or the disk has failed, or
@@ -25,31 +25,31 @@ const stopLimit = 5 * time.Second
 func (n *Node) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	n.life.mu.Lock()
-	if n.life.closed || n.life.stop != nil {
-		n.life.mu.Unlock()
+	n.lifecycle.mu.Lock()
+	if n.lifecycle.closed || n.lifecycle.stop != nil {
+		n.lifecycle.mu.Unlock()
 		return job.ErrClosed
 	}
-	n.life.stop = stop
-	n.life.mu.Unlock()
+	n.lifecycle.stop = stop
+	n.lifecycle.mu.Unlock()
 	n.ctx.Store(&ctx)
-	defer context.AfterFunc(n.life.dead, stop)()
+	defer context.AfterFunc(n.lifecycle.failed, stop)()
 
-	endWatch := n.store.StartWatchdog(n.life.dead, n.cfg.WatchdogTimeout, n.log)
+	endWatch := n.logStore.StartWatchdog(n.lifecycle.failed, n.cfg.WatchdogTimeout, n.log)
 	err := n.run(ctx)
 
 	n.proposer.Shutdown(job.ErrClosed)
-	if n.life.leftOpen {
+	if n.lifecycle.logLeftOpen {
 		n.proposer.AbortInFlight()
 	} else {
-		n.release()
+		n.closeLog()
 	}
 	endWatch()
-	n.life.mu.Lock()
-	n.life.closed, n.life.stop = true, nil
-	n.life.mu.Unlock()
-	close(n.life.over)
-	if cause := context.Cause(n.life.dead); cause != nil {
+	n.lifecycle.mu.Lock()
+	n.lifecycle.closed, n.lifecycle.stop = true, nil
+	n.lifecycle.mu.Unlock()
+	close(n.lifecycle.done)
+	if cause := context.Cause(n.lifecycle.failed); cause != nil {
 		return cause
 	}
 	if err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
@@ -59,10 +59,10 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) run(ctx context.Context) error {
-	if err := n.snaps.ResetDir(); err != nil {
+	if err := n.snapshots.ResetDir(); err != nil {
 		return err
 	}
-	if err := n.startup.carryOut(ctx, n.startup.plan); err != nil {
+	if err := n.startup.executePlan(ctx, n.startup.plan); err != nil {
 		return err
 	}
 	applied, _ := n.cfg.Machine.Applied()
@@ -84,21 +84,21 @@ func (n *Node) run(ctx context.Context) error {
 	var answers, work sync.WaitGroup
 	answers.Go(n.proposer.Run)
 	led := make(chan struct{})
-	work.Go(func() { defer close(led); n.terms.lead(ctx, r) })
-	work.Go(func() { n.keepMarkers(ctx, r) })
-	work.Go(func() { n.life.stalls.run(ctx, r) })
+	work.Go(func() { defer close(led); n.leaderLoop.run(ctx, r) })
+	work.Go(func() { n.runSnapshotLoop(ctx, r) })
+	work.Go(func() { n.lifecycle.stalls.run(ctx, r) })
 	work.Go(func() { n.members.Announce(ctx, r) })
 	// These go on until the leadership is in other hands.
 	late, endLate := context.WithCancel(context.WithoutCancel(ctx))
 	defer endLate()
-	work.Go(func() { n.reads.answerReads(late, r) })
+	work.Go(func() { n.readBatcher.run(late, r) })
 	work.Go(func() { n.watchLeader(late, r) })
 	work.Go(func() { n.admission.watchFollowers(late) })
 	if n.cfg.Peers != nil {
-		work.Go(func() { n.commits.notify(late, r) })
+		work.Go(func() { n.commitNotifier.run(late, r) })
 		work.Go(func() { n.divergence.run(ctx) })
 	}
-	n.electAlone(r)
+	n.electSoleVoter(r)
 
 	<-ctx.Done()
 	n.resign(r, led)
@@ -108,7 +108,7 @@ func (n *Node) run(ctx context.Context) error {
 	// Raft forgets futures when it shuts down, so everything that waits for one ends
 	// first: raft answers all of them while it runs.
 	n.proposer.Shutdown(job.ErrClosed)
-	n.forward.Shutdown()
+	n.forwarder.Shutdown()
 	endLate()
 	stopped := make(chan error, 1)
 	go func() {
@@ -116,24 +116,24 @@ func (n *Node) run(ctx context.Context) error {
 		answers.Wait()
 		stopped <- r.Shutdown().Error()
 	}()
-	limit := time.NewTimer(stopLimit)
+	limit := time.NewTimer(raftShutdownTimeout)
 	defer limit.Stop()
 	select {
 	case err := <-stopped:
 		return err
-	case <-n.life.hung:
+	case <-n.lifecycle.diskHung:
 	case <-limit.C:
-		n.life.leftOpen = true
+		n.lifecycle.logLeftOpen = true
 		n.log.Error("something of this node did not end when it was told to; what everything waits for", obs.Stacks(goroutineStacks()))
-		return fmt.Errorf("the node could not stop within %s", stopLimit)
+		return fmt.Errorf("the node could not stop within %s", raftShutdownTimeout)
 	}
-	n.life.leftOpen = true
+	n.lifecycle.logLeftOpen = true
 	return nil
 }
 
 // startRaft starts raft on what the log and the marker say.
 func (n *Node) startRaft() (*raft.Raft, error) {
-	n.cache = logstore.NewCache(n.store, n.cfg.MaxCachedBytes)
+	n.logCache = logstore.NewCache(n.logStore, n.cfg.MaxCachedBytes)
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(n.cfg.ID)
 	conf.HeartbeatTimeout = n.cfg.HeartbeatTimeout
@@ -143,23 +143,23 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.BatchApplyCh = true
 	conf.NoSnapshotRestoreOnStart = true // the database is there
 	conf.NoLegacyTelemetry = true
-	conf.SnapshotInterval = 24 * time.Hour // keepMarkers decides
+	conf.SnapshotInterval = 24 * time.Hour // runSnapshotLoop decides
 	conf.SnapshotThreshold = math.MaxUint64
 	conf.TrailingLogs = n.cfg.TrailingLogs
 	conf.ShutdownOnRemove = false
 	conf.Logger = raftlog.New(n.log, "raft")
-	r, err := raft.NewRaft(conf, n.applier, n.cache, n.store, n.snaps, n.transport)
+	r, err := raft.NewRaft(conf, n.applier, n.logCache, n.logStore, n.snapshots, n.transport)
 	if err != nil {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	n.store.MarkRaftStarted()
+	n.logStore.MarkRaftStarted()
 	n.raft.Store(r)
 	return r, nil
 }
 
-// electAlone makes the only voter the leader without waiting for a heartbeat that
+// electSoleVoter makes the only voter the leader without waiting for a heartbeat that
 // nobody could send: it tells itself what a leader that resigns tells its successor.
-func (n *Node) electAlone(r *raft.Raft) {
+func (n *Node) electSoleVoter(r *raft.Raft) {
 	voters, mine := 0, false
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {
@@ -179,14 +179,14 @@ func (n *Node) electAlone(r *raft.Raft) {
 
 // Bounds on how far the log reaches back.
 const (
-	checkMarker = 250 * time.Millisecond
-	trailAlone  = 64 // entries; there is no follower, but a start compares terms
-	minTrailing = 4  // entries that are kept even if they are large
+	snapshotCheckInterval  = 250 * time.Millisecond
+	singleNodeTrailingLogs = 64 // entries; there is no follower, but a start compares terms
+	minTrailingLogs        = 4  // entries that are kept even if they are large
 )
 
-// keepMarkers sets a marker when enough log was written or enough time has passed.
-func (n *Node) keepMarkers(ctx context.Context, r *raft.Raft) {
-	tick := time.NewTicker(checkMarker)
+// runSnapshotLoop sets a marker when enough log was written or enough time has passed.
+func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
+	tick := time.NewTicker(snapshotCheckInterval)
 	defer tick.Stop()
 	last := time.Now()
 	for {
@@ -195,12 +195,12 @@ func (n *Node) keepMarkers(ctx context.Context, r *raft.Raft) {
 			return
 		case <-tick.C:
 		}
-		n.lifted()
-		if n.store.BytesSinceMarker() < n.cfg.SnapshotThreshold && time.Since(last) < n.cfg.SnapshotInterval {
+		n.tryLiftVoteFloor()
+		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThreshold && time.Since(last) < n.cfg.SnapshotInterval {
 			continue
 		}
 		last = time.Now()
-		if err := n.snapshot(r); err != nil && ctx.Err() == nil {
+		if err := n.takeSnapshot(r); err != nil && ctx.Err() == nil {
 			n.log.WarnContext(ctx, "the marker could not be set, the log grows meanwhile", obs.Err(err))
 		}
 	}
@@ -214,23 +214,23 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 	if r == nil {
 		return 0, job.ErrClosed
 	}
-	if err := n.snapshot(r); err != nil {
+	if err := n.takeSnapshot(r); err != nil {
 		return 0, fmt.Errorf("set the marker: %w", err)
 	}
 	m, _ := n.cfg.Machine.Marker()
 	return m.Index, nil
 }
 
-// snapshot sets the marker at what is applied and cuts the log.
-func (n *Node) snapshot(r *raft.Raft) error {
-	size, entries := n.store.ResetWriteCounters()
+// takeSnapshot sets the marker at what is applied and cuts the log.
+func (n *Node) takeSnapshot(r *raft.Raft) error {
+	size, entries := n.logStore.ResetWriteCounters()
 	conf := r.ReloadableConfig()
-	conf.TrailingLogs = trailAlone
+	conf.TrailingLogs = singleNodeTrailingLogs
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {
 		conf.TrailingLogs = n.cfg.TrailingLogs
 	}
 	average := max(size/max(entries, 1), 1)
-	conf.TrailingLogs = min(conf.TrailingLogs, max(minTrailing, uint64(n.cfg.SnapshotThreshold/2/average))) //nolint:gosec // positive
+	conf.TrailingLogs = min(conf.TrailingLogs, max(minTrailingLogs, uint64(n.cfg.SnapshotThreshold/2/average))) //nolint:gosec // positive
 	if err := r.ReloadConfig(conf); err != nil {
 		return err
 	}

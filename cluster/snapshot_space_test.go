@@ -28,7 +28,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		}
 		leader := w.leader()
 		leader.machine.Flush()
-		check(t, leader.snapshot(leader.raft.Load()))
+		check(t, leader.takeSnapshot(leader.raft.Load()))
 
 		failCopies := func(err error) {
 			leader.machine.Mu.Lock()
@@ -41,14 +41,14 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		if n := w.copies(leader.cfg.ID); n < 2 || n > 5 {
 			t.Errorf("the leader tried to copy the database %d times in 20 seconds", n)
 		}
-		if got := leader.report().DiskProblem; !strings.Contains(got, "(30 MiB free, 116 MiB needed); add disk space") {
+		if got := leader.statusReport().DiskProblem; !strings.Contains(got, "(30 MiB free, 116 MiB needed); add disk space") {
 			t.Errorf("the leader reports %q", got)
 		}
 
 		reserve.Store(1 << 60)
 		failCopies(nil)
 		time.Sleep(10 * time.Second)
-		if got := w.node(away).report().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
+		if got := w.node(away).statusReport().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
 			t.Errorf("the follower reports %q", got)
 		}
 
@@ -56,7 +56,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		w.agree(away)
 		for _, id := range all {
-			if got := w.node(id).report().DiskProblem; got != "" {
+			if got := w.node(id).statusReport().DiskProblem; got != "" {
 				t.Errorf("%s still reports %q", id, got)
 			}
 		}

@@ -26,19 +26,19 @@ const (
 	stallChecksFlushing = 120
 )
 
-// activity records when one goroutine enters and leaves a stage. The count is odd inside the stage.
-type activity struct{ count atomic.Uint64 }
+// stageActivity records when one goroutine enters and leaves a stage. The count is odd inside the stage.
+type stageActivity struct{ count atomic.Uint64 }
 
-func (a *activity) enter() { a.count.Add(1) }
-func (a *activity) leave() { a.count.Add(1) }
+func (a *stageActivity) enter() { a.count.Add(1) }
+func (a *stageActivity) leave() { a.count.Add(1) }
 
-func (a *activity) sample() (progress uint64, busy bool) {
+func (a *stageActivity) sample() (progress uint64, busy bool) {
 	n := a.count.Load()
 	return n, n%2 == 1
 }
 
-// stage is a part of the write path as the stallDetector observes it.
-type stage struct {
+// writeStage is a part of the write path as the stallDetector observes it.
+type writeStage struct {
 	// cause is reported when the stage is stuck.
 	cause string
 	// sample returns a number that changes when the stage makes progress, and whether it has work.
@@ -49,7 +49,7 @@ type stage struct {
 }
 
 // stuck takes a sample and reports whether the stage has exceeded a limit.
-func (s *stage) stuck(flushing bool) bool {
+func (s *writeStage) stuck(flushing bool) bool {
 	progress, busy := s.sample()
 	switch {
 	case !busy || progress != s.progress:
@@ -68,8 +68,8 @@ func (s *stage) stuck(flushing bool) bool {
 // It only watches local work. Waiting for followers or installing a snapshot is not a stall, and the
 // log store has its own deadline for disk writes.
 type stallDetector struct {
-	shared
-	applying, preparing, completing, endingTerm activity
+	nodeDeps
+	applying, preparing, completing, endingTerm stageActivity
 
 	stuck atomic.Pointer[string] // the cause, or nil
 }
@@ -83,8 +83,8 @@ func (d *stallDetector) cause() string {
 }
 
 // stages lists the stages. Those that others may wait for come first, so that the cause is reported.
-func (d *stallDetector) stages() []stage {
-	return []stage{
+func (d *stallDetector) stages() []writeStage {
+	return []writeStage{
 		{cause: "applying a log entry does not finish", sample: func() (uint64, bool) {
 			batches, busy := d.applying.sample()
 			applied, _ := d.cfg.Machine.Applied() // advances within a batch
@@ -118,14 +118,14 @@ func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 				cause = stages[i].cause
 			}
 		}
-		d.set(ctx, cause)
+		d.setCause(ctx, cause)
 		if cause != "" && r.State() == raft.Leader {
 			d.stepDown(ctx, r)
 		}
 	}
 }
 
-func (d *stallDetector) set(ctx context.Context, cause string) {
+func (d *stallDetector) setCause(ctx context.Context, cause string) {
 	switch was := d.cause(); cause {
 	case was:
 	case "":
@@ -139,7 +139,7 @@ func (d *stallDetector) set(ctx context.Context, cause string) {
 
 // stepDown transfers leadership. The node stays leader if no other voter can take over.
 func (d *stallDetector) stepDown(ctx context.Context, r *raft.Raft) {
-	ctx, cancel := context.WithTimeout(ctx, resignLimit)
+	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	if err := d.node.members.Resign(ctx, r); err != nil && !errors.Is(err, membership.ErrNoTarget) {
 		d.log.WarnContext(ctx, "the stuck leader could not transfer leadership and will retry", obs.Err(err))
@@ -158,14 +158,14 @@ func (d *stallDetector) prepare(items []command.Item) func([]command.Result, err
 	}
 }
 
-// watchedMachine records the activity of Apply.
-type watchedMachine struct {
+// monitoredMachine records the activity of Apply.
+type monitoredMachine struct {
 	Machine
-	applying *activity
+	applying *stageActivity
 }
 
 // Apply implements Machine.
-func (m watchedMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
+func (m monitoredMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	m.applying.enter()
 	defer m.applying.leave()
 	return m.Machine.Apply(entries)

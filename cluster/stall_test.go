@@ -166,9 +166,9 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 		cfg, err := Config{ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil)}.withDefaults()
 		check(t, err)
 		n, commit := &Node{}, make(blockedFuture)
-		d := &stallDetector{shared: shared{node: n, cfg: &cfg, log: cfg.Log}}
+		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: touches(nil),
+			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: touchedRowsEstimator(nil),
 			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
 		n.proposer.Open()
@@ -199,9 +199,9 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 func TestStageLimits(t *testing.T) {
 	t.Parallel()
 	for flushing, want := range map[bool]int{false: stallChecks, true: stallChecksFlushing} {
-		var a activity
+		var a stageActivity
 		a.enter()
-		s := stage{sample: a.sample}
+		s := writeStage{sample: a.sample}
 		checks := 0
 		for !s.stuck(flushing) && checks <= want {
 			checks++

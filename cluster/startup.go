@@ -16,59 +16,59 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
-// standing is what the log and the database of this node say about each other.
-type standing struct {
-	first, last       uint64 // the log; zero when it is empty
-	term, voted       uint64 // raft's
-	applied, appliedT uint64 // the database
-	marker            fsm.Marker
-	marked            bool
-	known, installed  uint64 // logstore.KeyMarker, logstore.KeyInstalled
-	knownTerm         uint64 // logstore.KeyMarkerTerm
-	discard           uint64 // logstore.KeyDiscard
-	floor             logstore.Position
+// persistedState is what the log and the database of this node say about each other.
+type persistedState struct {
+	firstIndex, lastIndex         uint64 // the log; zero when it is empty
+	term, lastVoteTerm            uint64 // raft's
+	applied, appliedTerm          uint64 // the database
+	marker                        fsm.Marker
+	hasMarker                     bool
+	highestMarker, installedIndex uint64 // logstore.KeyMarker, logstore.KeyInstalled
+	highestMarkerTerm             uint64 // logstore.KeyMarkerTerm
+	discard                       uint64 // logstore.KeyDiscard
+	voteFloor                     logstore.Position
 }
 
-// plan is what must happen before raft starts.
-type plan struct {
-	found bool // the folder is empty
-	// refill drops the database and the log: the leader has more than is left here.
-	refill bool
-	from   standing // what refill goes by
-	wipe   bool     // an install was interrupted before the old log was dropped
-	mark   bool     // the marker may advance to what is applied
+// startupPlan is what must happen before raft starts.
+type startupPlan struct {
+	bootstrap bool // the folder is empty
+	// resync drops the database and the log: the leader has more than is left here.
+	resync        bool
+	state         persistedState // what refill goes by
+	wipeLog       bool           // an install was interrupted before the old log was dropped
+	advanceMarker bool           // the marker may advance to what is applied
 }
 
-// startup compares the log with the database, and does what has to be done before raft
+// startupChecker compares the log with the database, and does what has to be done before raft
 // starts.
-type startup struct {
-	shared
-	plan    plan
-	settled chan struct{} // see Node.Settled
+type startupChecker struct {
+	nodeDeps
+	plan    startupPlan
+	checked chan struct{} // see Node.Settled
 }
 
-func (s *startup) standing() (st standing, err error) {
+func (s *startupChecker) readState() (st persistedState, err error) {
 	read := func(to *uint64, from func() (uint64, error)) {
 		if err == nil {
 			*to, err = from()
 		}
 	}
 	number := func(key []byte) func() (uint64, error) {
-		return func() (uint64, error) { return s.node.store.Uint64OrZero(key) }
+		return func() (uint64, error) { return s.node.logStore.Uint64OrZero(key) }
 	}
-	read(&st.first, s.node.store.FirstIndex)
-	read(&st.last, s.node.store.LastIndex)
+	read(&st.firstIndex, s.node.logStore.FirstIndex)
+	read(&st.lastIndex, s.node.logStore.LastIndex)
 	read(&st.term, number(logstore.KeyCurrentTerm))
-	read(&st.voted, number(logstore.KeyLastVoteTerm))
-	read(&st.known, number(logstore.KeyMarker))
-	read(&st.installed, number(logstore.KeyInstalled))
-	read(&st.knownTerm, number(logstore.KeyMarkerTerm))
+	read(&st.lastVoteTerm, number(logstore.KeyLastVoteTerm))
+	read(&st.highestMarker, number(logstore.KeyMarker))
+	read(&st.installedIndex, number(logstore.KeyInstalled))
+	read(&st.highestMarkerTerm, number(logstore.KeyMarkerTerm))
 	read(&st.discard, number(logstore.KeyDiscard))
 	if err == nil {
-		st.floor, err = s.node.store.VoteFloor()
+		st.voteFloor, err = s.node.logStore.VoteFloor()
 	}
-	st.applied, st.appliedT = s.cfg.Machine.Applied()
-	st.marker, st.marked = s.cfg.Machine.Marker()
+	st.applied, st.appliedTerm = s.cfg.Machine.Applied()
+	st.marker, st.hasMarker = s.cfg.Machine.Marker()
 	if err != nil {
 		err = fmt.Errorf("read the log: %w", err)
 	}
@@ -81,9 +81,9 @@ type logError struct{ error }
 
 func logErrorf(format string, args ...any) error { return &logError{fmt.Errorf(format, args...)} }
 
-// unusableLog reports whether err is a fault of the log's content rather than of the database or
+// isUnusableLog reports whether err is a fault of the log's content rather than of the database or
 // the operating system.
-func unusableLog(err error) bool {
+func isUnusableLog(err error) bool {
 	_, mismatch := errors.AsType[*logError](err)
 	_, damaged := errors.AsType[*logstore.CorruptionError](err)
 	return mismatch || damaged
@@ -105,30 +105,30 @@ func (c *Config) logRemedy() string {
 // dataDir returns the node's data directory, for messages.
 func (c *Config) dataDir() string { return filepath.Dir(c.Dir) }
 
-// examine compares the log with the database and changes nothing. Every acknowledged entry must be
+// makePlan compares the log with the database and changes nothing. Every acknowledged entry must be
 // in one of the two, so a node that has lost data never starts as if nothing had happened.
-func (s *startup) examine() (plan, error) {
+func (s *startupChecker) makePlan() (startupPlan, error) {
 	if err := s.checkOwner(); err != nil {
-		return plan{}, err
+		return startupPlan{}, err
 	}
 	if err := s.node.members.CheckRemoved(); err != nil && !s.cfg.recovering {
-		return plan{}, err
+		return startupPlan{}, err
 	}
-	st, err := s.standing()
+	st, err := s.readState()
 	if err != nil {
-		return plan{}, err
+		return startupPlan{}, err
 	}
-	p, err := s.compareAll(st)
+	p, err := s.compareLogAndDatabase(st)
 	if err == nil && s.cfg.Transport == nil && !s.cfg.recovering {
-		err = s.checkAlone()
+		err = s.checkSingleNode()
 	}
 	return p, err
 }
 
-// checkAlone refuses to start a node without its cluster: it would wait for the others
+// checkSingleNode refuses to start a node without its cluster: it would wait for the others
 // for ever.
-func (s *startup) checkAlone() error {
-	others, err := s.node.others()
+func (s *startupChecker) checkSingleNode() error {
+	others, err := s.node.otherServers()
 	if err != nil || len(others) == 0 {
 		return err
 	}
@@ -140,108 +140,108 @@ func (s *startup) checkAlone() error {
 		strings.Join(names, ", "), remedy.RecoverCommand(s.cfg.dataDir()))
 }
 
-func (s *startup) compareAll(st standing) (plan, error) {
+func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, error) {
 	// The database came from another node, and the log doesn't reach it yet.
-	fromAfar := st.marked && st.applied <= st.installed
+	fromAfar := st.hasMarker && st.applied <= st.installedIndex
 	switch {
-	case st.marker.Index < st.known, st.last > 0 && st.first > st.applied+1 && !fromAfar, st.discard > 0:
-		return s.lostDatabase(st)
+	case st.marker.Index < st.highestMarker, st.lastIndex > 0 && st.firstIndex > st.applied+1 && !fromAfar, st.discard > 0:
+		return s.planForLostDatabase(st)
 	case st.applied < st.marker.Index:
-		return plan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.applied, st.marker.Index, remedy.LostDatabase)
-	case st.last == 0 && st.applied == 0 && !st.marked:
-		if st.floor == (logstore.Position{}) && s.cfg.JoinedBefore {
-			return plan{}, s.lostLog(st)
+		return startupPlan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.applied, st.marker.Index, remedy.LostDatabase)
+	case st.lastIndex == 0 && st.applied == 0 && !st.hasMarker:
+		if st.voteFloor == (logstore.Position{}) && s.cfg.JoinedBefore {
+			return startupPlan{}, s.lostLogError(st)
 		}
 		// A founder that died at once may have written the term, but no entry.
-		return plan{found: st.term <= 1 && st.voted == 0 && st.floor == logstore.Position{}}, nil
-	case st.last == 0 && fromAfar && st.known > 0:
-		return plan{}, nil // an install emptied the log
-	case st.last == 0 && st.known == 0 && st.applied < st.installed && st.installed != math.MaxUint64:
-		return plan{}, s.lostLog(st) // a recovery moved the log aside and was interrupted
-	case st.last < st.applied && !fromAfar:
-		return plan{}, s.lostLog(st)
+		return startupPlan{bootstrap: st.term <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
+	case st.lastIndex == 0 && fromAfar && st.highestMarker > 0:
+		return startupPlan{}, nil // an install emptied the log
+	case st.lastIndex == 0 && st.highestMarker == 0 && st.applied < st.installedIndex && st.installedIndex != math.MaxUint64:
+		return startupPlan{}, s.lostLogError(st) // a recovery moved the log aside and was interrupted
+	case st.lastIndex < st.applied && !fromAfar:
+		return startupPlan{}, s.lostLogError(st)
 	}
-	return s.compare(st, fromAfar)
+	return s.compareTerms(st, fromAfar)
 }
 
-// compare looks at the terms of the entries where log and database meet.
-func (s *startup) compare(st standing, fromAfar bool) (plan, error) {
+// compareTerms looks at the terms of the entries where log and database meet.
+func (s *startupChecker) compareTerms(st persistedState, fromAfar bool) (startupPlan, error) {
 	if fromAfar {
-		same, err := s.matches(st, st.marker.Index, st.marker.Term)
+		same, err := s.entryHasTerm(st, st.marker.Index, st.marker.Term)
 		if err != nil {
-			return plan{}, err
+			return startupPlan{}, err
 		}
-		if st.last < st.marker.Index || st.first > st.marker.Index+1 || !same {
-			return plan{wipe: true}, nil
+		if st.lastIndex < st.marker.Index || st.firstIndex > st.marker.Index+1 || !same {
+			return startupPlan{wipeLog: true}, nil
 		}
 	}
-	same, err := s.matches(st, st.applied, st.appliedT)
+	same, err := s.entryHasTerm(st, st.applied, st.appliedTerm)
 	switch {
 	case err != nil:
-		return plan{}, err
-	case fromAfar && (!same || st.last < st.applied):
-		return plan{}, nil // the marker stays where it is; entries up to applied come again and are passed over
+		return startupPlan{}, err
+	case fromAfar && (!same || st.lastIndex < st.applied):
+		return startupPlan{}, nil // the marker stays where it is; entries up to applied come again and are passed over
 	case !same:
-		return plan{}, logErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.Dir, st.applied)
+		return startupPlan{}, logErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.Dir, st.applied)
 	}
-	return plan{mark: st.applied > st.marker.Index}, nil
+	return startupPlan{advanceMarker: st.applied > st.marker.Index}, nil
 }
 
-// matches reports whether the entry at index is of that term, as far as the log still
+// entryHasTerm reports whether the entry at index is of that term, as far as the log still
 // has it.
-func (s *startup) matches(st standing, index, term uint64) (bool, error) {
-	if index < st.first || index > st.last {
+func (s *startupChecker) entryHasTerm(st persistedState, index, term uint64) (bool, error) {
+	if index < st.firstIndex || index > st.lastIndex {
 		return true, nil
 	}
-	t, err := s.node.store.Term(index)
+	t, err := s.node.logStore.Term(index)
 	return t == term, err
 }
 
-// lostDatabase handles a database that is missing, outdated or marked as damaged. A node of a
+// planForLostDatabase handles a database that is missing, outdated or marked as damaged. A node of a
 // cluster fetches it from the leader, and a single node refuses to start.
-func (s *startup) lostDatabase(st standing) (plan, error) {
-	replayable := st.last > 0 && st.first <= st.applied+1 && st.last >= st.applied
+func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, error) {
+	replayable := st.lastIndex > 0 && st.firstIndex <= st.applied+1 && st.lastIndex >= st.applied
 	switch {
 	case s.cfg.recovering && replayable:
-		return s.compare(st, false)
+		return s.compareTerms(st, false)
 	case s.cfg.recovering:
-		return plan{}, logErrorf("the log in %s does not continue from entry %d, where the database ends; this node once had entry %d",
-			s.cfg.Dir, st.applied, max(st.known, st.last, st.applied))
+		return startupPlan{}, logErrorf("the log in %s does not continue from entry %d, where the database ends; this node once had entry %d",
+			s.cfg.Dir, st.applied, max(st.highestMarker, st.lastIndex, st.applied))
 	}
-	others, err := s.node.others()
+	others, err := s.node.otherServers()
 	switch {
 	case err != nil:
-		return plan{}, err
+		return startupPlan{}, err
 	case len(others) > 0 && s.cfg.Transport != nil:
-		return plan{refill: true, from: st}, nil
+		return startupPlan{resync: true, state: st}, nil
 	case len(others) > 0:
-		return plan{}, s.checkAlone()
+		return startupPlan{}, s.checkSingleNode()
 	}
-	problem := fmt.Sprintf("the database is older than the log in %s: it ends at entry %d, but it once had entry %d", s.cfg.Dir, st.applied, max(st.known+1, st.first)-1)
+	problem := fmt.Sprintf("the database is older than the log in %s: it ends at entry %d, but it once had entry %d", s.cfg.Dir, st.applied, max(st.highestMarker+1, st.firstIndex)-1)
 	if st.applied == 0 {
 		problem = fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.Dir)
 	}
 	command := remedy.RecoverCommand(s.cfg.dataDir())
 	switch {
 	case replayable:
-		return plan{}, fmt.Errorf("%s; the log still has the missing entries: run %s to replay them", problem, command)
+		return startupPlan{}, fmt.Errorf("%s; the log still has the missing entries: run %s to replay them", problem, command)
 	case st.applied == 0:
-		return plan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.Restore)
+		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.Restore)
 	}
-	return plan{}, fmt.Errorf("%s; if you have neither the current db directory nor a newer backup, run %s to continue without the later entries", problem, command)
+	return startupPlan{}, fmt.Errorf("%s; if you have neither the current db directory nor a newer backup, run %s to continue without the later entries", problem, command)
 }
 
-func (s *startup) lostLog(st standing) error {
-	if st.last == 0 {
+func (s *startupChecker) lostLogError(st persistedState) error {
+	if st.lastIndex == 0 {
 		return logErrorf("the log of this node is missing from %s", s.cfg.Dir)
 	}
 	return logErrorf("the log %s was cut: it ends at entry %d, but the database has applied %d",
-		filepath.Join(s.cfg.Dir, logstore.FileName), st.last, st.applied)
+		filepath.Join(s.cfg.Dir, logstore.FileName), st.lastIndex, st.applied)
 }
 
 // checkOwner rejects the log of another node.
-func (s *startup) checkOwner() error {
-	owner, err := s.node.store.StringOrEmpty(logstore.KeyNode)
+func (s *startupChecker) checkOwner() error {
+	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNode)
 	if err != nil {
 		return err
 	}
@@ -251,43 +251,43 @@ func (s *startup) checkOwner() error {
 	return nil
 }
 
-// claim marks a new log as this node's.
-func (s *startup) claim() error {
-	owner, err := s.node.store.StringOrEmpty(logstore.KeyNode)
+// claimLog marks a new log as this node's.
+func (s *startupChecker) claimLog() error {
+	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNode)
 	if err != nil || owner != "" {
 		return err
 	}
-	return s.node.store.Set(logstore.KeyNode, []byte(s.cfg.ID))
+	return s.node.logStore.Set(logstore.KeyNode, []byte(s.cfg.ID))
 }
 
-// carryOut does what examine found to be necessary.
-func (s *startup) carryOut(ctx context.Context, p plan) error {
-	if err := s.claim(); err != nil {
+// executePlan does what examine found to be necessary.
+func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
+	if err := s.claimLog(); err != nil {
 		return err
 	}
-	if p.refill {
-		if err := s.refill(ctx, p.from); err != nil {
+	if p.resync {
+		if err := s.resetForResync(ctx, p.state); err != nil {
 			return err
 		}
 	}
-	close(s.settled)
-	floor, err := s.node.store.VoteFloor()
+	close(s.checked)
+	floor, err := s.node.logStore.VoteFloor()
 	if err != nil {
 		return err
 	}
 	if floor != (logstore.Position{}) {
-		s.node.floor.Store(&floor)
+		s.node.voteFloor.Store(&floor)
 	}
-	if p.wipe {
+	if p.wipeLog {
 		s.log.WarnContext(ctx, "dropping the log from before an interrupted install", obs.Path(s.cfg.Dir))
-		if err := s.node.store.DeleteAll(); err != nil {
+		if err := s.node.logStore.DeleteAll(); err != nil {
 			return err
 		}
 	}
-	if p.found {
-		return s.found(ctx)
+	if p.bootstrap {
+		return s.bootstrapCluster(ctx)
 	}
-	if !p.mark {
+	if !p.advanceMarker {
 		return nil
 	}
 	// The database has everything up to applied: nothing is replayed.
@@ -296,20 +296,20 @@ func (s *startup) carryOut(ctx context.Context, p plan) error {
 	if conf == nil {
 		return nil
 	}
-	return s.node.snaps.Mark(ctx, fsm.Marker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
+	return s.node.snapshots.Mark(ctx, fsm.Marker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
 // lastCommand finds the newest command up to index, because markers are also set at
 // entries that the machine never sees. When the log doesn't have it, index serves: it
 // is a bound.
-func (s *startup) lastCommand(index uint64) (uint64, error) {
-	first, err := s.node.store.FirstIndex()
+func (s *startupChecker) lastCommand(index uint64) (uint64, error) {
+	first, err := s.node.logStore.FirstIndex()
 	if err != nil {
 		return 0, err
 	}
 	for i := index; i >= first && i > 0; i-- {
 		var l raft.Log
-		switch err := s.node.store.GetLog(i, &l); {
+		switch err := s.node.logStore.GetLog(i, &l); {
 		case errors.Is(err, raft.ErrLogNotFound):
 			return index, nil
 		case err != nil:
@@ -321,9 +321,9 @@ func (s *startup) lastCommand(index uint64) (uint64, error) {
 	return index, nil
 }
 
-// found writes the first entry of a new cluster, if this node is the one who begins
+// bootstrapCluster writes the first entry of a new cluster, if this node is the one who begins
 // it. It waits until that is decided.
-func (s *startup) found(ctx context.Context) error {
+func (s *startupChecker) bootstrapCluster(ctx context.Context) error {
 	founders, id := s.cfg.InitialVoters, ""
 	switch {
 	case s.cfg.Transport == nil:
@@ -340,21 +340,21 @@ func (s *startup) found(ctx context.Context) error {
 	if len(founders) == 0 {
 		return nil
 	}
-	if err := s.node.store.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
+	if err := s.node.logStore.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
 		return err
 	}
 	// The id travels with the entry: another founder may win the first election.
-	return s.node.store.StoreLog(&raft.Log{
+	return s.node.logStore.StoreLog(&raft.Log{
 		Index: 1, Term: 1, Type: raft.LogConfiguration, Extensions: []byte(id),
 		Data: raft.EncodeConfiguration(raft.Configuration{Servers: founders}),
 	})
 }
 
-// foundedAs returns the id of a cluster that has none yet: the one that came with its
+// initialClusterID returns the id of a cluster that has none yet: the one that came with its
 // first entry, or a new one.
-func (s *startup) foundedAs() (string, error) {
+func (s *startupChecker) initialClusterID() (string, error) {
 	var first raft.Log
-	err := s.node.store.GetLog(1, &first)
+	err := s.node.logStore.GetLog(1, &first)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
 		return "", fmt.Errorf("read the first entry: %w", err)
 	}

@@ -24,7 +24,7 @@ func used(t *testing.T) (dir string, disk *machinetest.Disk) {
 		r.record(t, submit(p))
 	}
 	r.machine.Flush()
-	if err := r.snapshot(r.raft.Load()); err != nil {
+	if err := r.takeSnapshot(r.raft.Load()); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range payloads(21, 25) {

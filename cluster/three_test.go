@@ -153,7 +153,7 @@ func TestThreeNodes(t *testing.T) {
 			if _, err := n.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower gave a read index: %v", err)
 			}
-			if err := n.ConfirmLeadership(t.Context(), c.nodes[l].term.Load()); !errors.Is(err, job.ErrNotLeader) {
+			if err := n.ConfirmLeadership(t.Context(), c.nodes[l].leaderTerm.Load()); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower is confirmed to lead: %v", err)
 			}
 		}
@@ -173,7 +173,7 @@ func TestThreeNodes(t *testing.T) {
 				seen, _ = n.machine.Applied()
 			}
 		}
-		index, err := c.nodes[l].reads.readAnywhere(t.Context())
+		index, err := c.nodes[l].readBatcher.readIndexViaLeader(t.Context())
 		if err != nil || index < seen {
 			t.Errorf("the index is %d (%v), a follower has shown %d", index, err, seen)
 		}
@@ -186,7 +186,7 @@ func TestThreeNodes(t *testing.T) {
 	run("a leader that is cut off doesn't know, and another goes on", func(t *testing.T) {
 		c := newThreeNodes(t, nil)
 		old := c.record(t, "before")
-		led := c.nodes[old].term.Load()
+		led := c.nodes[old].leaderTerm.Load()
 		heal := c.cut(old)
 		o := c.nodes[old].proposing(t.Context(), submit("unknown"))
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) {
@@ -199,7 +199,7 @@ func TestThreeNodes(t *testing.T) {
 		if err := c.nodes[old].ConfirmLeadership(t.Context(), led); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("the old leader is confirmed: %v", err)
 		}
-		if term := c.nodes[next].term.Load(); term <= led || c.nodes[next].ConfirmLeadership(t.Context(), term) != nil {
+		if term := c.nodes[next].leaderTerm.Load(); term <= led || c.nodes[next].ConfirmLeadership(t.Context(), term) != nil {
 			t.Errorf("the leader of term %d is not confirmed", term)
 		}
 		heal()
@@ -227,7 +227,7 @@ func TestThreeNodes(t *testing.T) {
 			}
 			c.agree(t, i, l)
 			n.machine.Flush()
-			if err := n.snapshot(n.raft.Load()); err != nil {
+			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
 			}
 			if st := n.Status(); st.LogFirst < 100 {
@@ -257,7 +257,7 @@ func TestThreeNodes(t *testing.T) {
 		if st := c.nodes[away].Status(); st.LogFirst > marker.Index+1 || st.LogFirst == 0 && st.LogLast != 0 {
 			t.Errorf("status %+v, marker %d", st, marker.Index)
 		}
-		if limit := c.nodes[l].snaps.Trimmable(); limit >= marker.Index {
+		if limit := c.nodes[l].snapshots.Trimmable(); limit >= marker.Index {
 			t.Errorf("the leader would drop entry %d, marker %d", limit, marker.Index)
 		}
 		// It also starts again from there.

@@ -190,7 +190,7 @@ func TestPorts(t *testing.T) {
 	for i := range 2 {
 		c.agree(t, i, 1)
 		c.nodes[i].machine.Flush()
-		if err := c.nodes[i].snapshot(c.nodes[i].raft.Load()); err != nil {
+		if err := c.nodes[i].takeSnapshot(c.nodes[i].raft.Load()); err != nil {
 			t.Fatal(err)
 		}
 	}

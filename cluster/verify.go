@@ -20,45 +20,45 @@ import (
 const methodHash = "cluster.hash"
 
 const (
-	// verifyLimit is how long a verification waits for a node that is behind.
-	verifyLimit = time.Minute
-	// hashLimit is how long it waits for one that reads its rows: less than its callers wait.
-	hashLimit = 9 * time.Minute
+	// verifyCatchUpTimeout is how long a verification waits for a node that is behind.
+	verifyCatchUpTimeout = time.Minute
+	// hashTimeout is how long it waits for one that reads its rows: less than its callers wait.
+	hashTimeout = 9 * time.Minute
 )
 
-type hashAsked struct {
+type hashRequest struct {
 	Index uint64 `json:"index"`
 }
 
-type hashAnswer struct {
+type hashReply struct {
 	Hash      string            `json:"hash"`
 	Anomalies job.AnomalyReport `json:"anomalies,omitzero"`
 }
 
 func (n *Node) hashHandlers() map[string]Handler {
-	return map[string]Handler{methodHash: peers.JSONHandler(func(ctx context.Context, _ string, q hashAsked) (hashAnswer, error) {
-		return n.hash(ctx, q.Index)
+	return map[string]Handler{methodHash: peers.JSONHandler(func(ctx context.Context, _ string, q hashRequest) (hashReply, error) {
+		return n.localHash(ctx, q.Index)
 	})}
 }
 
-// reach waits until the entry of a verification is applied here.
-func (n *Node) reach(ctx context.Context, index uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, verifyLimit)
+// awaitVerifyIndex waits until the entry of a verification is applied here.
+func (n *Node) awaitVerifyIndex(ctx context.Context, index uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, verifyCatchUpTimeout)
 	defer cancel()
 	return n.cfg.Machine.WaitApplied(ctx, index)
 }
 
-func (n *Node) hash(ctx context.Context, index uint64) (hashAnswer, error) {
-	if err := n.reach(ctx, index); err != nil {
-		return hashAnswer{}, err
+func (n *Node) localHash(ctx context.Context, index uint64) (hashReply, error) {
+	if err := n.awaitVerifyIndex(ctx, index); err != nil {
+		return hashReply{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, hashLimit)
+	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
 	defer cancel()
 	sum, err := n.cfg.Machine.Hash(ctx, index)
 	if err != nil {
-		return hashAnswer{}, err
+		return hashReply{}, err
 	}
-	return hashAnswer{Hash: hex.EncodeToString(sum), Anomalies: n.cfg.Machine.Anomalies(index)}, nil
+	return hashReply{Hash: hex.EncodeToString(sum), Anomalies: n.cfg.Machine.Anomalies(index)}, nil
 }
 
 // Verify compares the rows of all servers at the same entry, on any node. Every server
@@ -75,13 +75,13 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 		return Verification{}, err
 	}
 	v := Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
-	ctx, cancel := context.WithTimeout(ctx, hashLimit)
+	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
 	defer cancel()
 	// A node that has just begun doesn't know yet who is part of the cluster.
-	if err := n.reach(ctx, v.Index); err != nil {
+	if err := n.awaitVerifyIndex(ctx, v.Index); err != nil {
 		return Verification{}, err
 	}
-	servers := n.configured()
+	servers := n.appliedServers()
 	if len(servers) == 0 {
 		servers = []raft.Server{{ID: raft.ServerID(n.cfg.ID)}}
 	}
@@ -90,12 +90,12 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 	for _, s := range servers {
 		id := string(s.ID)
 		wg.Go(func() {
-			var a hashAnswer
+			var a hashReply
 			var err error
 			if id == n.cfg.ID {
-				a, err = n.hash(ctx, v.Index)
+				a, err = n.localHash(ctx, v.Index)
 			} else {
-				a, err = peers.CallJSON[hashAnswer](ctx, n.cfg.Peers, id, methodHash, hashAsked{v.Index})
+				a, err = peers.CallJSON[hashReply](ctx, n.cfg.Peers, id, methodHash, hashRequest{v.Index})
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -117,8 +117,8 @@ func (n *Node) Verify(ctx context.Context) (Verification, error) {
 	}
 	wg.Wait()
 	slices.Sort(v.Missing)
-	n.judge(ctx, &v)
-	v.Resyncing = n.divergence.announce(ctx, &v)
+	n.compareHashes(ctx, &v)
+	v.Resyncing = n.divergence.broadcastVerification(ctx, &v)
 	return v, nil
 }
 
@@ -128,8 +128,8 @@ func isInconsistent(err error) bool {
 	return ok && e.Code == fsm.CodeInconsistent
 }
 
-// judge compares the hashes of a verification.
-func (n *Node) judge(ctx context.Context, v *Verification) {
+// compareHashes compares the hashes of a verification.
+func (n *Node) compareHashes(ctx context.Context, v *Verification) {
 	counts := map[string]int{}
 	for _, h := range v.Hashes {
 		counts[h]++
@@ -137,22 +137,22 @@ func (n *Node) judge(ctx context.Context, v *Verification) {
 	v.Equal = len(counts) == 1 && len(v.Inconsistencies) == 0
 	n.metrics.verifications.Inc()
 	if len(counts) < 2 {
-		n.metrics.unequal.Set(float64(len(v.Inconsistencies)))
+		n.metrics.replicasUnequal.Set(float64(len(v.Inconsistencies)))
 		return
 	}
 	most := 0
 	for _, c := range counts {
 		most = max(most, c)
 	}
-	n.metrics.unequal.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - most))
+	n.metrics.replicasUnequal.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - most))
 	for id, h := range v.Hashes {
 		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log",
 			obs.Node(id), obs.Index(v.Index), obs.Reason(h))
 	}
 }
 
-// configured are the servers of the cluster as of what is applied here.
-func (n *Node) configured() []raft.Server {
+// appliedServers are the servers of the cluster as of what is applied here.
+func (n *Node) appliedServers() []raft.Server {
 	_, conf := n.cfg.Machine.Configuration()
 	if conf == nil {
 		return nil

@@ -23,43 +23,43 @@ import (
 // order, and whoever has an entry of the floor's term at or behind the floor's index,
 // or one of a later term, has everything before.
 
-// refill quarantines the database and the log and continues with empty ones under a vote floor.
+// resetForResync quarantines the database and the log and continues with empty ones under a vote floor.
 // Both are kept because every other node may have the same damage. It can be repeated after an
 // interruption: the keys that make examine request it are cleared last.
-func (s *startup) refill(ctx context.Context, st standing) error {
-	floor := logstore.MaxPosition(s.node.store.LastPosition(), logstore.Position{Term: st.knownTerm, Index: st.known})
-	if st.marked {
+func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) error {
+	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarker})
+	if st.hasMarker {
 		floor = logstore.MaxPosition(floor, logstore.Position{Term: st.marker.Term, Index: st.marker.Index})
 	}
-	floor = logstore.MaxPosition(floor, st.floor)
-	if err := s.node.store.SetVoteFloor(floor); err != nil {
+	floor = logstore.MaxPosition(floor, st.voteFloor)
+	if err := s.node.logStore.SetVoteFloor(floor); err != nil {
 		return err
 	}
-	if err := s.cfg.fault("floor"); err != nil {
+	if err := s.cfg.failpoint("floor"); err != nil {
 		return err
 	}
 	quarantined, err := s.cfg.Machine.Reset(ctx)
 	if err != nil {
 		return err
 	}
-	s.node.snaps.ClearMarker()
-	if err := s.cfg.fault("quarantine"); err != nil {
+	s.node.snapshots.ClearMarker()
+	if err := s.cfg.failpoint("quarantine"); err != nil {
 		return err
 	}
-	if err := s.node.store.Quarantine(s.cfg.Dir); err != nil {
+	if err := s.node.logStore.Quarantine(s.cfg.Dir); err != nil {
 		return err
 	}
-	if err := s.node.store.DeleteAll(); err != nil {
+	if err := s.node.logStore.DeleteAll(); err != nil {
 		return err
 	}
-	if err := s.cfg.fault("log"); err != nil {
+	if err := s.cfg.failpoint("log"); err != nil {
 		return err
 	}
 	for _, key := range [][]byte{logstore.KeyInstalled, logstore.KeyRestored, logstore.KeyMarker, logstore.KeyDiscard} {
-		if err := s.node.store.SetUint64(key, 0); err != nil {
+		if err := s.node.logStore.SetUint64(key, 0); err != nil {
 			return err
 		}
-		if err := s.cfg.fault(string(key)); err != nil {
+		if err := s.cfg.failpoint(string(key)); err != nil {
 			return err
 		}
 	}
@@ -76,56 +76,56 @@ var ErrRestartToResync = errors.New("started again, it gets the state from the l
 // ends, and gets the database from the leader at its next start; a node alone goes on
 // with what can be read. It doesn't wait.
 func (n *Node) ReportCorruption(err error) {
-	if others, e := n.others(); e != nil || len(others) == 0 || n.guard == nil {
+	if others, e := n.otherServers(); e != nil || len(others) == 0 || n.guard == nil {
 		n.log.Error("a row of the database is damaged, and no other node has it; restore a backup", obs.Err(err))
 		return
 	}
-	n.life.onDamage.Do(func() {
-		n.damaged()
-		n.life.fail(n.startAgain(err))
+	n.lifecycle.corruptionOnce.Do(func() {
+		n.markForResync()
+		n.lifecycle.fail(n.restartError(err))
 	})
 }
 
-// startAgain is the error with which a node ends whose next start gets another database. It
+// restartError is the error with which a node ends whose next start gets another database. It
 // does not begin anew by itself: somebody should look at the disk.
-func (n *Node) startAgain(err error) error {
+func (n *Node) restartError(err error) error {
 	return fmt.Errorf("the database of this node is damaged; start it again, and it gets another from the leader: %w", err)
 }
 
-// damaged has the next start get the database from the leader, when there are others
+// markForResync has the next start get the database from the leader, when there are others
 // who have it: a large one is not read in full when it is opened. It reports whether the
 // next start will.
-func (n *Node) damaged() bool {
-	others, err := n.others()
+func (n *Node) markForResync() bool {
+	others, err := n.otherServers()
 	// Reads of a file that was swapped under the node are no evidence of damage.
 	if err != nil || len(others) == 0 || n.guard == nil || n.cfg.Pins.Check() != nil {
 		return false
 	}
-	return n.store.SetUint64(logstore.KeyDiscard, 1) == nil
+	return n.logStore.SetUint64(logstore.KeyDiscard, 1) == nil
 }
 
-// lifted reports whether there is no vote floor (any more).
-func (n *Node) lifted() bool {
-	floor := n.floor.Load()
+// tryLiftVoteFloor reports whether there is no vote floor (any more).
+func (n *Node) tryLiftVoteFloor() bool {
+	floor := n.voteFloor.Load()
 	if floor == nil {
 		return true
 	}
-	if logstore.MaxPosition(n.store.LastPosition(), n.snaps.Position()).Before(*floor) {
+	if logstore.MaxPosition(n.logStore.LastPosition(), n.snapshots.Position()).Before(*floor) {
 		return false
 	}
-	if n.floor.CompareAndSwap(floor, nil) {
+	if n.voteFloor.CompareAndSwap(floor, nil) {
 		n.log.Info("this node has again what it had, and votes as usual", obs.Term(floor.Term), obs.Index(floor.Index))
-		if err := n.store.SetVoteFloor(logstore.Position{}); err != nil {
+		if err := n.logStore.SetVoteFloor(logstore.Position{}); err != nil {
 			n.log.Error("forget the vote floor", obs.Err(err))
 		}
 	}
 	return true
 }
 
-// others returns the servers of the cluster besides this node, as far as the log and
+// otherServers returns the servers of the cluster besides this node, as far as the log and
 // the database know.
-func (n *Node) others() ([]raft.Server, error) {
-	conf, err := n.store.Configuration()
+func (n *Node) otherServers() ([]raft.Server, error) {
+	conf, err := n.logStore.Configuration()
 	if err != nil {
 		return nil, err
 	}

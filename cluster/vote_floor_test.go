@@ -76,7 +76,7 @@ func TestVoteFloor(t *testing.T) {
 		c.start(t, a)
 		c.start(t, b)
 		c.nobody(t, time.Minute)
-		if c.nodes[a].lifted() {
+		if c.nodes[a].tryLiftVoteFloor() {
 			t.Error("the floor is gone, although nothing came")
 		}
 		if st := c.nodes[a].Status(); !st.Refetching {
@@ -91,7 +91,7 @@ func TestVoteFloor(t *testing.T) {
 				t.Errorf("node %d has %s", i, got)
 			}
 		}
-		for !c.nodes[a].lifted() {
+		for !c.nodes[a].tryLiftVoteFloor() {
 			time.Sleep(time.Second)
 		}
 		// It counts again as any other.
@@ -152,7 +152,7 @@ func TestVoteFloor(t *testing.T) {
 		for _, at := range steps {
 			cfg := c.cfg[a]
 			cfg.Machine, cfg.Log = machinetest.New(disk), testLog(t)
-			cfg.fault = func(step string) error {
+			cfg.failpoint = func(step string) error {
 				if step == at {
 					return killed
 				}
@@ -196,7 +196,7 @@ func TestVoteFloor(t *testing.T) {
 		m.ApplyErr = job.Errorf(job.Unavailable, "database_damaged", "a page is wrong")
 		m.Mu.Unlock()
 		c.record(t, "2")
-		<-c.nodes[a].life.over
+		<-c.nodes[a].lifecycle.done
 		if err := c.nodes[a].stop(); err == nil {
 			t.Error("it says nothing")
 		}
@@ -247,10 +247,10 @@ func TestContradicts(t *testing.T) {
 		{raft.AppendEntriesRequest{PrevLogEntry: 11, PrevLogTerm: 4, Entries: entries(4, 12)}, false},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			if got := contradicts(&tt.req, m); got != tt.want {
+			if got := conflictsWithMarker(&tt.req, m); got != tt.want {
 				t.Errorf("it says %v", got)
 			}
-			if contradicts(&tt.req, logstore.Position{}) {
+			if conflictsWithMarker(&tt.req, logstore.Position{}) {
 				t.Error("nothing is contradicted")
 			}
 		})

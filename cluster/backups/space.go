@@ -15,13 +15,13 @@ var errNoSpace = errors.New("not enough disk space")
 // Prune deletes automatic backups, oldest first, until their file system has target bytes free or
 // none are left. It may be called concurrently with Run.
 func (b *Service) Prune(ctx context.Context, target int64) {
-	found, _ := b.list() // the directory may not exist yet
+	found, _ := b.listBackups() // the directory may not exist yet
 	b.prune(ctx, found, target)
 }
 
-func (b *Service) prune(ctx context.Context, candidates []backup, target int64) {
+func (b *Service) prune(ctx context.Context, candidates []backupFile, target int64) {
 	for _, x := range candidates {
-		if free, err := b.cfg.free(b.cfg.Dir); err != nil || free >= target {
+		if free, err := b.cfg.diskFree(b.cfg.Dir); err != nil || free >= target {
 			return
 		}
 		if err := os.Remove(x.path); err != nil {
@@ -32,17 +32,17 @@ func (b *Service) prune(ctx context.Context, candidates []backup, target int64) 
 	}
 }
 
-// makeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
+// freeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
 // otherwise. It keeps the latest backup, because the new one may fail.
-func (b *Service) makeSpace(ctx context.Context) error {
+func (b *Service) freeSpace(ctx context.Context) error {
 	if b.cfg.RequiredSpace == nil {
 		return nil
 	}
-	found, err := b.list()
+	found, err := b.listBackups()
 	if err != nil {
 		return err
 	}
-	free, err := b.cfg.free(b.cfg.Dir)
+	free, err := b.cfg.diskFree(b.cfg.Dir)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ func TestBackupsYieldDiskSpace(t *testing.T) {
 		capacity := int64(100)
 		var b *Service
 		days := func() (list []int) {
-			found, _ := b.list()
+			found, _ := b.listBackups()
 			for _, x := range found {
 				list = append(list, x.at.Day())
 			}
@@ -30,7 +30,7 @@ func TestBackupsYieldDiskSpace(t *testing.T) {
 		b, err := New(Config{
 			Dir:           dir,
 			RequiredSpace: func() int64 { return size + 20 },
-			free:          func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
+			diskFree:      func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
 			Write: func(_ context.Context, path string, _ time.Time) (fsm.BackupInfo, error) {
 				return fsm.BackupInfo{}, os.WriteFile(path, make([]byte, size), 0o600)
 			},
@@ -44,7 +44,7 @@ func TestBackupsYieldDiskSpace(t *testing.T) {
 		}
 		backUp := func(wantErr error, wantDays ...int) {
 			t.Helper()
-			if err := b.make(t.Context()); !errors.Is(err, wantErr) || !slices.Equal(days(), wantDays) {
+			if err := b.createBackup(t.Context()); !errors.Is(err, wantErr) || !slices.Equal(days(), wantDays) {
 				t.Fatalf("got %v and the backups of days %v, want %v and %v", err, days(), wantErr, wantDays)
 			}
 			time.Sleep(24 * time.Hour)

@@ -13,23 +13,23 @@ import (
 
 func TestFileKeepsTheOldOrTheNew(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "founding.json")
-	f := file{path: path}
-	if r, err := f.load(); err != nil || !reflect.DeepEqual(r, record{}) {
+	f := fileStore{path: path}
+	if r, err := f.load(); err != nil || !reflect.DeepEqual(r, durableState{}) {
 		t.Fatalf("nothing loads as %+v, %v", r, err)
 	}
-	first, err := record{}.promise(Proposal{Proposer: "n-b", Number: 3, Cluster: "c", Servers: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
+	first, err := durableState{}.promise(Proposal{Proposer: "n-b", Number: 3, Cluster: "c", Servers: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := f.save(first); err != nil {
 		t.Fatal(err)
 	}
-	first.Layout = layout
-	second := record{Layout: layout, Number: 7}
+	first.Version = fileVersion
+	second := durableState{Version: fileVersion, Number: 7}
 	died := errors.New("died")
 	steps := []struct {
 		name string
-		want record
+		want durableState
 	}{
 		{"written", first},
 		{"synced", first},
@@ -41,7 +41,7 @@ func TestFileKeepsTheOldOrTheNew(t *testing.T) {
 			if err := f.save(first); err != nil {
 				t.Fatal(err)
 			}
-			dying := file{path: path, step: func(name string) error {
+			dying := fileStore{path: path, failpoint: func(name string) error {
 				if name == s.name {
 					return died
 				}

@@ -73,7 +73,7 @@ func TestSlowDisks(t *testing.T) {
 		w := newWorld(t, 1)
 		w.meddle = func(_, _, method string) {
 			if method == methodPromise {
-				time.Sleep(askLimit + time.Second)
+				time.Sleep(minRPCTimeout + time.Second)
 			}
 		}
 		for _, id := range []string{"n-a", "n-b", "n-c"} {

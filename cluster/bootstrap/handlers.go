@@ -15,30 +15,30 @@ const (
 	methodStatus  = "founding.status"
 )
 
-// readyQuestion asks whether a node sees the same founders.
-type readyQuestion struct {
+// readyRequest asks whether a node sees the same founders.
+type readyRequest struct {
 	Expect  int      `json:"expect"`
 	Servers []Server `json:"servers"`
 }
 
-// agreement answers readyQuestion and Proposal.
-type agreement struct {
-	OK  bool   `json:"ok"`
-	Why string `json:"why,omitempty"`
+// voteReply answers readyRequest and Proposal.
+type voteReply struct {
+	OK     bool   `json:"ok"`
+	Reason string `json:"why,omitempty"`
 }
 
-// statusQuestion asks a proposer what became of its proposal.
-type statusQuestion struct {
+// statusRequest asks a proposer what became of its proposal.
+type statusRequest struct {
 	Number  uint64 `json:"number"`
 	Cluster string `json:"cluster"`
 }
 
-type statusAnswer struct {
-	Fate fate `json:"fate"`
+type statusReply struct {
+	Status proposalStatus `json:"fate"`
 }
 
-// call asks a node, for at most limit.
-func call[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node, method string, question any) (answer A, err error) {
+// callPeer asks a node, for at most limit.
+func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node, method string, question any) (answer A, err error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	body, err := json.Marshal(question)
@@ -56,13 +56,13 @@ func call[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node
 // long as the node runs, not only while Found does.
 func (f *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
-		methodReady:   handler(f.ready),
-		methodPromise: handler(f.promise),
-		methodStatus:  handler(f.status),
+		methodReady:   jsonHandler(f.handleReady),
+		methodPromise: jsonHandler(f.handlePromise),
+		methodStatus:  jsonHandler(f.handleStatus),
 	}
 }
 
-func handler[Q, A any](answer func(from string, q Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
+func jsonHandler[Q, A any](answer func(from string, q Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
 	return func(_ context.Context, from string, body []byte) ([]byte, error) {
 		var q Q
 		if err := json.Unmarshal(body, &q); err != nil {
@@ -76,14 +76,14 @@ func handler[Q, A any](answer func(from string, q Q) (A, error)) func(context.Co
 	}
 }
 
-func no(why string) agreement { return agreement{Why: why} }
+func reject(why string) voteReply { return voteReply{Reason: why} }
 
-// idle says why this node takes no part now, "" when it does. The caller holds mu.
-func (f *Bootstrapper) idle() string {
+// inactiveReason says why this node takes no part now, "" when it does. The caller holds mu.
+func (f *Bootstrapper) inactiveReason() string {
 	switch {
 	case f.cfg.Cluster() != "" || f.rec.decided():
 		return "it belongs to a cluster already"
-	case f.broken != nil:
+	case f.storeErr != nil:
 		return "its disk failed"
 	case !f.active:
 		return "it has not started yet"
@@ -91,62 +91,62 @@ func (f *Bootstrapper) idle() string {
 	return ""
 }
 
-// ready says whether this node would promise the list, and promises nothing.
-func (f *Bootstrapper) ready(from string, q readyQuestion) (agreement, error) {
-	hold := f.hold()
-	v := look(f.cfg, f.cfg.Peers())
+// handleReady says whether this node would promise the list, and promises nothing.
+func (f *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, error) {
+	hold := f.holdReason()
+	v := newPeerView(f.cfg, f.cfg.Peers())
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if why := f.idle(); why != "" {
-		return no(why), nil
+	if why := f.inactiveReason(); why != "" {
+		return reject(why), nil
 	}
 	if held := f.rec.Promised; held != nil && held.Proposer != from {
 		f.wake() // to ask whether that is still so
-		return no("it has promised to begin a cluster with " + held.String()), nil
+		return reject("it has promised to begin a cluster with " + held.String()), nil
 	}
 	switch {
 	case f.cfg.Expect != q.Expect:
-		return no(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", f.cfg.Expect, from, q.Expect)), nil
+		return reject(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", f.cfg.Expect, from, q.Expect)), nil
 	case len(v.clusters) > 0:
-		return no("it sees a cluster that is there already"), nil
+		return reject("it sees a cluster that is there already"), nil
 	case hold != "":
-		return no(hold), nil
-	case !slices.Equal(ids(v.founders), ids(q.Servers)):
-		return no("it sees " + v.names(f.cfg.Node)), nil
+		return reject(hold), nil
+	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(q.Servers)):
+		return reject("it sees " + v.describeNewNodes(f.cfg.Node)), nil
 	}
-	return agreement{OK: true}, nil
+	return voteReply{OK: true}, nil
 }
 
-// promise binds this node.
-func (f *Bootstrapper) promise(from string, p Proposal) (agreement, error) {
-	if err := p.check(from, f.cfg.Node, f.cfg.Expect); err != nil {
-		return no(err.Error()), nil //nolint:nilerr // the answer says it
+// handlePromise binds this node.
+func (f *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error) {
+	if err := p.validate(from, f.cfg.Node, f.cfg.Expect); err != nil {
+		return reject(err.Error()), nil //nolint:nilerr // the answer says it
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if why := f.idle(); why != "" {
-		return no(why), nil
+	if why := f.inactiveReason(); why != "" {
+		return reject(why), nil
 	}
 	r, err := f.rec.promise(p)
 	if err != nil {
-		return no(err.Error()), nil //nolint:nilerr // the answer says it
+		return reject(err.Error()), nil //nolint:nilerr // the answer says it
 	}
-	if err := f.change(r, nil); err != nil {
-		return agreement{}, err
+	if err := f.saveRecord(r, nil); err != nil {
+		return voteReply{}, err
 	}
 	f.wake()
-	return agreement{OK: true}, nil
+	return voteReply{OK: true}, nil
 }
 
-// status says what became of a proposal of this node.
-func (f *Bootstrapper) status(_ string, q statusQuestion) (statusAnswer, error) {
+// handleStatus says what became of a proposal of this node.
+func (f *Bootstrapper) handleStatus(_ string, q statusRequest) (statusReply, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.broken != nil {
-		return statusAnswer{}, f.broken
+	if f.storeErr != nil {
+		return statusReply{}, f.storeErr
 	}
 	if q.Cluster != "" && f.cfg.Cluster() == q.Cluster {
-		return statusAnswer{Fate: begun}, nil
+		return statusReply{Status: statusCommitted}, nil
 	}
-	return statusAnswer{Fate: f.rec.fate(f.cfg.Node, q.Number)}, nil
+	return statusReply{Status: f.rec.proposalStatus(f.cfg.Node, q.Number)}, nil
 }

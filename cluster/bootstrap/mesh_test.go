@@ -59,7 +59,7 @@ type process struct {
 // disk keeps a record over crashes.
 type disk struct {
 	mu  sync.Mutex
-	rec record
+	rec durableState
 	// tear is asked before a save: crash in the middle of it?
 	tear func() (crash, written bool)
 	fail error
@@ -67,13 +67,13 @@ type disk struct {
 
 var errCrashed = errors.New("the process died")
 
-func (d *disk) load() (record, error) {
+func (d *disk) load() (durableState, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.rec, nil
 }
 
-func (d *disk) save(r record) error {
+func (d *disk) save(r durableState) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.fail != nil {
@@ -139,7 +139,7 @@ func (w *world) start(id string, expect int) *process {
 	p.disk.tear = w.tear
 	p.disk.mu.Unlock()
 
-	f, err := newFounding(Config{
+	f, err := newBootstrapper(Config{
 		Node: id, Address: id + ":7701", File: "unused", Expect: expect,
 		Cluster: func() string { w.mu.Lock(); defer w.mu.Unlock(); return p.cluster },
 		Peers:   func() []gossip.Peer { return w.view(id) },

@@ -12,13 +12,13 @@ func nowhere(context.Context, string, string, []byte) ([]byte, error) { return n
 func TestRecord(t *testing.T) {
 	list := []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}
 	p := Proposal{Proposer: "n-b", Number: 2, Cluster: "c", Servers: list}
-	bound, err := record{}.promise(p)
+	bound, err := durableState{}.promise(p)
 	if err != nil {
 		t.Fatal(err)
 	}
 	earlier, later, other := p, p, p
 	earlier.Number, later.Number, other.Proposer = 1, 3, "n-c"
-	mine, err := record{}.propose("n-a", "mine", list)
+	mine, err := durableState{}.propose("n-a", "mine", list)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,22 +36,22 @@ func TestRecord(t *testing.T) {
 		{"who has promised joins that cluster", func() error { _, err := bound.join("c"); return err }, true},
 		{"who proposes promises nobody", func() error { _, err := mine.promise(p); return err }, false},
 		{"what was given up doesn't begin", func() error {
-			r, err := mine.giveUp("n-a")
+			r, err := mine.abort("n-a")
 			if err != nil {
 				return err
 			}
-			_, err = r.begin("n-a", 1)
+			_, err = r.commit("n-a", 1)
 			return err
 		}, false},
 		{"what has begun isn't given up", func() error {
-			r, err := mine.begin("n-a", 1)
+			r, err := mine.commit("n-a", 1)
 			if err != nil {
 				t.Error(err)
 			}
-			_, err = r.giveUp("n-a")
+			_, err = r.abort("n-a")
 			return err
 		}, false},
-		{"another's proposal isn't begun", func() error { _, err := bound.begin("n-a", 2); return err }, false},
+		{"another's proposal isn't begun", func() error { _, err := bound.commit("n-a", 2); return err }, false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -60,15 +60,15 @@ func TestRecord(t *testing.T) {
 			}
 		})
 	}
-	if r := bound.free(later); r.Promised == nil {
+	if r := bound.releasePromise(later); r.Promised == nil {
 		t.Error("a promise is gone because of another proposal")
 	}
-	if r := bound.free(p); r.Promised != nil {
+	if r := bound.releasePromise(p); r.Promised != nil {
 		t.Error("a promise stays although it was given up")
 	}
-	gone, _ := mine.giveUp("n-a")
+	gone, _ := mine.abort("n-a")
 	again, err := gone.propose("n-a", "again", list)
-	if err != nil || again.Promised.Number != 2 || again.fate("n-a", 1) != givenUp || again.fate("n-a", 2) != open {
+	if err != nil || again.Promised.Number != 2 || again.proposalStatus("n-a", 1) != statusAborted || again.proposalStatus("n-a", 2) != statusOpen {
 		t.Errorf("%+v, %v", again, err)
 	}
 }
@@ -80,7 +80,7 @@ func FuzzHandlers(f *testing.F) {
 	f.Add(methodStatus, []byte(`[]`))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
 		d := &disk{tear: func() (bool, bool) { return false, false }}
-		fo, err := newFounding(Config{Node: "n-a", Address: "a:1", Expect: 2, Peers: func() []gossip.Peer { return nil }, Call: nowhere}, d)
+		fo, err := newBootstrapper(Config{Node: "n-a", Address: "a:1", Expect: 2, Peers: func() []gossip.Peer { return nil }, Call: nowhere}, d)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func FuzzHandlers(f *testing.F) {
 			return
 		}
 		_, _ = h(t.Context(), "n-b", body)
-		if p := d.rec.Promised; p != nil && (p.check("n-b", "n-a", 2) != nil) {
+		if p := d.rec.Promised; p != nil && (p.validate("n-b", "n-a", 2) != nil) {
 			t.Errorf("promised %+v", p)
 		}
 	})

@@ -43,9 +43,9 @@ type Cluster struct {
 	Net   *Network
 	Nodes []*Node
 
-	t        testing.TB
-	cfg      Config
-	founders []raft.Server
+	t             testing.TB
+	cfg           Config
+	initialVoters []raft.Server
 }
 
 // Node is one of them. Node.Node is nil while it is stopped; a goroutine that doesn't
@@ -57,17 +57,17 @@ type Node struct {
 	Memory *Machine
 	Disk   *fsm.Machine
 
-	c     *Cluster
-	up    atomic.Pointer[cluster.Node]
-	inUse atomic.Pointer[Machine] // Memory
-	dir   string
-	disk  *disk
-	ended chan struct{} // Run of the node has returned
-	err   error         // of Run
-	stop  context.CancelFunc
-	kill  context.CancelFunc
-	going atomic.Bool // it was told to stop
-	clean func() error
+	c             *Cluster
+	running       atomic.Pointer[cluster.Node]
+	memoryMachine atomic.Pointer[Machine] // Memory
+	dir           string
+	disk          *fakeDisk
+	done          chan struct{} // Run of the node has returned
+	err           error         // of Run
+	stop          context.CancelFunc
+	kill          context.CancelFunc
+	stopping      atomic.Bool // it was told to stop
+	cleanup       func() error
 }
 
 // Start founds a cluster. It is stopped when the test ends; a node that has ended with
@@ -82,9 +82,9 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	}
 	c := &Cluster{t: t, cfg: cfg, Net: NewNetwork(cfg.Seed)}
 	for i := range cfg.Nodes {
-		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), disk: &disk{}}
+		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), disk: &fakeDisk{}}
 		c.Nodes = append(c.Nodes, n)
-		c.founders = append(c.founders, raft.Server{ID: raft.ServerID(n.ID), Address: raft.ServerAddress(n.ID)})
+		c.initialVoters = append(c.initialVoters, raft.Server{ID: raft.ServerID(n.ID), Address: raft.ServerAddress(n.ID)})
 	}
 	for i := range c.Nodes {
 		c.Start(i)
@@ -111,19 +111,19 @@ func (c *Cluster) Start(i int) {
 	c.t.Helper()
 	n := c.Nodes[i]
 	life, kill := context.WithCancel(context.WithoutCancel(c.t.Context()))
-	p := &endpoint{up: life}
+	p := &endpoint{alive: life}
 	p.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: life}
 	cfg := cluster.Config{
 		ID: n.ID, Dir: filepath.Join(n.dir, "raft"), Version: "test", Log: c.cfg.Log,
-		Transport: p.transport, InitialVoters: c.founders, Address: n.ID,
-		Peers: &peers{net: c.Net, id: n.ID, up: life},
+		Transport: p.transport, InitialVoters: c.initialVoters, Address: n.ID,
+		Peers: &peerClient{net: c.Net, id: n.ID, alive: life},
 	}
-	n.clean = func() error { return nil }
+	n.cleanup = func() error { return nil }
 	if c.cfg.RealFSM {
-		n.openReal(life, &cfg)
+		n.openRealFSM(life, &cfg)
 	} else {
 		n.Memory = newMachine(n.disk)
-		n.inUse.Store(n.Memory)
+		n.memoryMachine.Store(n.Memory)
 		cfg.Machine = n.Memory
 	}
 	if c.cfg.Configure != nil {
@@ -132,28 +132,28 @@ func (c *Cluster) Start(i int) {
 	node, err := cluster.New(cfg)
 	if err != nil {
 		kill()
-		c.t.Fatal(errors.Join(err, n.clean()))
+		c.t.Fatal(errors.Join(err, n.cleanup()))
 	}
 	p.handlers = node.Handlers()
 	c.Net.mu.Lock()
-	c.Net.points[n.ID] = p
+	c.Net.endpoints[n.ID] = p
 	c.Net.mu.Unlock()
 	run, stop := context.WithCancel(life)
-	n.Node, n.ended, n.stop, n.kill = node, make(chan struct{}), stop, kill
+	n.Node, n.done, n.stop, n.kill = node, make(chan struct{}), stop, kill
 	if c.cfg.BeforeRun != nil {
 		c.cfg.BeforeRun(n)
 	}
-	n.going.Store(false)
-	n.up.Store(node)
+	n.stopping.Store(false)
+	n.running.Store(node)
 	go func() {
-		defer close(n.ended)
+		defer close(n.done)
 		n.err = node.Run(run)
 		kill() // nothing reaches a node that has ended
 	}()
 }
 
-// openReal opens a machine of package fsm.
-func (n *Node) openReal(life context.Context, cfg *cluster.Config) {
+// openRealFSM opens a machine of package fsm.
+func (n *Node) openRealFSM(life context.Context, cfg *cluster.Config) {
 	m, err := fsm.Open(life, fsm.Config{Dir: filepath.Join(n.dir, "db"), Log: cfg.Log})
 	if err != nil {
 		n.c.t.Fatal(err)
@@ -162,7 +162,7 @@ func (n *Node) openReal(life context.Context, cfg *cluster.Config) {
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
 	n.Disk, cfg.Machine = m, m
-	n.clean = func() error {
+	n.cleanup = func() error {
 		cancel()
 		return errors.Join(<-done, m.Close())
 	}
@@ -174,17 +174,17 @@ func (n *Node) Stop() error {
 	if n.Node == nil {
 		return nil
 	}
-	n.going.Store(true)
+	n.stopping.Store(true)
 	n.stop()
 	return n.Wait()
 }
 
 // Wait waits until a node has ended by itself, and returns what its Run returned.
 func (n *Node) Wait() error {
-	<-n.ended
+	<-n.done
 	n.Node = nil
-	n.up.Store(nil)
-	return errors.Join(n.err, n.clean())
+	n.running.Store(nil)
+	return errors.Join(n.err, n.cleanup())
 }
 
 // Crash ends a node as far as the others can see: nothing leaves it any more, not even
@@ -196,13 +196,13 @@ func (n *Node) Crash() {
 }
 
 // Running is the node while it is up, nil while it isn't.
-func (n *Node) Running() *cluster.Node { return n.up.Load() }
+func (n *Node) Running() *cluster.Node { return n.running.Load() }
 
 // memory is Memory for goroutines that don't start and stop nodes.
-func (n *Node) memory() *Machine { return n.inUse.Load() }
+func (n *Node) memory() *Machine { return n.memoryMachine.Load() }
 
-// leading returns a node that leads now, nil when none does.
-func (c *Cluster) leading() *Node {
+// currentLeader returns a node that leads now, nil when none does.
+func (c *Cluster) currentLeader() *Node {
 	for _, n := range c.Nodes {
 		if n.Node != nil && n.IsLeader() {
 			return n
@@ -263,7 +263,7 @@ func (c *Cluster) Followers() (followers []*Node) {
 func (c *Cluster) CallCount(method string) int {
 	c.Net.mu.Lock()
 	defer c.Net.mu.Unlock()
-	return c.Net.calls[method]
+	return c.Net.callCounts[method]
 }
 
 // Submit is a command that makes a job with a payload. The request id may be empty.

@@ -23,20 +23,20 @@ import (
 // the answers to request ids. It checks what the log promises: indexes and times that
 // never go back.
 type Machine struct {
-	disk *disk
+	disk *fakeDisk
 
-	mu      sync.Mutex
-	moved   chan struct{} // closed when something was applied
-	state   state
-	synced  uint64
-	hold    chan struct{} // Apply waits for it while it isn't nil
-	refuses func(command.Command) bool
+	mu            sync.Mutex
+	appliedSignal chan struct{} // closed when something was applied
+	state         machineState
+	synced        uint64
+	applyGate     chan struct{} // Apply waits for it while it isn't nil
+	rejects       func(command.Command) bool
 }
 
 var _ cluster.Machine = (*Machine)(nil)
 
-// state is what a Machine stores.
-type state struct {
+// machineState is what a Machine stores.
+type machineState struct {
 	Applied, Term uint64
 	Time          job.Time
 	Marker        *fsm.Marker
@@ -48,7 +48,7 @@ type state struct {
 	Answers       map[string]command.Result
 }
 
-func (s *state) clone() state {
+func (s *machineState) clone() machineState {
 	c := *s
 	c.Jobs = append([]string(nil), s.Jobs...)
 	c.Answers = make(map[string]command.Result, len(s.Answers))
@@ -56,22 +56,22 @@ func (s *state) clone() state {
 	return c
 }
 
-// disk is what survives a restart of a Machine.
-type disk struct {
+// fakeDisk is what survives a restart of a Machine.
+type fakeDisk struct {
 	mu    sync.Mutex
-	state state
+	state machineState
 }
 
-func newMachine(d *disk) *Machine {
+func newMachine(d *fakeDisk) *Machine {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return &Machine{disk: d, moved: make(chan struct{}), state: d.state.clone(), synced: d.state.Applied}
+	return &Machine{disk: d, appliedSignal: make(chan struct{}), state: d.state.clone(), synced: d.state.Applied}
 }
 
 // Apply implements cluster.Machine.
 func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	m.mu.Lock()
-	gate := m.hold
+	gate := m.applyGate
 	m.mu.Unlock()
 	if gate != nil {
 		<-gate
@@ -91,19 +91,19 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 			return nil, errors.New("time or term went back")
 		}
 		for _, it := range d.Items {
-			if m.refuses != nil && m.refuses(it.Command) {
+			if m.rejects != nil && m.rejects(it.Command) {
 				return nil, fmt.Errorf("log entry %d: %w", e.Index, &command.UnknownKindError{Kind: it.Command.Kind(), Version: d.Version})
 			}
 		}
 		out[i] = m.state.apply(e.Index, d.Items)
 		m.state.Applied, m.state.Term, m.state.Time = e.Index, e.Term, d.Time
 	}
-	close(m.moved)
-	m.moved = make(chan struct{})
+	close(m.appliedSignal)
+	m.appliedSignal = make(chan struct{})
 	return out, nil
 }
 
-func (s *state) apply(index uint64, items []command.Item) []command.Result {
+func (s *machineState) apply(index uint64, items []command.Item) []command.Result {
 	results := make([]command.Result, len(items))
 	for i, it := range items {
 		id := ""
@@ -132,7 +132,7 @@ func (s *state) apply(index uint64, items []command.Item) []command.Result {
 	return results
 }
 
-func (s *state) hash() []byte {
+func (s *machineState) hash() []byte {
 	h := sha256.New()
 	for _, p := range s.Jobs {
 		_ = binary.Write(h, binary.BigEndian, uint64(len(p))) // a hash never fails
@@ -174,11 +174,11 @@ func (m *Machine) JobsChecksum() string {
 func (m *Machine) BlockApply() (release func()) {
 	gate := make(chan struct{})
 	m.mu.Lock()
-	m.hold = gate
+	m.applyGate = gate
 	m.mu.Unlock()
 	return sync.OnceFunc(func() {
 		m.mu.Lock()
-		m.hold = nil
+		m.applyGate = nil
 		m.mu.Unlock()
 		close(gate)
 	})
@@ -188,7 +188,7 @@ func (m *Machine) BlockApply() (release func()) {
 func (m *Machine) RejectCommands(f func(command.Command) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.refuses = f
+	m.rejects = f
 }
 
 // Flush writes everything to the disk, as far as a Machine has one.
@@ -212,7 +212,7 @@ func (m *Machine) Applied() (index, term uint64) {
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
 		m.mu.Lock()
-		applied, moved := m.state.Applied, m.moved
+		applied, moved := m.state.Applied, m.appliedSignal
 		m.mu.Unlock()
 		if applied >= index {
 			return nil
@@ -324,7 +324,7 @@ func (m *Machine) Install(_ context.Context, path string, at fsm.Marker) (fsm.Ma
 	if err != nil {
 		return fsm.Marker{}, err
 	}
-	var s state
+	var s machineState
 	if err := json.Unmarshal(b, &s); err != nil {
 		return fsm.Marker{}, err
 	}
@@ -333,8 +333,8 @@ func (m *Machine) Install(_ context.Context, path string, at fsm.Marker) (fsm.Ma
 		s.Marker, s.Applied, s.Term, s.Time, s.Cluster = &at, at.Index, at.Term, max(s.Time, m.state.Time), m.state.Cluster
 	}
 	m.state = s.clone()
-	close(m.moved)
-	m.moved = make(chan struct{})
+	close(m.appliedSignal)
+	m.appliedSignal = make(chan struct{})
 	m.mu.Unlock()
 	m.Flush()
 	return *s.Marker, nil
@@ -343,7 +343,7 @@ func (m *Machine) Install(_ context.Context, path string, at fsm.Marker) (fsm.Ma
 // Reset implements cluster.Machine.
 func (m *Machine) Reset(context.Context) (quarantined string, err error) {
 	m.mu.Lock()
-	m.state = state{}
+	m.state = machineState{}
 	m.mu.Unlock()
 	m.Flush()
 	return "nowhere", nil

@@ -13,17 +13,17 @@ import (
 // direction of each pair, and holds for messages that are sent from then on. Its
 // methods may be called at any time by any goroutine.
 type Network struct {
-	mu       sync.Mutex
-	rand     *rand.Rand
-	points   map[string]*endpoint
-	ways     map[way]LinkFaults
-	standard LinkFaults
-	mute     map[string]bool // nodes whose messages of Raft are lost
-	calls    map[string]int  // delivered, by method
+	mu            sync.Mutex
+	rand          *rand.Rand
+	endpoints     map[string]*endpoint
+	faults        map[route]LinkFaults
+	defaultFaults LinkFaults
+	raftBlocked   map[string]bool // nodes whose messages of Raft are lost
+	callCounts    map[string]int  // delivered, by method
 }
 
-// way is one direction between two nodes.
-type way struct{ from, to string }
+// route is one direction between two nodes.
+type route struct{ from, to string }
 
 // LinkFaults is what happens to messages in one direction. The zero Way delivers each of them
 // once, at once.
@@ -42,16 +42,16 @@ type LinkFaults struct {
 type endpoint struct {
 	transport *transport
 	handlers  map[string]cluster.Handler
-	up        context.Context //nolint:containedctx // the life of the process that the node stands for
+	alive     context.Context //nolint:containedctx // the life of the process that the node stands for
 }
 
 // NewNetwork returns a network in which nothing happens to messages. The seed decides
 // what chance decides.
 func NewNetwork(seed uint64) *Network {
 	return &Network{
-		rand:   rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // reproducible on purpose
-		points: map[string]*endpoint{}, ways: map[way]LinkFaults{},
-		mute: map[string]bool{}, calls: map[string]int{},
+		rand:      rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // reproducible on purpose
+		endpoints: map[string]*endpoint{}, faults: map[route]LinkFaults{},
+		raftBlocked: map[string]bool{}, callCounts: map[string]int{},
 	}
 }
 
@@ -59,22 +59,24 @@ func NewNetwork(seed uint64) *Network {
 func (n *Network) Set(from, to string, w LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.ways[way{from, to}] = w
+	n.faults[route{from, to}] = w
 }
 
 // SetAll forgets what was set and tells what happens to all messages.
 func (n *Network) SetAll(w LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.ways)
-	n.standard = w
+	clear(n.faults)
+	n.defaultFaults = w
 }
 
 // Heal delivers every message again, once and at once.
 func (n *Network) Heal() { n.SetAll(LinkFaults{}) }
 
 // Block cuts one direction.
-func (n *Network) Block(from, to string) { n.change(from, to, func(w *LinkFaults) { w.Cut = true }) }
+func (n *Network) Block(from, to string) {
+	n.updateFaults(from, to, func(w *LinkFaults) { w.Cut = true })
+}
 
 // Cut cuts both directions between two nodes, Mend joins them again.
 func (n *Network) Cut(a, b string) {
@@ -84,8 +86,8 @@ func (n *Network) Cut(a, b string) {
 
 // Reconnect takes back what Cut or Block has done.
 func (n *Network) Reconnect(a, b string) {
-	n.change(a, b, func(w *LinkFaults) { w.Cut = false })
-	n.change(b, a, func(w *LinkFaults) { w.Cut = false })
+	n.updateFaults(a, b, func(w *LinkFaults) { w.Cut = false })
+	n.updateFaults(b, a, func(w *LinkFaults) { w.Cut = false })
 }
 
 // Isolate cuts a node off from all others.
@@ -110,7 +112,7 @@ func (n *Network) Rejoin(id string) {
 func (n *Network) CutRaft(id string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.mute[id] = on
+	n.raftBlocked[id] = on
 }
 
 // Partition cuts the nodes into groups that don't hear of each other. Nodes that are in no
@@ -131,56 +133,56 @@ func (n *Network) Partition(groups ...[]string) {
 	}
 }
 
-func (n *Network) change(from, to string, f func(*LinkFaults)) {
+func (n *Network) updateFaults(from, to string, f func(*LinkFaults)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.ways[way{from, to}]
+	w, ok := n.faults[route{from, to}]
 	if !ok {
-		w = n.standard
+		w = n.defaultFaults
 	}
 	f(&w)
-	n.ways[way{from, to}] = w
+	n.faults[route{from, to}] = w
 }
 
 func (n *Network) ids() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var ids []string
-	for id := range n.points {
+	for id := range n.endpoints {
 		ids = append(ids, id)
 	}
 	return ids
 }
 
-// point returns a node that is up, nil when it isn't.
-func (n *Network) point(id string) *endpoint {
+// endpoint returns a node that is up, nil when it isn't.
+func (n *Network) endpoint(id string) *endpoint {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if p := n.points[id]; p != nil && p.up.Err() == nil {
+	if p := n.endpoints[id]; p != nil && p.alive.Err() == nil {
 		return p
 	}
 	return nil
 }
 
-// fate is what happens to one message.
-type fate struct {
-	lost, twice bool
-	delay       time.Duration
+// delivery is what happens to one message.
+type delivery struct {
+	lost, duplicated bool
+	delay            time.Duration
 }
 
-func (n *Network) fate(from, to string) fate {
+func (n *Network) planDelivery(from, to string) delivery {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.ways[way{from, to}]
+	w, ok := n.faults[route{from, to}]
 	if !ok {
-		w = n.standard
+		w = n.defaultFaults
 	}
-	f := fate{lost: w.Cut, delay: w.Delay}
+	f := delivery{lost: w.Cut, delay: w.Delay}
 	if w.LossRate > 0 && n.rand.Float64() < w.LossRate {
 		f.lost = true
 	}
 	if w.DuplicateRate > 0 && n.rand.Float64() < w.DuplicateRate {
-		f.twice = true
+		f.duplicated = true
 	}
 	if w.Jitter > 0 {
 		f.delay += time.Duration(n.rand.Int64N(int64(w.Jitter)))
@@ -188,28 +190,28 @@ func (n *Network) fate(from, to string) fate {
 	return f
 }
 
-// raftFate is what happens to one message of Raft.
-func (n *Network) raftFate(from, to string) fate {
-	f := n.fate(from, to)
+// planRaftDelivery is what happens to one message of Raft.
+func (n *Network) planRaftDelivery(from, to string) delivery {
+	f := n.planDelivery(from, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	f.lost = f.lost || n.mute[from] || n.mute[to]
+	f.lost = f.lost || n.raftBlocked[from] || n.raftBlocked[to]
 	return f
 }
 
-// cut reports whether messages are lost for certain.
-func (n *Network) cut(from, to string) bool {
+// isCut reports whether messages are lost for certain.
+func (n *Network) isCut(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.ways[way{from, to}]
+	w, ok := n.faults[route{from, to}]
 	if !ok {
-		w = n.standard
+		w = n.defaultFaults
 	}
 	return w.Cut
 }
 
-// pause waits for d. It reports false when ctx has ended before.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It reports false when ctx has ended before.
+func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}

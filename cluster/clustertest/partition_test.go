@@ -55,7 +55,7 @@ func partitions(t *testing.T, nodes int, seed uint64) {
 // trouble does one thing to the cluster, for a while.
 func trouble(c *Cluster, r *rand.Rand) {
 	n := c.Nodes[r.IntN(len(c.Nodes))]
-	if l := c.leading(); l != nil && r.IntN(2) == 0 {
+	if l := c.currentLeader(); l != nil && r.IntN(2) == 0 {
 		n = l
 	}
 	other := c.Nodes[(c.Index(n)+1+r.IntN(len(c.Nodes)-1))%len(c.Nodes)]
@@ -133,7 +133,7 @@ func testRollingRestart(t *testing.T) {
 				err := c.once(at, id)
 				if err != nil {
 					first := err
-					if node != nil && node == c.Nodes[at].Running() && !c.Nodes[at].going.Load() {
+					if node != nil && node == c.Nodes[at].Running() && !c.Nodes[at].stopping.Load() {
 						t.Errorf("%s: a node that runs on says: %v", id, err)
 					}
 					at = (at + 1) % 3

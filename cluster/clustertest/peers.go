@@ -8,17 +8,17 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// noticed is how long it takes until a node notices that a connection is dead.
-const noticed = time.Second
+// deadConnDelay is how long it takes until a node notices that a connection is dead.
+const deadConnDelay = time.Second
 
 // maxMessage bounds a request, in bytes: as cluster/link does.
 const maxMessage = 8 << 20
 
-// peers is a node's way to the handlers of the others. It implements cluster.Peers.
-type peers struct {
-	net *Network
-	id  string
-	up  context.Context //nolint:containedctx // the life of the process that the node stands for
+// peerClient is a node's way to the handlers of the others. It implements cluster.Peers.
+type peerClient struct {
+	net   *Network
+	id    string
+	alive context.Context //nolint:containedctx // the life of the process that the node stands for
 }
 
 func unreachable(node string) error {
@@ -26,22 +26,22 @@ func unreachable(node string) error {
 }
 
 // Call implements cluster.Peers.
-func (p *peers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
+func (p *peerClient) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	if len(body) > maxMessage {
 		return nil, job.Errorf(job.TooLarge, "message_too_large", "a message between nodes would have %d bytes; the limit is %d", len(body), maxMessage)
 	}
-	there := p.net.fate(p.id, node)
+	there := p.net.planDelivery(p.id, node)
 	switch {
-	case p.net.cut(p.id, node):
-		if !pause(ctx, noticed) {
+	case p.net.isCut(p.id, node):
+		if !sleep(ctx, deadConnDelay) {
 			return nil, context.Cause(ctx)
 		}
 		return nil, unreachable(node)
-	case !pause(ctx, there.delay):
+	case !sleep(ctx, there.delay):
 		return nil, context.Cause(ctx)
 	}
-	point := p.net.point(node)
-	if point == nil || p.up.Err() != nil {
+	point := p.net.endpoint(node)
+	if point == nil || p.alive.Err() != nil {
 		return nil, unreachable(node)
 	}
 	h := point.handlers[method]
@@ -49,7 +49,7 @@ func (p *peers) Call(ctx context.Context, node, method string, body []byte) ([]b
 		return nil, job.Errorf(job.Invalid, "unknown_method", "node %s does not know %s", node, method)
 	}
 	p.net.mu.Lock()
-	p.net.calls[method]++
+	p.net.callCounts[method]++
 	p.net.mu.Unlock()
 	type answer struct {
 		body []byte
@@ -67,16 +67,16 @@ func (p *peers) Call(ctx context.Context, node, method string, body []byte) ([]b
 	}()
 	select {
 	case a := <-got:
-		if p.net.cut(node, p.id) {
-			pause(ctx, noticed)
+		if p.net.isCut(node, p.id) {
+			sleep(ctx, deadConnDelay)
 			return nil, job.ErrOutcomeUnknown
 		}
-		if !pause(ctx, p.net.fate(node, p.id).delay) || point.up.Err() != nil || p.up.Err() != nil {
+		if !sleep(ctx, p.net.planDelivery(node, p.id).delay) || point.alive.Err() != nil || p.alive.Err() != nil {
 			return nil, job.ErrOutcomeUnknown
 		}
 		return a.body, a.err
-	case <-point.up.Done():
-	case <-p.up.Done():
+	case <-point.alive.Done():
+	case <-p.alive.Done():
 	case <-ctx.Done():
 	}
 	return nil, job.ErrOutcomeUnknown

@@ -17,8 +17,8 @@ const (
 )
 
 var (
-	errTimeout = errors.New("no answer in time")
-	errDown    = errors.New("connection refused")
+	errTimeout     = errors.New("no answer in time")
+	errConnRefused = errors.New("connection refused")
 )
 
 // transport is raft's way into the network, for one life of one node. Addresses are
@@ -77,55 +77,55 @@ func (t *transport) deliver(ctx context.Context, rpc raft.RPC) bool {
 	return false
 }
 
-// reply is the answer to a message, and when it was given.
-type reply struct {
+// timedResponse is the answer to a message, and when it was given.
+type timedResponse struct {
 	raft.RPCResponse
 	at time.Time
 }
 
-// pass takes one message to another node, which was sent a while ago. Nil means that it
+// send takes one message to another node, which was sent a while ago. Nil means that it
 // was lost on the way.
-func (t *transport) pass(ctx context.Context, sent time.Time, to string, command any, r io.Reader, repeatable bool) (answer <-chan reply, err error) {
-	f := t.net.raftFate(t.id, to)
+func (t *transport) send(ctx context.Context, sent time.Time, to string, command any, r io.Reader, repeatable bool) (answer <-chan timedResponse, err error) {
+	f := t.net.planRaftDelivery(t.id, to)
 	if f.lost {
 		return nil, nil
 	}
-	if !pause(ctx, f.delay-time.Since(sent)) {
+	if !sleep(ctx, f.delay-time.Since(sent)) {
 		return nil, nil //nolint:nilerr // the message came too late to matter
 	}
-	p := t.net.point(to)
+	p := t.net.endpoint(to)
 	if p == nil {
-		return nil, errDown
+		return nil, errConnRefused
 	}
 	ch := make(chan raft.RPCResponse, 1)
 	if !p.transport.deliver(ctx, raft.RPC{Command: command, Reader: r, RespChan: ch}) {
 		return nil, nil
 	}
-	if f.twice && repeatable {
+	if f.duplicated && repeatable {
 		p.transport.deliver(ctx, raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)})
 	}
-	replies := make(chan reply, 1)
+	replies := make(chan timedResponse, 1)
 	go func() {
 		select {
 		case got := <-ch:
-			replies <- reply{got, time.Now()}
+			replies <- timedResponse{got, time.Now()}
 		case <-t.ctx.Done():
-		case <-p.up.Done():
+		case <-p.alive.Done():
 		}
 	}()
 	return replies, nil
 }
 
-// back waits for the answer to a message, and takes it back.
-func (t *transport) back(ctx context.Context, from string, answer <-chan reply) (any, error) {
+// awaitResponse waits for the answer to a message, and takes it back.
+func (t *transport) awaitResponse(ctx context.Context, from string, answer <-chan timedResponse) (any, error) {
 	if answer == nil {
 		<-ctx.Done()
 		return nil, errTimeout
 	}
 	select {
 	case got := <-answer:
-		f := t.net.raftFate(from, t.id)
-		if f.lost || !pause(ctx, f.delay-time.Since(got.at)) {
+		f := t.net.planRaftDelivery(from, t.id)
+		if f.lost || !sleep(ctx, f.delay-time.Since(got.at)) {
 			<-ctx.Done()
 			return nil, errTimeout
 		}
@@ -135,15 +135,15 @@ func (t *transport) back(ctx context.Context, from string, answer <-chan reply) 
 	}
 }
 
-// ask sends a message and waits for the answer.
-func ask[A any](t *transport, to raft.ServerAddress, timeout time.Duration, command any, r io.Reader, repeatable bool, into *A) error {
+// roundTrip sends a message and waits for the answer.
+func roundTrip[A any](t *transport, to raft.ServerAddress, timeout time.Duration, command any, r io.Reader, repeatable bool, into *A) error {
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
-	answer, err := t.pass(ctx, time.Now(), string(to), command, r, repeatable)
+	answer, err := t.send(ctx, time.Now(), string(to), command, r, repeatable)
 	if err != nil {
 		return err
 	}
-	got, err := t.back(ctx, string(to), answer)
+	got, err := t.awaitResponse(ctx, string(to), answer)
 	if err != nil {
 		return err
 	}
@@ -154,79 +154,79 @@ func ask[A any](t *transport, to raft.ServerAddress, timeout time.Duration, comm
 // AppendEntries implements raft.Transport. Raft uses the request again afterwards.
 func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	own := *args
-	return ask(t, to, rpcTimeout, &own, nil, true, resp)
+	return roundTrip(t, to, rpcTimeout, &own, nil, true, resp)
 }
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return ask(t, to, rpcTimeout, args, nil, true, resp)
+	return roundTrip(t, to, rpcTimeout, args, nil, true, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return ask(t, to, rpcTimeout, args, nil, true, resp)
+	return roundTrip(t, to, rpcTimeout, args, nil, true, resp)
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return ask(t, to, installTimeout, args, data, false, resp)
+	return roundTrip(t, to, installTimeout, args, data, false, resp)
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return ask(t, to, rpcTimeout, args, nil, false, resp)
+	return roundTrip(t, to, rpcTimeout, args, nil, false, resp)
 }
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *transport) AppendEntriesPipeline(_ raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	p := &pipeline{
 		t: t, to: string(to),
-		sent: make(chan *append1, 16), passed: make(chan *append1, 16), done: make(chan raft.AppendFuture, 16),
+		sent: make(chan *appendFuture, 16), delivered: make(chan *appendFuture, 16), done: make(chan raft.AppendFuture, 16),
 	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
-	go p.pass()
-	go p.answer()
+	go p.sendLoop()
+	go p.responseLoop()
 	return p, nil
 }
 
 // pipeline sends entries without waiting for each answer. Both directions keep the
 // order.
 type pipeline struct {
-	t      *transport
-	to     string
-	ctx    context.Context //nolint:containedctx // ends with Close
-	cancel context.CancelFunc
-	sent   chan *append1 // by raft
-	passed chan *append1 // delivered or lost
-	done   chan raft.AppendFuture
+	t         *transport
+	to        string
+	ctx       context.Context //nolint:containedctx // ends with Close
+	cancel    context.CancelFunc
+	sent      chan *appendFuture // by raft
+	delivered chan *appendFuture // delivered or lost
+	done      chan raft.AppendFuture
 }
 
-// append1 is one request on its way through a pipeline. It implements
+// appendFuture is one request on its way through a pipeline. It implements
 // raft.AppendFuture.
-type append1 struct {
-	began  time.Time
-	args   *raft.AppendEntriesRequest
-	resp   *raft.AppendEntriesResponse
-	answer <-chan reply
-	err    error
-	ready  chan struct{}
+type appendFuture struct {
+	start    time.Time
+	args     *raft.AppendEntriesRequest
+	resp     *raft.AppendEntriesResponse
+	response <-chan timedResponse
+	err      error
+	ready    chan struct{}
 }
 
 // Error implements raft.Future.
-func (a *append1) Error() error { <-a.ready; return a.err }
+func (a *appendFuture) Error() error { <-a.ready; return a.err }
 
 // Start implements raft.AppendFuture.
-func (a *append1) Start() time.Time { return a.began }
+func (a *appendFuture) Start() time.Time { return a.start }
 
 // Request implements raft.AppendFuture.
-func (a *append1) Request() *raft.AppendEntriesRequest { return a.args }
+func (a *appendFuture) Request() *raft.AppendEntriesRequest { return a.args }
 
 // Response implements raft.AppendFuture.
-func (a *append1) Response() *raft.AppendEntriesResponse { return a.resp }
+func (a *appendFuture) Response() *raft.AppendEntriesResponse { return a.resp }
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	a := &append1{began: time.Now(), args: args, resp: resp, ready: make(chan struct{})}
+	a := &appendFuture{start: time.Now(), args: args, resp: resp, ready: make(chan struct{})}
 	select {
 	case p.sent <- a:
 		return a, nil
@@ -241,16 +241,16 @@ func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.done }
 // Close implements raft.AppendPipeline.
 func (p *pipeline) Close() error { p.cancel(); return nil }
 
-func (p *pipeline) pass() {
+func (p *pipeline) sendLoop() {
 	for {
 		select {
 		case a := <-p.sent:
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
 			own := *a.args
-			a.answer, a.err = p.t.pass(ctx, a.began, p.to, &own, nil, true)
+			a.response, a.err = p.t.send(ctx, a.start, p.to, &own, nil, true)
 			cancel()
 			select {
-			case p.passed <- a:
+			case p.delivered <- a:
 			case <-p.ctx.Done():
 				return
 			}
@@ -260,17 +260,17 @@ func (p *pipeline) pass() {
 	}
 }
 
-func (p *pipeline) answer() {
+func (p *pipeline) responseLoop() {
 	for {
-		var a *append1
+		var a *appendFuture
 		select {
-		case a = <-p.passed:
+		case a = <-p.delivered:
 		case <-p.ctx.Done():
 			return
 		}
 		if a.err == nil {
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
-			got, err := p.t.back(ctx, p.to, a.answer)
+			got, err := p.t.awaitResponse(ctx, p.to, a.response)
 			cancel()
 			if a.err = err; err == nil {
 				*a.resp = *got.(*raft.AppendEntriesResponse) //nolint:errcheck // raft answers a request with its response

@@ -14,7 +14,7 @@ func (*node) dialNowhere(context.Context, string, string) (net.Conn, error) {
 }
 
 func FuzzDecodeCard(f *testing.F) {
-	b, err := card{Meta: Meta{Cluster: "c", HTTP: "http://h", Version: "v", Expect: 3, Fresh: true}, Address: "h:1"}.encode()
+	b, err := wireMeta{Meta: Meta{Cluster: "c", HTTP: "http://h", Version: "v", Expect: 3, Fresh: true}, Address: "h:1"}.encode()
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -22,12 +22,12 @@ func FuzzDecodeCard(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte{0xdf, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		c, err := decodeCard(b)
+		c, err := decodeWireMeta(b)
 		if err != nil {
 			return
 		}
 		if again, err := c.encode(); err == nil {
-			if back, err := decodeCard(again); err != nil || back != c {
+			if back, err := decodeWireMeta(again); err != nil || back != c {
 				t.Errorf("%+v comes back as %+v, %v", c, back, err)
 			}
 		}
@@ -35,14 +35,14 @@ func FuzzDecodeCard(f *testing.F) {
 }
 
 func FuzzOpen(f *testing.F) {
-	packet, err := seal([][]byte{key('a')}, []byte("hello"))
+	packet, err := encryptPacket([][]byte{key('a')}, []byte("hello"))
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(packet)
-	f.Add([]byte{sealVersion})
+	f.Add([]byte{packetVersion})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		plain, err := open([][]byte{key('b'), key('a')}, b)
+		plain, err := decryptPacket([][]byte{key('b'), key('a')}, b)
 		if err == nil && string(plain) != "hello" {
 			t.Errorf("a packet that nobody sealed opens as %q", plain)
 		}
@@ -53,7 +53,7 @@ func TestCardSkipsWhatItDoesNotKnow(t *testing.T) {
 	t.Parallel()
 	// {"m": {"c": "x", "new": [1, {"a": 2}]}, "also": 1}
 	b := []byte("\x82\xa1m\x82\xa1c\xa1x\xa3new\x92\x01\x81\xa1a\x02\xa4also\x01")
-	c, err := decodeCard(b)
+	c, err := decodeWireMeta(b)
 	if err != nil || c.Meta.Cluster != "x" {
 		t.Errorf("%+v, %v", c, err)
 	}
@@ -61,13 +61,13 @@ func TestCardSkipsWhatItDoesNotKnow(t *testing.T) {
 
 func TestOfSeveralStartsTheNewestThatLivesCounts(t *testing.T) {
 	t.Parallel()
-	r := &registry{starts: make(map[string]*sighting)}
+	r := &peerRegistry{incarnations: make(map[string]*incarnation)}
 	put := func(at int64, version string, alive bool) {
-		b, err := card{Meta: Meta{Version: version}}.encode()
+		b, err := wireMeta{Meta: Meta{Version: version}}.encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.put(&memberlist.Node{Name: startName("n-b", time.Unix(at, 0)), Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: b}, alive)
+		r.put(&memberlist.Node{Name: incarnationName("n-b", time.Unix(at, 0)), Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: b}, alive)
 	}
 	want := func(version string, alive bool) {
 		t.Helper()

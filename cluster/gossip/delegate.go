@@ -23,7 +23,7 @@ var (
 )
 
 // NodeMeta implements memberlist.Delegate.
-func (d delegate) NodeMeta(int) []byte { return *d.g.card.Load() }
+func (d delegate) NodeMeta(int) []byte { return *d.g.encodedMeta.Load() }
 
 // NotifyMsg implements memberlist.Delegate.
 func (delegate) NotifyMsg([]byte) {}
@@ -38,26 +38,26 @@ func (delegate) LocalState(bool) []byte { return nil }
 func (delegate) MergeRemoteState([]byte, bool) {}
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (d delegate) NotifyJoin(n *memberlist.Node) { d.g.seen(n, true) }
+func (d delegate) NotifyJoin(n *memberlist.Node) { d.g.onPeerEvent(n, true) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (d delegate) NotifyUpdate(n *memberlist.Node) { d.g.seen(n, true) }
+func (d delegate) NotifyUpdate(n *memberlist.Node) { d.g.onPeerEvent(n, true) }
 
 // NotifyLeave implements memberlist.EventDelegate.
-func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.seen(n, false) }
+func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.onPeerEvent(n, false) }
 
 // NotifyAlive implements memberlist.AliveDelegate: it keeps strangers out.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.g.name {
 		return nil
 	}
-	c, err := decodeCard(n.Meta)
+	c, err := decodeWireMeta(n.Meta)
 	if err != nil {
 		return err
 	}
-	if mine := d.g.cluster(); foreign(mine, c.Meta.Cluster) {
-		d.g.refuse(n, c.Meta.Cluster)
-		return strangerError(mine, c.Meta.Cluster)
+	if mine := d.g.clusterID(); isForeignCluster(mine, c.Meta.Cluster) {
+		d.g.rejectForeignNode(n, c.Meta.Cluster)
+		return foreignClusterError(mine, c.Meta.Cluster)
 	}
 	return nil
 }
@@ -65,46 +65,46 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 // NotifyMerge implements memberlist.MergeDelegate: joining fails when all whom the
 // other side knows are strangers.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
-	mine, strange, friends := d.g.cluster(), "", false
+	mine, strange, friends := d.g.clusterID(), "", false
 	for _, n := range nodes {
 		if n.Name == d.g.name || n.State != memberlist.StateAlive {
 			continue
 		}
-		c, err := decodeCard(n.Meta)
+		c, err := decodeWireMeta(n.Meta)
 		if err != nil {
 			continue
 		}
-		if !foreign(mine, c.Meta.Cluster) {
+		if !isForeignCluster(mine, c.Meta.Cluster) {
 			friends = true
 			continue
 		}
 		strange = c.Meta.Cluster
-		d.g.refuse(n, strange)
+		d.g.rejectForeignNode(n, strange)
 	}
 	if friends || strange == "" {
 		return nil
 	}
-	return strangerError(mine, strange)
+	return foreignClusterError(mine, strange)
 }
 
-func strangerError(mine, theirs string) error {
+func foreignClusterError(mine, theirs string) error {
 	return fmt.Errorf("that node belongs to cluster %s, this one to cluster %s; look at --join, and give each cluster a key of its own", theirs, mine)
 }
 
-// logger brings the words of memberlist to slog, as debug: it tells each step of an
+// memberlistLogger brings the words of memberlist to slog, as debug: it tells each step of an
 // ordinary loss. What people need to know is told by this package.
-type logger struct {
+type memberlistLogger struct {
 	log *slog.Logger
 
-	mu     sync.Mutex
-	warned time.Time // that UDP doesn't get through
+	mu             sync.Mutex
+	lastUDPWarning time.Time // that UDP doesn't get through
 }
 
-// udpInterval is the time between two warnings about UDP.
-const udpInterval = 10 * time.Minute
+// udpWarnInterval is the time between two warnings about UDP.
+const udpWarnInterval = 10 * time.Minute
 
 // Write implements io.Writer for the standard library's logger.
-func (l *logger) Write(line []byte) (int, error) {
+func (l *memberlistLogger) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	for _, mark := range []string{"[DEBUG] ", "[INFO] ", "[WARN] ", "[ERR] ", "[ERROR] ", "memberlist: "} {
 		text = strings.TrimPrefix(text, mark)
@@ -116,15 +116,15 @@ func (l *logger) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (l *logger) warnUDP(text string) {
+func (l *memberlistLogger) warnUDP(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.warned) < udpInterval {
+	if time.Since(l.lastUDPWarning) < udpWarnInterval {
 		return
 	}
-	l.warned = time.Now()
+	l.lastUDPWarning = time.Now()
 	var name string
 	_, _ = fmt.Sscanf(text, "Was able to connect to %s over TCP", &name)
-	node, _ := splitName(name)
+	node, _ := parseIncarnationName(name)
 	l.log.Warn("udp packets don't get through to another node; it is reached over tcp meanwhile, but changes spread slowly: open the cluster port for udp", obs.Node(node))
 }

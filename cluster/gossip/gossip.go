@@ -21,24 +21,24 @@ import (
 // Gossip is this node's part in the gossip. Its methods may be called at any time,
 // from any goroutine.
 type Gossip struct {
-	cfg     Config
-	log     *slog.Logger
-	metrics *metrics
-	name    string // of this start
-	card    atomic.Pointer[[]byte]
-	mine    atomic.Pointer[Meta]
-	seenAll *registry
-	changed chan struct{} // capacity 1: somebody came, went or changed
-	update  chan struct{} // capacity 1: Update was called
-	running atomic.Pointer[session]
+	cfg         Config
+	log         *slog.Logger
+	metrics     *metrics
+	name        string // of this start
+	encodedMeta atomic.Pointer[[]byte]
+	ownMeta     atomic.Pointer[Meta]
+	knownPeers  *peerRegistry
+	changed     chan struct{} // capacity 1: somebody came, went or changed
+	metaUpdated chan struct{} // capacity 1: Update was called
+	session     atomic.Pointer[session]
 
-	discovered chan string // capacity 1: an address from Discover
-	searched   atomic.Bool // every configured address has been tried once
+	discovered    chan string // capacity 1: an address from Discover
+	triedAllSeeds atomic.Bool // every configured address has been tried once
 
-	mu       sync.Mutex
-	onChange []func()
-	extra    []string        // addresses given to Join
-	told     map[string]tale // what was logged about an address
+	mu         sync.Mutex
+	onChange   []func()
+	extraSeeds []string             // addresses given to Join
+	logged     map[string]logRecord // what was logged about an address
 }
 
 // session is what Run has while it runs.
@@ -58,25 +58,25 @@ func New(cfg Config) (*Gossip, error) {
 		return nil, err
 	}
 	g := &Gossip{
-		cfg: cfg, log: cfg.Log, name: startName(cfg.Node, time.Now()),
-		seenAll: &registry{starts: make(map[string]*sighting)},
-		changed: make(chan struct{}, 1), update: make(chan struct{}, 1),
-		discovered: make(chan string, 1), told: make(map[string]tale),
+		cfg: cfg, log: cfg.Log, name: incarnationName(cfg.Node, time.Now()),
+		knownPeers: &peerRegistry{incarnations: make(map[string]*incarnation)},
+		changed:    make(chan struct{}, 1), metaUpdated: make(chan struct{}, 1),
+		discovered: make(chan string, 1), logged: make(map[string]logRecord),
 	}
 	g.metrics = newMetrics(g, cfg.Registerer)
-	if _, err := g.refresh(); err != nil {
+	if _, err := g.refreshMeta(); err != nil {
 		return nil, err
 	}
-	widest := *g.mine.Load()
-	widest.Cluster, widest.Version = longestCluster, ""
-	if _, err := (card{Meta: widest, Address: g.hostname()}).encode(); err != nil {
+	widest := *g.ownMeta.Load()
+	widest.Cluster, widest.Version = longestClusterID, ""
+	if _, err := (wireMeta{Meta: widest, Address: g.hostname()}).encode(); err != nil {
 		return nil, err
 	}
 	return g, nil
 }
 
-// longestCluster stands for a cluster's id when sizes are checked.
-const longestCluster = "00000000000000000000000000000000"
+// longestClusterID stands for a cluster's id when sizes are checked.
+const longestClusterID = "00000000000000000000000000000000"
 
 // hostname is the advertised address if it has a name, else "".
 func (g *Gossip) hostname() string {
@@ -86,64 +86,64 @@ func (g *Gossip) hostname() string {
 	return g.cfg.Advertise
 }
 
-// refresh asks what this node tells about itself, and reports whether that is new.
-func (g *Gossip) refresh() (bool, error) {
+// refreshMeta asks what this node tells about itself, and reports whether that is new.
+func (g *Gossip) refreshMeta() (bool, error) {
 	meta := g.cfg.Meta()
-	old := g.mine.Load()
+	old := g.ownMeta.Load()
 	if old != nil && *old == meta {
 		return false, nil
 	}
-	b, err := card{Meta: meta, Address: g.hostname()}.encode()
+	b, err := wireMeta{Meta: meta, Address: g.hostname()}.encode()
 	if err != nil {
 		return false, err
 	}
-	g.card.Store(&b)
-	g.mine.Store(&meta)
+	g.encodedMeta.Store(&b)
+	g.ownMeta.Store(&meta)
 	return true, nil
 }
 
-// cluster is the id of the cluster that this node belongs to, "" for none.
-func (g *Gossip) cluster() string { return g.mine.Load().Cluster }
+// clusterID is the id of the cluster that this node belongs to, "" for none.
+func (g *Gossip) clusterID() string { return g.ownMeta.Load().Cluster }
 
 // Run takes part until ctx ends, says goodbye, and returns nil then.
 func (g *Gossip) Run(ctx context.Context) error {
 	self, err := g.resolveSelf(ctx)
 	if err == nil {
-		_, err = g.refresh()
+		_, err = g.refreshMeta()
 	}
 	if err != nil {
 		if ctx.Err() != nil {
 			err = nil
 		}
-		return errors.Join(err, closed(g.cfg.PacketConn.Close()), closed(g.cfg.Listener.Close()))
+		return errors.Join(err, ignoreClosed(g.cfg.PacketConn.Close()), ignoreClosed(g.cfg.Listener.Close()))
 	}
 	s := &session{net: newTransport(g.cfg, g.metrics, self)}
 	s.net.start()
-	if s.list, err = memberlist.Create(g.listConfig(s.net)); err != nil {
+	if s.list, err = memberlist.Create(g.memberlistConfig(s.net)); err != nil {
 		return errors.Join(fmt.Errorf("start gossip: %w", err), s.net.Shutdown())
 	}
-	g.running.Store(s)
+	g.session.Store(s)
 	var work sync.WaitGroup
-	work.Go(func() { g.joinAll(ctx, s) })
+	work.Go(func() { g.joinLoop(ctx, s) })
 	work.Go(func() { g.joinDiscovered(ctx, s) })
-	work.Go(func() { g.tend(ctx, s) })
+	work.Go(func() { g.eventLoop(ctx, s) })
 	<-ctx.Done()
-	s.net.hush() // the farewell needs no connections
+	s.net.cancelDials() // the farewell needs no connections
 	work.Wait()
-	g.running.Store(nil)
+	g.session.Store(nil)
 	if err := s.list.Leave(g.cfg.LeaveTimeout); err != nil {
 		g.log.DebugContext(context.WithoutCancel(ctx), "nobody was told that this node stops", obs.Err(err))
 	}
 	return s.list.Shutdown()
 }
 
-func (g *Gossip) listConfig(t *transport) *memberlist.Config {
+func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
 	d := delegate{g}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = g.name
 	conf.Transport = t
 	conf.Delegate, conf.Events, conf.Alive, conf.Merge = d, d, d, d
-	conf.Logger = log.New(&logger{log: g.log}, "", 0)
+	conf.Logger = log.New(&memberlistLogger{log: g.log}, "", 0)
 	conf.TCPTimeout = streamTimeout
 	conf.ProbeInterval = g.cfg.ProbeInterval
 	conf.ProbeTimeout = g.cfg.ProbeInterval / 2
@@ -151,7 +151,7 @@ func (g *Gossip) listConfig(t *transport) *memberlist.Config {
 	conf.PushPullInterval = 15 * g.cfg.ProbeInterval
 	conf.SuspicionMaxTimeoutMult = 3
 	conf.EnableCompression = false // packets are small; nothing is unpacked that could grow
-	conf.UDPBufferSize = 1400 - sealCost
+	conf.UDPBufferSize = 1400 - encryptionOverhead
 	return conf
 }
 
@@ -177,8 +177,8 @@ func (g *Gossip) resolveSelf(ctx context.Context) (netip.AddrPort, error) {
 	}
 }
 
-// tend spreads changes, in both directions, until ctx ends.
-func (g *Gossip) tend(ctx context.Context, s *session) {
+// eventLoop spreads changes, in both directions, until ctx ends.
+func (g *Gossip) eventLoop(ctx context.Context, s *session) {
 	tick := time.NewTicker(g.cfg.ProbeInterval)
 	defer tick.Stop()
 	for {
@@ -186,22 +186,22 @@ func (g *Gossip) tend(ctx context.Context, s *session) {
 		case <-ctx.Done():
 			return
 		case <-g.changed:
-			g.callBack()
-		case <-g.update:
-			g.spread(ctx, s)
+			g.runCallbacks()
+		case <-g.metaUpdated:
+			g.broadcastMeta(ctx, s)
 		case <-tick.C:
-			g.spread(ctx, s)
-			g.seenAll.forget()
-			for _, c := range g.seenAll.conflicts(conflictAfter * g.cfg.ProbeInterval) {
+			g.broadcastMeta(ctx, s)
+			g.knownPeers.pruneDead()
+			for _, c := range g.knownPeers.duplicates(duplicateAfterProbes * g.cfg.ProbeInterval) {
 				g.cfg.OnDuplicate(c.node, c.a, c.b)
 			}
 		}
 	}
 }
 
-// spread tells the others what is new about this node.
-func (g *Gossip) spread(ctx context.Context, s *session) {
-	fresh, err := g.refresh()
+// broadcastMeta tells the others what is new about this node.
+func (g *Gossip) broadcastMeta(ctx context.Context, s *session) {
+	fresh, err := g.refreshMeta()
 	if err != nil {
 		g.log.ErrorContext(ctx, "the others cannot be told about this node", obs.Err(err))
 		return
@@ -212,32 +212,32 @@ func (g *Gossip) spread(ctx context.Context, s *session) {
 	if err := s.list.UpdateNode(g.cfg.ProbeInterval); err != nil {
 		g.log.DebugContext(ctx, "nobody was told about this node yet", obs.Err(err)) // it goes on in the background
 	}
-	g.notify() // who is a stranger may have changed
+	g.signalChange() // who is a stranger may have changed
 }
 
-// conflictAfter is the number of probe intervals after which two live starts of a node count as two
+// duplicateAfterProbes is the number of probe intervals after which two live starts of a node count as two
 // processes. It is longer than memberlist takes to notice that a killed process is gone.
-const conflictAfter = 30
+const duplicateAfterProbes = 30
 
-// seen takes in that a start lives, or has gone.
-func (g *Gossip) seen(n *memberlist.Node, alive bool) {
-	g.seenAll.put(n, alive)
-	node, _ := splitName(n.Name)
+// onPeerEvent takes in that a start lives, or has gone.
+func (g *Gossip) onPeerEvent(n *memberlist.Node, alive bool) {
+	g.knownPeers.put(n, alive)
+	node, _ := parseIncarnationName(n.Name)
 	if node == g.cfg.Node {
 		return
 	}
-	g.notify()
+	g.signalChange()
 	addr := net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 	g.log.Debug("gossip heard of a node", obs.Node(node), obs.Addr(addr), slog.Bool("alive", alive))
 }
 
-// refuse keeps a stranger out, also one that was new when it was let in.
-func (g *Gossip) refuse(n *memberlist.Node, cluster string) {
-	if g.seenAll.drop(n.Name) {
-		g.notify()
+// rejectForeignNode keeps a stranger out, also one that was new when it was let in.
+func (g *Gossip) rejectForeignNode(n *memberlist.Node, cluster string) {
+	if g.knownPeers.remove(n.Name) {
+		g.signalChange()
 	}
-	node, _ := splitName(n.Name)
-	if !g.tell("foreign "+n.Name, cluster, 0, repeatLater) {
+	node, _ := parseIncarnationName(n.Name)
+	if !g.shouldLog("foreign "+n.Name, cluster, 0, partialLogInterval) {
 		return
 	}
 	g.metrics.foreign.Inc()
@@ -245,14 +245,14 @@ func (g *Gossip) refuse(n *memberlist.Node, cluster string) {
 		obs.Node(node), obs.Addr(net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))), slog.String("its_cluster", cluster))
 }
 
-func (g *Gossip) notify() {
+func (g *Gossip) signalChange() {
 	select {
 	case g.changed <- struct{}{}:
 	default:
 	}
 }
 
-func (g *Gossip) callBack() {
+func (g *Gossip) runCallbacks() {
 	g.mu.Lock()
 	list := slices.Clone(g.onChange)
 	g.mu.Unlock()
@@ -273,14 +273,14 @@ func (g *Gossip) OnChange(f func()) {
 // at once. It doesn't wait.
 func (g *Gossip) UpdateMeta() {
 	select {
-	case g.update <- struct{}{}:
+	case g.metaUpdated <- struct{}{}:
 	default:
 	}
 }
 
 // Peers returns the other nodes of this cluster, and those that belong to none yet, in
 // the order of their ids. Those that have gone are among them for a day.
-func (g *Gossip) Peers() []Peer { return g.seenAll.peers(g.cfg.Node, g.cluster()) }
+func (g *Gossip) Peers() []Peer { return g.knownPeers.peers(g.cfg.Node, g.clusterID()) }
 
 // Peer returns one of Peers.
 func (g *Gossip) Peer(node string) (Peer, bool) {
@@ -292,8 +292,8 @@ func (g *Gossip) Peer(node string) (Peer, bool) {
 	return Peer{}, false
 }
 
-// alive is how many of Peers live.
-func (g *Gossip) alive() int {
+// aliveCount is how many of Peers live.
+func (g *Gossip) aliveCount() int {
 	n := 0
 	for _, p := range g.Peers() {
 		if p.Alive {

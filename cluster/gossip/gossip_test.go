@@ -273,11 +273,11 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	foreign, err := seal([][]byte{key('x')}, []byte("hello"))
+	foreign, err := encryptPacket([][]byte{key('x')}, []byte("hello"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	nonsense, err := seal([][]byte{key('a')}, []byte{244, 1, 2, 3})
+	nonsense, err := encryptPacket([][]byte{key('a')}, []byte{244, 1, 2, 3})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,48 +17,48 @@ import (
 
 // How the pauses between tries relate to Config.Retry.
 const (
-	slowest = 10 // while nobody answers
-	partly  = 60 // while some answer
+	maxRetryFactor     = 10 // while nobody answers
+	partialRetryFactor = 60 // while some answer
 )
 
 // How often the same line is logged, while nobody answers and while some do.
 const (
-	repeatSoon  = time.Minute
-	repeatLater = 10 * time.Minute
+	isolatedLogInterval = time.Minute
+	partialLogInterval  = 10 * time.Minute
 )
 
-// joinAll tries to reach everybody who is not alive, until ctx ends.
-func (g *Gossip) joinAll(ctx context.Context, s *session) {
+// joinLoop tries to reach everybody who is not alive, until ctx ends.
+func (g *Gossip) joinLoop(ctx context.Context, s *session) {
 	pause := g.cfg.JoinRetryInterval
 	for {
-		missing := g.missing(ctx)
+		missing := g.unreachedTargets(ctx)
 		for _, at := range missing {
 			if ctx.Err() != nil {
 				return
 			}
-			if err := g.join(s, at.addr); err != nil && ctx.Err() == nil && !at.gone {
-				g.tellFailure(ctx, at.given, err)
+			if err := g.join(s, at.addr); err != nil && ctx.Err() == nil && !at.fromDeadPeer {
+				g.logJoinFailure(ctx, at.configured, err)
 			}
 		}
-		g.searched.Store(true)
+		g.triedAllSeeds.Store(true)
 		wait := pause
 		switch {
-		case g.alive() == 0:
-			pause = min(2*pause, slowest*g.cfg.JoinRetryInterval)
-		case g.mine.Load().Fresh:
+		case g.aliveCount() == 0:
+			pause = min(2*pause, maxRetryFactor*g.cfg.JoinRetryInterval)
+		case g.ownMeta.Load().Fresh:
 			// New nodes must find each other before they can do anything.
-			pause, wait = g.cfg.JoinRetryInterval, slowest/2*g.cfg.JoinRetryInterval
+			pause, wait = g.cfg.JoinRetryInterval, maxRetryFactor/2*g.cfg.JoinRetryInterval
 		default:
-			pause, wait = g.cfg.JoinRetryInterval, partly*g.cfg.JoinRetryInterval
+			pause, wait = g.cfg.JoinRetryInterval, partialRetryFactor*g.cfg.JoinRetryInterval
 		}
-		if !g.rest(ctx, jitter(wait)) {
+		if !g.waitForRetry(ctx, jitter(wait)) {
 			return
 		}
 	}
 }
 
 // TriedAllSeeds reports whether every address in Config.Join and Config.Known has been tried at least once.
-func (g *Gossip) TriedAllSeeds() bool { return g.searched.Load() }
+func (g *Gossip) TriedAllSeeds() bool { return g.triedAllSeeds.Load() }
 
 // Discover makes one attempt in the background to join the node at addr. It does not block, and does
 // nothing if another address is already waiting.
@@ -83,19 +83,19 @@ func (g *Gossip) joinDiscovered(ctx context.Context, s *session) {
 				}
 			}
 			if err != nil && ctx.Err() == nil {
-				g.tellFailure(ctx, addr, err)
+				g.logJoinFailure(ctx, addr, err)
 			}
 		}
 	}
 }
 
-// rest waits, less long when the last peer goes. It reports false when ctx has ended.
-func (g *Gossip) rest(ctx context.Context, wait time.Duration) bool {
-	some := g.alive() > 0
+// waitForRetry waits, less long when the last peer goes. It reports false when ctx has ended.
+func (g *Gossip) waitForRetry(ctx context.Context, wait time.Duration) bool {
+	some := g.aliveCount() > 0
 	end := time.Now().Add(wait)
 	for {
-		left := min(time.Until(end), slowest*g.cfg.JoinRetryInterval)
-		if left <= 0 || some && g.alive() == 0 {
+		left := min(time.Until(end), maxRetryFactor*g.cfg.JoinRetryInterval)
+		if left <= 0 || some && g.aliveCount() == 0 {
 			return ctx.Err() == nil
 		}
 		select {
@@ -106,17 +106,17 @@ func (g *Gossip) rest(ctx context.Context, wait time.Duration) bool {
 	}
 }
 
-// place is an address to try, and how it was given.
-type place struct {
-	given string
-	addr  netip.AddrPort
-	gone  bool // known only from a node that has gone; it may have been removed
+// joinTarget is an address to try, and how it was given.
+type joinTarget struct {
+	configured   string
+	addr         netip.AddrPort
+	fromDeadPeer bool // known only from a node that has gone; it may have been removed
 }
 
-// missing returns the addresses at which nobody is known to live, resolved anew.
-func (g *Gossip) missing(ctx context.Context) []place {
+// unreachedTargets returns the addresses at which nobody is known to live, resolved anew.
+func (g *Gossip) unreachedTargets(ctx context.Context) []joinTarget {
 	g.mu.Lock()
-	given := slices.Concat(g.cfg.Join, g.extra)
+	given := slices.Concat(g.cfg.Join, g.extraSeeds)
 	g.mu.Unlock()
 	given = append(given, g.cfg.KnownAddresses()...)
 	named := len(given)
@@ -135,7 +135,7 @@ func (g *Gossip) missing(ctx context.Context) []place {
 			skip[a] = true
 		}
 	}
-	var places []place
+	var places []joinTarget
 	for i, addr := range given {
 		gone := i >= named
 		if addr == g.cfg.Advertise || slices.Contains(living, addr) {
@@ -143,12 +143,12 @@ func (g *Gossip) missing(ctx context.Context) []place {
 		}
 		addrs, err := resolve(ctx, addr)
 		if err != nil && ctx.Err() == nil && !gone {
-			g.tellFailure(ctx, addr, err)
+			g.logJoinFailure(ctx, addr, err)
 		}
 		for _, a := range addrs {
 			if !skip[a] {
 				skip[a] = true
-				places = append(places, place{given: addr, addr: a, gone: gone})
+				places = append(places, joinTarget{configured: addr, addr: a, fromDeadPeer: gone})
 			}
 		}
 	}
@@ -157,9 +157,9 @@ func (g *Gossip) missing(ctx context.Context) []place {
 
 // join exchanges everything with the node at addr.
 func (g *Gossip) join(s *session, addr netip.AddrPort) error {
-	s.net.watch(addr.String())
+	s.net.trackDialErrors(addr.String())
 	_, err := s.list.Join([]string{addr.String()})
-	if why := s.net.failure(addr.String()); err != nil && why != nil {
+	if why := s.net.takeDialError(addr.String()); err != nil && why != nil {
 		err = why // memberlist has only kept its text
 	}
 	if err != nil {
@@ -173,7 +173,7 @@ func (g *Gossip) join(s *session, addr netip.AddrPort) error {
 // Join tries the addresses now, and from now on as if they had been in Config.Join. It
 // returns nil when one of them has answered, and otherwise a sentence for each.
 func (g *Gossip) Join(ctx context.Context, addrs ...string) error {
-	s := g.running.Load()
+	s := g.session.Load()
 	if s == nil {
 		return errNotRunning
 	}
@@ -182,7 +182,7 @@ func (g *Gossip) Join(ctx context.Context, addrs ...string) error {
 	for _, addr := range addrs {
 		found, err := resolve(ctx, addr)
 		if err == nil {
-			g.remember(addr)
+			g.addSeed(addr)
 		}
 		for _, a := range found {
 			if err = g.join(s, a); err == nil {
@@ -203,18 +203,18 @@ func (g *Gossip) Join(ctx context.Context, addrs ...string) error {
 	return errors.Join(errs...)
 }
 
-// rememberJoins bounds what Join adds.
-const rememberJoins = 64
+// maxExtraSeeds bounds what Join adds.
+const maxExtraSeeds = 64
 
-func (g *Gossip) remember(addr string) {
+func (g *Gossip) addSeed(addr string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if slices.Contains(g.extra, addr) || slices.Contains(g.cfg.Join, addr) {
+	if slices.Contains(g.extraSeeds, addr) || slices.Contains(g.cfg.Join, addr) {
 		return
 	}
-	g.extra = append(g.extra, addr)
-	if len(g.extra) > rememberJoins {
-		g.extra = g.extra[1:]
+	g.extraSeeds = append(g.extraSeeds, addr)
+	if len(g.extraSeeds) > maxExtraSeeds {
+		g.extraSeeds = g.extraSeeds[1:]
 	}
 }
 
@@ -251,44 +251,44 @@ func jitter(d time.Duration) time.Duration {
 	return d*3/4 + rand.N(d/2+1)
 }
 
-// tale is what may have been logged about something.
-type tale struct {
-	text  string
-	begun time.Time // when it was first true
-	told  time.Time // when it was last logged; zero for never
+// logRecord is what may have been logged about something.
+type logRecord struct {
+	text     string
+	since    time.Time // when it was first true
+	loggedAt time.Time // when it was last logged; zero for never
 }
 
-// tell reports whether text about something is worth a line: it has been true for at
+// shouldLog reports whether text about something is worth a line: it has been true for at
 // least as long as after, and was not logged within the last interval.
-func (g *Gossip) tell(about, text string, after, interval time.Duration) bool {
+func (g *Gossip) shouldLog(about, text string, after, interval time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	last := g.told[about]
+	last := g.logged[about]
 	if last.text != text {
-		if len(g.told) > rememberMost {
-			clear(g.told)
+		if len(g.logged) > maxDeadPeers {
+			clear(g.logged)
 		}
-		last = tale{text: text, begun: time.Now()}
+		last = logRecord{text: text, since: time.Now()}
 	}
-	say := time.Since(last.begun) >= after && (last.told.IsZero() || time.Since(last.told) >= interval)
+	say := time.Since(last.since) >= after && (last.loggedAt.IsZero() || time.Since(last.loggedAt) >= interval)
 	if say {
-		last.told = time.Now()
+		last.loggedAt = time.Now()
 	}
-	g.told[about] = last
+	g.logged[about] = last
 	return say
 }
 
-// tellFailure logs why an address was not joined: at once, but when nobody answers there
+// logJoinFailure logs why an address was not joined: at once, but when nobody answers there
 // only after a while, because nodes that start together miss each other for a moment.
-func (g *Gossip) tellFailure(ctx context.Context, addr string, err error) {
-	after, interval := time.Duration(0), repeatLater
-	if g.alive() == 0 {
-		interval = repeatSoon
+func (g *Gossip) logJoinFailure(ctx context.Context, addr string, err error) {
+	after, interval := time.Duration(0), partialLogInterval
+	if g.aliveCount() == 0 {
+		interval = isolatedLogInterval
 	}
 	if _, silent := errors.AsType[net.Error](err); silent || errors.Is(err, port.ErrUnreachable) {
-		after = slowest * g.cfg.JoinRetryInterval
+		after = maxRetryFactor * g.cfg.JoinRetryInterval
 	}
-	if g.tell(addr, err.Error(), after, interval) {
+	if g.shouldLog(addr, err.Error(), after, interval) {
 		g.log.WarnContext(ctx, "another node cannot be reached yet; this one goes on trying", obs.Addr(addr), obs.Err(err))
 	}
 }

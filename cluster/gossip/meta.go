@@ -26,42 +26,42 @@ type Meta struct {
 	Draining bool `msg:"d,omitempty"`
 }
 
-// card is what goes over the wire beside a node's name and its IP address. Fields that
+// wireMeta is what goes over the wire beside a node's name and its IP address. Fields that
 // another version has added are skipped.
-type card struct {
+type wireMeta struct {
 	Meta Meta `msg:"m"`
 	// Address is the cluster port when it is known by a name, "" when the IP address
 	// says it.
 	Address string `msg:"a,omitempty"`
 }
 
-// maxCard is what memberlist carries; it panics on more.
-const maxCard = memberlist.MetaMaxSize
+// maxWireMetaBytes is what memberlist carries; it panics on more.
+const maxWireMetaBytes = memberlist.MetaMaxSize
 
-// encode returns the card in at most maxCard bytes. What is too long loses its version.
-func (c card) encode() ([]byte, error) {
+// encode returns the card in at most maxWireMetaBytes bytes. What is too long loses its version.
+func (c wireMeta) encode() ([]byte, error) {
 	b, err := c.MarshalMsg(nil)
-	if err == nil && len(b) > maxCard {
+	if err == nil && len(b) > maxWireMetaBytes {
 		c.Meta.Version = ""
 		b, err = c.MarshalMsg(nil)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("encode what this node tells about itself: %w", err)
 	}
-	if len(b) > maxCard {
-		return nil, fmt.Errorf("the addresses to advertise are too long: %q and %q must fit into %d bytes together", c.Address, c.Meta.HTTP, maxCard-80)
+	if len(b) > maxWireMetaBytes {
+		return nil, fmt.Errorf("the addresses to advertise are too long: %q and %q must fit into %d bytes together", c.Address, c.Meta.HTTP, maxWireMetaBytes-80)
 	}
 	return b, nil
 }
 
-// decodeCard reads a card; the input comes from the network.
-func decodeCard(b []byte) (card, error) {
-	var c card
-	if len(b) > maxCard {
+// decodeWireMeta reads a card; the input comes from the network.
+func decodeWireMeta(b []byte) (wireMeta, error) {
+	var c wireMeta
+	if len(b) > maxWireMetaBytes {
 		return c, errors.New("too long")
 	}
 	if _, err := c.UnmarshalMsg(b); err != nil {
-		return card{}, fmt.Errorf("decode what a node tells about itself: %w", err)
+		return wireMeta{}, fmt.Errorf("decode what a node tells about itself: %w", err)
 	}
 	return c, nil
 }

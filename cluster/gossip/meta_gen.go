@@ -149,7 +149,7 @@ func (z *Meta) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *card) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *wireMeta) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(2)
@@ -181,7 +181,7 @@ func (z *card) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *card) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *wireMeta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -223,7 +223,7 @@ func (z *card) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *card) Msgsize() (s int) {
+func (z *wireMeta) Msgsize() (s int) {
 	s = 1 + 2 + z.Meta.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Address)
 	return
 }

@@ -36,7 +36,7 @@ func newMetrics(g *Gossip, reg prometheus.Registerer) *metrics {
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_gossip_peers_alive",
 				Help: "Other nodes that answer.",
-			}, func() float64 { return float64(g.alive()) }))
+			}, func() float64 { return float64(g.aliveCount()) }))
 	}
 	return m
 }

@@ -30,13 +30,13 @@ type Peer struct {
 // nameSeparator stands between a node's id and the time of its start.
 const nameSeparator = "@"
 
-// startName is what memberlist calls one start of a node.
-func startName(node string, at time.Time) string {
+// incarnationName is what memberlist calls one start of a node.
+func incarnationName(node string, at time.Time) string {
 	return node + nameSeparator + strconv.FormatInt(at.UnixNano(), 36)
 }
 
-// splitName undoes startName. A name without a time is from time zero.
-func splitName(name string) (node string, at int64) {
+// parseIncarnationName undoes incarnationName. A name without a time is from time zero.
+func parseIncarnationName(name string) (node string, at int64) {
 	node, text, _ := strings.Cut(name, nameSeparator)
 	at, _ = strconv.ParseInt(text, 36, 64) // a foreign name: zero
 	return node, at
@@ -44,36 +44,36 @@ func splitName(name string) (node string, at int64) {
 
 // Bounds on the memory of nodes that are gone.
 const (
-	rememberFor  = 24 * time.Hour
-	rememberMost = 256
+	deadPeerRetention = 24 * time.Hour
+	maxDeadPeers      = 256
 )
 
-// registry is everybody seen, by the name of the start.
-type registry struct {
-	mu     sync.Mutex
-	starts map[string]*sighting
+// peerRegistry is everybody seen, by the name of the start.
+type peerRegistry struct {
+	mu           sync.Mutex
+	incarnations map[string]*incarnation
 }
 
-// sighting is one start of a node.
-type sighting struct {
-	peer Peer
-	at   int64
+// incarnation is one start of a node.
+type incarnation struct {
+	peer      Peer
+	startedAt int64
 }
 
 // put takes in what memberlist says of a start.
-func (r *registry) put(n *memberlist.Node, alive bool) {
-	c, err := decodeCard(n.Meta)
+func (r *peerRegistry) put(n *memberlist.Node, alive bool) {
+	c, err := decodeWireMeta(n.Meta)
 	if err != nil {
 		return // NotifyAlive has refused it
 	}
 	address := cmp.Or(c.Address, net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port))))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := r.starts[n.Name]
+	s := r.incarnations[n.Name]
 	if s == nil {
-		s = &sighting{}
-		s.peer.Node, s.at = splitName(n.Name)
-		r.starts[n.Name] = s
+		s = &incarnation{}
+		s.peer.Node, s.startedAt = parseIncarnationName(n.Name)
+		r.incarnations[n.Name] = s
 	}
 	if s.peer.Alive != alive || s.peer.Since.IsZero() {
 		s.peer.Alive, s.peer.Since = alive, time.Now()
@@ -81,26 +81,26 @@ func (r *registry) put(n *memberlist.Node, alive bool) {
 	s.peer.Address, s.peer.Meta = address, c.Meta
 }
 
-// drop forgets a start. It reports whether it was known.
-func (r *registry) drop(name string) bool {
+// remove forgets a start. It reports whether it was known.
+func (r *peerRegistry) remove(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, known := r.starts[name]
-	delete(r.starts, name)
+	_, known := r.incarnations[name]
+	delete(r.incarnations, name)
 	return known
 }
 
-// forget drops what is gone for long.
-func (r *registry) forget() {
+// pruneDead drops what is gone for long.
+func (r *peerRegistry) pruneDead() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	gone := slices.SortedFunc(maps.Keys(r.starts), func(a, b string) int {
-		return r.starts[b].peer.Since.Compare(r.starts[a].peer.Since)
+	gone := slices.SortedFunc(maps.Keys(r.incarnations), func(a, b string) int {
+		return r.incarnations[b].peer.Since.Compare(r.incarnations[a].peer.Since)
 	})
-	gone = slices.DeleteFunc(gone, func(name string) bool { return r.starts[name].peer.Alive })
+	gone = slices.DeleteFunc(gone, func(name string) bool { return r.incarnations[name].peer.Alive })
 	for i, name := range gone {
-		if i >= rememberMost || time.Since(r.starts[name].peer.Since) > rememberFor {
-			delete(r.starts, name)
+		if i >= maxDeadPeers || time.Since(r.incarnations[name].peer.Since) > deadPeerRetention {
+			delete(r.incarnations, name)
 		}
 	}
 }
@@ -108,22 +108,22 @@ func (r *registry) forget() {
 // peers returns the nodes other than self in the order of their ids, each as its
 // newest start that lives says, or its newest one. Those that belong to a cluster
 // other than the given one are left out.
-func (r *registry) peers(self, cluster string) []Peer {
+func (r *peerRegistry) peers(self, cluster string) []Peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	best := make(map[string]*sighting)
-	for _, s := range r.starts {
-		if s.peer.Node == self || foreign(cluster, s.peer.Cluster) {
+	best := make(map[string]*incarnation)
+	for _, s := range r.incarnations {
+		if s.peer.Node == self || isForeignCluster(cluster, s.peer.Cluster) {
 			continue
 		}
-		if b := best[s.peer.Node]; b == nil || s.counts(b) {
+		if b := best[s.peer.Node]; b == nil || s.supersedes(b) {
 			best[s.peer.Node] = s
 		}
 	}
 	list := make([]Peer, 0, len(best))
 	for _, s := range best {
 		peer := s.peer
-		for _, t := range r.starts {
+		for _, t := range r.incarnations {
 			peer.Ambiguous = peer.Ambiguous || t.peer.Alive && t.peer.Node == peer.Node && t.peer.Address != peer.Address
 		}
 		list = append(list, peer)
@@ -132,38 +132,38 @@ func (r *registry) peers(self, cluster string) []Peer {
 	return list
 }
 
-// counts reports whether s says more about a node than t.
-func (s *sighting) counts(t *sighting) bool {
+// supersedes reports whether s says more about a node than t.
+func (s *incarnation) supersedes(t *incarnation) bool {
 	if s.peer.Alive != t.peer.Alive {
 		return s.peer.Alive
 	}
-	return s.at > t.at
+	return s.startedAt > t.startedAt
 }
 
-// conflict is a node id that two processes use.
-type conflict struct{ node, a, b string }
+// duplicateNode is a node id that two processes use.
+type duplicateNode struct{ node, a, b string }
 
-// conflicts returns the nodes that have had two live starts for longer than patience.
-func (r *registry) conflicts(patience time.Duration) []conflict {
+// duplicates returns the nodes that have had two live starts for longer than patience.
+func (r *peerRegistry) duplicates(patience time.Duration) []duplicateNode {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	living := make(map[string][]*sighting)
-	for _, s := range r.starts {
+	living := make(map[string][]*incarnation)
+	for _, s := range r.incarnations {
 		if s.peer.Alive && time.Since(s.peer.Since) > patience {
 			living[s.peer.Node] = append(living[s.peer.Node], s)
 		}
 	}
-	var found []conflict
+	var found []duplicateNode
 	for node, starts := range living {
 		if len(starts) < 2 {
 			continue
 		}
-		slices.SortFunc(starts, func(a, b *sighting) int { return cmp.Compare(a.at, b.at) })
-		found = append(found, conflict{node: node, a: starts[0].peer.Address, b: starts[len(starts)-1].peer.Address})
+		slices.SortFunc(starts, func(a, b *incarnation) int { return cmp.Compare(a.startedAt, b.startedAt) })
+		found = append(found, duplicateNode{node: node, a: starts[0].peer.Address, b: starts[len(starts)-1].peer.Address})
 	}
 	return found
 }
 
-// foreign reports whether a node of cluster b is a stranger to one of cluster a. New
+// isForeignCluster reports whether a node of cluster b is a stranger to one of cluster a. New
 // nodes belong to none yet.
-func foreign(a, b string) bool { return a != "" && b != "" && a != b }
+func isForeignCluster(a, b string) bool { return a != "" && b != "" && a != b }

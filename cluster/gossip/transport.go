@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	maxPacket  = 64 << 10
-	queuedIn   = 256                    // packets that wait for memberlist
-	acceptWait = 100 * time.Millisecond // after an error that may pass
+	maxPacket        = 64 << 10
+	packetQueueSize  = 256                    // packets that wait for memberlist
+	acceptRetryDelay = 100 * time.Millisecond // after an error that may pass
 )
 
 // transport carries memberlist's packets, sealed, and its streams. Its goroutines
@@ -28,35 +28,35 @@ type transport struct {
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 
-	ctx     context.Context //nolint:containedctx // ends with Shutdown; memberlist's interface has none
-	stop    context.CancelFunc
-	asking  context.Context //nolint:containedctx // of the connections that this node makes: ends with hush
-	hush    context.CancelFunc
-	running sync.WaitGroup
+	ctx         context.Context //nolint:containedctx // ends with Shutdown; memberlist's interface has none
+	stop        context.CancelFunc
+	dialCtx     context.Context //nolint:containedctx // of the connections that this node makes: ends with hush
+	cancelDials context.CancelFunc
+	running     sync.WaitGroup
 
-	mu     sync.Mutex
-	failed map[string]error // of the last dial to the addresses that are being joined
+	mu         sync.Mutex
+	dialErrors map[string]error // of the last dial to the addresses that are being joined
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 func newTransport(cfg Config, m *metrics, self netip.AddrPort) *transport {
 	t := &transport{
-		cfg: cfg, metrics: m, self: self, failed: make(map[string]error),
-		packets: make(chan *memberlist.Packet, queuedIn), streams: make(chan net.Conn),
+		cfg: cfg, metrics: m, self: self, dialErrors: make(map[string]error),
+		packets: make(chan *memberlist.Packet, packetQueueSize), streams: make(chan net.Conn),
 	}
 	t.ctx, t.stop = context.WithCancel(context.Background())
-	t.asking, t.hush = context.WithCancel(t.ctx)
+	t.dialCtx, t.cancelDials = context.WithCancel(t.ctx)
 	return t
 }
 
 func (t *transport) start() {
-	t.running.Go(t.receive)
-	t.running.Go(t.accept)
+	t.running.Go(t.receiveLoop)
+	t.running.Go(t.acceptLoop)
 }
 
-// receive reads packets until Shutdown. What memberlist has no time for is dropped.
-func (t *transport) receive() {
+// receiveLoop reads packets until Shutdown. What memberlist has no time for is dropped.
+func (t *transport) receiveLoop() {
 	buf := make([]byte, maxPacket)
 	for {
 		n, from, err := t.cfg.PacketConn.ReadFrom(buf)
@@ -65,10 +65,10 @@ func (t *transport) receive() {
 			return
 		}
 		if err != nil { // of one packet, such as an answer that came to nobody
-			t.pause()
+			t.backOff()
 			continue
 		}
-		plain, err := open(t.cfg.Keys(), buf[:n])
+		plain, err := decryptPacket(t.cfg.Keys(), buf[:n])
 		if err != nil {
 			t.metrics.refused.Inc()
 			continue
@@ -81,8 +81,8 @@ func (t *transport) receive() {
 	}
 }
 
-// accept hands on streams until Shutdown.
-func (t *transport) accept() {
+// acceptLoop hands on streams until Shutdown.
+func (t *transport) acceptLoop() {
 	for {
 		conn, err := t.cfg.Listener.Accept()
 		if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
@@ -92,7 +92,7 @@ func (t *transport) accept() {
 			return
 		}
 		if err != nil {
-			t.pause()
+			t.backOff()
 			continue
 		}
 		select {
@@ -104,10 +104,10 @@ func (t *transport) accept() {
 	}
 }
 
-func (t *transport) pause() {
+func (t *transport) backOff() {
 	select {
 	case <-t.ctx.Done():
-	case <-time.After(acceptWait):
+	case <-time.After(acceptRetryDelay):
 	}
 }
 
@@ -122,7 +122,7 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	packet, err := seal(t.cfg.Keys(), b)
+	packet, err := encryptPacket(t.cfg.Keys(), b)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -148,61 +148,61 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *transport) DialAddressTimeout(addr memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeoutCause(t.asking, timeout, fmt.Errorf("%s did not answer within %s: %w", addr.Addr, timeout, os.ErrDeadlineExceeded))
+	ctx, cancel := context.WithTimeoutCause(t.dialCtx, timeout, fmt.Errorf("%s did not answer within %s: %w", addr.Addr, timeout, os.ErrDeadlineExceeded))
 	defer cancel()
-	node, _ := splitName(addr.Name)
+	node, _ := parseIncarnationName(addr.Name)
 	conn, err := t.cfg.Dial(ctx, addr.Addr, node)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, asked := t.failed[addr.Addr]; asked {
-		t.failed[addr.Addr] = err
+	if _, asked := t.dialErrors[addr.Addr]; asked {
+		t.dialErrors[addr.Addr] = err
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &dialed{Conn: conn, stay: context.AfterFunc(t.asking, func() { _ = conn.Close() })}, nil
+	return &outboundConn{Conn: conn, stopCloseOnCancel: context.AfterFunc(t.dialCtx, func() { _ = conn.Close() })}, nil
 }
 
-// dialed is a connection that ends at the latest with hush: memberlist's exchanges have
+// outboundConn is a connection that ends at the latest with hush: memberlist's exchanges have
 // no context.
-type dialed struct {
+type outboundConn struct {
 	net.Conn
-	stay func() bool
+	stopCloseOnCancel func() bool
 }
 
 // Close implements net.Conn.
-func (d *dialed) Close() error {
-	d.stay()
+func (d *outboundConn) Close() error {
+	d.stopCloseOnCancel()
 	return d.Conn.Close()
 }
 
-// watch remembers from now on what a dial to addr fails with.
-func (t *transport) watch(addr string) {
+// trackDialErrors remembers from now on what a dial to addr fails with.
+func (t *transport) trackDialErrors(addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.failed[addr] = nil
+	t.dialErrors[addr] = nil
 }
 
-// failure returns what the last dial to addr has failed with since watch, and forgets
+// takeDialError returns what the last dial to addr has failed with since watch, and forgets
 // it. memberlist itself hands on no more than a text.
-func (t *transport) failure(addr string) error {
+func (t *transport) takeDialError(addr string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	err := t.failed[addr]
-	delete(t.failed, addr)
+	err := t.dialErrors[addr]
+	delete(t.dialErrors, addr)
 	return err
 }
 
 // Shutdown implements memberlist.Transport.
 func (t *transport) Shutdown() error {
 	t.stop()
-	err := errors.Join(closed(t.cfg.PacketConn.Close()), closed(t.cfg.Listener.Close()))
+	err := errors.Join(ignoreClosed(t.cfg.PacketConn.Close()), ignoreClosed(t.cfg.Listener.Close()))
 	t.running.Wait()
 	return err
 }
 
-// closed is err, unless somebody else has closed it before.
-func closed(err error) error {
+// ignoreClosed is err, unless somebody else has closed it before.
+func ignoreClosed(err error) error {
 	if errors.Is(err, net.ErrClosed) {
 		return nil
 	}

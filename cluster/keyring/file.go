@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	maxFile = 64 << 10 // bytes of a key file
-	poll    = 2 * time.Second
+	maxFileBytes = 64 << 10 // bytes of a key file
+	pollInterval = 2 * time.Second
 )
 
 // Load reads a key file: one key per line, the first is used, all are accepted. Empty
@@ -50,7 +50,7 @@ func (r *Ring) Reload() (changed bool, err error) {
 	return r.replace(keys), nil
 }
 
-func readFile(path string) ([]*key, error) {
+func readFile(path string) ([]*clusterKey, error) {
 	f, err := os.Open(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -59,18 +59,18 @@ func readFile(path string) ([]*key, error) {
 		return nil, fmt.Errorf("the cluster key file can't be read: %w", err)
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("the cluster key file can't be read: %w", err)
 	}
-	if len(data) > maxFile {
-		return nil, fmt.Errorf("%s is no cluster key file: it is larger than %d bytes", path, maxFile)
+	if len(data) > maxFileBytes {
+		return nil, fmt.Errorf("%s is no cluster key file: it is larger than %d bytes", path, maxFileBytes)
 	}
 	return parseFile(path, data)
 }
 
-func parseFile(path string, data []byte) ([]*key, error) {
-	var keys []*key
+func parseFile(path string, data []byte) ([]*clusterKey, error) {
+	var keys []*clusterKey
 	line := 0
 	for text := range strings.Lines(string(bytes.TrimPrefix(data, []byte("\xef\xbb\xbf")))) {
 		line++
@@ -78,7 +78,7 @@ func parseFile(path string, data []byte) ([]*key, error) {
 		if text = strings.TrimSpace(text); text == "" {
 			continue
 		}
-		k, err := parse(text)
+		k, err := parseKey(text)
 		if err != nil {
 			return nil, fmt.Errorf("line %d of the cluster key file %s %w", line, path, err)
 		}
@@ -103,7 +103,7 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 	if open, _ := blocking.Call(ctx, guard, func() (bool, error) { return token.IsWorldAccessible(r.path), nil }); open {
 		log.WarnContext(ctx, "everybody on this machine may read the cluster key, or write it; take that away with chmod 600")
 	}
-	tick := time.NewTicker(poll)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	complaint := ""
 	for {

@@ -21,8 +21,8 @@ const keySize = 32
 
 // Certificates are valid from the beginning to the end of what X.509 can write.
 var (
-	begin = time.Date(1970, 1, 1, 0, 0, 0, 0, time.UTC)
-	end   = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+	certNotBefore = time.Date(1970, 1, 1, 0, 0, 0, 0, time.UTC)
+	certNotAfter  = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 )
 
 // Generate makes a new key: 32 random bytes as base64, without a newline.
@@ -32,17 +32,17 @@ func Generate() string {
 	return base64.StdEncoding.EncodeToString(secret)
 }
 
-// key is one cluster key and what comes from it.
-type key struct {
-	id     string // names it in logs; says nothing about the secret
-	gossip []byte
-	ca     *x509.Certificate
-	sign   ed25519.PrivateKey
+// clusterKey is one cluster key and what comes from it.
+type clusterKey struct {
+	id         string // names it in logs; says nothing about the secret
+	gossipKey  []byte
+	ca         *x509.Certificate
+	signingKey ed25519.PrivateKey
 }
 
-// parse reads a key as Generate writes it. Its error begins with "is", to follow a
+// parseKey reads a key as Generate writes it. Its error begins with "is", to follow a
 // word for where it was found, and never repeats the text: that may be the key.
-func parse(text string) (*key, error) {
+func parseKey(text string) (*clusterKey, error) {
 	secret, err := base64.RawStdEncoding.Strict().DecodeString(strings.TrimRight(text, "="))
 	switch {
 	case err != nil:
@@ -50,12 +50,12 @@ func parse(text string) (*key, error) {
 	case len(secret) != keySize:
 		return nil, fmt.Errorf("is no cluster key, because it is %d bytes long instead of %d; `orrery cluster key` makes one", len(secret), keySize)
 	}
-	return derive(secret)
+	return deriveKey(secret)
 }
 
-// derive is the same function on every node and in every version: each output has a
+// deriveKey is the same function on every node and in every version: each output has a
 // label of its own, and what is made from them contains no chance and no time.
-func derive(secret []byte) (*key, error) {
+func deriveKey(secret []byte) (*clusterKey, error) {
 	prk, err := hkdf.Extract(sha256.New, secret, []byte("orrery cluster key"))
 	if err != nil {
 		return nil, err
@@ -74,20 +74,20 @@ func derive(secret []byte) (*key, error) {
 		return nil, firstErr
 	}
 	serial[0] = serial[0]&0x7f | 0x40 // positive, and always of the same length
-	k := &key{id: hex.EncodeToString(id), gossip: gossip, sign: ed25519.NewKeyFromSeed(seed)}
+	k := &clusterKey{id: hex.EncodeToString(id), gossipKey: gossip, signingKey: ed25519.NewKeyFromSeed(seed)}
 	template := &x509.Certificate{
 		SerialNumber:          new(big.Int).SetBytes(serial),
 		Subject:               pkix.Name{CommonName: "Orrery cluster key " + k.id},
 		SubjectKeyId:          serial,
-		NotBefore:             begin,
-		NotAfter:              end,
+		NotBefore:             certNotBefore,
+		NotAfter:              certNotAfter,
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
 	// Ed25519 signatures need no randomness.
-	der, err := x509.CreateCertificate(nil, template, template, k.sign.Public(), k.sign)
+	der, err := x509.CreateCertificate(nil, template, template, k.signingKey.Public(), k.signingKey)
 	if err != nil {
 		return nil, fmt.Errorf("make the certificate authority: %w", err)
 	}
@@ -97,8 +97,8 @@ func derive(secret []byte) (*key, error) {
 	return k, nil
 }
 
-// issue makes a certificate for a node, with a private key of its own.
-func (k *key) issue(node string) (*tls.Certificate, error) {
+// issueCert makes a certificate for a node, with a private key of its own.
+func (k *clusterKey) issueCert(node string) (*tls.Certificate, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, err
@@ -109,12 +109,12 @@ func (k *key) issue(node string) (*tls.Certificate, error) {
 	template := &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial),
 		Subject:      pkix.Name{CommonName: node},
-		NotBefore:    begin,
-		NotAfter:     end,
+		NotBefore:    certNotBefore,
+		NotAfter:     certNotAfter,
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, k.ca, public, k.sign)
+	der, err := x509.CreateCertificate(rand.Reader, template, k.ca, public, k.signingKey)
 	if err != nil {
 		return nil, fmt.Errorf("issue a certificate for node %s: %w", node, err)
 	}

@@ -147,15 +147,15 @@ func TestHandshake_refuses(t *testing.T) {
 		// Says that it comes from the right authority, but is signed by another one.
 		other := ring(t, Generate()).state.Load().keys[0]
 		forged := *pair
-		forged.sign = other.sign
-		forged.ca = &x509.Certificate{Subject: pair.ca.Subject, SubjectKeyId: pair.ca.SubjectKeyId, RawSubject: pair.ca.RawSubject, PublicKey: other.sign.Public()}
-		c, err := forged.issue("n2")
+		forged.signingKey = other.signingKey
+		forged.ca = &x509.Certificate{Subject: pair.ca.Subject, SubjectKeyId: pair.ca.SubjectKeyId, RawSubject: pair.ca.RawSubject, PublicKey: other.signingKey.Public()}
+		c, err := forged.issueCert("n2")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return c
 	}
-	ca := &tls.Certificate{Certificate: [][]byte{pair.ca.Raw}, PrivateKey: pair.sign}
+	ca := &tls.Certificate{Certificate: [][]byte{pair.ca.Raw}, PrivateKey: pair.signingKey}
 	tests := []struct {
 		name   string
 		change func(*tls.Config)
@@ -353,7 +353,7 @@ func TestWatch(t *testing.T) {
 		changed := r.Changed()
 		synctest.Wait() // it has looked
 		write(t, path, "oops\n")
-		time.Sleep(5 * poll)
+		time.Sleep(5 * pollInterval)
 		synctest.Wait()
 		if got := strings.Count(log.String(), "level=ERROR"); got != 1 || !strings.Contains(log.String(), "line 1") {
 			t.Errorf("%d complaints about a wrong file:\n%s", got, log.String())
@@ -367,10 +367,10 @@ func TestWatch(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * poll)
+		time.Sleep(2 * pollInterval)
 		synctest.Wait()
 		write(t, path, "oops\n")
-		time.Sleep(2 * poll)
+		time.Sleep(2 * pollInterval)
 		cancel()
 		<-done
 		text := log.String()
@@ -410,7 +410,7 @@ func FuzzKeyFile(f *testing.F) {
 			t.Fatalf("%d keys, %v", len(keys), err)
 		}
 		for _, k := range keys {
-			if len(k.gossip) != 32 || len(k.sign) != ed25519.PrivateKeySize {
+			if len(k.gossipKey) != 32 || len(k.signingKey) != ed25519.PrivateKeySize {
 				t.Fatalf("key %+v", k)
 			}
 		}

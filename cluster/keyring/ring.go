@@ -14,17 +14,17 @@ import (
 type Ring struct {
 	path string // "" when the keys came from somewhere else
 
-	changing sync.Mutex // held while state is replaced
-	state    atomic.Pointer[state]
+	updateMu sync.Mutex // held while state is replaced
+	state    atomic.Pointer[keySet]
 }
 
-// state is the keys between two changes.
-type state struct {
-	keys    []*key
+// keySet is the keys between two changes.
+type keySet struct {
+	keys    []*clusterKey
 	changed chan struct{} // closed when this state is replaced
 
-	mu     sync.Mutex
-	leaves map[string]*tls.Certificate // of the first key, by node
+	mu        sync.Mutex
+	nodeCerts map[string]*tls.Certificate // of the first key, by node
 }
 
 // New makes a ring of keys as Generate writes them. At least one is needed; one that is
@@ -40,9 +40,9 @@ func New(keys ...string) (*Ring, error) {
 // Set replaces the keys, and reports whether they differ from those before. After an
 // error they are what they were.
 func (r *Ring) Set(keys ...string) (changed bool, err error) {
-	var parsed []*key
+	var parsed []*clusterKey
 	for i, text := range keys {
-		k, err := parse(text)
+		k, err := parseKey(text)
 		if err != nil {
 			return false, fmt.Errorf("key %d %w", i+1, err)
 		}
@@ -54,20 +54,20 @@ func (r *Ring) Set(keys ...string) (changed bool, err error) {
 	return r.replace(parsed), nil
 }
 
-func (r *Ring) replace(keys []*key) (changed bool) {
-	var unique []*key
+func (r *Ring) replace(keys []*clusterKey) (changed bool) {
+	var unique []*clusterKey
 	for _, k := range keys {
-		if !slices.ContainsFunc(unique, func(u *key) bool { return u.id == k.id }) {
+		if !slices.ContainsFunc(unique, func(u *clusterKey) bool { return u.id == k.id }) {
 			unique = append(unique, k)
 		}
 	}
-	r.changing.Lock()
-	defer r.changing.Unlock()
+	r.updateMu.Lock()
+	defer r.updateMu.Unlock()
 	old := r.state.Load()
-	if old != nil && slices.EqualFunc(old.keys, unique, func(a, b *key) bool { return a.id == b.id }) {
+	if old != nil && slices.EqualFunc(old.keys, unique, func(a, b *clusterKey) bool { return a.id == b.id }) {
 		return false
 	}
-	r.state.Store(&state{keys: unique, changed: make(chan struct{}), leaves: map[string]*tls.Certificate{}})
+	r.state.Store(&keySet{keys: unique, changed: make(chan struct{}), nodeCerts: map[string]*tls.Certificate{}})
 	if old != nil {
 		close(old.changed)
 	}
@@ -90,7 +90,7 @@ func (r *Ring) KeyIDs() []string {
 
 // Has reports whether the key of that name is accepted now.
 func (r *Ring) Has(name string) bool {
-	return slices.ContainsFunc(r.state.Load().keys, func(k *key) bool { return k.id == name })
+	return slices.ContainsFunc(r.state.Load().keys, func(k *clusterKey) bool { return k.id == name })
 }
 
 // GossipKeys returns the keys of the gossip packets, 32 bytes each: the first is used,
@@ -98,7 +98,7 @@ func (r *Ring) Has(name string) bool {
 func (r *Ring) GossipKeys() [][]byte {
 	var keys [][]byte
 	for _, k := range r.state.Load().keys {
-		keys = append(keys, slices.Clone(k.gossip))
+		keys = append(keys, slices.Clone(k.gossipKey))
 	}
 	return keys
 }

@@ -29,8 +29,8 @@ func (r *Ring) ServerConfig(node string, alpn ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		ClientAuth:             tls.RequireAnyClientCert, // checked by VerifyConnection
-		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return r.leaf(node) },
-		VerifyConnection:       r.verify,
+		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return r.nodeCert(node) },
+		VerifyConnection:       r.verifyPeer,
 		NextProtos:             alpn,
 		SessionTicketsDisabled: true, // a resumed session would outlive its key
 	}
@@ -43,29 +43,29 @@ func (r *Ring) ClientConfig(node, alpn string) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		InsecureSkipVerify:   true, // checked by VerifyConnection: names are ids here, not hosts
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return r.leaf(node) },
-		VerifyConnection:     r.verify,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return r.nodeCert(node) },
+		VerifyConnection:     r.verifyPeer,
 		NextProtos:           []string{alpn},
 	}
 }
 
-// leaf returns the certificate of a node by the key that is used now.
-func (r *Ring) leaf(node string) (*tls.Certificate, error) {
+// nodeCert returns the certificate of a node by the key that is used now.
+func (r *Ring) nodeCert(node string) (*tls.Certificate, error) {
 	s := r.state.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.leaves[node]; c != nil {
+	if c := s.nodeCerts[node]; c != nil {
 		return c, nil
 	}
-	c, err := s.keys[0].issue(node)
+	c, err := s.keys[0].issueCert(node)
 	if err != nil {
 		return nil, err
 	}
-	s.leaves[node] = c
+	s.nodeCerts[node] = c
 	return c, nil
 }
 
-func (r *Ring) verify(cs tls.ConnectionState) error {
+func (r *Ring) verifyPeer(cs tls.ConnectionState) error {
 	_, err := r.Peer(cs)
 	return err
 }

@@ -353,8 +353,8 @@ func TestSuperseded(t *testing.T) {
 }
 
 func TestEpoch(t *testing.T) {
-	e := newEpochs()
-	first, second, other := e.next(), e.next(), newEpochs().next()
+	e := newEpochCounter()
+	first, second, other := e.next(), e.next(), newEpochCounter().next()
 	got, err := parseEpoch(first.String())
 	if err != nil || got != first {
 		t.Errorf("got %v, %v, want %v", got, err, first)

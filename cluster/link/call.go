@@ -9,22 +9,22 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// question is a request that waits for its answer. All but the answer is guarded by
+// pendingCall is a request that waits for its answer. All but the answer is guarded by
 // conn.mu.
-type question struct {
+type pendingCall struct {
 	// sent means that the writer has it, withdrawn that it must not be written.
-	sent, withdrawn bool
+	sent, canceled bool
 	// reply has room for the one answer.
-	reply chan answer
+	reply chan callResult
 }
 
-type answer struct {
+type callResult struct {
 	body []byte
 	err  error
 }
 
-// answer is called once, by whoever has removed the question from conn.asked.
-func (q *question) answer(body []byte, err error) { q.reply <- answer{body, err} }
+// complete is called once, by whoever has removed the question from conn.asked.
+func (q *pendingCall) complete(body []byte, err error) { q.reply <- callResult{body, err} }
 
 // Call asks a node and returns its answer, which is the caller's to keep. It connects
 // first if there is no connection, and waits for as long as ctx allows. body must not
@@ -40,19 +40,19 @@ func (m *Mesh) Call(ctx context.Context, node, method string, body []byte) ([]by
 		return nil, err
 	}
 	if node == m.cfg.Node {
-		return m.callHere(ctx, method, body)
+		return m.callLocal(ctx, method, body)
 	}
-	c, err := m.await(ctx, node)
+	c, err := m.awaitConn(ctx, node)
 	var res []byte
 	if err == nil {
-		res, err = c.ask(ctx, method, body)
+		res, err = c.call(ctx, method, body)
 	}
-	m.metrics.calls.WithLabelValues(method, outcome(err)).Inc()
+	m.metrics.calls.WithLabelValues(method, outcomeLabel(err)).Inc()
 	return res, err
 }
 
-// outcome is a word for the metrics.
-func outcome(err error) string {
+// outcomeLabel is a word for the metrics.
+func outcomeLabel(err error) string {
 	if err == nil {
 		return "answered"
 	}
@@ -67,12 +67,12 @@ func outcome(err error) string {
 	}
 }
 
-func (m *Mesh) callHere(ctx context.Context, method string, body []byte) (res []byte, err error) {
-	h := m.calls[method]
+func (m *Mesh) callLocal(ctx context.Context, method string, body []byte) (res []byte, err error) {
+	h := m.callHandlers[method]
 	if h == nil {
 		return nil, m.unknownMethod(method)
 	}
-	err = m.contain(method, func() (err error) {
+	err = m.recoverPanic(method, func() (err error) {
 		res, err = h(ctx, m.cfg.Node, body)
 		return err
 	})
@@ -83,62 +83,62 @@ func (m *Mesh) unknownMethod(method string) error {
 	return job.Errorf(job.Invalid, "unknown_method", "node %s does not know the request %s; it may run another version", m.cfg.Node, method)
 }
 
-// ask sends a request and waits for its answer.
-func (c *conn) ask(ctx context.Context, method string, body []byte) ([]byte, error) {
-	q := &question{reply: make(chan answer, 1)}
-	id, err := c.push(ctx, entry{message: message{Kind: request, Method: method, Body: body}, q: q})
+// call sends a request and waits for its answer.
+func (c *conn) call(ctx context.Context, method string, body []byte) ([]byte, error) {
+	q := &pendingCall{reply: make(chan callResult, 1)}
+	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindRequest, Method: method, Body: body}, call: q})
 	if err != nil {
-		return nil, unreachable(c.node, err)
+		return nil, unreachableError(c.node, err)
 	}
 	select {
 	case a := <-q.reply:
 		return a.body, a.err
 	case <-ctx.Done():
-		return c.withdraw(ctx, id, q)
+		return c.cancelCall(ctx, id, q)
 	}
 }
 
-// withdraw gives up waiting for an answer because ctx has ended.
-func (c *conn) withdraw(ctx context.Context, id uint64, q *question) ([]byte, error) {
+// cancelCall gives up waiting for an answer because ctx has ended.
+func (c *conn) cancelCall(ctx context.Context, id uint64, q *pendingCall) ([]byte, error) {
 	c.mu.Lock()
-	if _, open := c.asked[id]; !open {
+	if _, open := c.pendingCalls[id]; !open {
 		c.mu.Unlock()
 		a := <-q.reply // it is there, or about to be
 		return a.body, a.err
 	}
 	defer c.mu.Unlock()
-	delete(c.asked, id)
+	delete(c.pendingCalls, id)
 	if !q.sent {
-		q.withdrawn = true
-		return nil, unreachable(c.node, context.Cause(ctx))
+		q.canceled = true
+		return nil, unreachableError(c.node, context.Cause(ctx))
 	}
-	c.add(entry{message: message{Kind: cancel, ID: id}})
-	return nil, unknown(c.node, context.Cause(ctx))
+	c.appendToQueue(queuedMessage{message: message{Kind: kindCancel, ID: id}})
+	return nil, outcomeUnknownError(c.node, context.Cause(ctx))
 }
 
-// answered takes a message at the side that asks.
-func (c *conn) answered(msg *message) error {
+// handleResponse takes a message at the side that asks.
+func (c *conn) handleResponse(msg *message) error {
 	c.mu.Lock()
 	switch msg.Kind {
-	case reply:
-		q := c.asked[msg.ID]
-		delete(c.asked, msg.ID)
+	case kindReply:
+		q := c.pendingCalls[msg.ID]
+		delete(c.pendingCalls, msg.ID)
 		c.mu.Unlock()
 		if q != nil {
-			q.answer(msg.Body, msg.Fault.err())
+			q.complete(msg.Body, msg.Err.toJobError())
 		}
-	case item, end:
+	case kindStreamItem, kindStreamEnd:
 		r := c.streams[msg.ID]
-		if msg.Kind == end {
+		if msg.Kind == kindStreamEnd {
 			delete(c.streams, msg.ID)
 		}
 		c.mu.Unlock()
 		switch {
 		case r == nil:
-		case msg.Kind == end:
-			r.close(msg.Fault.err())
+		case msg.Kind == kindStreamEnd:
+			r.close(msg.Err.toJobError())
 		default:
-			return r.take(msg.Body)
+			return r.push(msg.Body)
 		}
 	default:
 		c.mu.Unlock()
@@ -152,30 +152,30 @@ func (c *conn) answered(msg *message) error {
 // be changed afterwards. A message to this node itself is handled before Send returns.
 func (m *Mesh) Send(node, method string, body []byte) bool {
 	if node == m.cfg.Node {
-		m.take(node, method, body)
+		m.handleSend(node, method, body)
 		return true
 	}
-	p := m.peer(node)
+	p := m.getOrCreatePeer(node)
 	c := p.conn()
 	if c == nil {
-		p.hurry()
+		p.skipBackoff()
 		m.metrics.dropped.Inc()
 		return false
 	}
-	if m.checkSize(body) != nil || !c.post(message{Kind: send, Method: method, Body: body}) {
+	if m.checkSize(body) != nil || !c.tryEnqueue(message{Kind: kindSend, Method: method, Body: body}) {
 		m.metrics.dropped.Inc()
 		return false
 	}
 	return true
 }
 
-// take handles a one-way message.
-func (m *Mesh) take(from, method string, body []byte) {
-	h := m.sends[method]
+// handleSend handles a one-way message.
+func (m *Mesh) handleSend(from, method string, body []byte) {
+	h := m.sendHandlers[method]
 	if h == nil {
 		m.metrics.refused.WithLabelValues("unknown_method").Inc()
 		m.log.Debug("a node's message of an unknown kind was left out; it may run another version", obs.Node(from), slog.String("method", method))
 		return
 	}
-	_ = m.contain(method, func() error { h(from, body); return nil })
+	_ = m.recoverPanic(method, func() error { h(from, body); return nil })
 }

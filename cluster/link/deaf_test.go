@@ -14,11 +14,11 @@ func TestDeaf(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
 	c := newConn(a, "b", nil, near, false)
-	bound := max(a.cfg.QueueBytes, leastUrgent)
-	for n := 0; n <= bound/overhead && c.why == nil; n++ {
-		c.refuse(&message{Kind: request, ID: 1}, job.ErrClosed)
+	bound := max(a.cfg.QueueBytes, minUrgentBytes)
+	for n := 0; n <= bound/messageOverhead && c.closeErr == nil; n++ {
+		c.rejectRequest(&message{Kind: kindRequest, ID: 1}, job.ErrClosed)
 	}
-	if !errors.Is(c.why, errDeaf) || c.size > bound {
-		t.Fatalf("%d bytes are queued, the connection ended because of %v", c.size, c.why)
+	if !errors.Is(c.closeErr, errPeerNotReading) || c.queuedBytes > bound {
+		t.Fatalf("%d bytes are queued, the connection ended because of %v", c.queuedBytes, c.closeErr)
 	}
 }

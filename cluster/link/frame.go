@@ -8,12 +8,12 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// softFrame is where the writer begins a new frame when much waits: large enough for
+// targetFrameBytes is where the writer begins a new frame when much waits: large enough for
 // the cost of a frame not to matter, small enough not to hold up what comes after.
-const softFrame = 128 << 10
+const targetFrameBytes = 128 << 10
 
-// frameHeader is the size of an array header that can count any number of messages.
-const frameHeader = 5
+// frameHeaderBytes is the size of an array header that can count any number of messages.
+const frameHeaderBytes = 5
 
 var errMalformed = errors.New("the frame is malformed")
 
@@ -22,7 +22,7 @@ func beginFrame(b []byte) []byte { return append(b[:0], 0xdd, 0, 0, 0, 0) }
 
 // endFrame writes how many messages follow the header.
 func endFrame(b []byte, count int) []byte {
-	binary.BigEndian.PutUint32(b[1:frameHeader], uint32(count))
+	binary.BigEndian.PutUint32(b[1:frameHeaderBytes], uint32(count))
 	return b
 }
 

@@ -35,15 +35,15 @@ func decodeAll(b []byte) (msgs []message, err error) {
 
 func sampleMessages() []message {
 	return []message{
-		{Kind: beat},
-		{Kind: request, ID: 1, Method: "cluster.propose", Body: []byte("body")},
-		{Kind: reply, ID: math.MaxUint64, Fault: &fault{Kind: job.Conflict, Code: "c", Message: "m", Hint: "h"}},
-		{Kind: cancel, ID: 2},
-		{Kind: send, Method: "note", Body: []byte{0}},
-		{Kind: open, ID: 3, Method: "follow", Credit: 1 << 20},
-		{Kind: item, ID: 3, Body: bytes.Repeat([]byte("x"), 70_000)},
-		{Kind: end, ID: 3},
-		{Kind: credit, ID: 3, Credit: math.MaxInt64},
+		{Kind: kindHeartbeat},
+		{Kind: kindRequest, ID: 1, Method: "cluster.propose", Body: []byte("body")},
+		{Kind: kindReply, ID: math.MaxUint64, Err: &wireError{Kind: job.Conflict, Code: "c", Message: "m", Hint: "h"}},
+		{Kind: kindCancel, ID: 2},
+		{Kind: kindSend, Method: "note", Body: []byte{0}},
+		{Kind: kindStreamOpen, ID: 3, Method: "follow", Credit: 1 << 20},
+		{Kind: kindStreamItem, ID: 3, Body: bytes.Repeat([]byte("x"), 70_000)},
+		{Kind: kindStreamEnd, ID: 3},
+		{Kind: kindStreamCredit, ID: 3, Credit: math.MaxInt64},
 		{Kind: 77, ID: 9},
 	}
 }
@@ -99,7 +99,7 @@ func FuzzDecodeFrame(f *testing.F) {
 // TestGarbage is about a node that does not keep to the rules: it loses its
 // connection, and nothing else happens.
 func TestGarbage(t *testing.T) {
-	large := frameOf(t, message{Kind: send, Method: "note", Body: make([]byte, 9<<20)})
+	large := frameOf(t, message{Kind: kindSend, Method: "note", Body: make([]byte, 9<<20)})
 	tests := []struct {
 		name string
 		typ  websocket.MessageType
@@ -110,7 +110,7 @@ func TestGarbage(t *testing.T) {
 		{"no frame", websocket.MessageBinary, []byte("hello")},
 		{"half a frame", websocket.MessageBinary, frameOf(t, sampleMessages()...)[:30]},
 		{"too large", websocket.MessageBinary, large},
-		{"an id twice", websocket.MessageBinary, frameOf(t, message{Kind: request, ID: 1, Method: "wait"}, message{Kind: request, ID: 1, Method: "wait"})},
+		{"an id twice", websocket.MessageBinary, frameOf(t, message{Kind: kindRequest, ID: 1, Method: "wait"}, message{Kind: kindRequest, ID: 1, Method: "wait"})},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestGarbage(t *testing.T) {
 				b.Handle("wait", func(ctx context.Context, _ string, _ []byte) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() })
 				run(t, a)
 				run(t, b)
-				ws, nc := rawDial(t, n, "x", newEpochs().next().String())
+				ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
 				defer nc.Close()
 				go func() { _ = ws.Write(t.Context(), tt.typ, tt.data) }()
 				for {
@@ -145,12 +145,12 @@ func TestOddities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, b := pair(t)
 		run(t, b)
-		ws, nc := rawDial(t, n, "x", newEpochs().next().String())
+		ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
 		defer nc.Close()
 		odd := frameOf(t,
-			message{Kind: 200, ID: 4}, message{Kind: reply, ID: 4}, message{Kind: cancel, ID: 4},
-			message{Kind: credit, ID: 4, Credit: -5}, message{Kind: send, Method: "unknown"}, message{},
-			message{Kind: request, ID: 7, Method: "echo"},
+			message{Kind: 200, ID: 4}, message{Kind: kindReply, ID: 4}, message{Kind: kindCancel, ID: 4},
+			message{Kind: kindStreamCredit, ID: 4, Credit: -5}, message{Kind: kindSend, Method: "unknown"}, message{},
+			message{Kind: kindRequest, ID: 7, Method: "echo"},
 		)
 		if err := ws.Write(t.Context(), websocket.MessageBinary, odd); err != nil {
 			t.Fatal(err)
@@ -164,7 +164,7 @@ func TestOddities(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if msgs[0].Kind == reply && msgs[0].ID == 7 && string(msgs[0].Body) == "x:" {
+			if msgs[0].Kind == kindReply && msgs[0].ID == 7 && string(msgs[0].Body) == "x:" {
 				return
 			}
 		}
@@ -179,8 +179,8 @@ func TestRefused(t *testing.T) {
 			from, epoch, path string
 			status            int
 		}{
-			"no epoch":   {"x", "", path, http.StatusBadRequest},
-			"a stranger": {"", "x-1", path, http.StatusForbidden},
+			"no epoch":   {"x", "", upgradePath, http.StatusBadRequest},
+			"a stranger": {"", "x-1", upgradePath, http.StatusForbidden},
 			"elsewhere":  {"x", "x-1", "/", http.StatusNotFound},
 		} {
 			nc, err := n.dial(tt.from)(t.Context(), "b")
@@ -188,7 +188,7 @@ func TestRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, resp, err := websocket.Dial(t.Context(), "http://b"+tt.path, &websocket.DialOptions{
-				HTTPClient: &http.Client{Transport: oneConn{nc}}, HTTPHeader: http.Header{epochHeader: {tt.epoch}}, Subprotocols: []string{subprotocol},
+				HTTPClient: &http.Client{Transport: singleConnTransport{nc}}, HTTPHeader: http.Header{epochHeader: {tt.epoch}}, Subprotocols: []string{subprotocol},
 			})
 			if err == nil || resp == nil || resp.StatusCode != tt.status {
 				t.Errorf("%s: %v, %v", name, resp, err)
@@ -196,7 +196,7 @@ func TestRefused(t *testing.T) {
 			_ = nc.Close()
 		}
 		// An older connection of a process comes in after its newer one.
-		e := newEpochs()
+		e := newEpochCounter()
 		older, newer := e.next(), e.next()
 		wsNew, ncNew := rawDial(t, n, "x", newer.String())
 		defer ncNew.Close()
@@ -205,7 +205,7 @@ func TestRefused(t *testing.T) {
 		if _, _, err := wsOld.Read(t.Context()); err == nil {
 			t.Error("the older connection was taken")
 		}
-		if err := wsNew.Write(t.Context(), websocket.MessageBinary, frameOf(t, message{Kind: request, ID: 1, Method: "echo"})); err != nil {
+		if err := wsNew.Write(t.Context(), websocket.MessageBinary, frameOf(t, message{Kind: kindRequest, ID: 1, Method: "echo"})); err != nil {
 			t.Error(err)
 		}
 		if _, _, err := wsNew.Read(t.Context()); err != nil {
@@ -231,8 +231,8 @@ func rawDial(t *testing.T, n *network, from, epoch string) (*websocket.Conn, net
 	if err != nil {
 		t.Fatal(err)
 	}
-	ws, _, err := websocket.Dial(t.Context(), "http://b"+path, &websocket.DialOptions{
-		HTTPClient: &http.Client{Transport: oneConn{nc}}, HTTPHeader: http.Header{epochHeader: {epoch}}, Subprotocols: []string{subprotocol},
+	ws, _, err := websocket.Dial(t.Context(), "http://b"+upgradePath, &websocket.DialOptions{
+		HTTPClient: &http.Client{Transport: singleConnTransport{nc}}, HTTPHeader: http.Header{epochHeader: {epoch}}, Subprotocols: []string{subprotocol},
 		CompressionMode: websocket.CompressionDisabled,
 	})
 	if err != nil {

@@ -29,25 +29,25 @@ type Mesh struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	calls        map[string]callHandler
-	sends        map[string]sendHandler
-	streams      map[string]streamHandler
-	onUp, onDown []func(node string)
+	callHandlers   map[string]callHandler
+	sendHandlers   map[string]sendHandler
+	streamHandlers map[string]streamHandler
+	onUp, onDown   []func(node string)
 
-	// handlers are those of requests and streams under way.
-	handlers sync.WaitGroup
+	// activeHandlers are those of requests and streams under way.
+	activeHandlers sync.WaitGroup
 
 	mu    sync.RWMutex
 	peers map[string]*peer
-	// spawn runs the connections to a peer; nil while Run does not.
-	spawn func(*peer)
+	// startPeer runs the connections to a peer; nil while Run does not.
+	startPeer func(*peer)
 	// incoming are the connections that other nodes made, the newest of each.
-	incoming map[string]*accepted
+	incoming map[string]*inboundConn
 	stopped  chan struct{} // closed when Run ends
 	ran      bool
 
-	// wide is how much the windows of all streams have beyond the first, in bytes.
-	wide atomic.Int64
+	// extraWindowBytes is how much the windows of all streams have beyond the first, in bytes.
+	extraWindowBytes atomic.Int64
 }
 
 // New makes a Mesh. It starts nothing.
@@ -55,8 +55,8 @@ func New(cfg Config) *Mesh {
 	cfg = cfg.withDefaults()
 	m := &Mesh{
 		cfg: cfg, log: cfg.Log,
-		calls: make(map[string]callHandler), sends: make(map[string]sendHandler), streams: make(map[string]streamHandler),
-		peers: make(map[string]*peer), incoming: make(map[string]*accepted), stopped: make(chan struct{}),
+		callHandlers: make(map[string]callHandler), sendHandlers: make(map[string]sendHandler), streamHandlers: make(map[string]streamHandler),
+		peers: make(map[string]*peer), incoming: make(map[string]*inboundConn), stopped: make(chan struct{}),
 	}
 	m.metrics = newMetrics(cfg.Registerer, m)
 	return m
@@ -66,19 +66,21 @@ func New(cfg Config) *Mesh {
 // ctx ends when the caller's does, or the connection. body is h's to keep, and not to
 // change. A *job.Error reaches the caller as it is.
 func (m *Mesh) Handle(method string, h func(ctx context.Context, from string, body []byte) ([]byte, error)) {
-	m.calls[method] = h
+	m.callHandlers[method] = h
 }
 
 // HandleSend has one-way messages of a method taken by h, one after the other in the
 // order in which they were sent, as far as they come from one node. h must not block:
 // everything else from that node waits for it.
-func (m *Mesh) HandleSend(method string, h func(from string, body []byte)) { m.sends[method] = h }
+func (m *Mesh) HandleSend(method string, h func(from string, body []byte)) {
+	m.sendHandlers[method] = h
+}
 
 // HandleStream has streams of a method filled by h, each in a goroutine of its own.
 // send waits while the reader has not taken what was sent; it fails when there is no
 // reader any more, and h should return then. What h returns ends the stream.
 func (m *Mesh) HandleStream(method string, h func(ctx context.Context, from string, body []byte, send func([]byte) error) error) {
-	m.streams[method] = h
+	m.streamHandlers[method] = h
 }
 
 // OnUp has f called when this node has connected to another one, OnDown when that
@@ -89,8 +91,8 @@ func (m *Mesh) OnUp(f func(node string)) { m.onUp = append(m.onUp, f) }
 // OnDown is described at OnUp.
 func (m *Mesh) OnDown(f func(node string)) { m.onDown = append(m.onDown, f) }
 
-// handlersLimit is how long Run waits, when it ends, for handlers to return.
-const handlersLimit = 250 * time.Millisecond
+// handlerDrainTimeout is how long Run waits, when it ends, for handlers to return.
+const handlerDrainTimeout = 250 * time.Millisecond
 
 // Run connects and accepts until ctx ends, then closes all connections and returns
 // nil. It may be called once.
@@ -104,15 +106,15 @@ func (m *Mesh) Run(ctx context.Context) error {
 		return errors.New("link: Run was called twice")
 	}
 	m.ran = true
-	m.spawn = func(p *peer) { wg.Go(func() { m.keep(ctx, p) }) }
+	m.startPeer = func(p *peer) { wg.Go(func() { m.reconnectLoop(ctx, p) }) }
 	for _, p := range m.peers {
-		m.spawn(p)
+		m.startPeer(p)
 	}
 	m.mu.Unlock()
 	var err error
 	if m.cfg.Listener != nil {
 		wg.Go(func() {
-			if e := m.accept(ctx); e != nil {
+			if e := m.acceptLoop(ctx); e != nil {
 				err = e
 				cancel(e)
 			}
@@ -120,7 +122,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	}
 	<-ctx.Done()
 	m.mu.Lock()
-	m.spawn = func(*peer) {}
+	m.startPeer = func(*peer) {}
 	close(m.stopped)
 	m.mu.Unlock()
 	wg.Wait()
@@ -133,18 +135,18 @@ func (m *Mesh) Run(ctx context.Context) error {
 func (m *Mesh) awaitHandlers(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
-		m.handlers.Wait()
+		m.activeHandlers.Wait()
 		close(done)
 	}()
 	select {
 	case <-done:
-	case <-time.After(handlersLimit):
+	case <-time.After(handlerDrainTimeout):
 		m.log.WarnContext(ctx, "handlers of other nodes' requests don't return and are left behind")
 	}
 }
 
-// contain calls f, and makes an error of its panic.
-func (m *Mesh) contain(method string, f func() error) (err error) {
+// recoverPanic calls f, and makes an error of its panic.
+func (m *Mesh) recoverPanic(method string, f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			m.metrics.panics.Inc()
@@ -155,17 +157,17 @@ func (m *Mesh) contain(method string, f func() error) (err error) {
 	return f()
 }
 
-// accepted is a place for a connection of another node.
-type accepted struct {
+// inboundConn is a place for a connection of another node.
+type inboundConn struct {
 	*conn
 
 	epoch epoch
 }
 
-// admit makes c the connection of its node, and waits until the one before has ended,
+// registerInbound makes c the connection of its node, and waits until the one before has ended,
 // so that their messages don't mix. An error means that there is a newer one already,
 // or that the node stops.
-func (m *Mesh) admit(ctx context.Context, c *accepted) error {
+func (m *Mesh) registerInbound(ctx context.Context, c *inboundConn) error {
 	m.mu.Lock()
 	old := m.incoming[c.node]
 	switch {
@@ -181,17 +183,17 @@ func (m *Mesh) admit(ctx context.Context, c *accepted) error {
 	p := m.peers[c.node]
 	m.mu.Unlock()
 	if p != nil {
-		p.hurry()
+		p.skipBackoff()
 	}
 	if old != nil {
 		old.fail(errSuperseded)
-		<-old.read
+		<-old.readerDone
 	}
 	return nil
 }
 
-// dismiss forgets a connection that has ended.
-func (m *Mesh) dismiss(c *accepted) {
+// unregisterInbound forgets a connection that has ended.
+func (m *Mesh) unregisterInbound(c *inboundConn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.incoming[c.node] == c {
@@ -200,18 +202,18 @@ func (m *Mesh) dismiss(c *accepted) {
 }
 
 // serve runs an accepted connection.
-func (m *Mesh) serve(ctx context.Context, c *accepted) {
-	if err := m.admit(ctx, c); err != nil {
-		close(c.read)
+func (m *Mesh) serve(ctx context.Context, c *inboundConn) {
+	if err := m.registerInbound(ctx, c); err != nil {
+		close(c.readerDone)
 		c.fail(err)
-		m.metrics.refused.WithLabelValues(reason(err)).Inc()
+		m.metrics.refused.WithLabelValues(closeReasonLabel(err)).Inc()
 		return
 	}
-	defer m.dismiss(c)
+	defer m.unregisterInbound(c)
 	m.metrics.connsIn.Inc()
 	defer m.metrics.connsIn.Dec()
 	m.log.InfoContext(ctx, "link accepted", obs.Node(c.node), obs.Addr(addrOf(c.net)))
-	m.logEnd(ctx, c.conn, c.run(ctx))
+	m.logDisconnect(ctx, c.conn, c.run(ctx))
 }
 
 func addrOf(c net.Conn) string {
@@ -224,13 +226,13 @@ func addrOf(c net.Conn) string {
 // checkSize refuses a body that the other side would not take.
 func (m *Mesh) checkSize(body []byte) error {
 	if len(body) > m.cfg.MaxMessage {
-		return fmt.Errorf("link: %w", tooLarge(len(body), m.cfg.MaxMessage))
+		return fmt.Errorf("link: %w", tooLargeError(len(body), m.cfg.MaxMessage))
 	}
 	return nil
 }
 
-// sum adds up a number of all connections.
-func (m *Mesh) sum(of func(*conn) int) int {
+// sumOverConns adds up a number of all connections.
+func (m *Mesh) sumOverConns(of func(*conn) int) int {
 	m.mu.RLock()
 	var all []*conn
 	for _, p := range m.peers {

@@ -8,7 +8,7 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z *fault) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *wireError) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(4)
@@ -54,7 +54,7 @@ func (z *fault) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *fault) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *wireError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -112,20 +112,20 @@ func (z *fault) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *fault) Msgsize() (s int) {
+func (z *wireError) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Code) + 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.StringPrefixSize + len(z.Hint)
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z kind) MarshalMsg(b []byte) (o []byte, err error) {
+func (z messageKind) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendUint8(o, uint8(z))
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *kind) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *messageKind) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	{
 		var zb0001 uint8
 		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
@@ -133,14 +133,14 @@ func (z *kind) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			err = msgp.WrapError(err)
 			return
 		}
-		(*z) = kind(zb0001)
+		(*z) = messageKind(zb0001)
 	}
 	o = bts
 	return
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z kind) Msgsize() (s int) {
+func (z messageKind) Msgsize() (s int) {
 	s = msgp.Uint8Size
 	return
 }
@@ -164,7 +164,7 @@ func (z *message) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Fault == nil {
+	if z.Err == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -198,10 +198,10 @@ func (z *message) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			if z.Fault == nil {
+			if z.Err == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Fault.MarshalMsg(o)
+				o, err = z.Err.MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Fault")
 					return
@@ -243,7 +243,7 @@ func (z *message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Kind")
 					return
 				}
-				z.Kind = kind(zb0002)
+				z.Kind = messageKind(zb0002)
 			}
 		case "i":
 			z.ID, bts, err = msgp.ReadUint64Bytes(bts)
@@ -269,12 +269,12 @@ func (z *message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.Fault = nil
+				z.Err = nil
 			} else {
-				if z.Fault == nil {
-					z.Fault = new(fault)
+				if z.Err == nil {
+					z.Err = new(wireError)
 				}
-				bts, err = z.Fault.UnmarshalMsg(bts)
+				bts, err = z.Err.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Fault")
 					return
@@ -301,10 +301,10 @@ func (z *message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *message) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Method) + 2 + msgp.Int64Size + 2
-	if z.Fault == nil {
+	if z.Err == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Fault.Msgsize()
+		s += z.Err.Msgsize()
 	}
 	s += 2 + msgp.BytesPrefixSize + len(z.Body)
 	return

@@ -13,26 +13,26 @@ import (
 // peer is another node as far as this one connects to it.
 type peer struct {
 	node string
-	// live is the connection; nil, or one that has ended, means that there is none.
-	live atomic.Pointer[conn]
-	// kick has room for one token; it ends a pause.
-	kick chan struct{}
+	// current is the connection; nil, or one that has ended, means that there is none.
+	current atomic.Pointer[conn]
+	// retryNow has room for one token; it ends a pause.
+	retryNow chan struct{}
 
-	mu     sync.Mutex
-	wanted bool
-	// gone is set by Disconnect.
-	gone bool
-	// waiting counts the calls that wait for a connection.
-	waiting int
-	// tried is closed and replaced when an attempt has ended; err is how the last did.
-	tried chan struct{}
-	err   error
+	mu         sync.Mutex
+	persistent bool
+	// removed is set by Disconnect.
+	removed bool
+	// waiters counts the calls that wait for a connection.
+	waiters int
+	// attemptDone is closed and replaced when an attempt has ended; err is how the last did.
+	attemptDone chan struct{}
+	err         error
 }
 
-// hurry ends the pause before the next attempt, if there is one.
-func (p *peer) hurry() {
+// skipBackoff ends the pause before the next attempt, if there is one.
+func (p *peer) skipBackoff() {
 	select {
-	case p.kick <- struct{}{}:
+	case p.retryNow <- struct{}{}:
 	default:
 	}
 }
@@ -41,42 +41,42 @@ func (p *peer) hurry() {
 func (p *peer) needed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.gone && (p.wanted || p.waiting > 0)
+	return !p.removed && (p.persistent || p.waiters > 0)
 }
 
-// settled tells those who wait how an attempt ended.
-func (p *peer) settled(err error) {
+// finishAttempt tells those who wait how an attempt ended.
+func (p *peer) finishAttempt(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.err = err
-	close(p.tried)
-	p.tried = make(chan struct{})
+	close(p.attemptDone)
+	p.attemptDone = make(chan struct{})
 }
 
 // conn returns the connection if it is open.
 func (p *peer) conn() *conn {
-	c := p.live.Load()
+	c := p.current.Load()
 	if c == nil {
 		return nil
 	}
 	select {
-	case <-c.ended:
+	case <-c.closed:
 		return nil
 	default:
 		return c
 	}
 }
 
-// find returns the peer of a node, nil when there is none.
-func (m *Mesh) find(node string) *peer {
+// findPeer returns the peer of a node, nil when there is none.
+func (m *Mesh) findPeer(node string) *peer {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.peers[node]
 }
 
-// peer returns that of a node, a new one when there is none.
-func (m *Mesh) peer(node string) *peer {
-	if p := m.find(node); p != nil {
+// getOrCreatePeer returns that of a node, a new one when there is none.
+func (m *Mesh) getOrCreatePeer(node string) *peer {
+	if p := m.findPeer(node); p != nil {
 		return p
 	}
 	m.mu.Lock()
@@ -84,10 +84,10 @@ func (m *Mesh) peer(node string) *peer {
 	if p := m.peers[node]; p != nil {
 		return p
 	}
-	p := &peer{node: node, kick: make(chan struct{}, 1), tried: make(chan struct{})}
+	p := &peer{node: node, retryNow: make(chan struct{}, 1), attemptDone: make(chan struct{})}
 	m.peers[node] = p
-	if m.spawn != nil {
-		m.spawn(p)
+	if m.startPeer != nil {
+		m.startPeer(p)
 	}
 	return p
 }
@@ -98,11 +98,11 @@ func (m *Mesh) Connect(node string) {
 	if node == m.cfg.Node {
 		return
 	}
-	p := m.peer(node)
+	p := m.getOrCreatePeer(node)
 	p.mu.Lock()
-	p.wanted = true
+	p.persistent = true
 	p.mu.Unlock()
-	p.hurry()
+	p.skipBackoff()
 }
 
 // Disconnect ends the connection to a node and forgets it. What is under way is
@@ -116,11 +116,11 @@ func (m *Mesh) Disconnect(node string) {
 		return
 	}
 	p.mu.Lock()
-	p.wanted, p.gone = false, true
+	p.persistent, p.removed = false, true
 	p.mu.Unlock()
-	p.hurry()
-	if c := p.live.Load(); c != nil {
-		c.fail(errUnwanted)
+	p.skipBackoff()
+	if c := p.current.Load(); c != nil {
+		c.fail(errIdle)
 	}
 }
 
@@ -130,13 +130,13 @@ func (m *Mesh) Connected(node string) bool {
 	if node == m.cfg.Node {
 		return true
 	}
-	p := m.find(node)
+	p := m.findPeer(node)
 	return p != nil && p.conn() != nil
 }
 
 // QueuedBytes is how many bytes wait to be written to a node; zero without a connection.
 func (m *Mesh) QueuedBytes(node string) int {
-	p := m.find(node)
+	p := m.findPeer(node)
 	if p == nil {
 		return 0
 	}
@@ -146,67 +146,67 @@ func (m *Mesh) QueuedBytes(node string) int {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.size
+	return c.queuedBytes
 }
 
-// await returns an open connection to a node. When there is none it waits for the next
+// awaitConn returns an open connection to a node. When there is none it waits for the next
 // attempt to make one.
-func (m *Mesh) await(ctx context.Context, node string) (*conn, error) {
-	p := m.peer(node)
+func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
+	p := m.getOrCreatePeer(node)
 	if c := p.conn(); c != nil {
 		return c, nil
 	}
 	p.mu.Lock()
-	if p.gone {
+	if p.removed {
 		p.mu.Unlock()
-		return nil, unreachable(node, errUnwanted)
+		return nil, unreachableError(node, errIdle)
 	}
-	p.waiting++
-	tried := p.tried
+	p.waiters++
+	tried := p.attemptDone
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.waiting--
+		p.waiters--
 	}()
 	for {
 		// The attempt may have ended before it was known that this one waits.
 		if c := p.conn(); c != nil {
 			return c, nil
 		}
-		p.hurry()
+		p.skipBackoff()
 		select {
 		case <-tried:
 		case <-m.stopped:
-			return nil, unreachable(node, errStopped)
+			return nil, unreachableError(node, errStopped)
 		case <-ctx.Done():
-			return nil, unreachable(node, context.Cause(ctx))
+			return nil, unreachableError(node, context.Cause(ctx))
 		}
 		p.mu.Lock()
 		err := p.err
-		tried = p.tried
+		tried = p.attemptDone
 		p.mu.Unlock()
 		if err != nil {
-			return nil, unreachable(node, err)
+			return nil, unreachableError(node, err)
 		}
 	}
 }
 
-// keep makes connections to a peer while they are needed, one after the other, until
+// reconnectLoop makes connections to a peer while they are needed, one after the other, until
 // ctx ends or the peer is forgotten.
-func (m *Mesh) keep(ctx context.Context, p *peer) {
+func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 	b := backoff{min: m.cfg.MinBackoff, max: m.cfg.MaxBackoff}
-	epochs := newEpochs()
+	epochs := newEpochCounter()
 	for {
 		for !p.needed() {
-			if p.forgotten() {
-				p.settled(errUnwanted)
+			if p.isRemoved() {
+				p.finishAttempt(errIdle)
 				return
 			}
 			select {
 			case <-ctx.Done():
 				return
-			case <-p.kick:
+			case <-p.retryNow:
 			}
 		}
 		began := time.Now()
@@ -218,7 +218,7 @@ func (m *Mesh) keep(ctx context.Context, p *peer) {
 			b.reset() // it was good for a while: at once again
 			continue
 		}
-		if !b.pause(ctx, p) {
+		if !b.wait(ctx, p) {
 			return
 		}
 	}
@@ -230,35 +230,35 @@ func (m *Mesh) connect(ctx context.Context, p *peer, e epoch) {
 	if err != nil {
 		m.metrics.dials.WithLabelValues("failed").Inc()
 		m.log.DebugContext(ctx, "node not reached", obs.Node(p.node), obs.Err(err))
-		p.settled(err)
+		p.finishAttempt(err)
 		return
 	}
 	m.metrics.dials.WithLabelValues("connected").Inc()
 	m.metrics.connsOut.Inc()
 	defer m.metrics.connsOut.Dec()
-	c.wanted = p.needed
-	p.live.Store(c)
-	if p.forgotten() {
-		c.fail(errUnwanted)
+	c.keepOpen = p.needed
+	p.current.Store(c)
+	if p.isRemoved() {
+		c.fail(errIdle)
 	}
-	p.settled(nil)
+	p.finishAttempt(nil)
 	m.log.InfoContext(ctx, "link made", obs.Node(p.node), obs.Addr(addrOf(c.net)))
 	for _, f := range m.onUp {
-		_ = m.contain("OnUp", func() error { f(p.node); return nil })
+		_ = m.recoverPanic("OnUp", func() error { f(p.node); return nil })
 	}
 	why := c.run(ctx)
-	p.live.Store(nil)
+	p.current.Store(nil)
 	for _, f := range m.onDown {
-		_ = m.contain("OnDown", func() error { f(p.node); return nil })
+		_ = m.recoverPanic("OnDown", func() error { f(p.node); return nil })
 	}
-	m.logEnd(ctx, c, why)
+	m.logDisconnect(ctx, c, why)
 }
 
-// forgotten reports whether Disconnect was called.
-func (p *peer) forgotten() bool {
+// isRemoved reports whether Disconnect was called.
+func (p *peer) isRemoved() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.gone
+	return p.removed
 }
 
 // backoff is the pause between attempts: decorrelated jitter.
@@ -268,9 +268,9 @@ type backoff struct {
 
 func (b *backoff) reset() { b.last = 0 }
 
-// pause waits, but not longer than the least pause when somebody is in a hurry. It
+// wait waits, but not longer than the least pause when somebody is in a hurry. It
 // reports false when ctx has ended.
-func (b *backoff) pause(ctx context.Context, p *peer) bool {
+func (b *backoff) wait(ctx context.Context, p *peer) bool {
 	b.last = min(b.max, b.min+rand.N(max(3*b.last, b.min)))
 	least := time.NewTimer(b.min)
 	defer least.Stop()
@@ -284,7 +284,7 @@ func (b *backoff) pause(ctx context.Context, p *peer) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-p.kick:
+	case <-p.retryNow:
 	case <-rest.C:
 	}
 	return true

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// reader is a stream at the side that asked for it.
-type reader struct {
+// streamReader is a stream at the side that asked for it.
+type streamReader struct {
 	// window bounds what waits, in bytes, apart from one item.
 	window int
 	wake   chan struct{} // capacity 1
@@ -20,28 +20,28 @@ type reader struct {
 	err    error
 }
 
-// take keeps an item. An error means that the other side has not heeded its credit.
-func (r *reader) take(b []byte) error {
+// push keeps an item. An error means that the other side has not heeded its credit.
+func (r *streamReader) push(b []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.size > r.window {
-		return fmt.Errorf("%w: a stream has more than its credit", errViolation)
+		return fmt.Errorf("%w: a stream has more than its credit", errProtocolViolation)
 	}
 	r.items = append(r.items, b)
-	r.size += len(b) + overhead
+	r.size += len(b) + messageOverhead
 	r.signal()
 	return nil
 }
 
 // close ends the stream after what has come.
-func (r *reader) close(err error) {
+func (r *streamReader) close(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closed, r.err = true, err
 	r.signal()
 }
 
-func (r *reader) signal() {
+func (r *streamReader) signal() {
 	select {
 	case r.wake <- struct{}{}:
 	default:
@@ -49,7 +49,7 @@ func (r *reader) signal() {
 }
 
 // next returns what has come. done means that it was all, with err.
-func (r *reader) next(spare [][]byte) (items [][]byte, done bool, err error) {
+func (r *streamReader) next(spare [][]byte) (items [][]byte, done bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(spare)
@@ -57,15 +57,15 @@ func (r *reader) next(spare [][]byte) (items [][]byte, done bool, err error) {
 	return items, r.closed && len(items) == 0, r.err
 }
 
-// widen lets n more bytes wait.
-func (r *reader) widen(n int) {
+// growWindow lets n more bytes wait.
+func (r *streamReader) growWindow(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.window += n
 }
 
-// free notes that n bytes were read.
-func (r *reader) free(n int) {
+// release notes that n bytes were read.
+func (r *streamReader) release(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.size -= n
@@ -84,10 +84,10 @@ func (m *Mesh) Stream(ctx context.Context, node, method string, body []byte) ite
 			return
 		}
 		if node == m.cfg.Node {
-			m.streamHere(ctx, method, body, yield)
+			m.streamLocal(ctx, method, body, yield)
 			return
 		}
-		c, err := m.await(ctx, node)
+		c, err := m.awaitConn(ctx, node)
 		if err != nil {
 			yield(nil, err)
 			return
@@ -96,8 +96,8 @@ func (m *Mesh) Stream(ctx context.Context, node, method string, body []byte) ite
 	}
 }
 
-func (m *Mesh) streamHere(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
-	h := m.streams[method]
+func (m *Mesh) streamLocal(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
+	h := m.streamHandlers[method]
 	if h == nil {
 		yield(nil, m.unknownMethod(method))
 		return
@@ -105,7 +105,7 @@ func (m *Mesh) streamHere(ctx context.Context, method string, body []byte, yield
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	left := false
-	err := m.contain(method, func() error {
+	err := m.recoverPanic(method, func() error {
 		return h(ctx, m.cfg.Node, body, func(b []byte) error {
 			if left || ctx.Err() != nil {
 				return context.Canceled
@@ -125,14 +125,14 @@ func (m *Mesh) streamHere(ctx context.Context, method string, body []byte, yield
 func (c *conn) stream(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
 	first := c.mesh.cfg.StreamWindow
 	window := first
-	r := &reader{window: window, wake: make(chan struct{}, 1)}
-	defer func() { c.mesh.wide.Add(int64(first - window)) }()
-	id, err := c.push(ctx, entry{message: message{Kind: open, Method: method, Body: body, Credit: int64(window)}, r: r})
+	r := &streamReader{window: window, wake: make(chan struct{}, 1)}
+	defer func() { c.mesh.extraWindowBytes.Add(int64(first - window)) }()
+	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamOpen, Method: method, Body: body, Credit: int64(window)}, stream: r})
 	if err != nil {
-		yield(nil, unreachable(c.node, err))
+		yield(nil, unreachableError(c.node, err))
 		return
 	}
-	defer c.leave(id)
+	defer c.cancelStream(id)
 	var items [][]byte
 	// waited means that the reader has read all that came, and waited for more.
 	read, begun, waited := 0, false, false
@@ -152,18 +152,18 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 			if !yield(b, nil) {
 				return
 			}
-			n := len(b) + overhead
-			r.free(n)
+			n := len(b) + messageOverhead
+			r.release(n)
 			begun = true
 			if read += n; read < first/2 {
 				continue
 			}
-			if more := window; waited && window < 8*first && c.mesh.widen(more) {
+			if more := window; waited && window < 8*first && c.mesh.reserveExtraWindow(more) {
 				window += more
-				r.widen(more)
+				r.growWindow(more)
 				read += more
 			}
-			c.urge(message{Kind: credit, ID: id, Credit: int64(read)})
+			c.enqueueUrgent(message{Kind: kindStreamCredit, ID: id, Credit: int64(read)})
 			read, waited = 0, false
 		}
 		if len(items) > 0 {
@@ -179,22 +179,22 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 	}
 }
 
-// widen reports whether the window of a stream may grow by n bytes.
-func (m *Mesh) widen(n int) bool {
-	if m.wide.Add(int64(n)) <= int64(m.cfg.ExtraStreamWindow) {
+// reserveExtraWindow reports whether the window of a stream may grow by n bytes.
+func (m *Mesh) reserveExtraWindow(n int) bool {
+	if m.extraWindowBytes.Add(int64(n)) <= int64(m.cfg.ExtraStreamWindow) {
 		return true
 	}
-	m.wide.Add(int64(-n))
+	m.extraWindowBytes.Add(int64(-n))
 	return false
 }
 
-// leave ends a stream that the reader has left.
-func (c *conn) leave(id uint64) {
+// cancelStream ends a stream that the reader has left.
+func (c *conn) cancelStream(id uint64) {
 	c.mu.Lock()
 	open := c.streams[id] != nil
 	delete(c.streams, id)
 	c.mu.Unlock()
 	if open { // it has not ended by itself
-		c.urge(message{Kind: cancel, ID: id})
+		c.enqueueUrgent(message{Kind: kindCancel, ID: id})
 	}
 }

@@ -30,7 +30,7 @@ func TestStream(t *testing.T) {
 			return job.Errorf(job.Conflict, "enough", "that is enough")
 		})
 		b.HandleStream("panic", func(context.Context, string, []byte, func([]byte) error) error { panic("oh") })
-		a.HandleStream("count", b.streams["count"])
+		a.HandleStream("count", b.streamHandlers["count"])
 		run(t, a)
 		run(t, b)
 		for _, node := range []string{"b", "a"} {
@@ -131,7 +131,7 @@ func TestStream_wide(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			widest = max(widest, a.wide.Load())
+			widest = max(widest, a.extraWindowBytes.Load())
 			if read++; read == 5000 {
 				break
 			}
@@ -139,7 +139,7 @@ func TestStream_wide(t *testing.T) {
 		if widest == 0 {
 			t.Error("the window has never grown")
 		}
-		if n := a.wide.Load(); n != 0 {
+		if n := a.extraWindowBytes.Load(); n != 0 {
 			t.Errorf("%d bytes of windows are taken by no stream", n)
 		}
 		if n := ahead.Load() - int64(read); n > 8*28 {
@@ -221,7 +221,7 @@ func TestOverload(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if n := b.sum(func(c *conn) int { return c.held + len(c.serving) }); n != 0 {
+		if n := b.sumOverConns(func(c *conn) int { return c.activeRequestBytes + len(c.activeRequests) }); n != 0 {
 			t.Errorf("%d bytes and requests are still counted", n)
 		}
 	})

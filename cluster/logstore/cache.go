@@ -6,19 +6,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cachedEntries is how many of the newest entries stay in memory at most, for followers
+// maxCachedEntries is how many of the newest entries stay in memory at most, for followers
 // and for the machine.
-const cachedEntries = 64
+const maxCachedEntries = 64
 
-// Cache keeps the newest entries of a log in memory: up to cachedEntries, and so many
+// Cache keeps the newest entries of a log in memory: up to maxCachedEntries, and so many
 // bytes, but always the newest. (raft.LogCache counts entries only, and one may have
 // megabytes.)
 type Cache struct {
 	*Store
-	most int // bytes
+	maxBytes int // bytes
 
 	mu      sync.RWMutex
-	entries [cachedEntries]*raft.Log // by index
+	entries [maxCachedEntries]*raft.Log // by index
 	oldest  uint64
 	bytes   int
 }
@@ -29,12 +29,12 @@ var (
 )
 
 // NewCache returns a cache of at most so many bytes.
-func NewCache(s *Store, most int) *Cache { return &Cache{Store: s, most: most} }
+func NewCache(s *Store, most int) *Cache { return &Cache{Store: s, maxBytes: most} }
 
 // GetLog implements raft.LogStore.
 func (c *Cache) GetLog(index uint64, l *raft.Log) error {
 	c.mu.RLock()
-	cached := c.entries[index%cachedEntries]
+	cached := c.entries[index%maxCachedEntries]
 	c.mu.RUnlock()
 	if cached != nil && cached.Index == index {
 		*l = *cached
@@ -54,21 +54,21 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range logs {
-		c.drop(l.Index)
-		c.entries[l.Index%cachedEntries] = l
+		c.evict(l.Index)
+		c.entries[l.Index%maxCachedEntries] = l
 		c.bytes += len(l.Data)
-		for c.oldest = max(c.oldest, l.Index-min(l.Index, cachedEntries-1)); c.bytes > c.most && c.oldest < l.Index; c.oldest++ {
-			c.drop(c.oldest)
+		for c.oldest = max(c.oldest, l.Index-min(l.Index, maxCachedEntries-1)); c.bytes > c.maxBytes && c.oldest < l.Index; c.oldest++ {
+			c.evict(c.oldest)
 		}
 	}
 	return nil
 }
 
-// drop empties the place of an entry; c.mu is held.
-func (c *Cache) drop(index uint64) {
-	if old := c.entries[index%cachedEntries]; old != nil {
+// evict empties the place of an entry; c.mu is held.
+func (c *Cache) evict(index uint64) {
+	if old := c.entries[index%maxCachedEntries]; old != nil {
 		c.bytes -= len(old.Data)
-		c.entries[index%cachedEntries] = nil
+		c.entries[index%maxCachedEntries] = nil
 	}
 }
 

@@ -43,7 +43,7 @@ func TestCacheIsBoundedInBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(301)
-	if c.entries[301%cachedEntries] != large {
+	if c.entries[301%maxCachedEntries] != large {
 		t.Error("the newest entry is not in memory")
 	}
 }

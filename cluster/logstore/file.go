@@ -55,7 +55,7 @@ func Open(dir string) (Backend, error) {
 	case err != nil && !fromSystem && !errors.Is(err, errLegacyJournal):
 		return nil, &CorruptionError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	case err != nil:
-		return nil, withRemedy(fmt.Errorf("open the log %s: %w", path, err))
+		return nil, withDiskFullHint(fmt.Errorf("open the log %s: %w", path, err))
 	}
 	return log, nil
 }
@@ -75,7 +75,7 @@ func FileSize(dir string) int64 {
 }
 
 func openBolt(path string) (*raftboltdb.BoltStore, error) {
-	if err := findDamage(path); err != nil {
+	if err := checkBoltFile(path); err != nil {
 		return nil, err
 	}
 	return raftboltdb.New(raftboltdb.Options{

@@ -31,9 +31,9 @@ const (
 	// become. One that is larger goes to bolt directly.
 	journalPage = 4096
 	journalSize = 8 << 20
-	// Entries are moved to bolt after moveAfter, or when there are moveBytes of them.
-	moveAfter = 50 * time.Millisecond
-	moveBytes = 1 << 20
+	// Entries are moved to bolt after flushInterval, or when there are flushBytes of them.
+	flushInterval = 50 * time.Millisecond
+	flushBytes    = 1 << 20
 )
 
 // journalFiles are the names of the files, beside File.
@@ -44,19 +44,19 @@ type journal struct {
 	Backend
 	files [2]*os.File
 
-	// moves is held by whoever moves entries or cuts the log, writes by whoever writes to
+	// flushMu is held by whoever moves entries or cuts the log, writes by whoever writes to
 	// the files; in this order.
-	moves, writes sync.Mutex
-	at            int   // which file takes records
-	offset        int64 // of the next one
-	salt          salt  // of the current generation of that file
-	buffer        []byte
+	flushMu, writeMu sync.Mutex
+	activeFile       int   // which file takes records
+	offset           int64 // of the next one
+	salt             salt  // of the current generation of that file
+	buffer           []byte
 
 	// mu guards what follows. It is held for moments, but for reading where the log begins.
-	mu      sync.RWMutex
-	pending []*raft.Log // not moved yet, by index, without a gap
-	bytes   int         // of those
-	err     error       // why they could not be moved
+	mu           sync.RWMutex
+	pending      []*raft.Log // not moved yet, by index, without a gap
+	pendingBytes int         // of those
+	flushErr     error       // why they could not be moved
 
 	wake, full chan struct{} // capacity 1
 	stop, done chan struct{}
@@ -107,7 +107,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	if err != nil {
 		return nil, err
 	}
-	go j.run()
+	go j.flushLoop()
 	return j, nil
 }
 
@@ -147,8 +147,8 @@ func moveJournalAside(dir string) error {
 	return nil
 }
 
-// run moves entries until the journal is closed.
-func (j *journal) run() {
+// flushLoop moves entries until the journal is closed.
+func (j *journal) flushLoop() {
 	defer close(j.done)
 	for {
 		select {
@@ -160,31 +160,31 @@ func (j *journal) run() {
 		case <-j.stop:
 			return
 		case <-j.full:
-		case <-time.After(moveAfter):
+		case <-time.After(flushInterval):
 		}
-		if j.move() != nil {
+		if j.rotateAndFlush() != nil {
 			return // StoreLogs says so
 		}
 	}
 }
 
-// move brings all entries that are pending into the log, while the other file takes new ones.
-func (j *journal) move() error {
-	j.moves.Lock()
-	defer j.moves.Unlock()
-	j.writes.Lock()
+// rotateAndFlush brings all entries that are pending into the log, while the other file takes new ones.
+func (j *journal) rotateAndFlush() error {
+	j.flushMu.Lock()
+	defer j.flushMu.Unlock()
+	j.writeMu.Lock()
 	if j.offset > journalPage {
 		// What the other file has was moved the last time.
-		j.at, j.offset = 1-j.at, journalPage
+		j.activeFile, j.offset = 1-j.activeFile, journalPage
 	}
-	j.writes.Unlock()
-	return j.settle()
+	j.writeMu.Unlock()
+	return j.flushPending()
 }
 
-// settle brings all entries that are pending into the log; moves is held.
-func (j *journal) settle() error {
+// flushPending brings all entries that are pending into the log; moves is held.
+func (j *journal) flushPending() error {
 	j.mu.Lock()
-	logs, err := j.pending, j.err
+	logs, err := j.pending, j.flushErr
 	j.mu.Unlock()
 	if err != nil || len(logs) == 0 {
 		return err
@@ -193,11 +193,11 @@ func (j *journal) settle() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err != nil {
-		j.err = err
+		j.flushErr = err
 		return err
 	}
 	for _, l := range logs {
-		j.bytes -= len(l.Data)
+		j.pendingBytes -= len(l.Data)
 	}
 	j.pending = append([]*raft.Log(nil), j.pending[len(logs):]...)
 	return nil
@@ -208,8 +208,8 @@ func (j *journal) StoreLog(l *raft.Log) error { return j.StoreLogs([]*raft.Log{l
 
 // StoreLogs implements raft.LogStore. Only one goroutine calls it.
 func (j *journal) StoreLogs(logs []*raft.Log) error {
-	j.writes.Lock()
-	defer j.writes.Unlock()
+	j.writeMu.Lock()
+	defer j.writeMu.Unlock()
 	// The buffer starts with a header page, which is written with the first record of a generation.
 	j.buffer = appendRecord(append(j.buffer[:0], make([]byte, journalPage)...), logs)
 	header, record := j.buffer[:journalPage], j.buffer[journalPage:]
@@ -218,14 +218,14 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		defer func() { j.buffer = nil }()
 	}
 	for j.offset+size > journalSize {
-		j.writes.Unlock()
-		err := j.move()
+		j.writeMu.Unlock()
+		err := j.rotateAndFlush()
 		if err == nil && journalPage+size > journalSize {
 			err = j.Backend.StoreLogs(logs)
-			j.writes.Lock()
+			j.writeMu.Lock()
 			return err
 		}
-		j.writes.Lock()
+		j.writeMu.Lock()
 		if err != nil {
 			return err
 		}
@@ -237,11 +237,11 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		data, offset = j.buffer, 0
 	}
 	j.salt.seal(record, j.offset)
-	if err := writeSync(j.files[j.at], data, offset); err != nil {
+	if err := writeSync(j.files[j.activeFile], data, offset); err != nil {
 		return err
 	}
 	j.offset += size
-	return j.add(logs)
+	return j.addPending(logs)
 }
 
 func writeSync(f *os.File, data []byte, offset int64) error {
@@ -251,22 +251,22 @@ func writeSync(f *os.File, data []byte, offset int64) error {
 	return datasync(f)
 }
 
-// add notes entries that are in the journal.
-func (j *journal) add(logs []*raft.Log) error {
+// addPending notes entries that are in the journal.
+func (j *journal) addPending(logs []*raft.Log) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.pending = append(j.pending, logs...)
 	for _, l := range logs {
-		j.bytes += len(l.Data)
+		j.pendingBytes += len(l.Data)
 	}
-	tell(j.wake)
-	if j.bytes >= moveBytes {
-		tell(j.full)
+	trySignal(j.wake)
+	if j.pendingBytes >= flushBytes {
+		trySignal(j.full)
 	}
-	return j.err
+	return j.flushErr
 }
 
-func tell(c chan struct{}) {
+func trySignal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -316,11 +316,11 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	if old {
 		return j.Backend.DeleteRange(low, high)
 	}
-	j.moves.Lock()
-	defer j.moves.Unlock()
-	j.writes.Lock()
-	defer j.writes.Unlock()
-	if err := j.settle(); err != nil {
+	j.flushMu.Lock()
+	defer j.flushMu.Unlock()
+	j.writeMu.Lock()
+	defer j.writeMu.Unlock()
+	if err := j.flushPending(); err != nil {
 		return err
 	}
 	last, err := j.Backend.LastIndex()
@@ -345,7 +345,7 @@ func (j *journal) reset() error {
 			return err
 		}
 	}
-	j.at, j.offset = 0, journalPage
+	j.activeFile, j.offset = 0, journalPage
 	return nil
 }
 
@@ -353,7 +353,7 @@ func (j *journal) reset() error {
 func (j *journal) Close() error {
 	close(j.stop)
 	<-j.done
-	err := j.move()
+	err := j.rotateAndFlush()
 	if err == nil {
 		_ = j.SetUint64(keyJournalInUse, 0) // if this fails, the next start only checks more
 	}

@@ -28,13 +28,13 @@ import (
 // not enough: it is linear, so a client could choose payloads whose torn write has the same CRC
 // as the complete write, whatever the salt.
 const (
-	journalMagic  = "orj2"
-	prefixBytes   = len(journalMagic) + 16
-	headBytes     = prefixBytes + 8
-	checksumBytes = 16
+	journalMagic      = "orj2"
+	prefixBytes       = len(journalMagic) + 16
+	recordHeaderBytes = prefixBytes + 8
+	checksumBytes     = 16
 )
 
-var order = binary.LittleEndian
+var byteOrder = binary.LittleEndian
 
 // salt identifies one generation of a journal file and computes its checksums.
 type salt struct {
@@ -46,10 +46,10 @@ func newSalt() salt {
 	prefix := make([]byte, prefixBytes)
 	_, _ = rand.Read(prefix) // never fails
 	copy(prefix, journalMagic)
-	return saltOf(prefix)
+	return saltFromPrefix(prefix)
 }
 
-func saltOf(prefix []byte) salt {
+func saltFromPrefix(prefix []byte) salt {
 	block, err := aes.NewCipher(prefix[len(journalMagic):prefixBytes])
 	if err != nil {
 		panic(err) // the key size is constant
@@ -63,14 +63,14 @@ func saltOf(prefix []byte) salt {
 
 func (s salt) checksum(data []byte, offset int64) []byte {
 	nonce := make([]byte, s.gmac.NonceSize())
-	order.PutUint64(nonce, uint64(offset)) //nolint:gosec // not negative
+	byteOrder.PutUint64(nonce, uint64(offset)) //nolint:gosec // not negative
 	return s.gmac.Seal(nil, nonce, nil, data)
 }
 
 // seal writes the salt and the checksum into a record that will be stored at offset.
 func (s salt) seal(record []byte, offset int64) {
 	copy(record, s.prefix)
-	end := headBytes + int(order.Uint32(record[prefixBytes:]))
+	end := recordHeaderBytes + int(byteOrder.Uint32(record[prefixBytes:]))
 	copy(record[end:], s.checksum(record[:end], offset))
 }
 
@@ -78,22 +78,22 @@ func (s salt) seal(record []byte, offset int64) {
 // unless a complete record of this generation starts there.
 func (s salt) open(file []byte, offset int) (body []byte, entries int, ok bool) {
 	b := file[offset:]
-	if len(b) < headBytes+checksumBytes || !bytes.HasPrefix(b, s.prefix) {
+	if len(b) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(b, s.prefix) {
 		return nil, 0, false
 	}
-	size := order.Uint32(b[prefixBytes:])
-	if int64(size) > int64(len(b)-headBytes-checksumBytes) {
+	size := byteOrder.Uint32(b[prefixBytes:])
+	if int64(size) > int64(len(b)-recordHeaderBytes-checksumBytes) {
 		return nil, 0, false
 	}
-	end := headBytes + int(size)
+	end := recordHeaderBytes + int(size)
 	ok = bytes.HasPrefix(b[end:], s.checksum(b[:end], int64(offset)))
-	return b[headBytes:end], int(order.Uint32(b[prefixBytes+4:])), ok
+	return b[recordHeaderBytes:end], int(byteOrder.Uint32(b[prefixBytes+4:])), ok
 }
 
 // appendRecord appends an unsealed record to b, whose length is a multiple of journalPage.
 func appendRecord(b []byte, logs []*raft.Log) []byte {
 	start := len(b)
-	b = append(b, make([]byte, headBytes)...)
+	b = append(b, make([]byte, recordHeaderBytes)...)
 	for _, l := range logs {
 		at := int64(0)
 		if !l.AppendedAt.IsZero() {
@@ -108,8 +108,8 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 		b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
 		b = append(b, l.Extensions...)
 	}
-	order.PutUint32(b[start+prefixBytes:], uint32(len(b)-start-headBytes)) //nolint:gosec // larger records bypass the journal
-	order.PutUint32(b[start+prefixBytes+4:], uint32(len(logs)))            //nolint:gosec // a length
+	byteOrder.PutUint32(b[start+prefixBytes:], uint32(len(b)-start-recordHeaderBytes)) //nolint:gosec // larger records bypass the journal
+	byteOrder.PutUint32(b[start+prefixBytes+4:], uint32(len(logs)))                    //nolint:gosec // a length
 	padded := (len(b) + checksumBytes + journalPage - 1) / journalPage * journalPage
 	return append(b, make([]byte, padded-len(b))...)
 }
@@ -132,7 +132,7 @@ func recoverEntries(files [2][]byte, last uint64) ([]*raft.Log, error) {
 	slices.SortFunc(missing, func(a, b *raft.Log) int { return cmp.Compare(a.Index, b.Index) })
 	for _, l := range missing {
 		if last > 0 && l.Index != last+1 {
-			return nil, fmt.Errorf("%w: entry %d of its journal follows entry %d", errDamaged, l.Index, last)
+			return nil, fmt.Errorf("%w: entry %d of its journal follows entry %d", errCorruptFile, l.Index, last)
 		}
 		last = l.Index
 	}
@@ -146,7 +146,7 @@ func scanFile(file []byte) ([]*raft.Log, error) {
 	var salts []salt
 	for _, offset := range []int{0, journalPage} {
 		if len(file) >= offset+prefixBytes && bytes.HasPrefix(file[offset:], []byte(journalMagic)) {
-			salts = append(salts, saltOf(file[offset:]))
+			salts = append(salts, saltFromPrefix(file[offset:]))
 		}
 	}
 	var all []*raft.Log
@@ -156,7 +156,7 @@ func scanFile(file []byte) ([]*raft.Log, error) {
 			if !ok {
 				continue
 			}
-			logs, err := readLogs(body, entries)
+			logs, err := decodeEntries(body, entries)
 			if err != nil {
 				return nil, err
 			}
@@ -167,8 +167,8 @@ func scanFile(file []byte) ([]*raft.Log, error) {
 	return all, nil
 }
 
-// readLogs reads entries whose checksum was right: an error is one of this program.
-func readLogs(b []byte, n int) ([]*raft.Log, error) {
+// decodeEntries reads entries whose checksum was right: an error is one of this program.
+func decodeEntries(b []byte, n int) ([]*raft.Log, error) {
 	var logs []*raft.Log
 	bad := false
 	number := func() uint64 {
@@ -193,23 +193,23 @@ func readLogs(b []byte, n int) ([]*raft.Log, error) {
 	for range n {
 		l := &raft.Log{Index: number(), Term: number()}
 		if bad || len(b) == 0 {
-			return nil, errRecord
+			return nil, errMalformedRecord
 		}
 		l.Type, b = raft.LogType(b[0]), b[1:]
 		at, size := binary.Varint(b)
 		if size <= 0 {
-			return nil, errRecord
+			return nil, errMalformedRecord
 		}
 		if b = b[size:]; at != 0 {
 			l.AppendedAt = time.Unix(0, at)
 		}
 		l.Data, l.Extensions = text(), text()
 		if bad {
-			return nil, errRecord
+			return nil, errMalformedRecord
 		}
 		logs = append(logs, l)
 	}
 	return logs, nil
 }
 
-var errRecord = errors.New("a record of the journal is not as any version writes them")
+var errMalformedRecord = errors.New("a record of the journal is not as any version writes them")

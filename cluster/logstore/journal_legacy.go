@@ -14,7 +14,7 @@ import (
 //
 // The first file may start with an empty record that holds the lowest valid sequence number.
 const (
-	legacyHeadBytes   = 28
+	legacyHeaderBytes = 28
 	legacyRecordMagic = "orrj"
 	legacyFloorMagic  = "orrf"
 )
@@ -35,7 +35,7 @@ func checkLegacyJournal(files [2][]byte, last uint64) error {
 			if index, _ := binary.Uvarint(body); seq >= floor && index > last {
 				return errLegacyJournal
 			}
-			offset += (legacyHeadBytes + len(body) + journalPage - 1) / journalPage * journalPage
+			offset += (legacyHeaderBytes + len(body) + journalPage - 1) / journalPage * journalPage
 			next = seq + 1
 		}
 	}
@@ -43,16 +43,16 @@ func checkLegacyJournal(files [2][]byte, last uint64) error {
 }
 
 func readLegacyRecord(b []byte, magic string) (seq uint64, body []byte, ok bool) {
-	if len(b) < legacyHeadBytes || !bytes.HasPrefix(b, []byte(magic)) {
+	if len(b) < legacyHeaderBytes || !bytes.HasPrefix(b, []byte(magic)) {
 		return 0, nil, false
 	}
-	size := order.Uint64(b[16:])
-	if size > uint64(len(b)-legacyHeadBytes) {
+	size := byteOrder.Uint64(b[16:])
+	if size > uint64(len(b)-legacyHeaderBytes) {
 		return 0, nil, false
 	}
-	b = b[:legacyHeadBytes+size]
-	if crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)) != order.Uint32(b[4:]) {
+	b = b[:legacyHeaderBytes+size]
+	if crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)) != byteOrder.Uint32(b[4:]) {
 		return 0, nil, false
 	}
-	return order.Uint64(b[8:]), b[legacyHeadBytes:], true
+	return byteOrder.Uint64(b[8:]), b[legacyHeaderBytes:], true
 }

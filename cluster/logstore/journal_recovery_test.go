@@ -16,11 +16,11 @@ import (
 // legacyRecord encodes a record in the unsalted format, padded to a page.
 func legacyRecord(magic string, seq uint64, logs []*raft.Log) []byte {
 	current := appendRecord(nil, logs)
-	body := current[headBytes:][:order.Uint32(current[prefixBytes:])]
-	b := order.AppendUint64(append([]byte(magic), 0, 0, 0, 0), seq)
-	b = order.AppendUint32(order.AppendUint64(b, uint64(len(body))), uint32(len(logs)))
+	body := current[recordHeaderBytes:][:byteOrder.Uint32(current[prefixBytes:])]
+	b := byteOrder.AppendUint64(append([]byte(magic), 0, 0, 0, 0), seq)
+	b = byteOrder.AppendUint32(byteOrder.AppendUint64(b, uint64(len(body))), uint32(len(logs)))
 	b = append(b, body...)
-	order.PutUint32(b[4:], crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)))
+	byteOrder.PutUint32(b[4:], crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)))
 	return append(b, make([]byte, journalPage-len(b)%journalPage)...)
 }
 
@@ -62,7 +62,7 @@ func hostileEntry(r *rand.Rand, j *journal, index, term uint64, staleSalts []sal
 		case kind == 1 && len(staleSalts) > 0:
 			staleSalts[r.IntN(len(staleSalts))].seal(record, j.offset+int64(page))
 		default:
-			saltOf(append([]byte(journalMagic), make([]byte, 16)...)).seal(record, j.offset+int64(page))
+			saltFromPrefix(append([]byte(journalMagic), make([]byte, 16)...)).seal(record, j.offset+int64(page))
 		}
 		copy(l.Data[page-start:], record)
 	}
@@ -132,7 +132,7 @@ func FuzzJournalRecovery(f *testing.F) {
 			case 0, 1:
 				appendEntry(op%7 == 1)
 			case 2:
-				err = j.move()
+				err = j.rotateAndFlush()
 			case 3: // a new leader replaces a suffix
 				if len(want) > 0 {
 					keep := r.IntN(len(want))
@@ -177,11 +177,11 @@ func FuzzJournalDecode(f *testing.F) {
 	record := appendRecord(nil, entries(1, 1, 2, 10))
 	newSalt().seal(record, journalPage)
 	f.Add(record[:200], 2)
-	f.Add(record[headBytes:200], 1<<30)
+	f.Add(record[recordHeaderBytes:200], 1<<30)
 	f.Add(legacyRecord(legacyRecordMagic, 1, entries(1, 1, 1, 10))[:200], 1)
 	f.Fuzz(func(_ *testing.T, data []byte, count int) {
 		_, _ = recoverEntries([2][]byte{data, append(make([]byte, journalPage), data...)}, 0)
-		_, _ = readLogs(data, count)
+		_, _ = decodeEntries(data, count)
 	})
 }
 
@@ -193,8 +193,8 @@ func TestJournalSaltChangesWithEachGeneration(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range uint64(4) {
 		store(t, j, entries(1, i+1, i+1, 10))
-		seen[string(readJournal(t, dir)[j.at][:prefixBytes])] = true
-		if err := j.move(); err != nil {
+		seen[string(readJournal(t, dir)[j.activeFile][:prefixBytes])] = true
+		if err := j.rotateAndFlush(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -210,7 +210,7 @@ func TestJournalSurvivesDamagedHeader(t *testing.T) {
 	store(t, j, entries(1, 1, 2, 10))
 	store(t, j, entries(1, 3, 4, 10))
 	j.crash(t)
-	wipe(t, j.files[j.at].Name(), 0, journalPage)
+	wipe(t, j.files[j.activeFile].Name(), 0, journalPage)
 	j = openLog(t, dir)
 	defer j.crash(t)
 	j.has(t, entries(1, 1, 4, 10))

@@ -36,7 +36,7 @@ func (j *journal) crash(t *testing.T) {
 	t.Helper()
 	close(j.stop)
 	<-j.done
-	j.moves.Lock() // nothing is being moved
+	j.flushMu.Lock() // nothing is being moved
 	if err := errors.Join(j.closeFiles(), j.Backend.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestJournal(t *testing.T) {
 		j := openLog(t, dir)
 		j.stopMoving(t)
 		store(t, j, entries(1, 1, 3, 5000))
-		at, file := j.offset, j.files[j.at].Name()
+		at, file := j.offset, j.files[j.activeFile].Name()
 		store(t, j, entries(1, 4, 6, 5000))
 		j.crash(t)
 		wipe(t, file, at+journalPage, journalPage)
@@ -171,7 +171,7 @@ func TestJournal(t *testing.T) {
 		j := openLog(t, dir)
 		j.stopMoving(t)
 		store(t, j, entries(1, 1, 3, 5000))
-		at, file := j.offset, j.files[j.at].Name()
+		at, file := j.offset, j.files[j.activeFile].Name()
 		store(t, j, entries(1, 4, 4, 5000))
 		store(t, j, entries(1, 5, 5, 5000))
 		j.crash(t)
@@ -200,9 +200,9 @@ func TestJournal(t *testing.T) {
 		j := openLog(t, t.TempDir())
 		bad := errors.New("the disk is full")
 		real := j.Backend
-		j.moves.Lock()
+		j.flushMu.Lock()
 		j.Backend = refusing{real, bad}
-		j.moves.Unlock()
+		j.flushMu.Unlock()
 		err := error(nil)
 		for i := uint64(1); err == nil && i < 1000; i++ {
 			err = j.StoreLogs(entries(1, i, i, 10))

@@ -14,7 +14,7 @@ func TestOverdue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Int32
 		began := time.Now()
-		o := newOverdue(5*time.Second, func() { late.Add(1) })
+		o := newPauseAwareTimer(5*time.Second, func() { late.Add(1) })
 		time.Sleep(5*time.Second - time.Nanosecond)
 		synctest.Wait()
 		if late.Load() != 0 {
@@ -26,7 +26,7 @@ func TestOverdue(t *testing.T) {
 			t.Error("not late after the limit")
 		}
 		o.stop()
-		newOverdue(5*time.Second, func() { late.Add(1) }).stop()
+		newPauseAwareTimer(5*time.Second, func() { late.Add(1) }).stop()
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if late.Load() != 1 {
@@ -46,7 +46,7 @@ func TestOverdueChild(t *testing.T) {
 	if os.Getenv(overdueChild) == "" {
 		t.Skip("runs as a child of TestOverduePaused only")
 	}
-	o := newOverdue(pausedLimit, func() { fmt.Println("late"); os.Exit(0) })
+	o := newPauseAwareTimer(pausedLimit, func() { fmt.Println("late"); os.Exit(0) })
 	fmt.Println("waiting")
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
 	o.stop()

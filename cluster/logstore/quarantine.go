@@ -21,7 +21,7 @@ const QuarantineDir = "quarantine"
 // repeated call after an interrupted DeleteAll therefore keeps the complete copy.
 func (s *Store) Quarantine(dir string) error {
 	end, target := s.LastPosition(), filepath.Join(dir, QuarantineDir)
-	if end.Index == 0 || FileSize(target) > 0 && endOf(target) == end {
+	if end.Index == 0 || FileSize(target) > 0 && lastPositionOf(target) == end {
 		return nil
 	}
 	if err := atomicfs.MkdirAll(target); err != nil {
@@ -32,7 +32,7 @@ func (s *Store) Quarantine(dir string) error {
 		return err
 	}
 	if err := s.copyEntries(partial, end.Index); err != nil {
-		return withRemedy(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
+		return withDiskFullHint(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
 	}
 	if err := os.Rename(partial, filepath.Join(target, FileName)); err != nil {
 		return err
@@ -70,8 +70,8 @@ func (s *Store) copyEntries(path string, last uint64) (err error) {
 	return to.StoreLogs(batch)
 }
 
-// endOf returns the last position of the closed log in dir, or zero if it cannot be read.
-func endOf(dir string) Position {
+// lastPositionOf returns the last position of the closed log in dir, or zero if it cannot be read.
+func lastPositionOf(dir string) Position {
 	db, err := openBolt(filepath.Join(dir, FileName))
 	if err != nil {
 		return Position{}

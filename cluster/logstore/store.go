@@ -19,9 +19,9 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
-// deleteChunk is how many entries one transaction deletes, so that new entries don't wait
+// deleteBatchSize is how many entries one transaction deletes, so that new entries don't wait
 // long behind it.
-const deleteChunk = 256
+const deleteBatchSize = 256
 
 // Backend is what holds the log: *raftboltdb.BoltStore.
 type Backend interface {
@@ -61,15 +61,15 @@ type Store struct {
 	cfg  Config
 	bolt Backend
 
-	running atomic.Bool  // raft runs: its goroutines may be ended
-	written atomic.Int64 // bytes and
-	entries atomic.Int64 // entries since the last marker
-	total   atomic.Int64 // bytes since the start
-	writes  writes       // under way
+	raftStarted        atomic.Bool    // raft runs: its goroutines may be ended
+	bytesSinceMarker   atomic.Int64   // bytes and
+	entriesSinceMarker atomic.Int64   // entries since the last marker
+	totalBytes         atomic.Int64   // bytes since the start
+	writes             inflightWrites // under way
 
 	mu                  sync.Mutex
 	lastIndex, lastTerm uint64
-	wipe                bool // the next deletion takes everything: a snapshot was installed
+	wipeOnNextDelete    bool // the next deletion takes everything: a snapshot was installed
 }
 
 var (
@@ -84,7 +84,7 @@ func New(cfg Config) (*Store, error) {
 		cfg.WriteSeconds = prometheus.ObserverFunc(func(float64) {})
 	}
 	s := &Store{cfg: cfg, bolt: cfg.Backend}
-	return s, s.load()
+	return s, s.loadLastPosition()
 }
 
 // Close closes the log.
@@ -92,26 +92,26 @@ func (s *Store) Close() error { return s.bolt.Close() }
 
 // MarkRaftStarted says that raft uses the log from now on: its goroutines end when the disk
 // refuses a write.
-func (s *Store) MarkRaftStarted() { s.running.Store(true) }
+func (s *Store) MarkRaftStarted() { s.raftStarted.Store(true) }
 
 // BytesSinceMarker returns how many bytes were written since the last call of ResetWriteCounters.
-func (s *Store) BytesSinceMarker() int64 { return s.written.Load() }
+func (s *Store) BytesSinceMarker() int64 { return s.bytesSinceMarker.Load() }
 
 // ResetWriteCounters returns how many bytes, in how many entries, were written since the last
 // call, and begins to count anew.
 func (s *Store) ResetWriteCounters() (size, entries int64) {
-	return s.written.Swap(0), s.entries.Swap(0)
+	return s.bytesSinceMarker.Swap(0), s.entriesSinceMarker.Swap(0)
 }
 
 // TotalBytesWritten returns how many bytes were written since the start.
-func (s *Store) TotalBytesWritten() int64 { return s.total.Load() }
+func (s *Store) TotalBytesWritten() int64 { return s.totalBytes.Load() }
 
 // IsMonotonic makes raft drop the whole log after it has installed a snapshot, rather
 // than leave entries that no longer belong to it before a gap.
 func (s *Store) IsMonotonic() bool { return true }
 
-// load reads where the log ends.
-func (s *Store) load() error {
+// loadLastPosition reads where the log ends.
+func (s *Store) loadLastPosition() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last, err := s.bolt.LastIndex()
@@ -136,29 +136,29 @@ func (s *Store) Term(index uint64) (uint64, error) {
 	return l.Term, nil
 }
 
-// guard watches one write; the caller calls what it returns when the write is over.
-func (s *Store) guard(what string) func() {
+// watchWrite watches one write; the caller calls what it returns when the write is over.
+func (s *Store) watchWrite(what string) func() {
 	end := s.writes.begin()
-	late := newOverdue(s.cfg.WriteTimeout, func() {
+	late := newPauseAwareTimer(s.cfg.WriteTimeout, func() {
 		s.cfg.OnHang(fmt.Errorf("the disk has held up %s for more than %s; this process ends so that the work can go on elsewhere: check the disk", what, s.cfg.WriteTimeout))
 	})
 	return func() { late.stop(); end() }
 }
 
-// broken ends the node because the disk refused a write, and with it the goroutine of
+// failOnWriteError ends the node because the disk refused a write, and with it the goroutine of
 // raft that asked for it: raft would go on as a follower, or panic, and nothing that
 // it could still do would be true on disk.
-func (s *Store) broken(what string, err error) error {
-	err = withRemedy(fmt.Errorf("%s: %w", what, err))
+func (s *Store) failOnWriteError(what string, err error) error {
+	err = withDiskFullHint(fmt.Errorf("%s: %w", what, err))
 	s.cfg.Fail(err)
-	if s.running.Load() {
+	if s.raftStarted.Load() {
 		runtime.Goexit()
 	}
 	return err
 }
 
-// withRemedy says what to do about a full disk.
-func withRemedy(err error) error {
+// withDiskFullHint says what to do about a full disk.
+func withDiskFullHint(err error) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("the disk is full; free some space and start the node again (%w)", err)
 	}
@@ -173,38 +173,38 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 
 // StoreLogs implements raft.LogStore. The entries are on disk when it returns.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
-	if err := s.follows(logs); err != nil {
-		return s.broken("write the log", err)
+	if err := s.checkContiguous(logs); err != nil {
+		return s.failOnWriteError("write the log", err)
 	}
 	began := time.Now()
-	stop := s.guard("writing the log")
+	stop := s.watchWrite("writing the log")
 	err := s.bolt.StoreLogs(logs)
 	if err == nil {
 		err = s.cfg.Pins.Check()
 	}
 	stop()
 	if err != nil {
-		return s.broken("write the log", err)
+		return s.failOnWriteError("write the log", err)
 	}
 	s.cfg.WriteSeconds.Observe(time.Since(began).Seconds())
 	size := int64(0)
 	for _, l := range logs {
 		size += int64(len(l.Data))
 	}
-	s.written.Add(size)
-	s.total.Add(size)
-	s.entries.Add(int64(len(logs)))
+	s.bytesSinceMarker.Add(size)
+	s.totalBytes.Add(size)
+	s.entriesSinceMarker.Add(int64(len(logs)))
 	if s.cfg.OnStored != nil {
 		s.cfg.OnStored(logs[len(logs)-1].Index)
 	}
 	return nil
 }
 
-// follows checks that the entries continue the log: no gap, no term that falls.
-func (s *Store) follows(logs []*raft.Log) error {
+// checkContiguous checks that the entries continue the log: no gap, no term that falls.
+func (s *Store) checkContiguous(logs []*raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.wipe = false
+	s.wipeOnNextDelete = false
 	for _, l := range logs {
 		if s.lastIndex > 0 && l.Index != s.lastIndex+1 || l.Term < s.lastTerm {
 			return fmt.Errorf("entry %d of term %d can't follow entry %d of term %d", l.Index, l.Term, s.lastIndex, s.lastTerm)
@@ -214,11 +214,11 @@ func (s *Store) follows(logs []*raft.Log) error {
 	return nil
 }
 
-// termOnly marks an entry of which only the term is known.
-var termOnly = []byte("orrery: the content of this entry is not known")
+// termOnlyMarker marks an entry of which only the term is known.
+var termOnlyMarker = []byte("orrery: the content of this entry is not known")
 
 // IsTermOnly reports whether only the term of an entry is known.
-func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnly) }
+func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnlyMarker) }
 
 // GetLog implements raft.LogStore. After an install the log begins behind the marker,
 // and raft asks for the entry at the marker: a follower when a new leader has others
@@ -229,27 +229,27 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	err := s.bolt.GetLog(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
 		if term, ok := s.cfg.TermAt(index); ok {
-			*l = raft.Log{Index: index, Term: term, Type: raft.LogNoop, Extensions: termOnly}
+			*l = raft.Log{Index: index, Term: term, Type: raft.LogNoop, Extensions: termOnlyMarker}
 			return nil
 		}
 	}
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-		return s.broken(fmt.Sprintf("read entry %d of the log", index), fmt.Errorf("%w: %w", err, errEntryDamaged))
+		return s.failOnWriteError(fmt.Sprintf("read entry %d of the log", index), fmt.Errorf("%w: %w", err, errCorruptEntry))
 	}
-	if err == nil && !intact(l) {
-		return s.broken(fmt.Sprintf("read entry %d of the log", index), errEntryDamaged)
+	if err == nil && !checksumMatches(l) {
+		return s.failOnWriteError(fmt.Sprintf("read entry %d of the log", index), errCorruptEntry)
 	}
 	return err
 }
 
-var errEntryDamaged = errors.New("it is not what was written: the disk has changed it; check the disk; " + remedy.RejoinOrRecover("DIR"))
+var errCorruptEntry = errors.New("it is not what was written: the disk has changed it; check the disk; " + remedy.RejoinOrRecover("DIR"))
 
 // LastIntact returns the index up to which the entries from index from on are present and intact.
 // It returns from-1 if the first one is not.
 func (s *Store) LastIntact(from uint64) uint64 {
 	for i := from; ; i++ {
 		var l raft.Log
-		if s.bolt.GetLog(i, &l) != nil || l.Index != i || !intact(&l) {
+		if s.bolt.GetLog(i, &l) != nil || l.Index != i || !checksumMatches(&l) {
 			return i - 1
 		}
 	}
@@ -261,8 +261,8 @@ func Checksum(data []byte) []byte {
 	return binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// intact reports whether an entry is what the leader made of it, as far as it says.
-func intact(l *raft.Log) bool {
+// checksumMatches reports whether an entry is what the leader made of it, as far as it says.
+func checksumMatches(l *raft.Log) bool {
 	return l.Type != raft.LogCommand || len(l.Extensions) == 0 || bytes.Equal(l.Extensions, Checksum(l.Data))
 }
 
@@ -280,7 +280,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	marker := s.cfg.Marker()
 	first, err := s.bolt.FirstIndex()
 	if err != nil {
-		return s.broken("cut the log", err)
+		return s.failOnWriteError("cut the log", err)
 	}
 	switch {
 	case s.takeWipe(high):
@@ -290,7 +290,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	case low > marker && low > s.cfg.Applied():
 		return s.deleteSuffix(low, high)
 	default:
-		return s.broken(fmt.Sprintf("replace entries %d to %d of the log", low, high), ErrLostCommits)
+		return s.failOnWriteError(fmt.Sprintf("replace entries %d to %d of the log", low, high), ErrLostCommits)
 	}
 }
 
@@ -304,14 +304,14 @@ var ErrLostCommits = errors.New("this node has committed changes that the curren
 func (s *Store) MarkSnapshotInstalled() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.wipe = s.lastIndex > 0
+	s.wipeOnNextDelete = s.lastIndex > 0
 }
 
 func (s *Store) takeWipe(high uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	wipe := s.wipe && high == s.lastIndex
-	s.wipe = false
+	wipe := s.wipeOnNextDelete && high == s.lastIndex
+	s.wipeOnNextDelete = false
 	return wipe
 }
 
@@ -322,12 +322,12 @@ func (s *Store) deletePrefix(low, high uint64) error {
 		return nil
 	}
 	for low <= high {
-		end := min(low+deleteChunk-1, high)
-		stop := s.guard("cutting the log")
+		end := min(low+deleteBatchSize-1, high)
+		stop := s.watchWrite("cutting the log")
 		err := s.bolt.DeleteRange(low, end)
 		stop()
 		if err != nil {
-			return s.broken("cut the log", err)
+			return s.failOnWriteError("cut the log", err)
 		}
 		low = end + 1
 	}
@@ -338,7 +338,7 @@ func (s *Store) deleteSuffix(low, high uint64) error {
 	if err := s.deleteBackwards(low, high); err != nil {
 		return err
 	}
-	return s.load()
+	return s.loadLastPosition()
 }
 
 // deleteBackwards deletes from the end, so that what is left has no gap when the
@@ -346,14 +346,14 @@ func (s *Store) deleteSuffix(low, high uint64) error {
 func (s *Store) deleteBackwards(low, high uint64) error {
 	for high >= low && high > 0 {
 		start := low
-		if high-low >= deleteChunk {
-			start = high - deleteChunk + 1
+		if high-low >= deleteBatchSize {
+			start = high - deleteBatchSize + 1
 		}
-		stop := s.guard("cutting the log")
+		stop := s.watchWrite("cutting the log")
 		err := s.bolt.DeleteRange(start, high)
 		stop()
 		if err != nil {
-			return s.broken("cut the log", err)
+			return s.failOnWriteError("cut the log", err)
 		}
 		high = start - 1
 	}
@@ -364,18 +364,18 @@ func (s *Store) deleteBackwards(low, high uint64) error {
 func (s *Store) DeleteAll() error {
 	first, err := s.bolt.FirstIndex()
 	if err != nil {
-		return s.broken("read the log", err)
+		return s.failOnWriteError("read the log", err)
 	}
 	last, err := s.bolt.LastIndex()
 	if err != nil {
-		return s.broken("read the log", err)
+		return s.failOnWriteError("read the log", err)
 	}
 	if last > 0 {
 		if err := s.deletePrefix(first, last); err != nil {
 			return err
 		}
 	}
-	return s.load()
+	return s.loadLastPosition()
 }
 
 // Set implements raft.StableStore. The value is on disk when it returns.
@@ -385,14 +385,14 @@ func (s *Store) Set(key, val []byte) error {
 
 func (s *Store) writeStable(write func() error) error {
 	began := time.Now()
-	stop := s.guard("writing the vote")
+	stop := s.watchWrite("writing the vote")
 	err := write()
 	if err == nil {
 		err = s.cfg.Pins.Check()
 	}
 	stop()
 	if err != nil {
-		return s.broken("write the vote", err)
+		return s.failOnWriteError("write the vote", err)
 	}
 	if s.cfg.OnStableWrite != nil {
 		s.cfg.OnStableWrite(time.Since(began))

@@ -15,42 +15,42 @@ import (
 // connections, its locks and, for the others, its good name. So a timer of the kernel
 // stands behind it, which kills the process unless it is put off in time.
 
-// alarm is a timer of the kernel that kills the process.
-type alarm interface {
-	// put makes it go off after d, instead of when it would have.
-	put(d time.Duration) error
-	// off ends it.
-	off() error
+// killTimer is a timer of the kernel that kills the process.
+type killTimer interface {
+	// reset makes it go off after d, instead of when it would have.
+	reset(d time.Duration) error
+	// disarm ends it.
+	disarm() error
 }
 
-// writes remembers which writes to the log are under way.
-type writes struct {
-	mu    sync.Mutex
-	next  int
-	began map[int]time.Time
+// inflightWrites remembers which writes to the log are under way.
+type inflightWrites struct {
+	mu      sync.Mutex
+	nextID  int
+	started map[int]time.Time
 }
 
-func (w *writes) begin() (end func()) {
+func (w *inflightWrites) begin() (end func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.began == nil {
-		w.began = map[int]time.Time{}
+	if w.started == nil {
+		w.started = map[int]time.Time{}
 	}
-	w.next++
-	id := w.next
-	w.began[id] = time.Now()
+	w.nextID++
+	id := w.nextID
+	w.started[id] = time.Now()
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(w.began, id)
+		delete(w.started, id)
 	}
 }
 
-// oldest is for how long the oldest write has been under way, zero for none.
-func (w *writes) oldest() (d time.Duration) {
+// oldestAge is for how long the oldest write has been under way, zero for none.
+func (w *inflightWrites) oldestAge() (d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, t := range w.began {
+	for _, t := range w.started {
 		d = max(d, time.Since(t))
 	}
 	return d
@@ -63,35 +63,35 @@ func (s *Store) StartWatchdog(life context.Context, after time.Duration, log *sl
 	if after == 0 {
 		return func() {}
 	}
-	a, err := newAlarm()
+	a, err := newKillTimer()
 	if err != nil {
 		log.WarnContext(life, "there is no watchdog for a runtime that hangs", obs.Err(err))
 		return func() {}
 	}
 	stop := make(chan struct{})
 	var watching sync.WaitGroup
-	watching.Go(func() { s.putOff(life, a, after, log, stop) })
+	watching.Go(func() { s.feedWatchdog(life, a, after, log, stop) })
 	return func() {
 		close(stop)
 		watching.Wait()
 	}
 }
 
-// putOff puts the alarm off again and again, as long as writes to the log move, until stop
+// feedWatchdog puts the alarm off again and again, as long as writes to the log move, until stop
 // is closed.
-func (s *Store) putOff(life context.Context, a alarm, after time.Duration, log *slog.Logger, stop <-chan struct{}) {
+func (s *Store) feedWatchdog(life context.Context, a killTimer, after time.Duration, log *slog.Logger, stop <-chan struct{}) {
 	tick := time.NewTicker(after / 4)
 	defer tick.Stop()
 	for {
-		if s.writes.oldest() < after && life.Err() == nil {
-			if err := a.put(after); err != nil {
+		if s.writes.oldestAge() < after && life.Err() == nil {
+			if err := a.reset(after); err != nil {
 				log.ErrorContext(life, "the watchdog can't be put off", obs.Err(err))
 			}
 		}
 		select {
 		case <-stop:
 			if life.Err() == nil {
-				if err := a.off(); err != nil {
+				if err := a.disarm(); err != nil {
 					log.ErrorContext(life, "the watchdog can't be ended", obs.Err(err))
 				}
 			}

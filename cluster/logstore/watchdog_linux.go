@@ -22,7 +22,7 @@ type sigevent struct {
 
 const notifySignal = 0 // SIGEV_SIGNAL: to the process
 
-func newAlarm() (alarm, error) {
+func newKillTimer() (killTimer, error) {
 	t := &kernelTimer{}
 	event := sigevent{signo: int32(unix.SIGKILL), notify: notifySignal}
 	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t.id))) //nolint:gosec // the kernel's interface
@@ -32,7 +32,7 @@ func newAlarm() (alarm, error) {
 	return t, nil
 }
 
-func (t *kernelTimer) put(d time.Duration) error {
+func (t *kernelTimer) reset(d time.Duration) error {
 	when := unix.ItimerSpec{Value: unix.NsecToTimespec(d.Nanoseconds())}
 	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(t.id), 0, uintptr(unsafe.Pointer(&when)), 0, 0, 0) //nolint:gosec // the kernel's interface
 	if errno != 0 {
@@ -41,7 +41,7 @@ func (t *kernelTimer) put(d time.Duration) error {
 	return nil
 }
 
-func (t *kernelTimer) off() error {
+func (t *kernelTimer) disarm() error {
 	_, _, errno := unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(t.id), 0, 0)
 	if errno != 0 {
 		return fmt.Errorf("delete a timer: %w", errno)

@@ -43,17 +43,17 @@ type Machine struct {
 	Disk    *Disk       // what was flushed
 	InFlush atomic.Bool // the result of Flushing
 
-	Mu           sync.Mutex // held while a field is read or changed
-	changed      *sync.Cond
-	State        State
-	synced       uint64
-	fed          []uint64      // indexes given to Apply
-	Entries      int           // that held a Submit
-	Copies       int           // that CopyTo has made
-	CopyErr      error         // returned by CopyTo
-	ApplyErr     error         // of Apply
-	gate         chan struct{} // Apply waits for it while it is not nil
-	ApplyBlocked chan struct{} // gets a signal when Apply waits
+	Mu             sync.Mutex // held while a field is read or changed
+	changed        *sync.Cond
+	State          State
+	synced         uint64
+	appliedIndexes []uint64      // indexes given to Apply
+	Entries        int           // that held a Submit
+	Copies         int           // that CopyTo has made
+	CopyErr        error         // returned by CopyTo
+	ApplyErr       error         // of Apply
+	applyGate      chan struct{} // Apply waits for it while it is not nil
+	ApplyBlocked   chan struct{} // gets a signal when Apply waits
 }
 
 // New starts a machine on what d has; nil is an empty disk.
@@ -71,7 +71,7 @@ func New(d *Disk) *Machine {
 // Apply implements cluster.Machine.
 func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	m.Mu.Lock()
-	gate := m.gate
+	gate := m.applyGate
 	m.Mu.Unlock()
 	if gate != nil {
 		select {
@@ -87,7 +87,7 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	}
 	var out [][]command.Result
 	for _, e := range entries {
-		m.fed = append(m.fed, e.Index)
+		m.appliedIndexes = append(m.appliedIndexes, e.Index)
 		d, err := command.Decode(e.Data)
 		if err != nil {
 			return nil, err
@@ -318,18 +318,18 @@ func (m *Machine) RecordedJobs() []string {
 func (m *Machine) AppliedIndexes() []uint64 {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return append([]uint64(nil), m.fed...)
+	return append([]uint64(nil), m.appliedIndexes...)
 }
 
 // BlockApply makes Apply wait from now on; what it returns lets it go on.
 func (m *Machine) BlockApply() (release func()) {
 	gate := make(chan struct{})
 	m.Mu.Lock()
-	m.gate = gate
+	m.applyGate = gate
 	m.Mu.Unlock()
 	return sync.OnceFunc(func() {
 		m.Mu.Lock()
-		m.gate = nil
+		m.applyGate = nil
 		m.Mu.Unlock()
 		close(gate)
 	})

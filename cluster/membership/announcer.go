@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// announceEvery is how often a node looks whether the cluster knows it, and tries
-	// to tell it otherwise; announceLimit bounds one try.
-	announceEvery = time.Second
-	announceLimit = 15 * time.Second
-	// lonelyAfter is after how long without a leader a member asks the others whether
+	// announceInterval is how often a node looks whether the cluster knows it, and tries
+	// to tell it otherwise; announceTimeout bounds one try.
+	announceInterval = time.Second
+	announceTimeout  = 15 * time.Second
+	// leaderlessCheckDelay is after how long without a leader a member asks the others whether
 	// it still is one.
-	lonelyAfter = 3 * time.Second
-	// admittedPause is how long a node that was admitted waits for the first entries
+	leaderlessCheckDelay = 3 * time.Second
+	// postAdmitDelay is how long a node that was admitted waits for the first entries
 	// before it asks again.
-	admittedPause = 5 * time.Second
+	postAdmitDelay = 5 * time.Second
 )
 
 // announcer sees to it that the cluster knows this node, at its right address.
 type announcer struct {
-	m      *Manager
-	raft   *raft.Raft
-	led    time.Time // when there was a leader
-	next   time.Time // when to announce again at the earliest
-	member bool      // logstore.KeyMember is set
-	last   logged
+	m              *Manager
+	raft           *raft.Raft
+	lastLeaderSeen time.Time // when there was a leader
+	nextAnnounce   time.Time // when to announce again at the earliest
+	joinedBefore   bool      // logstore.KeyMember is set
+	lastLog        lastLog
 }
 
 // Announce makes sure that the cluster knows this node and its address, until ctx ends.
@@ -43,11 +43,11 @@ func (m *Manager) Announce(ctx context.Context, r *raft.Raft) {
 	if m.cfg.Peers == nil || m.cfg.Address == "" {
 		return
 	}
-	b := announcer{m: m, raft: r, led: time.Now()}
-	tick := time.NewTicker(announceEvery)
+	b := announcer{m: m, raft: r, lastLeaderSeen: time.Now()}
+	tick := time.NewTicker(announceInterval)
 	defer tick.Stop()
 	for {
-		if err := b.look(ctx); err != nil && ctx.Err() == nil {
+		if err := b.announceIfNeeded(ctx); err != nil && ctx.Err() == nil {
 			m.node.Fail(err)
 			return
 		}
@@ -59,34 +59,34 @@ func (m *Manager) Announce(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// look announces this node if the cluster doesn't know it as it is. Its errors end the
+// announceIfNeeded announces this node if the cluster doesn't know it as it is. Its errors end the
 // node.
-func (b *announcer) look(ctx context.Context) error {
-	if err := b.remember(); err != nil {
+func (b *announcer) announceIfNeeded(ctx context.Context) error {
+	if err := b.recordMembership(); err != nil {
 		return err
 	}
 	// With other members, the leader decides which process is the copy: see checkDuplicate.
 	if b.m.cfg.Conflicts.HasOlderClone() && len(Servers(b.raft)) == 1 {
-		return cmp.Or(b.m.leave(duplicateMark), ErrDuplicate)
+		return cmp.Or(b.m.stopPermanently(duplicateMark), ErrDuplicate)
 	}
-	why := b.unsettled()
+	why := b.announceReason()
 	if why == "" {
-		if b.last.what != "" {
+		if b.lastLog.message != "" {
 			b.m.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(b.m.cfg.Address))
-			b.last = logged{}
+			b.lastLog = lastLog{}
 		}
 		return nil
 	}
-	if time.Now().Before(b.next) {
+	if time.Now().Before(b.nextAnnounce) {
 		return nil
 	}
 	return b.announce(ctx, why)
 }
 
-// remember notes, once and for all, that this node is a member: from then on it can't
+// recordMembership notes, once and for all, that this node is a member: from then on it can't
 // join as a fresh one.
-func (b *announcer) remember() error {
-	if b.member {
+func (b *announcer) recordMembership() error {
+	if b.joinedBefore {
 		return nil
 	}
 	n := b.m
@@ -94,33 +94,33 @@ func (b *announcer) remember() error {
 	if conf == nil || !slices.ContainsFunc(raft.DecodeConfiguration(conf).Servers, func(s raft.Server) bool { return string(s.ID) == n.cfg.ID }) {
 		return nil
 	}
-	b.member = true
+	b.joinedBefore = true
 	if id, err := n.cfg.Store.StringOrEmpty(logstore.KeyMember); err != nil || id != "" {
 		return err
 	}
 	return n.cfg.Store.Set(logstore.KeyMember, []byte(n.cfg.ID))
 }
 
-// unsettled says why this node must speak with the cluster, "" when it need not.
-func (b *announcer) unsettled() string {
+// announceReason says why this node must speak with the cluster, "" when it need not.
+func (b *announcer) announceReason() string {
 	n := b.m
 	if leader, _ := n.node.CurrentLeader(); leader != "" {
-		b.led = time.Now()
+		b.lastLeaderSeen = time.Now()
 	}
 	s, member := FindServer(Servers(b.raft), n.cfg.ID)
 	if member && !s.Voter {
-		n.joining.CompareAndSwap(nil, new(notVoter))
+		n.joinPending.CompareAndSwap(nil, new(reasonNotVoter))
 	}
 	switch {
 	case !member:
 		return "it is no member yet"
-	case n.joining.Load() != nil:
+	case n.joinPending.Load() != nil:
 		return "it has not finished joining"
 	case b.raft.State() == raft.Leader:
-		return "" // see moveSelf
+		return "" // see updateOwnAddress
 	case s.Address != n.cfg.Address:
 		return fmt.Sprintf("the cluster knows it at %s", s.Address)
-	case time.Since(b.led) >= lonelyAfter:
+	case time.Since(b.lastLeaderSeen) >= leaderlessCheckDelay:
 		return "it hears of no leader"
 	}
 	return ""
@@ -129,54 +129,54 @@ func (b *announcer) unsettled() string {
 // announce tells the first node that listens who and where this one is.
 func (b *announcer) announce(ctx context.Context, why string) error {
 	n := b.m
-	j, err := b.joining()
+	j, err := b.joinRequest()
 	if err != nil {
 		return err
 	}
 	reason := "no other node is known: name one with --join"
-	for _, id := range b.contacts() {
-		limited, cancel := context.WithTimeout(ctx, announceLimit)
+	for _, id := range b.nodesToAsk() {
+		limited, cancel := context.WithTimeout(ctx, announceTimeout)
 		a, err := peers.CallJSON[JoinReply](limited, n.cfg.Peers, id, MethodJoin, j)
 		cancel()
 		switch {
 		case err == nil:
-			b.admitted(ctx, a)
+			b.handleJoinReply(ctx, a)
 			return nil
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // this node stops
 		}
-		if fatal := b.fatal(j, err); fatal != nil {
+		if fatal := b.fatalJoinError(j, err); fatal != nil {
 			return fatal
 		}
-		reason = fmt.Sprintf("node %s answers: %s", id, sentence(err))
+		reason = fmt.Sprintf("node %s answers: %s", id, errorWithHint(err))
 	}
-	if b.due(why + reason) {
+	if b.shouldLog(why + reason) {
 		n.log.InfoContext(ctx, "this node is not in touch with its cluster: "+why, obs.Reason(reason)) //nolint:sloglint // one of a few sentences
 	}
 	return nil
 }
 
-// admitted handles the leader's reply. A joining node keeps asking until nothing is pending.
-func (b *announcer) admitted(ctx context.Context, reply JoinReply) {
+// handleJoinReply handles the leader's reply. A joining node keeps asking until nothing is pending.
+func (b *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
 	n := b.m
 	switch {
-	case reply.Voter && n.joining.Load() == nil:
-		b.next = time.Now().Add(admittedPause)
-		if b.due("admitted by " + reply.Leader) {
+	case reply.Voter && n.joinPending.Load() == nil:
+		b.nextAnnounce = time.Now().Add(postAdmitDelay)
+		if b.shouldLog("admitted by " + reply.Leader) {
 			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster))
 		}
 	case reply.Pending == "":
-		n.joining.Store(nil)
+		n.joinPending.Store(nil)
 	default:
-		n.joining.Store(&reply.Pending)
-		if b.due(reply.Pending) {
+		n.joinPending.Store(&reply.Pending)
+		if b.shouldLog(reply.Pending) {
 			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster), obs.Reason(reply.Pending))
 		}
 	}
 }
 
-// joining describes this node to the cluster.
-func (b *announcer) joining() (JoinRequest, error) {
+// joinRequest describes this node to the cluster.
+func (b *announcer) joinRequest() (JoinRequest, error) {
 	n := b.m
 	was, err := n.cfg.Store.StringOrEmpty(logstore.KeyMember)
 	return JoinRequest{
@@ -185,9 +185,9 @@ func (b *announcer) joining() (JoinRequest, error) {
 	}, err
 }
 
-// contacts returns whom to ask: the leader, the members as this node knows them, and
+// nodesToAsk returns whom to ask: the leader, the members as this node knows them, and
 // whoever else may know the cluster.
-func (b *announcer) contacts() (ids []string) {
+func (b *announcer) nodesToAsk() (ids []string) {
 	n := b.m
 	add := func(id string) {
 		if id != "" && id != n.cfg.ID && !slices.Contains(ids, id) {
@@ -207,44 +207,44 @@ func (b *announcer) contacts() (ids []string) {
 	return ids
 }
 
-// fatal returns the error with which this node must end after a refusal, nil when it
+// fatalJoinError returns the error with which this node must end after a refusal, nil when it
 // may try again.
-func (b *announcer) fatal(j JoinRequest, err error) error {
+func (b *announcer) fatalJoinError(j JoinRequest, err error) error {
 	e, ok := errors.AsType[*job.Error](err)
 	if !ok {
 		return nil
 	}
 	switch e.Code {
 	case codeRemoved:
-		if err := b.m.leave(j.Cluster); err != nil {
+		if err := b.m.stopPermanently(j.Cluster); err != nil {
 			return err
 		}
 		return ErrRemoved
 	case codeDuplicate:
 		// Permanent, or a restarted copy would take over with its stale log when the original is down.
-		return cmp.Or(b.m.leave(duplicateMark), ErrDuplicate)
-	case codeSchema:
+		return cmp.Or(b.m.stopPermanently(duplicateMark), ErrDuplicate)
+	case codeSchemaTooNew:
 		if j.Fresh {
-			return errors.New(sentence(err))
+			return errors.New(errorWithHint(err))
 		}
 	}
 	return nil
 }
 
-// sentence is an error with what to do about it.
-func sentence(err error) string {
+// errorWithHint is an error with what to do about it.
+func errorWithHint(err error) string {
 	if e, ok := errors.AsType[*job.Error](err); ok && e.Hint != "" {
 		return e.Message + "; " + e.Hint
 	}
 	return err.Error()
 }
 
-// due reports whether it is time to log something.
-func (b *announcer) due(what string) bool {
+// shouldLog reports whether it is time to log something.
+func (b *announcer) shouldLog(what string) bool {
 	const again = 30 * time.Second
-	if b.last.what == what && time.Since(b.last.when) < again {
+	if b.lastLog.message == what && time.Since(b.lastLog.at) < again {
 		return false
 	}
-	b.last = logged{what: what, when: time.Now()}
+	b.lastLog = lastLog{message: what, at: time.Now()}
 	return true
 }

@@ -43,32 +43,32 @@ type JoinReply struct {
 
 // The codes of refusals after which a node need not ask again.
 const (
-	codeForeign   = "foreign_cluster"
-	codeSchema    = "schema_too_new"
-	codeRemoved   = "node_removed"
-	codeDuplicate = "duplicate_node"
+	codeForeignCluster = "foreign_cluster"
+	codeSchemaTooNew   = "schema_too_new"
+	codeRemoved        = "node_removed"
+	codeDuplicate      = "duplicate_node"
 )
 
-// notVoter is why a node that is still catching up has not finished joining.
-const notVoter = "it is not a voter yet"
+// reasonNotVoter is why a node that is still catching up has not finished joining.
+const reasonNotVoter = "it is not a voter yet"
 
-// displaced returns the placeholder that the configuration holds for a server after another one has
+// displacedAddress returns the placeholder that the configuration holds for a server after another one has
 // taken its address. It includes that address so that any leader can tell which node replaces it.
-func displaced(id, address string) string { return id + "@" + address }
+func displacedAddress(id, address string) string { return id + "@" + address }
 
 // admit is Join on the leader.
 func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
-	r, c, err := m.leading()
+	r, c, err := m.leaderState()
 	if err != nil {
 		return JoinReply{}, err
 	}
-	if err := m.admissible(j); err != nil {
+	if err := m.validateJoin(j); err != nil {
 		return JoinReply{}, err
 	}
 	if err := m.checkDuplicate(ctx, r, j); err != nil {
 		return JoinReply{}, err
 	}
-	release, err := m.changeMembers(ctx)
+	release, err := m.lockChanges(ctx)
 	if err != nil {
 		return JoinReply{}, err
 	}
@@ -80,9 +80,9 @@ func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	switch {
 	case member && s.Address == j.Address:
 	case !member && !j.Fresh:
-		return JoinReply{}, m.refuseStranger(ctx, r, j.ID, j.Address)
+		return JoinReply{}, m.rejectFormerMember(ctx, r, j.ID, j.Address)
 	default:
-		if err := m.place(ctx, r, c, Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
+		if err := m.addOrMoveServer(ctx, r, c, Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
 			return JoinReply{}, err
 		}
 		if member {
@@ -91,7 +91,7 @@ func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.Member(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{Leader: m.cfg.ID, Cluster: m.cfg.Machine.ClusterID(), Voter: s.Voter, Pending: m.pending(r, c, s)}, nil
+	return JoinReply{Leader: m.cfg.ID, Cluster: m.cfg.Machine.ClusterID(), Voter: s.Voter, Pending: m.joinPendingReason(r, c, s)}, nil
 }
 
 // checkDuplicate rejects a request from a second process that uses the ID of a running member. Two
@@ -116,12 +116,12 @@ func (m *Manager) checkDuplicate(ctx context.Context, r *raft.Raft, j JoinReques
 	return job.Errorf(job.Conflict, codeDuplicate, "node %s is already running at %s", j.ID, running.Address)
 }
 
-// pending returns why server s has not finished joining, or "" if it has. An operator who waits for a
+// joinPendingReason returns why server s has not finished joining, or "" if it has. An operator who waits for a
 // new node and then replaces the next one must not lose the quorum, so s has to be a voter, and either
 // all voters are healthy or the cluster can lose one more.
-func (m *Manager) pending(r *raft.Raft, c *peerHealth, s Server) string {
+func (m *Manager) joinPendingReason(r *raft.Raft, c *peerHealth, s Server) string {
 	if !s.Voter {
-		return notVoter
+		return reasonNotVoter
 	}
 	changed, _ := m.cfg.Machine.Configuration()
 	followers := c.followers(0)
@@ -143,30 +143,30 @@ func (m *Manager) pending(r *raft.Raft, c *peerHealth, s Server) string {
 			healthy++
 		}
 	}
-	if healthy > majority(voters) {
+	if healthy > quorumSize(voters) {
 		return ""
 	}
 	return problem
 }
 
-// admissible refuses what can be refused without looking at the members.
-func (m *Manager) admissible(j JoinRequest) error {
+// validateJoin refuses what can be refused without looking at the members.
+func (m *Manager) validateJoin(j JoinRequest) error {
 	mine, schema := m.cfg.Machine.ClusterID(), m.cfg.Machine.SchemaVersion()
 	switch {
 	case j.ID == "" || j.Address == "":
 		return job.Errorf(job.Invalid, "bad_request", "a node that joins must name its id and its address")
 	case j.Cluster != "" && j.Cluster != mine:
-		return job.Errorf(job.Conflict, codeForeign, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.Cluster, mine).
+		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.Cluster, mine).
 			WithHint("check --join; if this is the cluster that you want to keep, move that node's data directory aside and start it again")
 	case j.Schema < schema:
-		return job.Errorf(job.Conflict, codeSchema, "the database of this cluster has schema version %d, and node %s (version %s) knows only up to %d", schema, j.ID, j.Version, j.Schema).
+		return job.Errorf(job.Conflict, codeSchemaTooNew, "the database of this cluster has schema version %d, and node %s (version %s) knows only up to %d", schema, j.ID, j.Version, j.Schema).
 			WithHint("start it with the version of Orrery that the cluster runs: %s", m.cfg.Version)
 	}
 	return nil
 }
 
-// refuseStranger rejects a former member, after confirming with a quorum that it is not one any more.
-func (m *Manager) refuseStranger(ctx context.Context, r *raft.Raft, id, address string) error {
+// rejectFormerMember rejects a former member, after confirming with a quorum that it is not one any more.
+func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, address string) error {
 	term := m.node.Term()
 	if _, err := m.node.ReadIndex(ctx); err != nil {
 		return err
@@ -192,9 +192,9 @@ func (m *Manager) refuseStranger(ctx context.Context, r *raft.Raft, id, address 
 		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")
 }
 
-// place adds a server, or gives it another address. Where another server was at that
+// addOrMoveServer adds a server, or gives it another address. Where another server was at that
 // address it is not any more, or one of the two is wrong about its address.
-func (m *Manager) place(ctx context.Context, r *raft.Raft, c *peerHealth, s Server) error {
+func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, c *peerHealth, s Server) error {
 	for _, other := range Servers(r) {
 		if other.Address != s.Address || other.ID == s.ID {
 			continue
@@ -208,26 +208,26 @@ func (m *Manager) place(ctx context.Context, r *raft.Raft, c *peerHealth, s Serv
 				WithHint("give each node an address of its own with --cluster or --advertise")
 		}
 		m.log.InfoContext(ctx, "another node has taken the address of a member", obs.Member(other.ID), obs.Addr(other.Address))
-		other.Address = displaced(other.ID, other.Address)
-		if err := m.set(r, other); err != nil {
+		other.Address = displacedAddress(other.ID, other.Address)
+		if err := m.writeServerConfig(r, other); err != nil {
 			return err
 		}
 	}
-	return m.set(r, s)
+	return m.writeServerConfig(r, s)
 }
 
-// set writes a server into the configuration as it should be, and waits until that is
+// writeServerConfig writes a server into the configuration as it should be, and waits until that is
 // committed. It never takes a vote away.
-func (m *Manager) set(r *raft.Raft, s Server) error {
+func (m *Manager) writeServerConfig(r *raft.Raft, s Server) error {
 	change := r.AddNonvoter
 	if s.Voter {
 		change = r.AddVoter
 	}
-	return changed(change(raft.ServerID(s.ID), raft.ServerAddress(s.Address), 0, changeLimit).Error())
+	return configChangeError(change(raft.ServerID(s.ID), raft.ServerAddress(s.Address), 0, changeLockTimeout).Error())
 }
 
-// changed says what raft's answer to a change of the configuration means.
-func changed(err error) error {
+// configChangeError says what raft's answer to a change of the configuration means.
+func configChangeError(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -240,12 +240,12 @@ func changed(err error) error {
 	}
 }
 
-// changeMembers lets one change of the members happen at a time, so that what was
+// lockChanges lets one change of the members happen at a time, so that what was
 // checked before is still true when it is made.
-func (m *Manager) changeMembers(ctx context.Context) (release func(), err error) {
+func (m *Manager) lockChanges(ctx context.Context) (release func(), err error) {
 	select {
-	case m.changing <- struct{}{}:
-		return func() { <-m.changing }, nil
+	case m.changeLock <- struct{}{}:
+		return func() { <-m.changeLock }, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

@@ -19,11 +19,11 @@ const (
 	PollTimeout  = time.Second
 	// LivenessTimeout is how long after its last answer a server counts as alive.
 	LivenessTimeout = 2 * time.Second
-	// pollsAtOnce bounds the questions that are under way.
-	pollsAtOnce = 32
-	// moments is how many polls ago the "moment ago" was at which a new node must have
+	// maxConcurrentPolls bounds the questions that are under way.
+	maxConcurrentPolls = 32
+	// appliedHistoryLen is how many polls ago the "moment ago" was at which a new node must have
 	// caught up with what was applied then.
-	moments = 4
+	appliedHistoryLen = 4
 )
 
 // Follower is another server as the leader saw it at most a moment ago.
@@ -44,32 +44,32 @@ type Follower struct {
 // peerHealth is what the leader knows of the other servers in one term. It is rebuilt by
 // asking them, so nothing in it outlives the term.
 type peerHealth struct {
-	began time.Time
-	ready chan struct{} // closed when everybody was asked once
-	slots chan struct{} // capacity pollsAtOnce, one for each question under way
-	asks  sync.WaitGroup
+	termStart     time.Time
+	firstPollDone chan struct{} // closed when everybody was asked once
+	slots         chan struct{} // capacity maxConcurrentPolls, one for each question under way
+	pollers       sync.WaitGroup
 
-	mu      sync.Mutex
-	servers map[string]*watched
-	applied [moments]uint64 // by the leader, one per poll, oldest first
-	polls   int
+	mu             sync.Mutex
+	servers        map[string]*peerState
+	appliedHistory [appliedHistoryLen]uint64 // by the leader, one per poll, oldest first
+	polls          int
 }
 
-// watched is one server, under the lock of peerHealth.
-type watched struct {
+// peerState is one server, under the lock of peerHealth.
+type peerState struct {
 	Server
-	asking bool
-	first  time.Time // when it was first asked
-	heard  time.Time
-	steady time.Time // since when it has answered every time; zero when it has not
-	missed int       // questions since its last answer
-	report Report
-	rate   float64
+	polling     bool
+	firstPolled time.Time // when it was first asked
+	lastContact time.Time
+	stableSince time.Time // since when it has answered every time; zero when it has not
+	missedPolls int       // questions since its last answer
+	report      Report
+	applyRate   float64
 }
 
 func newPeerHealth() *peerHealth {
 	return &peerHealth{
-		began: time.Now(), ready: make(chan struct{}), slots: make(chan struct{}, pollsAtOnce), servers: map[string]*watched{},
+		termStart: time.Now(), firstPollDone: make(chan struct{}), slots: make(chan struct{}, maxConcurrentPolls), servers: map[string]*peerState{},
 	}
 }
 
@@ -94,15 +94,17 @@ func (c *peerHealth) followers(applied uint64) []Follower {
 	return list
 }
 
-func (w *watched) follower(applied uint64) Follower {
-	f := Follower{Server: w.Server, Report: w.report, LastContact: w.heard, FirstPolled: w.first, ApplyRate: w.rate, Alive: w.alive()}
+func (w *peerState) follower(applied uint64) Follower {
+	f := Follower{Server: w.Server, Report: w.report, LastContact: w.lastContact, FirstPolled: w.firstPolled, ApplyRate: w.applyRate, Alive: w.alive()}
 	if applied > w.report.Applied {
 		f.Lag = applied - w.report.Applied
 	}
 	return f
 }
 
-func (w *watched) alive() bool { return !w.heard.IsZero() && time.Since(w.heard) < LivenessTimeout }
+func (w *peerState) alive() bool {
+	return !w.lastContact.IsZero() && time.Since(w.lastContact) < LivenessTimeout
+}
 
 // alive reports whether a server has answered lately.
 func (c *peerHealth) alive(id string) bool {
@@ -112,54 +114,54 @@ func (c *peerHealth) alive(id string) bool {
 	return w != nil && w.alive()
 }
 
-// silent returns for how long a server has said nothing, counted from the beginning of
+// silentFor returns for how long a server has said nothing, counted from the beginning of
 // the term at the earliest. Zero as long as it was asked only a few times: this node
 // may have been stopped itself.
-func (c *peerHealth) silent(id string) time.Duration {
+func (c *peerHealth) silentFor(id string) time.Duration {
 	const fewTimes = 20
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.servers[id]
-	if w == nil || w.missed < fewTimes {
+	if w == nil || w.missedPolls < fewTimes {
 		return 0
 	}
-	since := w.first
-	if w.heard.After(since) {
-		since = w.heard
+	since := w.firstPolled
+	if w.lastContact.After(since) {
+		since = w.lastContact
 	}
 	return time.Since(since)
 }
 
-// asked waits until every server was asked once in this term.
-func (c *peerHealth) asked(ctx context.Context) error {
+// awaitFirstPoll waits until every server was asked once in this term.
+func (c *peerHealth) awaitFirstPoll(ctx context.Context) error {
 	select {
-	case <-c.ready:
+	case <-c.firstPollDone:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// poll asks all servers, as often as PollInterval, until ctx ends.
-func (m *Manager) poll(ctx context.Context, r *raft.Raft, c *peerHealth) {
+// pollLoop asks all servers, as often as PollInterval, until ctx ends.
+func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
 	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	var round sync.WaitGroup
 	for first := true; ; first = false {
-		for _, id := range c.list(Servers(r), m.cfg.ID, m.node.Applied()) {
+		for _, id := range c.beginPoll(Servers(r), m.cfg.ID, m.node.Applied()) {
 			round.Add(1)
-			c.asks.Go(func() {
+			c.pollers.Go(func() {
 				defer round.Done()
-				m.askStatus(ctx, c, id)
+				m.pollPeer(ctx, c, id)
 			})
 		}
 		if first {
 			round.Wait()
-			close(c.ready)
+			close(c.firstPollDone)
 		}
 		select {
 		case <-ctx.Done():
-			c.asks.Wait()
+			c.pollers.Wait()
 			return
 		case <-tick.C:
 		}
@@ -170,20 +172,20 @@ func (m *Manager) poll(ctx context.Context, r *raft.Raft, c *peerHealth) {
 // the log was cut, and between two terms there is none.
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 	c := newPeerHealth()
-	for _, id := range c.list(Servers(r), m.cfg.ID, 0) {
-		c.asks.Go(func() { m.askStatus(ctx, c, id) })
+	for _, id := range c.beginPoll(Servers(r), m.cfg.ID, 0) {
+		c.pollers.Go(func() { m.pollPeer(ctx, c, id) })
 	}
-	c.asks.Wait()
+	c.pollers.Wait()
 	return c.followers(0)
 }
 
-// list takes note of the configuration and of what the leader has applied, and returns
+// beginPoll takes note of the configuration and of what the leader has applied, and returns
 // whom to ask now.
-func (c *peerHealth) list(conf []Server, self string, applied uint64) (ids []string) {
+func (c *peerHealth) beginPoll(conf []Server, self string, applied uint64) (ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	copy(c.applied[:], c.applied[1:])
-	c.applied[moments-1] = applied
+	copy(c.appliedHistory[:], c.appliedHistory[1:])
+	c.appliedHistory[appliedHistoryLen-1] = applied
 	c.polls++
 	for id := range c.servers {
 		if !slices.ContainsFunc(conf, func(s Server) bool { return s.ID == id }) {
@@ -196,19 +198,19 @@ func (c *peerHealth) list(conf []Server, self string, applied uint64) (ids []str
 		}
 		w := c.servers[s.ID]
 		if w == nil {
-			w = &watched{first: time.Now()}
+			w = &peerState{firstPolled: time.Now()}
 			c.servers[s.ID] = w
 		}
 		w.Server = s
-		if !w.asking {
-			w.asking = true
+		if !w.polling {
+			w.polling = true
 			ids = append(ids, s.ID)
 		}
 	}
 	return ids
 }
 
-func (m *Manager) askStatus(ctx context.Context, c *peerHealth, id string) {
+func (m *Manager) pollPeer(ctx context.Context, c *peerHealth, id string) {
 	rep, err := Report{}, error(job.ErrNotLeader)
 	select {
 	case c.slots <- struct{}{}:
@@ -219,32 +221,32 @@ func (m *Manager) askStatus(ctx context.Context, c *peerHealth, id string) {
 	case <-ctx.Done():
 	}
 	mine := m.cfg.Machine.ClusterID()
-	c.note(id, rep, err == nil && rep.ID == id && (rep.Cluster == "" || rep.Cluster == mine))
+	c.recordReport(id, rep, err == nil && rep.ID == id && (rep.Cluster == "" || rep.Cluster == mine))
 }
 
-// note takes note of an answer.
-func (c *peerHealth) note(id string, rep Report, ok bool) {
+// recordReport takes note of an answer.
+func (c *peerHealth) recordReport(id string, rep Report, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.servers[id]
 	if w == nil {
 		return // removed meanwhile
 	}
-	w.asking = false
+	w.polling = false
 	if !ok {
-		w.steady = time.Time{}
-		w.missed++
+		w.stableSince = time.Time{}
+		w.missedPolls++
 		return
 	}
 	now := time.Now()
-	if took := now.Sub(w.heard).Seconds(); !w.heard.IsZero() && took > 0 && rep.Applied >= w.report.Applied {
+	if took := now.Sub(w.lastContact).Seconds(); !w.lastContact.IsZero() && took > 0 && rep.Applied >= w.report.Applied {
 		const weight = 0.3 // of the newest of the measurements
-		w.rate += weight * (float64(rep.Applied-w.report.Applied)/took - w.rate)
+		w.applyRate += weight * (float64(rep.Applied-w.report.Applied)/took - w.applyRate)
 	}
-	if w.steady.IsZero() {
-		w.steady = now
+	if w.stableSince.IsZero() {
+		w.stableSince = now
 	}
-	w.heard, w.report, w.missed = now, rep, 0
+	w.lastContact, w.report, w.missedPolls = now, rep, 0
 }
 
 // Servers returns the members of raft's configuration.

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// steadyFor is how long a node must have answered every question before it gets a
+	// promotionStablePeriod is how long a node must have answered every question before it gets a
 	// vote.
-	steadyFor = 2 * time.Second
-	// forgetAfter is after how long a silent node goes that never became a voter.
-	forgetAfter = time.Hour
+	promotionStablePeriod = 2 * time.Second
+	// nonVoterCleanupAfter is after how long a silent node goes that never became a voter.
+	nonVoterCleanupAfter = time.Hour
 	// tellEvery is how often the leader logs how far a new node is, or what it waits
 	// for.
-	logEvery = 5 * time.Second
+	logInterval = 5 * time.Second
 )
 
 // StartReconciler looks after the members for as long as this node leads, and returns what
@@ -27,21 +27,21 @@ func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()
 	ctx, cancel := context.WithCancel(ctx)
 	c := newPeerHealth()
 	if m.cfg.Peers == nil {
-		close(c.ready)
+		close(c.firstPollDone)
 	}
 	m.health.Store(c)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if m.cfg.Peers == nil {
-			t := reconciler{m: m, raft: r, health: c, logged: map[string]logged{}}
-			t.moveSelf(ctx)
+			t := reconciler{m: m, raft: r, health: c, logged: map[string]lastLog{}}
+			t.updateOwnAddress(ctx)
 			return
 		}
 		polled := make(chan struct{})
 		go func() {
 			defer close(polled)
-			m.poll(ctx, r, c)
+			m.pollLoop(ctx, r, c)
 		}()
 		m.reconcile(ctx, r, c)
 		<-polled
@@ -59,25 +59,25 @@ type reconciler struct {
 	m      *Manager
 	raft   *raft.Raft
 	health *peerHealth
-	logged map[string]logged // what was logged of whom
+	logged map[string]lastLog // what was logged of whom
 }
 
-// logged is the last line about a node, so that the log does not repeat itself.
-type logged struct {
-	what string
-	when time.Time
+// lastLog is the last line about a node, so that the log does not repeat itself.
+type lastLog struct {
+	message string
+	at      time.Time
 }
 
 // reconcile promotes, cleans up and migrates until ctx ends.
 func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
-	t := reconciler{m: m, raft: r, health: c, logged: map[string]logged{}}
-	if c.asked(ctx) != nil {
+	t := reconciler{m: m, raft: r, health: c, logged: map[string]lastLog{}}
+	if c.awaitFirstPoll(ctx) != nil {
 		return
 	}
 	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	for {
-		for _, step := range []func(context.Context){t.moveSelf, t.promote, t.cleanUp, t.migrate} {
+		for _, step := range []func(context.Context){t.updateOwnAddress, t.promote, t.removeDeadServer, t.migrateSchema} {
 			if ctx.Err() == nil && m.node.IsLeader() {
 				step(ctx)
 			}
@@ -90,9 +90,9 @@ func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
 	}
 }
 
-// change does one thing to the members, if it is still wanted by then.
-func (t *reconciler) change(ctx context.Context, do func() error) error {
-	release, err := t.m.changeMembers(ctx)
+// withChangeLock does one thing to the members, if it is still wanted by then.
+func (t *reconciler) withChangeLock(ctx context.Context, do func() error) error {
+	release, err := t.m.lockChanges(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,32 +105,32 @@ func (t *reconciler) change(ctx context.Context, do func() error) error {
 
 // warn logs what has gone wrong, unless it is only that the term is over.
 func (t *reconciler) warn(ctx context.Context, what, id string, err error) {
-	if ctx.Err() == nil && t.due(id, what+err.Error()) {
+	if ctx.Err() == nil && t.shouldLog(id, what+err.Error()) {
 		t.m.log.WarnContext(ctx, what, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
 	}
 }
 
-// due reports whether it is time to log something of a node.
-func (t *reconciler) due(id, what string) bool {
+// shouldLog reports whether it is time to log something of a node.
+func (t *reconciler) shouldLog(id, what string) bool {
 	last := t.logged[id]
-	if since := time.Since(last.when); since < logEvery || last.what == what && since < time.Minute {
+	if since := time.Since(last.at); since < logInterval || last.message == what && since < time.Minute {
 		return false
 	}
-	t.logged[id] = logged{what: what, when: time.Now()}
+	t.logged[id] = lastLog{message: what, at: time.Now()}
 	return true
 }
 
-// moveSelf brings this node's own address in the configuration up to date.
-func (t *reconciler) moveSelf(ctx context.Context) {
+// updateOwnAddress brings this node's own address in the configuration up to date.
+func (t *reconciler) updateOwnAddress(ctx context.Context) {
 	n := t.m
 	s, ok := FindServer(Servers(t.raft), n.cfg.ID)
 	if !ok || n.cfg.Address == "" || s.Address == n.cfg.Address {
 		return
 	}
-	err := t.change(ctx, func() error {
+	err := t.withChangeLock(ctx, func() error {
 		was := s.Address
 		s.Address = n.cfg.Address
-		if err := n.place(ctx, t.raft, t.health, s); err != nil {
+		if err := n.addOrMoveServer(ctx, t.raft, t.health, s); err != nil {
 			return err
 		}
 		n.log.InfoContext(ctx, "the address of a node has changed", obs.Member(s.ID), obs.Addr(s.Address), obs.Previous(was))
@@ -148,25 +148,25 @@ func (t *reconciler) promote(ctx context.Context) {
 		if s.Voter {
 			continue
 		}
-		why := t.health.notYet(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
+		why := t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
 		if why != "" {
 			if _, known := t.logged[s.ID]; !known {
-				t.logged[s.ID] = logged{when: time.Now()} // most need only a moment
-			} else if t.due(s.ID, why) {
+				t.logged[s.ID] = lastLog{at: time.Now()} // most need only a moment
+			} else if t.shouldLog(s.ID, why) {
 				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.Member(s.ID), obs.Reason(why))
 			}
 			continue
 		}
-		err := t.change(ctx, func() error {
+		err := t.withChangeLock(ctx, func() error {
 			now, ok := FindServer(Servers(t.raft), s.ID)
-			if !ok || now.Voter || t.health.notYet(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
+			if !ok || now.Voter || t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
 				return nil // removed, or gone, while this waited
 			}
 			if err := t.retireDisplaced(ctx, now.Address); err != nil {
 				return err
 			}
 			now.Voter = true
-			if err := n.set(t.raft, now); err != nil {
+			if err := n.writeServerConfig(t.raft, now); err != nil {
 				return err
 			}
 			n.log.InfoContext(ctx, "a node has caught up and is a voter now", obs.Member(s.ID))
@@ -183,10 +183,10 @@ func (t *reconciler) promote(ctx context.Context) {
 // new node that has caught up. Removing them before the promotion keeps the quorum from growing.
 func (t *reconciler) retireDisplaced(ctx context.Context, address string) error {
 	for _, old := range Servers(t.raft) {
-		if old.Address != displaced(old.ID, address) || t.health.alive(old.ID) {
+		if old.Address != displacedAddress(old.ID, address) || t.health.alive(old.ID) {
 			continue
 		}
-		if err := t.m.removable(t.health, Servers(t.raft), RemoveRequest{ID: old.ID}); err != nil {
+		if err := t.m.checkRemovable(t.health, Servers(t.raft), RemoveRequest{ID: old.ID}); err != nil {
 			return err
 		}
 		t.m.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
@@ -197,14 +197,14 @@ func (t *reconciler) retireDisplaced(ctx context.Context, address string) error 
 	return nil
 }
 
-// notYet says why a server can't have a vote, "" when it can.
-func (c *peerHealth) notYet(id, self string, schema int) string {
+// promotionBlocker says why a server can't have a vote, "" when it can.
+func (c *peerHealth) promotionBlocker(id, self string, schema int) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.servers[id]
-	goal, now := c.applied[0], c.applied[moments-1]
+	goal, now := c.appliedHistory[0], c.appliedHistory[appliedHistoryLen-1]
 	switch {
-	case w == nil || w.heard.IsZero():
+	case w == nil || w.lastContact.IsZero():
 		return "it has not answered yet"
 	case !w.alive():
 		return "it does not answer any more"
@@ -217,37 +217,37 @@ func (c *peerHealth) notYet(id, self string, schema int) string {
 		return "its disk: " + w.report.DiskProblem
 	case w.report.Schema < schema:
 		return fmt.Sprintf("its version %s knows the schema only up to %d", w.report.Version, w.report.Schema)
-	case w.report.Cluster == "" || c.polls < moments || w.report.Applied < goal:
+	case w.report.Cluster == "" || c.polls < appliedHistoryLen || w.report.Applied < goal:
 		return fmt.Sprintf("applied %d %%", w.report.Applied*100/max(now, w.report.Applied, 1))
 	case w.report.Leader != self || w.report.SinceLeaderContact > LivenessTimeout:
 		return "it hears nothing of the leader"
-	case w.steady.IsZero() || time.Since(w.steady) < steadyFor:
+	case w.stableSince.IsZero() || time.Since(w.stableSince) < promotionStablePeriod:
 		return "it answers only since a moment ago"
 	}
 	return ""
 }
 
-// cleanUp removes a server that has been silent for long: one at a time, while the
+// removeDeadServer removes a server that has been silent for long: one at a time, while the
 // others are at work, and only as far as enough voters stay.
-func (t *reconciler) cleanUp(ctx context.Context) {
+func (t *reconciler) removeDeadServer(ctx context.Context) {
 	n := t.m
 	if t.cleanupAfter() < 0 {
 		return
 	}
 	for _, s := range Servers(t.raft) {
-		if s.ID == n.cfg.ID || !t.gone(s) {
+		if s.ID == n.cfg.ID || !t.isDead(s) {
 			continue
 		}
-		err := t.change(ctx, func() error {
+		err := t.withChangeLock(ctx, func() error {
 			conf := Servers(t.raft)
 			now, ok := FindServer(conf, s.ID)
-			if !ok || !t.gone(now) {
+			if !ok || !t.isDead(now) {
 				return nil
 			}
-			if rest, alive, _ := n.without(t.health, conf, s.ID); now.Voter && (rest < n.cfg.MinVotersAfterCleanup || alive < majority(rest)) {
+			if rest, alive, _ := n.votersWithout(t.health, conf, s.ID); now.Voter && (rest < n.cfg.MinVotersAfterCleanup || alive < quorumSize(rest)) {
 				return nil
 			}
-			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Took(t.health.silent(s.ID)))
+			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Took(t.health.silentFor(s.ID)))
 			return n.removeServer(ctx, t.raft, t.health, s.ID)
 		})
 		if err != nil {
@@ -264,17 +264,17 @@ func (t *reconciler) cleanupAfter() time.Duration {
 	return cmp.Or(cfg.CleanupAfter, cfg.Machine.Settings().Settings().CleanupAfter.Duration())
 }
 
-// gone reports whether a server has been silent for long enough to be removed.
-func (t *reconciler) gone(s Server) bool {
+// isDead reports whether a server has been silent for long enough to be removed.
+func (t *reconciler) isDead(s Server) bool {
 	limit := t.cleanupAfter()
 	if !s.Voter {
-		limit = min(limit, forgetAfter)
+		limit = min(limit, nonVoterCleanupAfter)
 	}
-	return t.health.silent(s.ID) >= limit
+	return t.health.silentFor(s.ID) >= limit
 }
 
-// migrate brings the schema to the newest version that every server knows.
-func (t *reconciler) migrate(ctx context.Context) {
+// migrateSchema brings the schema to the newest version that every server knows.
+func (t *reconciler) migrateSchema(ctx context.Context) {
 	n := t.m
 	have := n.cfg.Machine.SchemaVersion()
 	to := n.cfg.Schema
@@ -284,12 +284,12 @@ func (t *reconciler) migrate(ctx context.Context) {
 	for _, f := range n.Followers() {
 		switch {
 		case !f.Alive:
-			if t.due("schema", f.ID) {
+			if t.shouldLog("schema", f.ID) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.Member(f.ID))
 			}
 			return
 		case f.Report.Schema <= have:
-			if t.due("schema", f.ID) {
+			if t.shouldLog("schema", f.ID) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.Member(f.ID))
 			}
 			return

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// changeLimit bounds how long a change of the members waits for the one before.
-	changeLimit = 10 * time.Second
-	// tellLimit bounds how long the leader tries to tell a node that it was removed.
-	tellLimit = 2 * time.Second
+	// changeLockTimeout bounds how long a change of the members waits for the one before.
+	changeLockTimeout = 10 * time.Second
+	// removalNotifyTimeout bounds how long the leader tries to tell a node that it was removed.
+	removalNotifyTimeout = 2 * time.Second
 )
 
 // ErrRemoved is what Run and New return on a node that was removed from its cluster.
@@ -40,33 +40,33 @@ type RemoveRequest struct {
 
 // remove is Remove on the leader.
 func (m *Manager) remove(ctx context.Context, q RemoveRequest) error {
-	r, c, err := m.leading()
+	r, c, err := m.leaderState()
 	if err != nil {
 		return err
 	}
-	if err := c.asked(ctx); err != nil {
+	if err := c.awaitFirstPoll(ctx); err != nil {
 		return err
 	}
-	if err := m.removeHere(ctx, r, c, q); err != nil || q.ID != m.cfg.ID {
+	if err := m.removeOrTransfer(ctx, r, c, q); err != nil || q.ID != m.cfg.ID {
 		return err
 	}
 	// Another leads now.
 	return m.node.Remove(ctx, q.ID, q.Force)
 }
 
-// removeHere removes another server, or hands the leadership over when this one is to
+// removeOrTransfer removes another server, or hands the leadership over when this one is to
 // be removed.
-func (m *Manager) removeHere(ctx context.Context, r *raft.Raft, c *peerHealth, q RemoveRequest) error {
-	release, err := m.changeMembers(ctx)
+func (m *Manager) removeOrTransfer(ctx context.Context, r *raft.Raft, c *peerHealth, q RemoveRequest) error {
+	release, err := m.lockChanges(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
 	conf := Servers(r)
 	if _, ok := FindServer(conf, q.ID); !ok {
-		return noMember(q.ID)
+		return memberNotFoundError(q.ID)
 	}
-	if err := m.removable(c, conf, q); err != nil {
+	if err := m.checkRemovable(c, conf, q); err != nil {
 		return err
 	}
 	if q.ID == m.cfg.ID {
@@ -76,31 +76,31 @@ func (m *Manager) removeHere(ctx context.Context, r *raft.Raft, c *peerHealth, q
 	return m.removeServer(ctx, r, c, q.ID)
 }
 
-func noMember(id string) error {
+func memberNotFoundError(id string) error {
 	return job.Errorf(job.NotFound, "member_not_found", "there is no node %s in this cluster", id).
 		WithHint("orrery cluster members lists them")
 }
 
-// removable refuses the removal of a voter without which the cluster could not work.
-func (m *Manager) removable(c *peerHealth, conf []Server, q RemoveRequest) error {
+// checkRemovable refuses the removal of a voter without which the cluster could not work.
+func (m *Manager) checkRemovable(c *peerHealth, conf []Server, q RemoveRequest) error {
 	if s, _ := FindServer(conf, q.ID); !s.Voter {
 		return nil
 	}
-	rest, alive, silent := m.without(c, conf, q.ID)
+	rest, alive, silent := m.votersWithout(c, conf, q.ID)
 	switch {
 	case rest == 0:
 		return job.Errorf(job.Conflict, "last_voter", "node %s is the only voter; without it there is no cluster", q.ID).
 			WithHint("let another node join first, and wait until it is a voter")
-	case alive < majority(rest) && !q.Force:
+	case alive < quorumSize(rest) && !q.Force:
 		return job.Errorf(job.Conflict, "no_majority", "without node %s only %d of the %d remaining voters would be at work, which is no majority: the cluster would stand still", q.ID, alive, rest).
 			WithHint("first bring %s back or let other nodes join, or use force", strings.Join(silent, ", "))
 	}
 	return nil
 }
 
-// without counts the voters other than id, those of them that answer, and names those
+// votersWithout counts the voters other than id, those of them that answer, and names those
 // that don't.
-func (m *Manager) without(c *peerHealth, conf []Server, id string) (rest, alive int, silent []string) {
+func (m *Manager) votersWithout(c *peerHealth, conf []Server, id string) (rest, alive int, silent []string) {
 	for _, s := range conf {
 		switch {
 		case !s.Voter || s.ID == id:
@@ -115,18 +115,18 @@ func (m *Manager) without(c *peerHealth, conf []Server, id string) (rest, alive 
 	return rest, alive, silent
 }
 
-func majority(voters int) int { return voters/2 + 1 }
+func quorumSize(voters int) int { return voters/2 + 1 }
 
 // removeServer takes another server out of the configuration, and tells it. The caller
 // holds the right to change the members.
 func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth, id string) error {
 	there := c.alive(id)
-	if err := changed(r.RemoveServer(raft.ServerID(id), 0, changeLimit).Error()); err != nil {
+	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, changeLockTimeout).Error()); err != nil {
 		return err
 	}
 	m.log.InfoContext(ctx, "a node was removed", obs.Member(id))
 	if there {
-		limited, cancel := context.WithTimeout(ctx, tellLimit)
+		limited, cancel := context.WithTimeout(ctx, removalNotifyTimeout)
 		defer cancel()
 		if _, err := peers.CallJSON[struct{}](limited, m.cfg.Peers, id, MethodRemoved, m.cfg.Machine.ClusterID()); err != nil {
 			// It asks itself when it hears nothing any more.
@@ -136,16 +136,16 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth,
 	return nil
 }
 
-// dismissed is what a removed node does when the leader of its cluster tells it.
-func (m *Manager) dismissed(clusterID string) error {
+// handleRemoved is what a removed node does when the leader of its cluster tells it.
+func (m *Manager) handleRemoved(clusterID string) error {
 	if mine := m.cfg.Machine.ClusterID(); mine != "" && mine != clusterID {
-		return job.Errorf(job.Conflict, codeForeign, "node %s belongs to cluster %s", m.cfg.ID, mine)
+		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s", m.cfg.ID, mine)
 	}
-	return m.leave(clusterID)
+	return m.stopPermanently(clusterID)
 }
 
-// leave stops this node permanently. mark is the ID of the cluster that removed it, or duplicateMark.
-func (m *Manager) leave(mark string) error {
+// stopPermanently stops this node permanently. mark is the ID of the cluster that removed it, or duplicateMark.
+func (m *Manager) stopPermanently(mark string) error {
 	if err := m.cfg.Store.Set(logstore.KeyRemoved, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)
 	}

@@ -16,16 +16,16 @@ import (
 
 // Bounds on a transfer.
 const (
-	// targetLimit is how long the others may take to say how long their logs are when this
+	// targetProbeTimeout is how long the others may take to say how long their logs are when this
 	// node stops.
-	targetLimit = 250 * time.Millisecond
-	// offerLimit is how long a transfer that was asked for is tried: meanwhile nothing is
-	// recorded. learnLimit is how long it waits afterwards to learn who leads.
-	offerLimit = 3 * time.Second
-	learnLimit = 5 * time.Second
-	// firstPause is between two tries, and longestPause what that grows to.
-	firstPause   = 5 * time.Millisecond
-	longestPause = 250 * time.Millisecond
+	targetProbeTimeout = 250 * time.Millisecond
+	// transferTimeout is how long a transfer that was asked for is tried: meanwhile nothing is
+	// recorded. newLeaderTimeout is how long it waits afterwards to learn who leads.
+	transferTimeout  = 3 * time.Second
+	newLeaderTimeout = 5 * time.Second
+	// minRetryBackoff is between two tries, and maxRetryBackoff what that grows to.
+	minRetryBackoff = 5 * time.Millisecond
+	maxRetryBackoff = 250 * time.Millisecond
 )
 
 // ErrNoTarget says that there is nobody to hand the leadership to.
@@ -34,17 +34,17 @@ var ErrNoTarget = job.Errorf(job.Conflict, "no_successor", "no other voter answe
 
 // transfer is Transfer on the leader.
 func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
-	r, c, err := m.leading()
+	r, c, err := m.leaderState()
 	if err != nil {
 		return "", err
 	}
 	if to == m.cfg.ID {
 		return to, nil
 	}
-	if err := c.asked(ctx); err != nil {
+	if err := c.awaitFirstPoll(ctx); err != nil {
 		return "", err
 	}
-	release, err := m.changeMembers(ctx)
+	release, err := m.lockChanges(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -55,13 +55,13 @@ func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
 // transferTo gives the leadership to a voter, "" for the one that is most up to date, and
 // waits until it is known who leads. The caller holds the right to change the members.
 func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, to string) (string, error) {
-	limit, cancel := context.WithTimeout(ctx, offerLimit)
+	limit, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	target, err := m.handOver(limit, r, func() (Server, error) {
 		if to != "" {
-			return namedTarget(Servers(r), c, to)
+			return validateTransferTarget(Servers(r), c, to)
 		}
-		return m.target(limit, r, PollTimeout, false)
+		return m.chooseTransferTarget(limit, r, PollTimeout, false)
 	})
 	if target.ID == "" {
 		return "", err
@@ -69,7 +69,7 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 	if err != nil {
 		m.log.WarnContext(ctx, "the leadership was not handed over", obs.Member(target.ID), obs.Err(err))
 	}
-	learn, cancel := context.WithTimeout(ctx, learnLimit)
+	learn, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
 	leader := m.AwaitLeader(learn, r)
 	switch {
@@ -85,7 +85,7 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 
 // Resign gives the leadership to whoever can have it, because this node stops or is stuck.
 func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
-	_, err := m.handOver(ctx, r, func() (Server, error) { return m.target(ctx, r, targetLimit, true) })
+	_, err := m.handOver(ctx, r, func() (Server, error) { return m.chooseTransferTarget(ctx, r, targetProbeTimeout, true) })
 	return err
 }
 
@@ -93,7 +93,7 @@ func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
 // one may just begin anew. It returns whom it asked last, and nil when this node leads no
 // longer.
 func (m *Manager) handOver(ctx context.Context, r *raft.Raft, choose func() (Server, error)) (target Server, _ error) {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := minRetryBackoff; ; pause = min(2*pause, maxRetryBackoff) {
 		next, err := choose()
 		if err != nil {
 			return target, err
@@ -110,7 +110,7 @@ func (m *Manager) handOver(ctx context.Context, r *raft.Raft, choose func() (Ser
 		if err == nil || r.State() != raft.Leader {
 			return target, nil
 		}
-		if pause == firstPause {
+		if pause == minRetryBackoff {
 			m.log.WarnContext(ctx, "the leadership could not be handed over, trying again", obs.Node(target.ID), obs.Err(err))
 		}
 		select {
@@ -140,12 +140,12 @@ func (m *Manager) AwaitLeader(ctx context.Context, r *raft.Raft) string {
 	}
 }
 
-// namedTarget checks that a server can lead.
-func namedTarget(conf []Server, c *peerHealth, id string) (Server, error) {
+// validateTransferTarget checks that a server can lead.
+func validateTransferTarget(conf []Server, c *peerHealth, id string) (Server, error) {
 	s, ok := FindServer(conf, id)
 	switch {
 	case !ok:
-		return s, noMember(id)
+		return s, memberNotFoundError(id)
 	case !s.Voter:
 		return s, job.Errorf(job.Conflict, "not_a_voter", "node %s is still catching up and can't lead", id).
 			WithHint("wait until it has a vote, or name another node")
@@ -160,7 +160,7 @@ func namedTarget(conf []Server, c *peerHealth, id string) (Server, error) {
 // limit, and rather not one that is being drained. One that stops itself or has trouble with
 // its disk is chosen only when anyone will do, because this node stops, and there is no
 // other. (Raft itself would also choose one that is dead.)
-func (m *Manager) target(ctx context.Context, r *raft.Raft, limit time.Duration, anyone bool) (Server, error) {
+func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit time.Duration, anyone bool) (Server, error) {
 	if m.cfg.Peers == nil {
 		return Server{}, ErrNoTarget
 	}

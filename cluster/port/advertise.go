@@ -7,11 +7,11 @@ import (
 	"strconv"
 )
 
-// advertised decides how other nodes reach the address that is bound.
-func advertised(listen, advertise string, bound *net.TCPAddr) (string, error) {
+// advertiseAddress decides how other nodes reach the address that is bound.
+func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, error) {
 	port := strconv.Itoa(bound.Port)
 	if advertise != "" {
-		return explicit(advertise, port)
+		return completeAddress(advertise, port)
 	}
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
@@ -27,8 +27,8 @@ func advertised(listen, advertise string, bound *net.TCPAddr) (string, error) {
 	return net.JoinHostPort(ip, port), nil
 }
 
-// explicit completes an address that was given.
-func explicit(advertise, port string) (string, error) {
+// completeAddress completes an address that was given.
+func completeAddress(advertise, port string) (string, error) {
 	host, p, err := net.SplitHostPort(advertise)
 	if err != nil { // no port, or an IPv6 address without brackets
 		host, p = advertise, ""

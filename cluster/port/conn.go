@@ -21,10 +21,10 @@ type Peer struct {
 // Conn is a connection to another node, as a net.Conn.
 type Conn struct {
 	*tls.Conn
-	wire *wire
-	port *Port
-	peer Peer
-	key  string // the name of the key that the other side has shown
+	tcp   *tcpConn
+	port  *Port
+	peer  Peer
+	keyID string // the name of the key that the other side has shown
 }
 
 // Peer tells who is on the other side.
@@ -33,24 +33,24 @@ func (c *Conn) Peer() Peer { return c.peer }
 // SetUserTimeout says how long the other machine may not confirm what was sent to it,
 // or take no more, before the connection breaks; it is 5s at first. Not every system
 // can do that.
-func (c *Conn) SetUserTimeout(d time.Duration) { setUserTimeout(c.wire.TCPConn, d) }
+func (c *Conn) SetUserTimeout(d time.Duration) { setUserTimeout(c.tcp.TCPConn, d) }
 
 // Close ends the connection. It may be called more than once.
 func (c *Conn) Close() error {
-	c.port.forget(c)
-	c.wire.closing.Store(true)
+	c.port.untrackConn(c)
+	c.tcp.closing.Store(true)
 	return c.Conn.Close()
 }
 
-// cut ends the connection without a word to the other side.
-func (c *Conn) cut() {
-	c.port.forget(c)
-	_ = c.wire.Close()
+// abort ends the connection without a word to the other side.
+func (c *Conn) abort() {
+	c.port.untrackConn(c)
+	_ = c.tcp.Close()
 }
 
-// wire is the TCP connection below. When it is being closed, the farewell of TLS gets
+// tcpConn is the TCP connection below. When it is being closed, the farewell of TLS gets
 // little time: the other side may have stopped reading long ago.
-type wire struct {
+type tcpConn struct {
 	*net.TCPConn
 	closing atomic.Bool
 }
@@ -80,10 +80,10 @@ func (h *handshakeLimiter) Read(b []byte) (int, error) {
 	return n, err
 }
 
-const farewell = 200 * time.Millisecond
+const closeNotifyTimeout = 200 * time.Millisecond
 
-func (w *wire) SetWriteDeadline(t time.Time) error {
-	if soon := time.Now().Add(farewell); w.closing.Load() && t.After(soon) {
+func (w *tcpConn) SetWriteDeadline(t time.Time) error {
+	if soon := time.Now().Add(closeNotifyTimeout); w.closing.Load() && t.After(soon) {
 		t = soon
 	}
 	return w.TCPConn.SetWriteDeadline(t)
@@ -97,11 +97,11 @@ const (
 	userTimeout       = 5 * time.Second // what was sent isn't confirmed, or nothing more taken
 )
 
-// newWire prepares a TCP connection: what was sent to a machine that has vanished, or
+// newTCPConn prepares a TCP connection: what was sent to a machine that has vanished, or
 // behind a network that is cut, breaks the connection soon. Otherwise TCP would repeat
 // it for minutes, with longer and longer pauses that last on when the network is back.
-func newWire(c *net.TCPConn) *wire {
+func newTCPConn(c *net.TCPConn) *tcpConn {
 	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: keepAliveInterval, Count: keepAliveCount})
 	setUserTimeout(c, userTimeout)
-	return &wire{TCPConn: c}
+	return &tcpConn{TCPConn: c}
 }

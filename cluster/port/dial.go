@@ -69,19 +69,19 @@ func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 			err = dialError(addr, ErrUnreachable, cause, "%s can't be reached at %s: it took too long", nodeName(wantNode), addr)
 		}
 	}
-	p.metrics.dials.WithLabelValues(outcome(err)).Inc()
+	p.metrics.dials.WithLabelValues(outcomeLabel(err)).Inc()
 	return c, err
 }
 
-// outcome names an error of Dial for the metrics.
-func outcome(err error) string {
+// outcomeLabel names an error of Dial for the metrics.
+func outcomeLabel(err error) string {
 	switch {
 	case err == nil:
 		return "ok"
 	case errors.Is(err, ErrUnreachable):
 		return "unreachable"
 	case errors.Is(err, ErrWrongKey):
-		return reasonKey
+		return reasonWrongKey
 	case errors.Is(err, ErrForeignCluster):
 		return reasonForeign
 	case errors.Is(err, ErrIncompatible):
@@ -104,17 +104,17 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	d := net.Dialer{Timeout: p.cfg.DialTimeout}
 	raw, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return nil, dialError(addr, ErrUnreachable, err, "%s can't be reached at %s: %s", nodeName(wantNode), addr, cause(err))
+		return nil, dialError(addr, ErrUnreachable, err, "%s can't be reached at %s: %s", nodeName(wantNode), addr, netErrorText(err))
 	}
-	w := newWire(raw.(*net.TCPConn))
+	w := newTCPConn(raw.(*net.TCPConn))
 	_ = w.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
 	// Close works on a connection at any time; a deadline would be overwritten.
 	stop := context.AfterFunc(ctx, func() { _ = w.Close() })
-	c, err := p.introduce(ctx, w, proto, addr, wantNode)
+	c, err := p.clientHandshake(ctx, w, proto, addr, wantNode)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
-	if err == nil && (w.SetDeadline(time.Time{}) != nil || !p.remember(c)) {
+	if err == nil && (w.SetDeadline(time.Time{}) != nil || !p.trackConn(c)) {
 		err = net.ErrClosed
 		if !p.isClosed() {
 			err = dialError(addr, ErrWrongKey, nil, "the cluster key of the connection to %s was dropped at this moment", addr)
@@ -133,8 +133,8 @@ func (p *Port) isClosed() bool {
 	return p.closed
 }
 
-// introduce shakes hands and says hello.
-func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode string) (*Conn, error) {
+// clientHandshake shakes hands and says hello.
+func (p *Port) clientHandshake(ctx context.Context, w *tcpConn, proto, addr, wantNode string) (*Conn, error) {
 	conn := tls.Client(w, p.cfg.Ring.ClientConfig(p.cfg.Node, proto))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, p.handshakeError(addr, wantNode, err)
@@ -148,7 +148,7 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 		return nil, dialError(addr, ErrProtocol, nil, "node %s at %s doesn't speak %s; is its version older?", who.Node, addr, proto)
 	}
 	// The wrong node gets a hello too: if its disk was replaced, that is how it finds its cluster.
-	mine := p.hello()
+	mine := p.localHello()
 	mine.Want = wantNode
 	if err := writeHello(conn, mine); err != nil {
 		return nil, p.handshakeError(addr, who.Node, err)
@@ -156,19 +156,19 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 	// TLS 1.3: only this tells whether the other side has accepted our certificate.
 	h, err := readHello(conn)
 	p.checkClone(h)
-	if err == nil && foreign(mine.Cluster, h.Cluster) {
+	if err == nil && isForeignCluster(mine.Cluster, h.Cluster) {
 		p.cfg.OnMismatch(Mismatch{Node: who.Node, Address: addr, Cluster: h.Cluster})
 	}
 	switch {
 	case wantNode != "" && who.Node != wantNode:
 		return nil, dialError(addr, ErrWrongNode, nil, "at %s is node %s, not %s", addr, who.Node, wantNode)
-	case errors.Is(err, errHello), err == nil && h.Node != who.Node:
+	case errors.Is(err, errMalformedHello), err == nil && h.Node != who.Node:
 		return nil, dialError(addr, ErrProtocol, err, "node %s at %s doesn't introduce itself as it should; is its version older?", who.Node, addr)
 	case err != nil:
 		return nil, p.handshakeError(addr, who.Node, err)
 	case incompatibility(mine, h) != "":
 		return nil, dialError(addr, ErrIncompatible, nil, "incompatible version at %s: %s", addr, incompatibility(mine, h))
-	case h.Refused == refusedForeign, foreign(mine.Cluster, h.Cluster):
+	case h.Refused == refusedForeign, isForeignCluster(mine.Cluster, h.Cluster):
 		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); check --join; if the cluster that you want to keep is healthy, move the data directory of the node that should join it aside",
 			who.Node, addr, h.Cluster, mine.Cluster)
 	case !p.admits(mine, h):
@@ -178,7 +178,7 @@ func (p *Port) introduce(ctx context.Context, w *wire, proto, addr, wantNode str
 	case h.Refused != "":
 		return nil, dialError(addr, ErrBusy, nil, "node %s at %s takes no more connections now (%s)", who.Node, addr, h.Refused)
 	}
-	return &Conn{Conn: conn, wire: w, port: p, key: who.Key, peer: Peer{Node: who.Node, Cluster: h.Cluster, Version: h.Version}}, nil
+	return &Conn{Conn: conn, tcp: w, port: p, keyID: who.Key, peer: Peer{Node: who.Node, Cluster: h.Cluster, Version: h.Version}}, nil
 }
 
 // handshakeError says what an error before the connection is there means.
@@ -192,7 +192,7 @@ func (p *Port) handshakeError(addr, node string, err error) error {
 	case isAlert(err, "no application protocol"), isAlert(err, "protocol version not supported"):
 		return dialError(addr, ErrProtocol, err, "%s at %s has no protocol in common with this one; is its version older?", nodeName(node), addr)
 	}
-	return dialError(addr, ErrUnreachable, err, "%s at %s doesn't answer as a node would: %s", nodeName(node), addr, cause(err))
+	return dialError(addr, ErrUnreachable, err, "%s at %s doesn't answer as a node would: %s", nodeName(node), addr, netErrorText(err))
 }
 
 func nodeName(id string) string {
@@ -202,8 +202,8 @@ func nodeName(id string) string {
 	return "node " + id
 }
 
-// cause takes the operation and the addresses out of a network error.
-func cause(err error) string {
+// netErrorText takes the operation and the addresses out of a network error.
+func netErrorText(err error) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
 		return "it took too long"
 	}

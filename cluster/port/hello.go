@@ -11,11 +11,11 @@ import (
 	"unicode/utf8"
 )
 
-// maxHello is the largest hello in bytes, without its length. maxName bounds each text
+// maxHelloBytes is the largest hello in bytes, without its length. maxHelloFieldBytes bounds each text
 // in it.
 const (
-	maxHello = 2048
-	maxName  = 255
+	maxHelloBytes      = 2048
+	maxHelloFieldBytes = 255
 )
 
 // hello is what each side says first, the one who has connected before the other: two
@@ -46,7 +46,7 @@ const (
 	refusedStopping  = "stopping"
 )
 
-var errHello = errors.New("malformed hello")
+var errMalformedHello = errors.New("malformed hello")
 
 // writeHello sends a hello.
 func writeHello(w io.Writer, h hello) error {
@@ -54,23 +54,23 @@ func writeHello(w io.Writer, h hello) error {
 	if err != nil {
 		return err
 	}
-	if len(body) > maxHello {
-		return fmt.Errorf("%w: %d bytes, at most %d are allowed", errHello, len(body), maxHello)
+	if len(body) > maxHelloBytes {
+		return fmt.Errorf("%w: %d bytes, at most %d are allowed", errMalformedHello, len(body), maxHelloBytes)
 	}
 	frame := binary.BigEndian.AppendUint16(nil, uint16(len(body))) //nolint:gosec // bounded above
 	_, err = w.Write(append(frame, body...))
 	return err
 }
 
-// readHello reads no byte behind the hello, and never more than maxHello.
+// readHello reads no byte behind the hello, and never more than maxHelloBytes.
 func readHello(r io.Reader) (hello, error) {
 	var size [2]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
 		return hello{}, err
 	}
 	n := binary.BigEndian.Uint16(size[:])
-	if n > maxHello {
-		return hello{}, fmt.Errorf("%w: %d bytes, at most %d are allowed", errHello, n, maxHello)
+	if n > maxHelloBytes {
+		return hello{}, fmt.Errorf("%w: %d bytes, at most %d are allowed", errMalformedHello, n, maxHelloBytes)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
@@ -78,15 +78,15 @@ func readHello(r io.Reader) (hello, error) {
 	}
 	var h hello
 	if err := json.Unmarshal(body, &h); err != nil {
-		return hello{}, fmt.Errorf("%w: %w", errHello, err)
+		return hello{}, fmt.Errorf("%w: %w", errMalformedHello, err)
 	}
 	for _, s := range []string{h.Node, h.Cluster, h.Version, h.Address, h.Want, h.Refused} {
-		if len(s) > maxName || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
-			return hello{}, fmt.Errorf("%w: a name is too long or contains control characters", errHello)
+		if len(s) > maxHelloFieldBytes || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
+			return hello{}, fmt.Errorf("%w: a name is too long or contains control characters", errMalformedHello)
 		}
 	}
 	if h.Node == "" {
-		return hello{}, fmt.Errorf("%w: no node id", errHello)
+		return hello{}, fmt.Errorf("%w: no node id", errMalformedHello)
 	}
 	return h, nil
 }

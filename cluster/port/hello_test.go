@@ -20,7 +20,7 @@ func TestHello(t *testing.T) {
 	if buf.String() != "rest" {
 		t.Errorf("what follows the hello is %q", buf.String())
 	}
-	if err := writeHello(&buf, hello{Node: strings.Repeat("n", maxHello)}); !errors.Is(err, errHello) {
+	if err := writeHello(&buf, hello{Node: strings.Repeat("n", maxHelloBytes)}); !errors.Is(err, errMalformedHello) {
 		t.Errorf("an oversized hello: %v", err)
 	}
 	if _, err := readHello(bytes.NewReader(frame(`{"node":"n1","later":{"versions":["may","add"]}}`))); err != nil {
@@ -37,13 +37,13 @@ func FuzzHello(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := bytes.NewReader(data)
 		h, err := readHello(r)
-		if read := len(data) - r.Len(); read > 2+maxHello {
+		if read := len(data) - r.Len(); read > 2+maxHelloBytes {
 			t.Fatalf("read %d bytes", read)
 		}
 		if err != nil {
 			return
 		}
-		if h.Node == "" || len(h.Node) > maxName || len(h.Cluster) > maxName {
+		if h.Node == "" || len(h.Node) > maxHelloFieldBytes || len(h.Cluster) > maxHelloFieldBytes {
 			t.Fatalf("accepted %+v", h)
 		}
 		var buf bytes.Buffer

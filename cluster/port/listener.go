@@ -5,46 +5,46 @@ import (
 	"sync"
 )
 
-// listener hands out the connections of one protocol.
-type listener struct {
+// protocolListener hands out the connections of one protocol.
+type protocolListener struct {
 	addr net.Addr
 	// queue holds what waits for Accept. A connection gets its place before it is told
 	// that it is welcome, so there is always room.
 	queue chan *Conn
 	done  chan struct{}
 
-	mu     sync.Mutex
-	taken  int // places that are given away, and not yet free again
-	closed bool
+	mu       sync.Mutex
+	reserved int // places that are given away, and not yet free again
+	closed   bool
 }
 
-func newListener(addr net.Addr, most int) *listener {
-	return &listener{addr: addr, queue: make(chan *Conn, most), done: make(chan struct{})}
+func newProtocolListener(addr net.Addr, most int) *protocolListener {
+	return &protocolListener{addr: addr, queue: make(chan *Conn, most), done: make(chan struct{})}
 }
 
 // reserve takes a place, or says why there is none, as one of the refusals.
-func (l *listener) reserve() (refused string) {
+func (l *protocolListener) reserve() (refused string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.closed:
 		return refusedStopping
-	case l.taken == cap(l.queue):
+	case l.reserved == cap(l.queue):
 		return refusedBusy
 	}
-	l.taken++
+	l.reserved++
 	return ""
 }
 
-// free gives a place back.
-func (l *listener) free() {
+// release gives a place back.
+func (l *protocolListener) release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.taken--
+	l.reserved--
 }
 
 // put fills a place.
-func (l *listener) put(c *Conn) {
+func (l *protocolListener) put(c *Conn) {
 	l.queue <- c
 	select {
 	case <-l.done:
@@ -54,7 +54,7 @@ func (l *listener) put(c *Conn) {
 }
 
 // Accept returns the next connection, a *Conn. Its error is net.ErrClosed.
-func (l *listener) Accept() (net.Conn, error) {
+func (l *protocolListener) Accept() (net.Conn, error) {
 	select {
 	case <-l.done:
 		return nil, net.ErrClosed
@@ -62,7 +62,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	select {
 	case c := <-l.queue:
-		l.free()
+		l.release()
 		return c, nil
 	case <-l.done:
 		return nil, net.ErrClosed
@@ -70,7 +70,7 @@ func (l *listener) Accept() (net.Conn, error) {
 }
 
 // Close ends Accept, and closes what waits for it. It may be called more than once.
-func (l *listener) Close() error {
+func (l *protocolListener) Close() error {
 	l.mu.Lock()
 	if !l.closed {
 		l.closed = true
@@ -81,7 +81,7 @@ func (l *listener) Close() error {
 	return nil
 }
 
-func (l *listener) drain() {
+func (l *protocolListener) drain() {
 	for {
 		select {
 		case c := <-l.queue:
@@ -93,10 +93,10 @@ func (l *listener) drain() {
 }
 
 // Addr is where other nodes reach this one.
-func (l *listener) Addr() net.Addr { return l.addr }
+func (l *protocolListener) Addr() net.Addr { return l.addr }
 
-// address is an advertised address: its host may be a name.
-type address string
+// advertisedAddr is an advertised address: its host may be a name.
+type advertisedAddr string
 
-func (address) Network() string  { return "tcp" }
-func (a address) String() string { return string(a) }
+func (advertisedAddr) Network() string  { return "tcp" }
+func (a advertisedAddr) String() string { return string(a) }

@@ -4,25 +4,25 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Reasons why a connection was refused, as they are counted.
 const (
-	reasonNoTLS       = "no_tls"         // something else than TLS, or broken TLS
-	reasonKey         = "wrong_key"      // a certificate by another key
-	reasonCertificate = "no_certificate" // none
-	reasonProtocol    = "protocol"       // one that is not spoken here
-	reasonHello       = "hello"          // malformed, or not by the one of the certificate
-	reasonForeign     = refusedForeign
-	reasonWrongNode   = refusedWrongNode // the dialer wants another node
-	reasonTimeout     = "timeout"
-	reasonClosed      = "closed"  // by the other side, before it was done
-	reasonCrowded     = "crowded" // pushed out by newer ones
-	reasonBusy        = refusedBusy
-	reasonStopping    = refusedStopping
+	reasonNoTLS         = "no_tls"         // something else than TLS, or broken TLS
+	reasonWrongKey      = "wrong_key"      // a certificate by another key
+	reasonNoCertificate = "no_certificate" // none
+	reasonProtocol      = "protocol"       // one that is not spoken here
+	reasonHello         = "hello"          // malformed, or not by the one of the certificate
+	reasonForeign       = refusedForeign
+	reasonWrongNode     = refusedWrongNode // the dialer wants another node
+	reasonTimeout       = "timeout"
+	reasonClosed        = "closed"  // by the other side, before it was done
+	reasonEvicted       = "crowded" // pushed out by newer ones
+	reasonBusy          = refusedBusy
+	reasonStopping      = refusedStopping
 
 	reasonIncompatible = "incompatible_version" // a different NodeProtocol
 )
 
-var reasons = []string{
-	reasonNoTLS, reasonKey, reasonCertificate, reasonProtocol, reasonHello,
-	reasonForeign, reasonWrongNode, reasonTimeout, reasonClosed, reasonCrowded, reasonBusy, reasonStopping, reasonIncompatible,
+var rejectReasons = []string{
+	reasonNoTLS, reasonWrongKey, reasonNoCertificate, reasonProtocol, reasonHello,
+	reasonForeign, reasonWrongNode, reasonTimeout, reasonClosed, reasonEvicted, reasonBusy, reasonStopping, reasonIncompatible,
 }
 
 // metrics is everything that this package measures.
@@ -52,7 +52,7 @@ func newMetrics(p *Port, reg prometheus.Registerer) *metrics {
 			Help: "Connections that were closed because the key they were made with was dropped.",
 		}),
 	}
-	for _, r := range reasons {
+	for _, r := range rejectReasons {
 		m.refused.WithLabelValues(r)
 	}
 	if reg != nil {
@@ -60,11 +60,11 @@ func newMetrics(p *Port, reg prometheus.Registerer) *metrics {
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_port_open_connections",
 				Help: "Connections between this node and others, in both directions.",
-			}, func() float64 { return float64(p.open()) }),
+			}, func() float64 { return float64(p.connCount()) }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Name: "orrery_port_handshakes",
 				Help: "Connections to the cluster port whose handshake isn't done.",
-			}, func() float64 { return float64(p.gate.count()) }))
+			}, func() float64 { return float64(p.gate.pendingCount()) }))
 	}
 	return m
 }

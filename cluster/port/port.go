@@ -15,18 +15,18 @@ import (
 
 // Port is the cluster port of one node. Its methods may be called from any goroutine.
 type Port struct {
-	cfg       Config
-	log       *slog.Logger
-	metrics   *metrics
-	tcp       *net.TCPListener
-	udp       *net.UDPConn
-	advertise string
-	started   int64 // see hello.Started
-	tls       *tls.Config
-	listeners map[string]*listener
-	gate      *gate
-	warnings  warnings
-	work      sync.WaitGroup // handshakes of others
+	cfg        Config
+	log        *slog.Logger
+	metrics    *metrics
+	tcp        *net.TCPListener
+	udp        *net.UDPConn
+	advertise  string
+	started    int64 // see hello.Started
+	tls        *tls.Config
+	listeners  map[string]*protocolListener
+	gate       *handshakeGate
+	warnings   warningLimiter
+	handshakes sync.WaitGroup // handshakes of others
 
 	mu     sync.Mutex
 	conns  map[*Conn]struct{}
@@ -41,25 +41,25 @@ func Listen(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Port{cfg: cfg, log: cfg.Log, started: time.Now().UnixNano(), gate: newGate(cfg.MaxHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*listener{}}
+	p := &Port{cfg: cfg, log: cfg.Log, started: time.Now().UnixNano(), gate: newHandshakeGate(cfg.MaxHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port can't listen on %s: %w", cfg.Listen, err)
 	}
 	bound, _ := p.tcp.Addr().(*net.TCPAddr)
-	if p.advertise, err = advertised(cfg.Listen, cfg.Advertise, bound); err != nil {
+	if p.advertise, err = advertiseAddress(cfg.Listen, cfg.Advertise, bound); err != nil {
 		return nil, errors.Join(err, p.tcp.Close(), p.udp.Close())
 	}
 	protocols := []string{ProtoRaft, ProtoLink, ProtoGossip}
 	for _, proto := range protocols {
-		p.listeners[proto] = newListener(address(p.advertise), cfg.AcceptBacklog)
+		p.listeners[proto] = newProtocolListener(advertisedAddr(p.advertise), cfg.AcceptBacklog)
 	}
 	p.tls = cfg.Ring.ServerConfig(cfg.Node, protocols...)
 	p.metrics = newMetrics(p, cfg.Registerer)
 	return p, nil
 }
 
-// bindTries is how often a port that is free for TCP, but not for UDP, is tried again.
-const bindTries = 32
+// maxBindAttempts is how often a port that is free for TCP, but not for UDP, is tried again.
+const maxBindAttempts = 32
 
 func (p *Port) bind() error {
 	host, port, err := net.SplitHostPort(p.cfg.Listen)
@@ -79,7 +79,7 @@ func (p *Port) bind() error {
 			return nil
 		}
 		_ = l.Close()
-		if bound == port || try == bindTries {
+		if bound == port || try == maxBindAttempts {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (p *Port) Run(ctx context.Context) error {
 		p.Close()
 		work.Wait()
 	}()
-	work.Go(func() { p.followKeys(ctx) })
+	work.Go(func() { p.closeRevokedConns(ctx) })
 	work.Go(func() { <-ctx.Done(); _ = p.tcp.Close() })
 
 	var pause time.Duration
@@ -124,7 +124,7 @@ func (p *Port) Run(ctx context.Context) error {
 		switch {
 		case err == nil:
 			pause = 0
-			p.receive(c)
+			p.acceptConn(c)
 		case ctx.Err() != nil, p.isClosed():
 			return nil
 		case errors.Is(err, net.ErrClosed):
@@ -149,56 +149,56 @@ func (p *Port) Close() {
 	p.conns = map[*Conn]struct{}{}
 	p.mu.Unlock()
 	_, _ = p.tcp.Close(), p.udp.Close()
-	p.gate.shut()
+	p.gate.close()
 	for c := range conns {
-		c.cut()
+		c.abort()
 	}
 	for _, l := range p.listeners {
 		_ = l.Close()
 	}
-	p.work.Wait()
+	p.handshakes.Wait()
 }
 
-// open is how many connections there are.
-func (p *Port) open() int {
+// connCount is how many connections there are.
+func (p *Port) connCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.conns)
 }
 
-// remember adds a connection to those that are closed with the port or with their key.
+// trackConn adds a connection to those that are closed with the port or with their key.
 // False means that the port is closed, or the key has been dropped meanwhile.
-func (p *Port) remember(c *Conn) bool {
+func (p *Port) trackConn(c *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// Under mu: either this sees the change, or followKeys sees the connection.
-	if p.closed || !p.cfg.Ring.Has(c.key) {
+	// Under mu: either this sees the change, or closeRevokedConns sees the connection.
+	if p.closed || !p.cfg.Ring.Has(c.keyID) {
 		return false
 	}
 	p.conns[c] = struct{}{}
 	return true
 }
 
-func (p *Port) forget(c *Conn) {
+func (p *Port) untrackConn(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.conns, c)
 }
 
-// followKeys closes the connections whose key is dropped.
-func (p *Port) followKeys(ctx context.Context) {
+// closeRevokedConns closes the connections whose key is dropped.
+func (p *Port) closeRevokedConns(ctx context.Context) {
 	for {
 		changed := p.cfg.Ring.Changed()
 		var dropped []*Conn
 		p.mu.Lock()
 		for c := range p.conns {
-			if !p.cfg.Ring.Has(c.key) {
+			if !p.cfg.Ring.Has(c.keyID) {
 				dropped = append(dropped, c)
 			}
 		}
 		p.mu.Unlock()
 		for _, c := range dropped {
-			c.cut()
+			c.abort()
 			p.metrics.dropped.Inc()
 		}
 		if len(dropped) > 0 {

@@ -174,8 +174,8 @@ func TestDial(t *testing.T) {
 				t.Error(err)
 			}
 			c.Close()
-			if c.Close(); a.open() != 0 {
-				t.Errorf("%d connections after close", a.open())
+			if c.Close(); a.connCount() != 0 {
+				t.Errorf("%d connections after close", a.connCount())
 			}
 		})
 	}
@@ -299,11 +299,11 @@ func TestDial_errors(t *testing.T) {
 			if !strings.Contains(err.Error(), tt.text) {
 				t.Errorf("got %q, want %q", err, tt.text)
 			}
-			if got := a.metric(t, "orrery_port_dials_total", outcome(err)); got != 1 {
-				t.Errorf("%g dials of outcome %s", got, outcome(err))
+			if got := a.metric(t, "orrery_port_dials_total", outcomeLabel(err)); got != 1 {
+				t.Errorf("%g dials of outcome %s", got, outcomeLabel(err))
 			}
-			if a.open() != 0 {
-				t.Errorf("%d connections are left", a.open())
+			if a.connCount() != 0 {
+				t.Errorf("%d connections are left", a.connCount())
 			}
 		})
 	}
@@ -413,7 +413,7 @@ func TestShutdown(t *testing.T) {
 	b.stop()
 	for _, c := range []net.Conn{kept, waiting, half} {
 		_ = c.SetReadDeadline(time.Now().Add(safety))
-		if _, err := c.Read(make([]byte, 1)); err == nil || brokenReason(err, "open") != reasonClosed {
+		if _, err := c.Read(make([]byte, 1)); err == nil || classifyConnError(err, "open") != reasonClosed {
 			t.Errorf("a connection survives its port: %v", err)
 		}
 	}
@@ -469,14 +469,14 @@ func TestAdvertised(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := advertised(tt.listen, tt.advertise, bound)
+			got, err := advertiseAddress(tt.listen, tt.advertise, bound)
 			if got != tt.want || (err == nil) != (tt.want != "") {
 				t.Errorf("got %q, %v; want %q", got, err, tt.want)
 			}
 		})
 	}
 	for _, all := range []string{":7701", "0.0.0.0:7701", "[::]:7701"} {
-		got, err := advertised(all, "", bound)
+		got, err := advertiseAddress(all, "", bound)
 		if host, _, _ := net.SplitHostPort(got); err == nil && !net.ParseIP(host).IsPrivate() {
 			t.Errorf("%s gives %q", all, got)
 		}

@@ -8,14 +8,14 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// fullEntry is the weight of a log entry that has reached one of its limits.
-const fullEntry = 1 << 20
+// fullEntryWeight is the weight of a log entry that has reached one of its limits.
+const fullEntryWeight = 1 << 20
 
 // ProposeBackground is like Propose for work that can wait. All such calls together have at most
 // depth full entries queued or in flight, which bounds how long they delay any other call. A call
 // that exceeds an entry is proposed in parts, and other callers get a turn between the parts.
 func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	if _, err := sizeOf(items); err != nil {
+	if _, err := validatedSize(items); err != nil {
 		return nil, err
 	}
 	var all []command.Result
@@ -45,11 +45,13 @@ func (p *Proposer) firstPart(items []command.Item) (n int, weight int64) {
 	for i := range n {
 		size += items[i].Size()
 	}
-	return n, max(share(n, p.cfg.MaxEntryItems), share(size, p.cfg.MaxEntryBytes), share(touch, p.cfg.MaxTouchedBytes))
+	return n, max(weightOf(n, p.cfg.MaxEntryItems), weightOf(size, p.cfg.MaxEntryBytes), weightOf(touch, p.cfg.MaxTouchedBytes))
 }
 
-// share returns n/limit in units of weight, rounded up.
-func share(n, limit int) int64 { return (int64(n)*fullEntry + int64(limit) - 1) / int64(limit) }
+// weightOf returns n/limit in units of weight, rounded up.
+func weightOf(n, limit int) int64 {
+	return (int64(n)*fullEntryWeight + int64(limit) - 1) / int64(limit)
+}
 
 // proposePart waits for the background budget and proposes items.
 func (p *Proposer) proposePart(ctx context.Context, items []command.Item, weight int64) ([]command.Result, error) {

@@ -14,12 +14,12 @@ import (
 // all. The answer is the index that the leader has applied, and an array with, for
 // each call, either its error or an array of its results.
 
-var errForward = errors.New("forwarded calls: truncated or malformed")
+var errMalformedForward = errors.New("forwarded calls: truncated or malformed")
 
 // appendCalls encodes a request.
 func appendCalls(b []byte, calls []*call, version string) ([]byte, error) {
 	e := command.Entry{Version: version}
-	b = msgp.AppendArrayHeader(b, uint32(len(calls))) //nolint:gosec // bounded by forwardItems
+	b = msgp.AppendArrayHeader(b, uint32(len(calls))) //nolint:gosec // bounded by maxForwardItems
 	for _, c := range calls {
 		b = msgp.AppendInt(b, len(c.items))
 		e.Items = append(e.Items, c.items...)
@@ -40,7 +40,7 @@ func (e *outdatedError) Error() string {
 func DecodeCalls(b []byte, version string) ([][]command.Item, error) {
 	calls, err := decodeCalls(b, version)
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, decodeFailureError(err)
 	}
 	return calls, nil
 }
@@ -53,7 +53,7 @@ func decodeCalls(b []byte, version string) ([][]command.Item, error) {
 		return nil, err
 	}
 	if int64(n) > int64(len(b)) {
-		return nil, errForward
+		return nil, errMalformedForward
 	}
 	calls, sizes := make([][]command.Item, n), make([]int, n)
 	for i := range sizes {
@@ -77,12 +77,12 @@ func decodeCalls(b []byte, version string) ([][]command.Item, error) {
 	rest := e.Items
 	for i, size := range sizes {
 		if size < 0 || size > len(rest) {
-			return nil, errForward
+			return nil, errMalformedForward
 		}
 		calls[i], rest = rest[:size:size], rest[size:]
 	}
 	if len(rest) > 0 {
-		return nil, errForward
+		return nil, errMalformedForward
 	}
 	return calls, nil
 }
@@ -116,8 +116,8 @@ func AppendCallResults(b []byte, applied uint64, verdicts []CallResult) (_ []byt
 	return b, nil
 }
 
-// decodeVerdicts reads the answer to a request of that many calls.
-func decodeVerdicts(b []byte, calls int) (applied uint64, verdicts []CallResult, err error) {
+// decodeCallResults reads the answer to a request of that many calls.
+func decodeCallResults(b []byte, calls int) (applied uint64, verdicts []CallResult, err error) {
 	if applied, b, err = msgp.ReadUint64Bytes(b); err != nil {
 		return 0, nil, err
 	}
@@ -126,7 +126,7 @@ func decodeVerdicts(b []byte, calls int) (applied uint64, verdicts []CallResult,
 		return 0, nil, err
 	}
 	if int(n) != calls {
-		return 0, nil, errForward
+		return 0, nil, errMalformedForward
 	}
 	verdicts = make([]CallResult, n)
 	for i := range verdicts {
@@ -135,7 +135,7 @@ func decodeVerdicts(b []byte, calls int) (applied uint64, verdicts []CallResult,
 		}
 	}
 	if len(b) > 0 {
-		return 0, nil, errForward
+		return 0, nil, errMalformedForward
 	}
 	return applied, verdicts, nil
 }
@@ -154,7 +154,7 @@ func (v *CallResult) decode(b []byte) ([]byte, error) {
 		return nil, err
 	}
 	if int64(n) > int64(len(b)) {
-		return nil, errForward
+		return nil, errMalformedForward
 	}
 	v.Results = make([]command.Result, n)
 	for i := range v.Results {

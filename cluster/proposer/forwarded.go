@@ -38,7 +38,7 @@ func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call)
 	default:
 		return 0, nil, err
 	}
-	applied, verdicts, err = decodeVerdicts(answer, len(calls))
+	applied, verdicts, err = decodeCallResults(answer, len(calls))
 	if err != nil {
 		f.cfg.Log.WarnContext(ctx, "the leader's answer can't be read", obs.Node(leader), obs.Err(err))
 		return 0, nil, job.ErrOutcomeUnknown
@@ -61,8 +61,8 @@ func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) 
 	return applied, verdicts, nil
 }
 
-// answer gives a forwarded call what the leader says.
-func (c *call) answer(applied uint64, v CallResult) {
+// setForwardedResult gives a forwarded call what the leader says.
+func (c *call) setForwardedResult(applied uint64, v CallResult) {
 	if !c.state.CompareAndSwap(callTaken, callFinished) {
 		return
 	}
@@ -92,7 +92,7 @@ func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item,
 	var items []command.Item
 	for i, c := range calls {
 		ClearAssignments(c)
-		_, err := sizeOf(c)
+		_, err := validatedSize(c)
 		if err == nil {
 			calls[i], fills[i], err = screen(c)
 		}
@@ -126,8 +126,8 @@ func isOutdated(err error) bool {
 	return ok && e.Code == codeOutdated
 }
 
-// unreadable is the answer to calls that decodeCalls could not read.
-func unreadable(err error) error {
+// decodeFailureError is the answer to calls that decodeCalls could not read.
+func decodeFailureError(err error) error {
 	const code, hint = codeOutdated, "bring all nodes to the same version"
 	if e, ok := errors.AsType[*command.UnknownKindError](err); ok {
 		return job.Errorf(job.Unavailable, code, "the leader does not know commands of kind %d, which version %q has written", e.Kind, e.Version).WithHint(hint)

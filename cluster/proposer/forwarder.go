@@ -16,15 +16,15 @@ import (
 // Bounds of what a node forwards to the leader. What Propose gives is never
 // cut: when it is larger than a request it gets a request of its own.
 const (
-	forwardDepth = 4 // requests on their way to one leader
-	forwardItems = 1000
-	forwardBytes = 512 << 10
-	// lastAnswers is how long requests to a node that leads no longer may still be
+	maxInflightForwards = 4 // requests on their way to one leader
+	maxForwardItems     = 1000
+	maxForwardBytes     = 512 << 10
+	// formerLeaderGrace is how long requests to a node that leads no longer may still be
 	// answered: it answers what it had recorded before it hands over.
-	lastAnswers = 2 * time.Second
-	// successorAnswers is the same from when another node leads: who hands over has
+	formerLeaderGrace = 2 * time.Second
+	// supersededLeaderGrace is the same from when another node leads: who hands over has
 	// answered by then, and who was stopped or cut off will not.
-	successorAnswers = 500 * time.Millisecond
+	supersededLeaderGrace = 500 * time.Millisecond
 )
 
 // ForwarderConfig describes a forwarder.
@@ -48,26 +48,26 @@ type Forwarder struct {
 	cfg      ForwarderConfig
 	requests prometheus.Counter
 	send     func(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error)
-	calls    sync.Pool
+	callPool sync.Pool
 	senders  sync.WaitGroup
 	ctx      context.Context //nolint:containedctx // of every request; end ends it
 	stop     context.CancelCauseFunc
 
-	mu           sync.Mutex
-	waiting      []*call
-	items, bytes int           // of what waits
-	room         chan struct{} // callers wait for room here; nil while none does
-	lane         *lane         // nil while no other node leads
-	former       *lane         // the one before
-	ended        bool
+	mu             sync.Mutex
+	waiting        []*call
+	items, bytes   int           // of what waits
+	spaceAvailable chan struct{} // callers wait for room here; nil while none does
+	route          *leaderRoute  // nil while no other node leads
+	formerRoute    *leaderRoute  // the one before
+	stopped        bool
 }
 
-// lane is what is on its way to one leader.
-type lane struct {
-	leader string
-	busy   int             // requests
-	ctx    context.Context //nolint:containedctx // the life of the lane: it ends a while after the leadership
-	end    context.CancelCauseFunc
+// leaderRoute is what is on its way to one leader.
+type leaderRoute struct {
+	leader   string
+	inflight int             // requests
+	ctx      context.Context //nolint:containedctx // the life of the lane: it ends a while after the leadership
+	cancel   context.CancelCauseFunc
 }
 
 // NewForwarder makes a forwarder that knows no leader.
@@ -81,20 +81,20 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	}
 	f.send = f.sendCalls
 	f.ctx, f.stop = context.WithCancelCause(context.Background())
-	f.calls.New = func() any { return &call{done: make(chan struct{}, 1)} }
+	f.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
 	return f
 }
 
 // Propose has the leader record items, and returns the index that holds the results.
 // Errors are those of cluster.Node.Propose.
 func (f *Forwarder) Propose(ctx context.Context, items []command.Item) (index uint64, _ []command.Result, _ error) {
-	size, err := sizeOf(items)
+	size, err := validatedSize(items)
 	if err != nil {
 		return 0, nil, err
 	}
-	c := f.calls.Get().(*call) //nolint:errcheck // the pool holds nothing else
+	c := f.callPool.Get().(*call) //nolint:errcheck // the pool holds nothing else
 	c.items, c.size = items, size
-	if err := f.push(ctx, c); err != nil {
+	if err := f.enqueue(ctx, c); err != nil {
 		f.recycle(c)
 		return 0, nil, err
 	}
@@ -116,17 +116,17 @@ func (f *Forwarder) Propose(ctx context.Context, items []command.Item) (index ui
 
 func (f *Forwarder) recycle(c *call) {
 	c.reset()
-	f.calls.Put(c)
+	f.callPool.Put(c)
 }
 
-// push waits for room and queues c. On an error c isn't queued.
-func (f *Forwarder) push(ctx context.Context, c *call) error {
+// enqueue waits for room and queues c. On an error c isn't queued.
+func (f *Forwarder) enqueue(ctx context.Context, c *call) error {
 	f.mu.Lock()
-	for f.lane != nil && !f.ended && f.items > 0 && (f.items+len(c.items) > f.cfg.MaxQueuedItems || f.bytes+c.size > f.cfg.MaxQueuedBytes) {
-		if f.room == nil {
-			f.room = make(chan struct{})
+	for f.route != nil && !f.stopped && f.items > 0 && (f.items+len(c.items) > f.cfg.MaxQueuedItems || f.bytes+c.size > f.cfg.MaxQueuedBytes) {
+		if f.spaceAvailable == nil {
+			f.spaceAvailable = make(chan struct{})
 		}
-		room := f.room
+		room := f.spaceAvailable
 		f.mu.Unlock()
 		select {
 		case <-room:
@@ -137,30 +137,30 @@ func (f *Forwarder) push(ctx context.Context, c *call) error {
 	}
 	defer f.mu.Unlock()
 	switch {
-	case f.ended:
+	case f.stopped:
 		return job.ErrClosed
-	case f.lane == nil:
+	case f.route == nil:
 		return job.ErrNotLeader
 	}
 	f.waiting = append(f.waiting, c)
 	f.items += len(c.items)
 	f.bytes += c.size
-	f.start()
+	f.maybeStartSender()
 	return nil
 }
 
-// start begins a request when one more is allowed. The caller holds mu.
-func (f *Forwarder) start() {
-	if l := f.lane; l != nil && len(f.waiting) > 0 && l.busy < forwardDepth {
-		l.busy++
-		f.senders.Go(func() { f.run(l) })
+// maybeStartSender begins a request when one more is allowed. The caller holds mu.
+func (f *Forwarder) maybeStartSender() {
+	if l := f.route; l != nil && len(f.waiting) > 0 && l.inflight < maxInflightForwards {
+		l.inflight++
+		f.senders.Go(func() { f.sendLoop(l) })
 	}
 }
 
-// run sends what waits, request after request, until nothing does.
-func (f *Forwarder) run(l *lane) {
+// sendLoop sends what waits, request after request, until nothing does.
+func (f *Forwarder) sendLoop(l *leaderRoute) {
 	for {
-		batch := f.take(l)
+		batch := f.dequeueBatch(l)
 		if len(batch) == 0 {
 			return
 		}
@@ -170,22 +170,22 @@ func (f *Forwarder) run(l *lane) {
 				c.finish(callTaken, nil, err)
 				continue
 			}
-			c.answer(applied, verdicts[i])
+			c.setForwardedResult(applied, verdicts[i])
 		}
 	}
 }
 
-// take removes as much as one request may hold. When there is nothing left for this
+// dequeueBatch removes as much as one request may hold. When there is nothing left for this
 // lane it returns nothing, and the lane has one request less.
-func (f *Forwarder) take(l *lane) []*call {
+func (f *Forwarder) dequeueBatch(l *leaderRoute) []*call {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.gather()
+	f.yieldToCallers()
 	var batch []*call
 	items, size := 0, 0
-	for len(f.waiting) > 0 && f.lane == l {
+	for len(f.waiting) > 0 && f.route == l {
 		c := f.waiting[0]
-		if len(batch) > 0 && (items+len(c.items) > forwardItems || size+c.size > forwardBytes) {
+		if len(batch) > 0 && (items+len(c.items) > maxForwardItems || size+c.size > maxForwardBytes) {
 			break
 		}
 		f.waiting[0] = nil
@@ -199,31 +199,31 @@ func (f *Forwarder) take(l *lane) []*call {
 		items += len(c.items)
 		size += c.size
 	}
-	f.makeRoom()
+	f.signalSpace()
 	if len(batch) == 0 {
-		l.busy--
+		l.inflight--
 	}
 	return batch
 }
 
-// gather lets those callers come who can run at once; see queue.gather.
-func (f *Forwarder) gather() {
+// yieldToCallers lets those callers come who can run at once; see queue.gather.
+func (f *Forwarder) yieldToCallers() {
 	const rounds = 4
 	for range rounds {
 		before := f.items
 		f.mu.Unlock()
 		runtime.Gosched()
 		f.mu.Lock()
-		if f.items == before || f.items >= forwardItems {
+		if f.items == before || f.items >= maxForwardItems {
 			return
 		}
 	}
 }
 
-func (f *Forwarder) makeRoom() {
-	if f.room != nil {
-		close(f.room)
-		f.room = nil
+func (f *Forwarder) signalSpace() {
+	if f.spaceAvailable != nil {
+		close(f.spaceAvailable)
+		f.spaceAvailable = nil
 	}
 }
 
@@ -232,55 +232,55 @@ func (f *Forwarder) makeRoom() {
 func (f *Forwarder) SetLeader(id string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if old := f.lane; old != nil {
+	if old := f.route; old != nil {
 		// What is on its way gets its answer, unless that node hangs.
-		time.AfterFunc(lastAnswers, func() { old.end(job.ErrOutcomeUnknown) })
-		f.former = old
+		time.AfterFunc(formerLeaderGrace, func() { old.cancel(job.ErrOutcomeUnknown) })
+		f.formerRoute = old
 	}
-	f.lane = nil
-	if id != "" && f.former != nil && f.former.leader != id {
-		f.hurry()
+	f.route = nil
+	if id != "" && f.formerRoute != nil && f.formerRoute.leader != id {
+		f.expireFormerRoute()
 	}
-	if id != "" && !f.ended {
-		f.lane = &lane{leader: id}
-		f.lane.ctx, f.lane.end = context.WithCancelCause(f.ctx)
-		for range forwardDepth {
-			f.start()
+	if id != "" && !f.stopped {
+		f.route = &leaderRoute{leader: id}
+		f.route.ctx, f.route.cancel = context.WithCancelCause(f.ctx)
+		for range maxInflightForwards {
+			f.maybeStartSender()
 		}
 		return
 	}
-	f.refuse(job.ErrNotLeader)
+	f.failWaiting(job.ErrNotLeader)
 }
 
 // SetLocalLeader is called when this node leads.
 func (f *Forwarder) SetLocalLeader() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.hurry()
+	f.expireFormerRoute()
 }
 
-// hurry ends soon what is on its way to the leader before. The caller holds mu.
-func (f *Forwarder) hurry() {
-	if old := f.former; old != nil {
-		time.AfterFunc(successorAnswers, func() { old.end(job.ErrOutcomeUnknown) })
-		f.former = nil
+// expireFormerRoute ends soon what is on its way to the leader before. The caller holds mu.
+func (f *Forwarder) expireFormerRoute() {
+	if old := f.formerRoute; old != nil {
+		time.AfterFunc(supersededLeaderGrace, func() { old.cancel(job.ErrOutcomeUnknown) })
+		f.formerRoute = nil
 	}
 }
 
-// refuse answers everything that waits. The caller holds mu.
-func (f *Forwarder) refuse(err error) {
+// failWaiting answers everything that waits. The caller holds mu.
+func (f *Forwarder) failWaiting(err error) {
 	for _, c := range f.waiting {
 		c.finish(callQueued, nil, err)
 	}
 	f.waiting, f.items, f.bytes = nil, 0, 0
-	f.makeRoom()
+	f.signalSpace()
 }
 
 // Shutdown refuses everything from now on, breaks off what is on its way, and waits for it.
 func (f *Forwarder) Shutdown() {
 	f.mu.Lock()
-	f.ended = true
-	f.refuse(job.ErrClosed)
+	f.stopped = true
+	f.failWaiting(job.ErrClosed)
 	f.mu.Unlock()
 	f.stop(job.ErrOutcomeUnknown)
 	f.senders.Wait()

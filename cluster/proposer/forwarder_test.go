@@ -17,11 +17,11 @@ func TestForwarder_ends_requests_to_a_leader_that_hangs(t *testing.T) {
 		leaders []string // that are known afterwards
 		want    time.Duration
 	}{
-		{"when no other leads", []string{""}, lastAnswers},
-		{"soon when another one leads", []string{"", "b"}, successorAnswers},
-		{"soon when another one leads at once", []string{"b"}, successorAnswers},
-		{"soon when this node leads", []string{"", "this"}, successorAnswers},
-		{"not so soon when it leads again", []string{"", "a"}, lastAnswers},
+		{"when no other leads", []string{""}, formerLeaderGrace},
+		{"soon when another one leads", []string{"", "b"}, supersededLeaderGrace},
+		{"soon when another one leads at once", []string{"b"}, supersededLeaderGrace},
+		{"soon when this node leads", []string{"", "this"}, supersededLeaderGrace},
+		{"not so soon when it leads again", []string{"", "a"}, formerLeaderGrace},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -19,21 +19,21 @@ import (
 // where the request comes in; this one protects the log.
 const maxItemBytes = 64 << 20
 
-// entry is one log entry on its way.
-type entry struct {
-	items  []command.Item
-	parts  []part
-	size   int // upper bound, bytes
-	touch  int // of rows, bytes
-	done   func([]command.Result, error)
-	future raft.ApplyFuture
-	began  time.Time
+// inflightEntry is one log entry on its way.
+type inflightEntry struct {
+	items        []command.Item
+	parts        []callPart
+	size         int // upper bound, bytes
+	touchedBytes int // of rows, bytes
+	done         func([]command.Result, error)
+	future       raft.ApplyFuture
+	start        time.Time
 }
 
-func (e *entry) reset() {
+func (e *inflightEntry) reset() {
 	clear(e.items)
 	clear(e.parts)
-	*e = entry{items: e.items[:0], parts: e.parts[:0]}
+	*e = inflightEntry{items: e.items[:0], parts: e.parts[:0]}
 }
 
 // Config describes a proposer.
@@ -66,38 +66,38 @@ type Config struct {
 type Proposer struct {
 	cfg     Config
 	metrics *metrics
-	queue   *queue
+	queue   *callQueue
 
 	// background is the budget of ProposeBackground. Callers wait for it in order, while they hold
 	// backgroundTurn, so that small calls cannot starve a large one.
 	background     *memory.Pool
 	backgroundTurn chan struct{}
 
-	calls    sync.Pool
-	free     chan *entry // capacity depth+1: one being filled, the others in flight
-	inflight chan *entry // capacity depth, in the order of the log
-	scratch  []byte      // the proposer's encoding buffer
+	callPool    sync.Pool
+	freeEntries chan *inflightEntry // capacity depth+1: one being filled, the others in flight
+	inflight    chan *inflightEntry // capacity depth, in the order of the log
+	scratch     []byte              // the proposer's encoding buffer
 
-	mu     sync.Mutex
-	flying map[*entry]struct{} // proposed and not answered
+	mu         sync.Mutex
+	unanswered map[*inflightEntry]struct{} // proposed and not answered
 }
 
 // New makes a proposer that is closed: it refuses calls until Open.
 func New(cfg Config) *Proposer {
 	p := &Proposer{
-		cfg:      cfg,
-		queue:    newQueue(cfg),
-		metrics:  newMetrics(cfg.Registerer),
-		free:     make(chan *entry, depth+1),
-		inflight: make(chan *entry, depth),
-		flying:   map[*entry]struct{}{},
+		cfg:         cfg,
+		queue:       newCallQueue(cfg),
+		metrics:     newMetrics(cfg.Registerer),
+		freeEntries: make(chan *inflightEntry, maxInflightEntries+1),
+		inflight:    make(chan *inflightEntry, maxInflightEntries),
+		unanswered:  map[*inflightEntry]struct{}{},
 
-		background:     memory.NewPool("background", depth*fullEntry),
+		background:     memory.NewPool("background", maxInflightEntries*fullEntryWeight),
 		backgroundTurn: make(chan struct{}, 1),
 	}
-	p.calls.New = func() any { return &call{done: make(chan struct{}, 1)} }
-	for range depth + 1 {
-		p.free <- &entry{}
+	p.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
+	for range maxInflightEntries + 1 {
+		p.freeEntries <- &inflightEntry{}
 	}
 	return p
 }
@@ -110,26 +110,26 @@ func (p *Proposer) Open() { p.queue.open() }
 func (p *Proposer) Close(err error) { p.queue.close(err) }
 
 // Shutdown closes the proposer for good; Run returns.
-func (p *Proposer) Shutdown(err error) { p.queue.end(err) }
+func (p *Proposer) Shutdown(err error) { p.queue.shutdown(err) }
 
 // Queued returns how many commands wait.
-func (p *Proposer) Queued() int { return p.queue.waiting() }
+func (p *Proposer) Queued() int { return p.queue.queuedItems() }
 
 // QueueStats returns how many commands have ever come, and how many of them wait.
-func (p *Proposer) QueueStats() (came, waits uint64) { return p.queue.passage() }
+func (p *Proposer) QueueStats() (came, waits uint64) { return p.queue.stats() }
 
 // InFlight returns how many entries are proposed and not answered.
 func (p *Proposer) InFlight() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.flying)
+	return len(p.unanswered)
 }
 
 // Run proposes until End is called, and returns when everything in flight has its answer.
 func (p *Proposer) Run() {
 	var answers sync.WaitGroup
-	answers.Go(p.complete)
-	p.propose()
+	answers.Go(p.completeLoop)
+	p.proposeLoop()
 	answers.Wait()
 }
 
@@ -141,16 +141,16 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	size, err := sizeOf(items)
+	size, err := validatedSize(items)
 	if err != nil {
 		return nil, err
 	}
-	c := p.calls.Get().(*call) //nolint:errcheck // the pool holds nothing else
+	c := p.callPool.Get().(*call) //nolint:errcheck // the pool holds nothing else
 	c.items, c.size = items, size
 	for end := 0; end < len(items); {
 		n, touch := p.cfg.EstimateTouchedRows(items[end:], p.cfg.MaxTouchedBytes)
 		end += n
-		c.spans = append(c.spans, span{end: end, touch: touch})
+		c.spans = append(c.spans, itemSpan{end: end, touchedBytes: touch})
 	}
 	if err := p.queue.push(ctx, c); err != nil {
 		p.recycle(c)
@@ -174,12 +174,12 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 
 func (p *Proposer) recycle(c *call) {
 	c.reset()
-	p.calls.Put(c)
+	p.callPool.Put(c)
 }
 
-// sizeOf checks what the decoder would refuse, because that would stop every node,
+// validatedSize checks what the decoder would refuse, because that would stop every node,
 // and returns an upper bound of the encoded size.
-func sizeOf(items []command.Item) (int, error) {
+func validatedSize(items []command.Item) (int, error) {
 	size := 0
 	for i := range items {
 		switch {
@@ -200,25 +200,25 @@ func sizeOf(items []command.Item) (int, error) {
 	return size, nil
 }
 
-// propose fills and proposes entries until the queue has ended.
-func (p *Proposer) propose() {
+// proposeLoop fills and proposes entries until the queue has ended.
+func (p *Proposer) proposeLoop() {
 	defer close(p.inflight)
 	for {
-		e := <-p.free
-		if !p.queue.take(e) {
+		e := <-p.freeEntries
+		if !p.queue.nextEntry(e) {
 			return
 		}
 		e.done = p.cfg.Prepare(e.items)
 		p.metrics.items.Observe(float64(len(e.items)))
 		data, err := p.encode(e.items)
 		if err != nil {
-			p.answer(e, nil, err)
+			p.finishEntry(e, nil, err)
 			continue
 		}
 		p.metrics.bytes.Observe(float64(len(data)))
-		e.began = time.Now()
+		e.start = time.Now()
 		p.mu.Lock()
-		p.flying[e] = struct{}{}
+		p.unanswered[e] = struct{}{}
 		p.mu.Unlock()
 		e.future = p.cfg.Apply(data)
 		p.inflight <- e
@@ -239,8 +239,8 @@ func (p *Proposer) encode(items []command.Item) ([]byte, error) {
 	return command.Pack(b), nil
 }
 
-// complete answers entries in the order of the log until propose has returned.
-func (p *Proposer) complete() {
+// completeLoop answers entries in the order of the log until propose has returned.
+func (p *Proposer) completeLoop() {
 	for e := range p.inflight {
 		results, err := Await(e.future)
 		if err == nil && len(results) != len(e.items) {
@@ -248,13 +248,13 @@ func (p *Proposer) complete() {
 			p.cfg.Fail(err)
 			err = job.ErrOutcomeUnknown
 		}
-		p.metrics.commit.Observe(time.Since(e.began).Seconds())
+		p.metrics.commit.Observe(time.Since(e.start).Seconds())
 		p.mu.Lock()
-		_, ok := p.flying[e]
-		delete(p.flying, e)
+		_, ok := p.unanswered[e]
+		delete(p.unanswered, e)
 		p.mu.Unlock()
 		if ok {
-			p.answer(e, results, err)
+			p.finishEntry(e, results, err)
 		}
 		if err == nil {
 			p.cfg.OnCommit()
@@ -266,8 +266,8 @@ func (p *Proposer) complete() {
 func (p *Proposer) AbortInFlight() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for e := range p.flying {
-		delete(p.flying, e)
+	for e := range p.unanswered {
+		delete(p.unanswered, e)
 		for i := range e.parts {
 			p.queue.deliver(e.parts[i], nil, job.ErrOutcomeUnknown)
 		}
@@ -290,7 +290,7 @@ func Await(f raft.ApplyFuture) ([]command.Result, error) {
 	}
 }
 
-func (p *Proposer) answer(e *entry, results []command.Result, err error) {
+func (p *Proposer) finishEntry(e *inflightEntry, results []command.Result, err error) {
 	e.done(results, err)
 	for i := range e.parts {
 		p.queue.deliver(e.parts[i], results, err)
@@ -304,8 +304,8 @@ func (p *Proposer) answer(e *entry, results []command.Result, err error) {
 		p.metrics.refused.Add(n)
 	}
 	e.reset()
-	p.queue.answered()
-	p.free <- e
+	p.queue.entryDone()
+	p.freeEntries <- e
 }
 
 // Drain waits until everything in flight has its answer. It reports false when ctx

@@ -18,63 +18,63 @@ type Logger struct {
 	log    *slog.Logger
 	name   string
 	args   []any
-	recent *recent
+	recent *repeatFilter
 }
 
 var _ hclog.Logger = (*Logger)(nil)
 
 // New returns a logger with a name.
 func New(log *slog.Logger, name string) *Logger {
-	return &Logger{log: log, name: name, recent: &recent{last: map[string]*repeat{}}}
+	return &Logger{log: log, name: name, recent: &repeatFilter{last: map[string]*repeatState{}}}
 }
 
-// recent holds the messages that were logged not long ago.
-type recent struct {
+// repeatFilter holds the messages that were logged not long ago.
+type repeatFilter struct {
 	mu   sync.Mutex
-	last map[string]*repeat // by message and the node it is about
+	last map[string]*repeatState // by message and the node it is about
 }
 
-type repeat struct {
-	at   time.Time
-	more int // left out since
+type repeatState struct {
+	at         time.Time
+	suppressed int // left out since
 }
 
 const (
-	repeatAfter = 30 * time.Second
-	repeatsKept = 256 // messages that are remembered
+	repeatInterval     = 30 * time.Second
+	maxTrackedMessages = 256 // messages that are remembered
 )
 
-// again reports whether to log a message now, and how often it was left out.
-func (t *recent) again(msg string) (left int, ok bool) {
+// allow reports whether to log a message now, and how often it was left out.
+func (t *repeatFilter) allow(msg string) (left int, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.last[msg]
-	if last != nil && time.Since(last.at) < repeatAfter {
-		last.more++
+	if last != nil && time.Since(last.at) < repeatInterval {
+		last.suppressed++
 		return 0, false
 	}
 	if last != nil {
-		left = last.more
+		left = last.suppressed
 	}
-	if len(t.last) >= repeatsKept {
+	if len(t.last) >= maxTrackedMessages {
 		clear(t.last)
 	}
-	t.last[msg] = &repeat{at: time.Now()}
+	t.last[msg] = &repeatState{at: time.Now()}
 	return left, true
 }
 
-// aboutOthers are messages that another node doesn't answer. That is no error of this
+// peerFailureMessages are messages that another node doesn't answer. That is no error of this
 // one.
-var aboutOthers = []string{
+var peerFailureMessages = []string{
 	"failed to appendEntries to", "failed to heartbeat to", "failed to pipeline appendEntries",
 	"failed to start pipeline replication to", "failed to make requestVote RPC", "failed to contact",
 	"failed to send snapshot to", "failed to install snapshot", "failed to open snapshot", "failed to get log",
 }
 
-// whom are the keys of arguments that name another node.
-var whom = []any{"peer", "server-id", "target", "from", "candidate"}
+// peerArgKeys are the keys of arguments that name another node.
+var peerArgKeys = []any{"peer", "server-id", "target", "from", "candidate"}
 
-func level(l hclog.Level) slog.Level {
+func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Warn:
 		return slog.LevelWarn
@@ -87,12 +87,12 @@ func level(l hclog.Level) slog.Level {
 
 // Log implements hclog.Logger.
 func (r *Logger) Log(l hclog.Level, msg string, args ...any) {
-	ctx, at := context.Background(), level(l)
-	if at == slog.LevelError && slices.Contains(aboutOthers, msg) {
+	ctx, at := context.Background(), slogLevel(l)
+	if at == slog.LevelError && slices.Contains(peerFailureMessages, msg) {
 		at = slog.LevelWarn
 	}
 	if at >= slog.LevelWarn {
-		left, ok := r.recent.again(msg + subject(args))
+		left, ok := r.recent.allow(msg + peerFromArgs(args))
 		switch {
 		case !ok:
 			at = slog.LevelDebug
@@ -113,10 +113,10 @@ func (r *Logger) Log(l hclog.Level, msg string, args ...any) {
 	r.log.Log(ctx, at, "raft: "+msg, args...) //nolint:sloglint // the library's own words
 }
 
-// subject returns the node that a message is about, "" for none.
-func subject(args []any) string {
+// peerFromArgs returns the node that a message is about, "" for none.
+func peerFromArgs(args []any) string {
 	for i := 0; i+1 < len(args); i += 2 {
-		if slices.Contains(whom, args[i]) {
+		if slices.Contains(peerArgKeys, args[i]) {
 			return fmt.Sprintf(" %v", args[i+1])
 		}
 	}

@@ -33,9 +33,9 @@ type ApplierConfig struct {
 type Applier struct {
 	cfg     ApplierConfig
 	machine Machine
-	snaps   *Store
+	store   *Store
 
-	broken      atomic.Bool
+	failed      atomic.Bool
 	lastCommand atomic.Uint64 // index of the newest applied command
 	restoring   atomic.Bool   // the database to be installed is a backup, of this node alone
 	entries     []fsm.Entry
@@ -43,7 +43,7 @@ type Applier struct {
 
 // NewApplier makes an applier for the machine of s.
 func NewApplier(s *Store, cfg ApplierConfig) *Applier {
-	return &Applier{cfg: cfg, machine: s.machine, snaps: s}
+	return &Applier{cfg: cfg, machine: s.machine, store: s}
 }
 
 // LastCommand returns the index of the newest applied command.
@@ -70,7 +70,7 @@ func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	for i := 0; i < len(logs); {
 		if logs[i].Type == raft.LogConfiguration {
-			if !a.broken.Load() {
+			if !a.failed.Load() {
 				a.machine.StoreConfiguration(logs[i].Index, logs[i].Data)
 			}
 			i++
@@ -81,7 +81,7 @@ func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
 			end++
 		}
 		if end == i {
-			a.stop(fmt.Errorf("entry %d is of type %s, which this version does not know", logs[i].Index, logs[i].Type))
+			a.fail(fmt.Errorf("entry %d is of type %s, which this version does not know", logs[i].Index, logs[i].Type))
 			end++
 		}
 		a.apply(logs[i:end], out[i:end])
@@ -94,7 +94,7 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 	for i := range out {
 		out[i] = errStopped
 	}
-	if a.broken.Load() {
+	if a.failed.Load() {
 		return
 	}
 	a.entries = a.entries[:0]
@@ -107,7 +107,7 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 		err = fmt.Errorf("the state machine answered %d of %d entries", len(results), len(logs))
 	}
 	if err != nil {
-		a.stop(fmt.Errorf("apply entries %d to %d: %w", logs[0].Index, logs[len(logs)-1].Index, err))
+		a.fail(fmt.Errorf("apply entries %d to %d: %w", logs[0].Index, logs[len(logs)-1].Index, err))
 		return
 	}
 	for i := range results {
@@ -116,9 +116,9 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 	a.lastCommand.Store(logs[len(logs)-1].Index)
 }
 
-// stop makes sure that nothing is applied after what failed, and ends the node.
-func (a *Applier) stop(err error) {
-	if a.broken.CompareAndSwap(false, true) {
+// fail makes sure that nothing is applied after what failed, and ends the node.
+func (a *Applier) fail(err error) {
+	if a.failed.CompareAndSwap(false, true) {
 		if fsm.Lost(err) {
 			err = a.cfg.OnCorruption(err)
 		}
@@ -137,24 +137,24 @@ func (a *Applier) StoreConfiguration(index uint64, conf raft.Configuration) {
 
 // Snapshot implements raft.FSM: it permits a new marker.
 func (a *Applier) Snapshot() (raft.FSMSnapshot, error) {
-	if a.broken.Load() {
+	if a.failed.Load() {
 		return nil, errStopped
 	}
 	applied, _ := a.machine.Applied()
 	if marker, _ := a.machine.Marker(); applied <= marker.Index {
 		return nil, raft.ErrNothingNewToSnapshot
 	}
-	return a.snaps.begin(), nil
+	return a.store.newLocalSnapshot(), nil
 }
 
 // Restore implements raft.FSM: it puts a database that was received in the place of
 // the present one.
 func (a *Applier) Restore(rc io.ReadCloser) error {
-	if a.broken.Load() {
+	if a.failed.Load() {
 		return errStopped
 	}
 	for {
-		if r, ok := rc.(*received); ok {
+		if r, ok := rc.(*receivedFile); ok {
 			return a.restore(r)
 		}
 		w, ok := rc.(raft.ReadCloserWrapper)
@@ -165,21 +165,21 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 	}
 }
 
-func (a *Applier) restore(r *received) error {
-	release := a.snaps.supersede()
+func (a *Applier) restore(r *receivedFile) error {
+	release := a.store.advanceEpoch()
 	defer release()
-	if err := a.step("received"); err != nil {
+	if err := a.failpoint("received"); err != nil {
 		return err
 	}
 	before, _ := a.machine.Applied()
-	undo, err := a.snaps.installing()
+	undo, err := a.store.beginInstall()
 	if err != nil {
 		return err
 	}
-	if err := a.step("announced"); err != nil {
+	if err := a.failpoint("announced"); err != nil {
 		return err
 	}
-	ctx := a.snaps.cfg.Context()
+	ctx := a.store.cfg.Context()
 	if a.restoring.Load() {
 		// Raft takes an error for a reason to panic. A stop has to wait for what is left:
 		// the file was tried out before.
@@ -193,39 +193,39 @@ func (a *Applier) restore(r *received) error {
 		// The machine refuses a file before it gives up what it has.
 		return errors.Join(fmt.Errorf("install a received database: %w", err), undo())
 	}
-	if err := a.step("swapped"); err != nil {
+	if err := a.failpoint("swapped"); err != nil {
 		return err
 	}
-	if err := a.check(r, marker, before); err != nil {
-		a.stop(err)
+	if err := a.checkInstalled(r, marker, before); err != nil {
+		a.fail(err)
 		return err
 	}
 	if a.restoring.Load() {
-		if err := a.snaps.cfg.Store.SetPendingRestore(marker.Index, r.meta.Size); err != nil {
+		if err := a.store.cfg.Store.SetPendingRestore(marker.Index, r.meta.Size); err != nil {
 			return err
 		}
 	}
-	if err := a.snaps.installed(); err != nil {
-		a.stop(err)
+	if err := a.store.finishInstall(); err != nil {
+		a.fail(err)
 		return err
 	}
 	applied, _ := a.machine.Applied()
 	a.lastCommand.Store(applied)
-	a.snaps.metrics.installs.Inc()
-	return a.step("noted")
+	a.store.metrics.installs.Inc()
+	return a.failpoint("noted")
 }
 
-// step is where a test may have the node die.
-func (a *Applier) step(name string) error {
+// failpoint is where a test may have the node die.
+func (a *Applier) failpoint(name string) error {
 	err := a.cfg.Failpoint(name)
 	if err != nil {
-		a.stop(err)
+		a.fail(err)
 	}
 	return err
 }
 
-// check asserts what must be true of an installed database.
-func (a *Applier) check(r *received, marker fsm.Marker, before uint64) error {
+// checkInstalled asserts what must be true of an installed database.
+func (a *Applier) checkInstalled(r *receivedFile, marker fsm.Marker, before uint64) error {
 	applied, _ := a.machine.Applied()
 	switch {
 	case marker.Index < r.meta.Index:
@@ -238,18 +238,18 @@ func (a *Applier) check(r *received, marker fsm.Marker, before uint64) error {
 	return nil
 }
 
-// received is a database that came from another node, opened for Restore.
-type received struct {
+// receivedFile is a database that came from another node, opened for Restore.
+type receivedFile struct {
 	*os.File
-	path string
-	meta raft.SnapshotMeta
-	drop func() error
+	path   string
+	meta   raft.SnapshotMeta
+	remove func() error
 }
 
 // Close removes the file: it was installed by now, or refused.
-func (r *received) Close() error {
+func (r *receivedFile) Close() error {
 	err := r.File.Close()
-	if gone := r.drop(); !errors.Is(gone, os.ErrNotExist) { // an install moves it away
+	if gone := r.remove(); !errors.Is(gone, os.ErrNotExist) { // an install moves it away
 		err = errors.Join(err, gone)
 	}
 	return err

@@ -70,43 +70,43 @@ type Config struct {
 //     machine passes over entries that it has. While a copy is sent, and a while after,
 //     the log keeps the entry at the marker: raft asks for it next.
 type Store struct {
-	cfg     Config
-	machine Machine
-	log     *slog.Logger
-	metrics *metrics
-	store   *logstore.Store
-	dir     string // for copies and received files; emptied at start
-	grace   time.Duration
+	cfg      Config
+	machine  Machine
+	log      *slog.Logger
+	metrics  *metrics
+	logStore *logstore.Store
+	dir      string // for copies and received files; emptied at start
+	grace    time.Duration
 
-	shortage atomic.Pointer[shortage]
+	shortage atomic.Pointer[diskShortage]
 
-	setting sync.Mutex // held while the marker changes or the database is copied
-	marked  atomic.Pointer[logstore.Position]
-	servers []byte // as logstore.KeyServers has it; under setting
+	markerMu sync.Mutex // held while the marker changes or the database is copied
+	marker   atomic.Pointer[logstore.Position]
+	servers  []byte // as logstore.KeyServers has it; under setting
 
-	mu     sync.Mutex
-	epoch  uint64
-	closed map[*local]struct{} // have set their marker; raft isn't done with them
-	idle   *sync.Cond          // closed has become smaller
-	pins   map[*pin]struct{}
-	latest *copied          // nil, or the newest copy of this epoch
-	files  map[string]*sink // received, by id
-	serial uint64
+	mu            sync.Mutex
+	epoch         uint64
+	unreleased    map[*localSnapshot]struct{} // have set their marker; raft isn't done with them
+	released      *sync.Cond                  // closed has become smaller
+	pins          map[*logPin]struct{}
+	latestCopy    *databaseCopy    // nil, or the newest copy of this epoch
+	receivedSinks map[string]*sink // received, by id
+	serial        uint64
 }
 
-// pin keeps the log from the entry at index on.
-type pin struct{ index, term uint64 }
+// logPin keeps the log from the entry at index on.
+type logPin struct{ index, term uint64 }
 
 // New takes over the marker that the database has.
 func New(cfg Config) *Store {
 	s := &Store{
-		cfg: cfg, machine: cfg.Machine, log: cfg.Log, metrics: newMetrics(cfg.Registerer), store: cfg.Store,
+		cfg: cfg, machine: cfg.Machine, log: cfg.Log, metrics: newMetrics(cfg.Registerer), logStore: cfg.Store,
 		dir: cfg.Dir, grace: cfg.Grace,
-		closed: map[*local]struct{}{}, pins: map[*pin]struct{}{}, files: map[string]*sink{},
+		unreleased: map[*localSnapshot]struct{}{}, pins: map[*logPin]struct{}{}, receivedSinks: map[string]*sink{},
 	}
-	s.idle = sync.NewCond(&s.mu)
+	s.released = sync.NewCond(&s.mu)
 	if m, ok := s.machine.Marker(); ok {
-		s.marked.Store(&logstore.Position{Term: m.Term, Index: m.Index})
+		s.marker.Store(&logstore.Position{Term: m.Term, Index: m.Index})
 	}
 	return s
 }
@@ -138,7 +138,7 @@ func (s *Store) Marker() uint64 { return s.Position().Index }
 
 // Position is the marker's place in the log, zero when there is none. It never waits.
 func (s *Store) Position() logstore.Position {
-	if p := s.marked.Load(); p != nil {
+	if p := s.marker.Load(); p != nil {
 		return *p
 	}
 	return logstore.Position{}
@@ -161,91 +161,91 @@ func (s *Store) TermAt(index uint64) (term uint64, ok bool) {
 }
 
 // ClearMarker forgets the marker: the database is gone.
-func (s *Store) ClearMarker() { s.marked.Store(nil) }
+func (s *Store) ClearMarker() { s.marker.Store(nil) }
 
-// note remembers the marker where it can be had without waiting, and beside the log,
+// recordMarker remembers the marker where it can be had without waiting, and beside the log,
 // so that a database that was lost or put back is noticed.
-func (s *Store) note(m fsm.Marker) error {
+func (s *Store) recordMarker(m fsm.Marker) error {
 	if !bytes.Equal(m.Configuration, s.servers) {
-		if err := s.store.Set(logstore.KeyServers, m.Configuration); err != nil {
+		if err := s.logStore.Set(logstore.KeyServers, m.Configuration); err != nil {
 			return err
 		}
 		s.servers = m.Configuration
 	}
 	// The term first: too high a term is no harm.
 	if old := s.Position(); old.Term != m.Term {
-		if err := s.store.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
+		if err := s.logStore.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
 			return err
 		}
 	}
-	s.marked.Store(&logstore.Position{Term: m.Term, Index: m.Index})
-	return s.store.SetUint64(logstore.KeyMarker, m.Index)
+	s.marker.Store(&logstore.Position{Term: m.Term, Index: m.Index})
+	return s.logStore.SetUint64(logstore.KeyMarker, m.Index)
 }
 
 // Mark sets the marker, and remembers beside the log that the database had it.
 func (s *Store) Mark(ctx context.Context, m fsm.Marker) error {
-	s.setting.Lock()
-	defer s.setting.Unlock()
+	s.markerMu.Lock()
+	defer s.markerMu.Unlock()
 	if err := s.machine.Mark(ctx, m); err != nil {
 		return fmt.Errorf("set the marker at %d: %w", m.Index, err)
 	}
 	s.metrics.markers.Inc()
-	return s.note(m)
+	return s.recordMarker(m)
 }
 
-// installing is called before an install changes anything; undo after one that was
+// beginInstall is called before an install changes anything; undo after one that was
 // refused.
-func (s *Store) installing() (undo func() error, err error) {
-	before, err := s.store.Uint64OrZero(logstore.KeyInstalled)
+func (s *Store) beginInstall() (undo func() error, err error) {
+	before, err := s.logStore.Uint64OrZero(logstore.KeyInstalled)
 	if err != nil {
 		return nil, err
 	}
-	undo = func() error { return s.store.SetUint64(logstore.KeyInstalled, before) }
-	return undo, s.store.SetUint64(logstore.KeyInstalled, math.MaxUint64)
+	undo = func() error { return s.logStore.SetUint64(logstore.KeyInstalled, before) }
+	return undo, s.logStore.SetUint64(logstore.KeyInstalled, math.MaxUint64)
 }
 
-// installed is called after an install.
-func (s *Store) installed() error {
+// finishInstall is called after an install.
+func (s *Store) finishInstall() error {
 	applied, _ := s.machine.Applied()
 	marker, _ := s.machine.Marker()
-	s.store.MarkSnapshotInstalled()
+	s.logStore.MarkSnapshotInstalled()
 	s.shortage.Store(nil)
-	return errors.Join(s.note(marker), s.store.SetUint64(logstore.KeyInstalled, applied))
+	return errors.Join(s.recordMarker(marker), s.logStore.SetUint64(logstore.KeyInstalled, applied))
 }
 
-// begin permits a local snapshot in the present epoch.
-func (s *Store) begin() *local {
+// newLocalSnapshot permits a local snapshot in the present epoch.
+func (s *Store) newLocalSnapshot() *localSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &local{snaps: s, epoch: s.epoch}
+	return &localSnapshot{store: s, epoch: s.epoch}
 }
 
-// supersede ends the epoch, waits for local snapshots that raft is about to take note
+// advanceEpoch ends the epoch, waits for local snapshots that raft is about to take note
 // of, and keeps the marker as it is until release is called. Copies from before are
 // given to nobody any more: who gets one lacks entries that no log has.
-func (s *Store) supersede() (release func()) {
+func (s *Store) advanceEpoch() (release func()) {
 	s.mu.Lock()
 	s.epoch++
-	for len(s.closed) > 0 {
-		s.idle.Wait()
+	for len(s.unreleased) > 0 {
+		s.released.Wait()
 	}
 	s.mu.Unlock()
-	s.setting.Lock()
+	s.markerMu.Lock()
 	s.mu.Lock()
-	s.latest = nil
+	s.latestCopy = nil
 	s.mu.Unlock()
-	return s.setting.Unlock
+	return s.markerMu.Unlock
 }
 
-// local is a snapshot of this node's own state: the permission to set the marker.
-type local struct {
-	snaps *Store
+// localSnapshot is a snapshot of this node's own state: the permission to set the marker.
+type localSnapshot struct {
+	store *Store
 	epoch uint64
 }
 
 // Persist implements raft.FSMSnapshot. Nothing is written: closing the sink sets the
 // marker.
-func (l *local) Persist(to raft.SnapshotSink) error {
+func (l *localSnapshot) Persist(to raft.SnapshotSink) error {
 	s, ok := to.(*sink)
 	if !ok {
 		return fmt.Errorf("persist: %T is no sink of this store", to)
@@ -255,30 +255,30 @@ func (l *local) Persist(to raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (l *local) Release() {
-	l.snaps.mu.Lock()
-	defer l.snaps.mu.Unlock()
-	delete(l.snaps.closed, l)
-	l.snaps.idle.Broadcast()
+func (l *localSnapshot) Release() {
+	l.store.mu.Lock()
+	defer l.store.mu.Unlock()
+	delete(l.store.unreleased, l)
+	l.store.released.Broadcast()
 }
 
-// settle reports whether l may set the marker. An install waits then until raft has
+// commitIfCurrent reports whether l may set the marker. An install waits then until raft has
 // released l.
-func (l *local) settle() error {
-	l.snaps.mu.Lock()
-	defer l.snaps.mu.Unlock()
-	if l.epoch != l.snaps.epoch {
+func (l *localSnapshot) commitIfCurrent() error {
+	l.store.mu.Lock()
+	defer l.store.mu.Unlock()
+	if l.epoch != l.store.epoch {
 		return errors.New("a newer snapshot was installed meanwhile")
 	}
-	l.snaps.closed[l] = struct{}{}
+	l.store.unreleased[l] = struct{}{}
 	return nil
 }
 
 // sink takes one snapshot, local or received. Raft uses it from one goroutine.
 type sink struct {
-	snaps  *Store
+	store  *Store
 	meta   raft.SnapshotMeta
-	local  *local
+	local  *localSnapshot
 	file   *os.File
 	path   string
 	closed bool
@@ -292,7 +292,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, conf ra
 	s.serial++
 	id := fmt.Sprintf("%d-%d-%d", term, index, s.serial)
 	return &sink{
-		snaps: s,
+		store: s,
 		path:  filepath.Join(s.dir, "received-"+strconv.FormatUint(s.serial, 10)+".db"),
 		meta:  raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex},
 	}, nil
@@ -304,8 +304,8 @@ func (s *sink) ID() string { return s.meta.ID }
 // Write implements raft.SnapshotSink for a database that is received.
 func (s *sink) Write(b []byte) (int, error) {
 	// Raft does not pass the total size to the sink, so check every write.
-	if err := disk.CheckSnapshot(s.snaps.dir, int64(len(b)), s.snaps.cfg.DiskReserve()); err != nil {
-		s.snaps.recordReceiveError(err, s.meta.Size)
+	if err := disk.CheckSnapshot(s.store.dir, int64(len(b)), s.store.cfg.DiskReserve()); err != nil {
+		s.store.recordReceiveError(err, s.meta.Size)
 		return 0, err
 	}
 	if s.file == nil {
@@ -334,10 +334,10 @@ func (s *sink) Close() error {
 }
 
 func (s *sink) closeLocal() error {
-	if err := s.local.settle(); err != nil {
+	if err := s.local.commitIfCurrent(); err != nil {
 		return err
 	}
-	return s.snaps.Mark(s.snaps.cfg.Context(), fsm.Marker{
+	return s.store.Mark(s.store.cfg.Context(), fsm.Marker{
 		Index: s.meta.Index, Term: s.meta.Term,
 		ConfigurationIndex: s.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(s.meta.Configuration),
 	})
@@ -350,9 +350,9 @@ func (s *sink) closeReceived() error {
 	if err := errors.Join(s.file.Sync(), s.file.Close()); err != nil {
 		return errors.Join(err, os.Remove(s.path))
 	}
-	s.snaps.mu.Lock()
-	defer s.snaps.mu.Unlock()
-	s.snaps.files[s.meta.ID] = s
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	s.store.receivedSinks[s.meta.ID] = s
 	return nil
 }
 
@@ -374,10 +374,10 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	if !ok {
 		return nil, nil
 	}
-	return []*raft.SnapshotMeta{metaOf(m)}, nil
+	return []*raft.SnapshotMeta{snapshotMeta(m)}, nil
 }
 
-func metaOf(m fsm.Marker) *raft.SnapshotMeta {
+func snapshotMeta(m fsm.Marker) *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, ID: fmt.Sprintf("%d-%d", m.Term, m.Index), Index: m.Index, Term: m.Term,
 		Configuration: raft.DecodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
@@ -389,8 +389,8 @@ func metaOf(m fsm.Marker) *raft.SnapshotMeta {
 // the marker was when the id was listed.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
-	got, ok := s.files[id]
-	delete(s.files, id)
+	got, ok := s.receivedSinks[id]
+	delete(s.receivedSinks, id)
 	s.mu.Unlock()
 	if ok {
 		f, err := os.Open(got.path)
@@ -398,33 +398,33 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 			return nil, nil, err
 		}
 		meta := got.meta
-		return &meta, &received{File: f, path: got.path, meta: meta, drop: func() error { return os.Remove(got.path) }}, nil
+		return &meta, &receivedFile{File: f, path: got.path, meta: meta, remove: func() error { return os.Remove(got.path) }}, nil
 	}
 	if s.cfg.AwaitDemand != nil {
 		if err := s.cfg.AwaitDemand(s.cfg.Context()); err != nil {
 			return nil, nil, err
 		}
 	}
-	return s.copy()
+	return s.openCopy()
 }
 
-// copied is a copy of the database for other nodes. It serves whoever asks while it is
+// databaseCopy is a copy of the database for other nodes. It serves whoever asks while it is
 // young: a node that can't be reached is tried again and again.
-type copied struct {
-	meta raft.SnapshotMeta
-	path string
-	made time.Time
-	pin  *pin
-	refs int       // open readers
-	left time.Time // when the last of them was closed
+type databaseCopy struct {
+	meta         raft.SnapshotMeta
+	path         string
+	created      time.Time
+	pin          *logPin
+	refs         int       // open readers
+	lastReleased time.Time // when the last of them was closed
 }
 
-func (s *Store) copy() (*raft.SnapshotMeta, io.ReadCloser, error) {
-	s.setting.Lock()
-	defer s.setting.Unlock()
+func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
+	s.markerMu.Lock()
+	defer s.markerMu.Unlock()
 	s.mu.Lock()
-	c := s.latest
-	if c != nil && time.Since(c.made) < s.grace {
+	c := s.latestCopy
+	if c != nil && time.Since(c.created) < s.grace {
 		c.refs++
 	} else {
 		c = nil
@@ -438,7 +438,7 @@ func (s *Store) copy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 			return nil, nil, err
 		}
 	}
-	o := &outgoing{snaps: s, copied: c}
+	o := &copyReader{store: s, source: c}
 	f, err := os.Open(c.path)
 	if err != nil {
 		return nil, nil, errors.Join(err, o.Close())
@@ -449,12 +449,12 @@ func (s *Store) copy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 }
 
 // makeCopy copies the database, and keeps the log from its marker on before it begins.
-func (s *Store) makeCopy() (_ *copied, err error) {
+func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	m, ok := s.machine.Marker()
 	if !ok {
 		return nil, errors.New("there is no snapshot yet")
 	}
-	c := &copied{meta: *metaOf(m), made: time.Now(), pin: &pin{index: m.Index, term: m.Term}, refs: 1}
+	c := &databaseCopy{meta: *snapshotMeta(m), created: time.Now(), pin: &logPin{index: m.Index, term: m.Term}, refs: 1}
 	s.mu.Lock()
 	s.pins[c.pin] = struct{}{}
 	s.serial++
@@ -463,68 +463,68 @@ func (s *Store) makeCopy() (_ *copied, err error) {
 	if c.meta.Size, err = s.machine.CopyTo(s.cfg.Context(), c.path); err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.discard(c)
+		s.discardCopy(c)
 		return nil, fmt.Errorf("copy the database: %w", err)
 	}
 	s.mu.Lock()
-	s.latest = c
+	s.latestCopy = c
 	s.mu.Unlock()
 	s.metrics.copies.Inc()
-	s.log.Info("database copied for another node", obs.Index(m.Index), slog.Int64("bytes", c.meta.Size), obs.Took(time.Since(c.made)))
+	s.log.Info("database copied for another node", obs.Index(m.Index), slog.Int64("bytes", c.meta.Size), obs.Took(time.Since(c.created)))
 	return c, nil
 }
 
-// discard removes a copy that nobody reads, and lets the log be truncated. The caller holds mu.
-func (s *Store) discard(c *copied) {
+// discardCopy removes a copy that nobody reads, and lets the log be truncated. The caller holds mu.
+func (s *Store) discardCopy(c *databaseCopy) {
 	delete(s.pins, c.pin)
 	s.removeFile(c)
 }
 
 // removeFile deletes the file of a copy that nobody reads, if it still exists. The caller holds mu.
-func (s *Store) removeFile(c *copied) {
-	if s.latest == c {
-		s.latest = nil
+func (s *Store) removeFile(c *databaseCopy) {
+	if s.latestCopy == c {
+		s.latestCopy = nil
 	}
 	if err := os.Remove(c.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		s.log.Warn("a copy of the database stays behind", obs.Path(c.path), obs.Err(err))
 	}
 }
 
-// leave records that a reader of c has finished. The log stays for the grace period, because the
+// releaseCopy records that a reader of c has finished. The log stays for the grace period, because the
 // follower needs the entries after the copy. So does the file, for a retry or another follower,
 // unless disk space is low.
-func (s *Store) leave(c *copied) {
+func (s *Store) releaseCopy(c *databaseCopy) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.refs--
-	c.left = time.Now()
+	c.lastReleased = time.Now()
 	if c.refs == 0 && s.cfg.DiskLow != nil && s.cfg.DiskLow() {
 		s.removeFile(c)
 	}
 	time.AfterFunc(s.grace, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if c.refs == 0 && time.Since(c.left) >= s.grace {
-			s.discard(c)
+		if c.refs == 0 && time.Since(c.lastReleased) >= s.grace {
+			s.discardCopy(c)
 		}
 	})
 }
 
-// outgoing is a copy on its way to another node.
-type outgoing struct {
+// copyReader is a copy on its way to another node.
+type copyReader struct {
 	*os.File
-	snaps  *Store
-	copied *copied
+	store  *Store
+	source *databaseCopy
 	once   sync.Once
 }
 
 // Close lets go of the copy.
-func (o *outgoing) Close() (err error) {
+func (o *copyReader) Close() (err error) {
 	o.once.Do(func() {
 		if o.File != nil {
 			err = o.File.Close()
 		}
-		o.snaps.leave(o.copied)
+		o.store.releaseCopy(o.source)
 	})
 	return err
 }

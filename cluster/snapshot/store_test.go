@@ -123,7 +123,7 @@ func TestSnapshots(t *testing.T) {
 		if marker, _ := m.Marker(); marker.Index != 12 {
 			t.Errorf("marker %+v", marker)
 		}
-		if n, err := s.store.Uint64OrZero(logstore.KeyMarker); n != 12 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyMarker); n != 12 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		if applied, _ := m.Applied(); applied != 12 {
@@ -157,12 +157,12 @@ func TestSnapshots(t *testing.T) {
 		if got := a.lastCommand.Load(); got != 60 {
 			t.Errorf("applied %d", got)
 		}
-		if n, err := s.store.Uint64OrZero(logstore.KeyInstalled); n != 60 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalled); n != 60 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		// Raft drops the log now.
-		if err := s.store.DeleteRange(1, 20); err != nil || s.store.LastPosition() != (logstore.Position{}) {
-			t.Errorf("the log still ends at %v, %v", s.store.LastPosition(), err)
+		if err := s.logStore.DeleteRange(1, 20); err != nil || s.logStore.LastPosition() != (logstore.Position{}) {
+			t.Errorf("the log still ends at %v, %v", s.logStore.LastPosition(), err)
 		}
 	})
 
@@ -208,7 +208,7 @@ func TestSnapshots(t *testing.T) {
 		if applied, _ := m.Applied(); applied != 10 {
 			t.Errorf("applied %d", applied)
 		}
-		if n, err := s.store.Uint64OrZero(logstore.KeyInstalled); n != 0 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalled); n != 0 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		if files, err := os.ReadDir(s.dir); err != nil || len(files) != 0 {
@@ -242,7 +242,7 @@ func TestSnapshots(t *testing.T) {
 		if empty, err := s.Create(1, 50, 1, raft.Configuration{}, 1, nil); err != nil || empty.Close() == nil {
 			t.Error("an empty snapshot was taken")
 		}
-		if err := s.begin().Persist(foreignSink{}); err == nil {
+		if err := s.newLocalSnapshot().Persist(foreignSink{}); err == nil {
 			t.Error("a foreign sink was taken")
 		}
 	})
@@ -282,7 +282,7 @@ func TestSnapshots(t *testing.T) {
 			t.Errorf("the log may go up to %d", got)
 		}
 		s.grace = 0
-		s.latest.made = time.Time{}
+		s.latestCopy.created = time.Time{}
 		_, rc, err := s.Open("1-12")
 		if err != nil {
 			t.Fatal(err)
@@ -336,11 +336,11 @@ func TestSentMarkerIsKnown(t *testing.T) {
 	if err := a.Restore(receive(t, s, 50, other(t))); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.store.DeleteRange(1, 20); err != nil {
+	if err := s.logStore.DeleteRange(1, 20); err != nil {
 		t.Fatal(err)
 	}
 	for i := uint64(51); i < 70; i++ {
-		if err := s.store.StoreLog(&raft.Log{Index: i, Term: 2}); err != nil {
+		if err := s.logStore.StoreLog(&raft.Log{Index: i, Term: 2}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -360,10 +360,10 @@ func TestSentMarkerIsKnown(t *testing.T) {
 	}
 	snap.Release()
 	var l raft.Log
-	if err := s.store.GetLog(50, &l); err != nil || l.Term != 1 || !logstore.IsTermOnly(&l) {
+	if err := s.logStore.GetLog(50, &l); err != nil || l.Term != 1 || !logstore.IsTermOnly(&l) {
 		t.Errorf("entry 50: %+v, %v", l, err)
 	}
-	if err := s.store.GetLog(49, &l); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := s.logStore.GetLog(49, &l); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("entry 49: %v", err)
 	}
 }
@@ -412,7 +412,7 @@ func TestSentCopyIsDeletedEarlyOnALowDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		snap.Release()
-		_, sent, err := s.copy()
+		_, sent, err := s.openCopy()
 		if err != nil {
 			t.Fatal(err)
 		}

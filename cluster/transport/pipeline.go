@@ -11,41 +11,41 @@ import (
 // room for ever, and raft for its sender when it shuts down.
 type pipeline struct {
 	raft.AppendPipeline
-	answers chan raft.AppendFuture // no capacity: the order is the other node's
-	over    chan struct{}          // closed by Close
-	end     func() error
+	responses chan raft.AppendFuture // no capacity: the order is the other node's
+	done      chan struct{}          // closed by Close
+	closeOnce func() error
 }
 
 func newPipeline(inner raft.AppendPipeline) *pipeline {
-	p := &pipeline{AppendPipeline: inner, answers: make(chan raft.AppendFuture), over: make(chan struct{})}
-	p.end = sync.OnceValue(func() error {
-		close(p.over)
+	p := &pipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
+	p.closeOnce = sync.OnceValue(func() error {
+		close(p.done)
 		return inner.Close()
 	})
-	go p.pass()
+	go p.forwardResponses()
 	return p
 }
 
 // Consumer implements raft.AppendPipeline.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // Close implements raft.AppendPipeline.
-func (p *pipeline) Close() error { return p.end() }
+func (p *pipeline) Close() error { return p.closeOnce() }
 
-// pass hands answers on, up to the last one that raft takes.
-func (p *pipeline) pass() {
+// forwardResponses hands answers on, up to the last one that raft takes.
+func (p *pipeline) forwardResponses() {
 	for {
 		select {
-		case <-p.over:
+		case <-p.done:
 			return
 		case f := <-p.AppendPipeline.Consumer():
 			select {
-			case <-p.over:
+			case <-p.done:
 				return
-			case p.answers <- f:
+			case p.responses <- f:
 			}
 			if r := f.Response(); !r.Success || r.Term > f.Request().Term {
-				_ = p.end()
+				_ = p.closeOnce()
 				return
 			}
 		}

@@ -54,7 +54,7 @@ func TestPipeline(t *testing.T) {
 			var p network
 			other, leader := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
 			go func() {
-				for n := 0; other.life.Err() == nil; n++ {
+				for n := 0; other.ctx.Err() == nil; n++ {
 					select {
 					case rpc := <-other.Consumer():
 						r := raft.AppendEntriesResponse{Term: 1, Success: true}
@@ -62,7 +62,7 @@ func TestPipeline(t *testing.T) {
 							r = *refusal
 						}
 						rpc.Respond(&r, nil)
-					case <-other.life.Done():
+					case <-other.ctx.Done():
 					}
 				}
 			}()

@@ -44,8 +44,8 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// maxPool is how many idle connections to one node are kept.
-const maxPool = 3
+// maxIdleConns is how many idle connections to one node are kept.
+const maxIdleConns = 3
 
 // Transport is raft.NetworkTransport over connections that somebody else makes. Nodes
 // are addressed by id, so that they are found at their newest address. Sending a
@@ -55,22 +55,22 @@ const maxPool = 3
 //
 // It accepts connections from New on, until Close.
 type Transport struct {
-	cfg  Config
-	log  *slog.Logger
-	net  *raft.NetworkTransport
-	life context.Context //nolint:containedctx // the transport's own: ends with Close
-	end  context.CancelFunc
+	cfg    Config
+	log    *slog.Logger
+	net    *raft.NetworkTransport
+	ctx    context.Context //nolint:containedctx // the transport's own: ends with Close
+	cancel context.CancelFunc
 
-	asking context.Context //nolint:containedctx // of what this node asks of others: ends with Interrupt
-	cease  context.CancelFunc
+	outboundCtx    context.Context //nolint:containedctx // of what this node asks of others: ends with Interrupt
+	cancelOutbound context.CancelFunc
 
-	mu        sync.Mutex
-	conns     map[closer]struct{}  // everything that is open
-	addresses map[string]string    // the newest, by node
-	sending   map[uint64]*progress // by serial number
-	receiving map[*progress]closer // with the connections
-	serial    uint64
-	beats     map[string]chan struct{} // closed when the next heartbeat has reached the node
+	mu               sync.Mutex
+	conns            map[closer]struct{}          // everything that is open
+	addresses        map[string]string            // the newest, by node
+	sending          map[uint64]*snapshotTransfer // by serial number
+	receiving        map[*snapshotTransfer]closer // with the connections
+	serial           uint64
+	heartbeatWaiters map[string]chan struct{} // closed when the next heartbeat has reached the node
 }
 
 type closer interface{ Close() error }
@@ -96,13 +96,13 @@ func New(cfg Config) *Transport {
 	}
 	t := &Transport{
 		cfg: cfg, log: cfg.Log, conns: map[closer]struct{}{}, addresses: map[string]string{},
-		sending: map[uint64]*progress{}, receiving: map[*progress]closer{},
-		beats: map[string]chan struct{}{},
+		sending: map[uint64]*snapshotTransfer{}, receiving: map[*snapshotTransfer]closer{},
+		heartbeatWaiters: map[string]chan struct{}{},
 	}
-	t.life, t.end = context.WithCancel(context.Background())
-	t.asking, t.cease = context.WithCancel(t.life)
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.outboundCtx, t.cancelOutbound = context.WithCancel(t.ctx)
 	t.net = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: stream{t}, MaxPool: maxPool, Timeout: cfg.Timeout,
+		Stream: streamLayer{t}, MaxPool: maxIdleConns, Timeout: cfg.Timeout,
 		Logger: raftlog.New(cfg.Log, "raft-net"),
 	})
 	return t
@@ -110,7 +110,7 @@ func New(cfg Config) *Transport {
 
 // Close ends all connections and the listener. It may be called more than once.
 func (t *Transport) Close() error {
-	t.end()
+	t.cancel()
 	err := t.net.Close()
 	t.net.CloseStreams()
 	t.mu.Lock()
@@ -128,7 +128,7 @@ func (t *Transport) Close() error {
 // it goes on to answer.
 func (t *Transport) Interrupt() {
 	t.mu.Lock()
-	t.cease()
+	t.cancelOutbound()
 	for _, p := range t.sending {
 		p.interrupt()
 	}
@@ -137,7 +137,7 @@ func (t *Transport) Interrupt() {
 	}
 	var open []closer
 	for c := range t.conns {
-		if _, ok := c.(*dialed); ok {
+		if _, ok := c.(*outboundConn); ok {
 			open = append(open, c)
 		}
 	}
@@ -152,9 +152,9 @@ func (t *Transport) Interrupt() {
 func (t *Transport) SnapshotProgress() (got, size int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var newest *progress
+	var newest *snapshotTransfer
 	for p := range t.receiving {
-		if newest == nil || p.moved.Load() > newest.moved.Load() {
+		if newest == nil || p.lastProgress.Load() > newest.lastProgress.Load() {
 			newest = p
 		}
 	}
@@ -197,11 +197,11 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	send := func() error { return t.net.AppendEntries(id, t.target(id, addr), req, resp) }
 	if !isHeartbeat(req) {
-		return t.await(string(id), send)
+		return t.retryAfterHeartbeat(string(id), send)
 	}
 	err := send()
 	if err == nil {
-		t.reached(string(id))
+		t.notifyHeartbeat(string(id))
 	}
 	return err
 }
@@ -211,69 +211,69 @@ func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
-// awaitLimit is how long entries wait at most. So long raft may go on with a node that
+// heartbeatWaitTimeout is how long entries wait at most. So long raft may go on with a node that
 // has been removed meanwhile.
-const awaitLimit = 30 * time.Second
+const heartbeatWaitTimeout = 30 * time.Second
 
-// await repeats a request when the node could not be reached and then a heartbeat has
+// retryAfterHeartbeat repeats a request when the node could not be reached and then a heartbeat has
 // reached it.
-func (t *Transport) await(node string, send func() error) error {
+func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 	var limit <-chan time.Time
 	for {
 		t.mu.Lock()
-		beat := t.beats[node]
+		beat := t.heartbeatWaiters[node]
 		if beat == nil {
 			beat = make(chan struct{})
-			t.beats[node] = beat
+			t.heartbeatWaiters[node] = beat
 		}
 		t.mu.Unlock()
 		err := send()
-		if _, ok := errors.AsType[*unreached](err); !ok {
+		if _, ok := errors.AsType[*unreachableError](err); !ok {
 			return err
 		}
 		if limit == nil {
-			limit = time.After(awaitLimit)
+			limit = time.After(heartbeatWaitTimeout)
 		}
 		select {
 		case <-beat:
 		case <-limit:
 			return err
-		case <-t.asking.Done():
+		case <-t.outboundCtx.Done():
 			return err
 		}
 	}
 }
 
-// reached lets requests that wait for a node try again.
-func (t *Transport) reached(node string) {
+// notifyHeartbeat lets requests that wait for a node try again.
+func (t *Transport) notifyHeartbeat(node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if beat := t.beats[node]; beat != nil {
+	if beat := t.heartbeatWaiters[node]; beat != nil {
 		close(beat)
-		delete(t.beats, node)
+		delete(t.heartbeatWaiters, node)
 	}
 }
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.persist(func() error { return t.net.RequestVote(id, t.target(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.net.RequestVote(id, t.target(id, addr), req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.persist(func() error { return t.net.RequestPreVote(id, t.target(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.net.RequestPreVote(id, t.target(id, addr), req, resp) })
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.persist(func() error { return t.net.TimeoutNow(id, t.target(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.net.TimeoutNow(id, t.target(id, addr), req, resp) })
 }
 
 // InstallSnapshot implements raft.Transport: it sends the database.
 func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	p := newProgress(t, string(id), req.Size)
+	p := newSnapshotTransfer(t, string(id), req.Size)
 	t.mu.Lock()
-	if t.asking.Err() != nil {
+	if t.outboundCtx.Err() != nil {
 		t.mu.Unlock()
 		return errInterrupted
 	}
@@ -287,7 +287,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 		delete(t.sending, serial)
 	}()
 	target := destination{node: string(id), addr: t.resolve(id, addr), serial: serial}
-	return p.because(t.net.InstallSnapshot(id, target.encode(), req, resp, data))
+	return p.failureCause(t.net.InstallSnapshot(id, target.encode(), req, resp, data))
 }
 
 // resolve returns where a node is: at its newest known address, or at the one that the
@@ -302,7 +302,7 @@ func (t *Transport) resolve(id raft.ServerID, addr raft.ServerAddress) string {
 	t.addresses[string(id)] = newest
 	var old []closer
 	for c := range t.conns {
-		if d, ok := c.(*dialed); ok && moved && d.to.node == string(id) && d.to.addr != newest {
+		if d, ok := c.(*outboundConn); ok && moved && d.to.node == string(id) && d.to.addr != newest {
 			old = append(old, c)
 		}
 	}
@@ -317,26 +317,26 @@ func (t *Transport) target(id raft.ServerID, addr raft.ServerAddress) raft.Serve
 	return destination{node: string(id), addr: t.resolve(id, addr)}.encode()
 }
 
-// persist repeats a request that failed because its connection was closed: it was kept
+// retryOnStaleConn repeats a request that failed because its connection was closed: it was kept
 // from before, and the other node has been started again since. An election would
 // otherwise lose a vote for it. Only for requests that may come twice.
-func (t *Transport) persist(request func() error) error {
+func (t *Transport) retryOnStaleConn(request func() error) error {
 	var err error
-	for range maxPool + 1 {
-		if err = request(); !isGone(err) || t.asking.Err() != nil {
+	for range maxIdleConns + 1 {
+		if err = request(); !isConnClosed(err) || t.outboundCtx.Err() != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// isGone reports whether an error means that a connection is no more: it was closed, or
+// isConnClosed reports whether an error means that a connection is no more: it was closed, or
 // the other machine doesn't confirm what is sent to it.
-func isGone(err error) bool {
-	return slices.ContainsFunc(gone, func(g error) bool { return errors.Is(err, g) })
+func isConnClosed(err error) bool {
+	return slices.ContainsFunc(connClosedErrors, func(g error) bool { return errors.Is(err, g) })
 }
 
-var gone = []error{
+var connClosedErrors = []error{
 	io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
 	syscall.ECONNRESET, syscall.EPIPE, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.ENETUNREACH,
 }

@@ -150,7 +150,7 @@ func TestInstallStall(t *testing.T) {
 func answerAll(t *Transport) {
 	for {
 		select {
-		case <-t.life.Done():
+		case <-t.ctx.Done():
 			return
 		case rpc := <-t.Consumer():
 			switch rpc.Command.(type) {
@@ -206,7 +206,7 @@ func TestTransport(t *testing.T) {
 		go answerAll(other)
 		// Fill the pool with connections.
 		var wg sync.WaitGroup
-		for range 2 * maxPool {
+		for range 2 * maxIdleConns {
 			wg.Go(func() {
 				_ = candidate.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{})
 			})
@@ -288,7 +288,7 @@ func TestTransport(t *testing.T) {
 		entries := &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1, LeaderCommitIndex: 1}
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}
 		began := time.Now()
-		if err := leader.AppendEntries("n1", "n1", entries, &raft.AppendEntriesResponse{}); err == nil || time.Since(began) != awaitLimit {
+		if err := leader.AppendEntries("n1", "n1", entries, &raft.AppendEntriesResponse{}); err == nil || time.Since(began) != heartbeatWaitTimeout {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 		sent := make(chan error, 1)

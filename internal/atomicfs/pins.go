@@ -19,7 +19,7 @@ import (
 type Pins struct {
 	mu     sync.Mutex
 	groups map[string][]pin
-	lost   error
+	err    error
 }
 
 type pin struct {
@@ -55,12 +55,12 @@ func (p *Pins) Check() error {
 	defer p.mu.Unlock()
 	for _, group := range p.groups {
 		for _, pin := range group {
-			if p.lost == nil {
-				p.lost = pin.check()
+			if p.err == nil {
+				p.err = pin.check()
 			}
 		}
 	}
-	return p.lost
+	return p.err
 }
 
 func (p pin) check() error {

@@ -6,13 +6,13 @@ import (
 )
 
 func TestGateAdmitsOneOperationOnASmallHeap(t *testing.T) {
-	defer SizeSemaphores(maxGateSlots * gateBytes)
+	defer SizeSemaphores(maxSlots * heapBytesPerSlot)
 	synctest.Test(t, func(t *testing.T) {
 		SizeSemaphores(80 << 20)
-		leave := AcquireForValue(largeValue + 1)
+		leave := AcquireForValue(largeValueBytes + 1)
 		entered := false
 		go func() {
-			defer AcquireForValue(largeValue + 1)()
+			defer AcquireForValue(largeValueBytes + 1)()
 			entered = true
 		}()
 		synctest.Wait()
@@ -20,7 +20,7 @@ func TestGateAdmitsOneOperationOnASmallHeap(t *testing.T) {
 			t.Error("two large values were decoded at the same time")
 		}
 		// Small values and other kinds of work do not wait.
-		AcquireForValue(largeValue)()
+		AcquireForValue(largeValueBytes)()
 		ClientParsing.Acquire()()
 		StoredParsing.Acquire()()
 

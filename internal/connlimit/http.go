@@ -60,7 +60,7 @@ func stateChanged(nc net.Conn, state http.ConnState) {
 	streams := state == http.StateActive && secure != nil && secure.ConnectionState().NegotiatedProtocol == "h2"
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
-	c.engaged.Store(state == http.StateActive || state == http.StateIdle && !c.servingHTTP1)
+	c.active.Store(state == http.StateActive || state == http.StateIdle && !c.servingHTTP1)
 	switch {
 	case streams && !c.streamsCharged:
 		c.chargeBuffers(streamsCharge)
@@ -167,7 +167,7 @@ func (r *Request) Grow(n int64) bool {
 			l.stats.Bytes += n
 			return true
 		}
-		victim := l.victim(func(other *conn) int64 {
+		victim := l.evictionCandidate(func(other *conn) int64 {
 			// Every HTTP/2 client pays streamsCharge until it authenticates, so it is no sign of abuse.
 			if other.streamsCharged {
 				return other.charged() - streamsCharge

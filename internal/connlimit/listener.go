@@ -104,7 +104,7 @@ func (l *Listener) admit(inner net.Conn) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.stats.Open >= l.cfg.MaxConns+l.cfg.SpareConns || len(l.anonymous) >= l.cfg.MaxAnonymous {
-		victim := l.victim(func(*conn) int64 { return 1 })
+		victim := l.evictionCandidate(func(*conn) int64 { return 1 })
 		if victim == nil {
 			l.stats.Rejected++
 			return nil
@@ -130,10 +130,10 @@ func sourceOf(addr net.Addr) netip.Addr {
 	return ip
 }
 
-// victim returns the anonymous connection with the highest usage, or the oldest among equals.
+// evictionCandidate returns the anonymous connection with the highest usage, or the oldest among equals.
 // If one source accounts for more than half of the usage, only its connections are considered.
 // It returns nil if there is no usage. The caller holds mu.
-func (l *Listener) victim(usage func(*conn) int64) *conn {
+func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 	var total, highest int64
 	var heaviest netip.Addr
 	bySource := map[netip.Addr]int64{}
@@ -205,7 +205,7 @@ type conn struct {
 	source   netip.Addr
 
 	authenticated atomic.Bool  // changed only under listener.mu
-	engaged       atomic.Bool  // the server has started a handshake or a request, and is not idle
+	active        atomic.Bool  // the server has started a handshake or a request, and is not idle
 	writers       atomic.Int32 // calls of Write in progress while anonymous
 
 	// The remaining fields are guarded by listener.mu.
@@ -217,7 +217,7 @@ type conn struct {
 	bufferCharge   int64     // for input and HTTP/2 streams
 	requestCharge  int64     // for unauthenticated requests
 	socketCharge   int64     // for kernel buffers, as last measured
-	drainBy        time.Time // set if the server has closed the connection and only its output remains
+	drainDeadline  time.Time // set if the server has closed the connection and only its output remains
 	closingCharge  int64     // this connection's part of closingBytes
 	streamOpened   time.Time // the start of streamGrace
 }
@@ -228,7 +228,7 @@ func inputCharge(input int64) int64 { return min(inputFactor*max(input-freeInput
 
 // Read implements net.Conn. Input of an anonymous connection is returned only once it fits the budget.
 func (c *conn) Read(b []byte) (int, error) {
-	if !c.authenticated.Load() && !c.engaged.Load() {
+	if !c.authenticated.Load() && !c.active.Load() {
 		c.chargeQueueTime()
 	}
 	n, err := c.Conn.Read(b)
@@ -252,7 +252,7 @@ func (c *conn) Read(b []byte) (int, error) {
 // nothing since before it was accepted, its grace period starts at its last input. Otherwise an
 // accept queue full of idle clients would delay a health check by one grace period after another.
 func (c *conn) chargeQueueTime() {
-	silent := silentFor(c.Conn)
+	silent := idleDuration(c.Conn)
 	if silent == 0 {
 		return
 	}
@@ -271,7 +271,7 @@ func (c *conn) chargeBuffers(n int64) {
 	for n > 0 && !c.closed && !c.authenticated.Load() {
 		switch free := l.cfg.MaxBytes/4*3 - l.stats.Bytes; {
 		case n > free:
-			victim := cmp.Or(l.victim((*conn).charged), c)
+			victim := cmp.Or(l.evictionCandidate((*conn).charged), c)
 			l.evictOrWait(victim, victim.streamOpened.Add(streamGrace))
 		case n > free-l.closingBytes:
 			l.wait(nil)
@@ -295,7 +295,7 @@ func (c *conn) releaseBuffers() {
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
 	if !c.authenticated.Load() {
-		c.engaged.Store(true)
+		c.active.Store(true)
 		c.writers.Add(1)
 		defer c.writers.Add(-1)
 	}

@@ -12,8 +12,8 @@ const (
 	// maxUnsent is the amount of unsent output at which writes to an anonymous socket block. It
 	// limits how much a send buffer can grow between two measurements.
 	maxUnsent = 16 << 10
-	// measureEvery is the interval between measurements while there are anonymous sockets.
-	measureEvery = 250 * time.Millisecond
+	// measureInterval is the interval between measurements while there are anonymous sockets.
+	measureInterval = 250 * time.Millisecond
 	// maxOrphaned is the largest send buffer that a closed anonymous socket may leave to the kernel.
 	maxOrphaned = 8 << 10
 	// drainTimeout is how long a client has to read a larger one.
@@ -29,7 +29,7 @@ func (l *Listener) markAnonymous(c *conn) {
 	l.anonymous[c] = struct{}{}
 	if limitUnsent(c.Conn, maxUnsent) && !l.measuring {
 		l.measuring = true
-		time.AfterFunc(measureEvery, l.measureSockets)
+		time.AfterFunc(measureInterval, l.measureSockets)
 	}
 }
 
@@ -40,22 +40,22 @@ func (l *Listener) measureSockets() {
 	defer l.mu.Unlock()
 	for c := range l.anonymous {
 		receive, send := socketMemory(c.Conn)
-		switch draining := !c.drainBy.IsZero(); {
-		case draining && (send <= maxOrphaned || time.Now().After(c.drainBy)):
+		switch draining := !c.drainDeadline.IsZero(); {
+		case draining && (send <= maxOrphaned || time.Now().After(c.drainDeadline)):
 			c.discard()
 		case l.graceLeft(c) <= 0:
 			c.setSocketCharge(receive + send)
 		}
 	}
 	for l.stats.Bytes > l.cfg.MaxBytes {
-		victim := l.victim(func(c *conn) int64 { return c.socketCharge })
+		victim := l.evictionCandidate(func(c *conn) int64 { return c.socketCharge })
 		if victim == nil {
 			break
 		}
 		l.evict(victim)
 	}
 	if l.measuring = len(l.anonymous) > 0; l.measuring {
-		time.AfterFunc(measureEvery, l.measureSockets)
+		time.AfterFunc(measureInterval, l.measureSockets)
 	}
 }
 
@@ -81,7 +81,7 @@ func (l *Listener) drain(c *conn) bool {
 	}
 	_ = tcp.CloseRead() // unblocks readers
 	l.stats.Open++
-	l.markAnonymous(&conn{Conn: tcp, listener: l, source: c.source, accepted: c.accepted, drainBy: time.Now().Add(drainTimeout)})
+	l.markAnonymous(&conn{Conn: tcp, listener: l, source: c.source, accepted: c.accepted, drainDeadline: time.Now().Add(drainTimeout)})
 	return true
 }
 

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// control calls f with the descriptor of c, and reports whether c is an open TCP socket.
-func control(c net.Conn, f func(fd uintptr)) bool {
+// withSocketFD calls f with the descriptor of c, and reports whether c is an open TCP socket.
+func withSocketFD(c net.Conn, f func(fd uintptr)) bool {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return false
@@ -21,13 +21,13 @@ func control(c net.Conn, f func(fd uintptr)) bool {
 // limitUnsent makes writes block while n bytes are unsent. Zero restores the system's default. It
 // reports whether c is a socket that socketMemory can measure.
 func limitUnsent(c net.Conn, n int) bool {
-	return control(c, func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, n) })
+	return withSocketFD(c, func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, n) })
 }
 
 // socketMemory returns the bytes of kernel memory in c's buffers, or zeros if they are unknown.
 func socketMemory(c net.Conn) (receive, send int64) {
 	var info [unix.SK_MEMINFO_VARS]uint32
-	control(c, func(fd uintptr) {
+	withSocketFD(c, func(fd uintptr) {
 		size := uint32(unsafe.Sizeof(info))
 		_, _, _ = unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO,
 			uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0) //nolint:gosec // x/sys has no wrapper for SO_MEMINFO
@@ -35,9 +35,9 @@ func socketMemory(c net.Conn) (receive, send int64) {
 	return int64(info[unix.SK_MEMINFO_RMEM_ALLOC]), int64(info[unix.SK_MEMINFO_WMEM_QUEUED])
 }
 
-// silentFor returns how long ago c last received data or was established, or zero if it has unread input.
-func silentFor(c net.Conn) (age time.Duration) {
-	control(c, func(fd uintptr) {
+// idleDuration returns how long ago c last received data or was established, or zero if it has unread input.
+func idleDuration(c net.Conn) (age time.Duration) {
+	withSocketFD(c, func(fd uintptr) {
 		if unread, err := unix.IoctlGetInt(int(fd), unix.SIOCINQ); err != nil || unread > 0 {
 			return
 		}

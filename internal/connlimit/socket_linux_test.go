@@ -67,7 +67,7 @@ func TestSendBufferIsSmallOnlyWhileAnonymous(t *testing.T) {
 	l := listenTCP(t, 64<<20)
 	_, c := dialTCP(t, l)
 	limit := func() (n int) {
-		control(c.Conn, func(fd uintptr) { n, _ = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) })
+		withSocketFD(c.Conn, func(fd uintptr) { n, _ = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) })
 		return n
 	}
 	fill(t, c)

@@ -13,4 +13,4 @@ func limitUnsent(net.Conn, int) bool { return false }
 
 func socketMemory(net.Conn) (receive, send int64) { return 0, 0 }
 
-func silentFor(net.Conn) time.Duration { return 0 }
+func idleDuration(net.Conn) time.Duration { return 0 }

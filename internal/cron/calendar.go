@@ -10,21 +10,21 @@ type calendar struct {
 	everySecond, everyMinute int
 	hours                    uint32
 	months                   uint16 // bits 1 to 12
-	dom                      monthDays
-	dow                      weekDays
+	dom                      dayOfMonthField
+	dow                      dayOfWeekField
 
 	zone       zone
 	exclusions *exclusions
-	// gone are the weekdays on which exclusions leave no time of the day.
-	gone weekdays
-	last *lastSearch
+	// excludedWeekdays are the weekdays on which exclusions leave no time of the day.
+	excludedWeekdays weekdaySet
+	searchCache      *searchCache
 }
 
-// monthDays is the day-of-month field.
-type monthDays struct {
-	any    bool   // "*" or "?": says nothing about the day
-	days   uint32 // bits 1 to 31
-	single uint32 // those of days that were written one by one
+// dayOfMonthField is the day-of-month field.
+type dayOfMonthField struct {
+	any          bool   // "*" or "?": says nothing about the day
+	days         uint32 // bits 1 to 31
+	explicitDays uint32 // those of days that were written one by one
 	// beforeLast has a bit for each n of L-n, the lowest for L.
 	beforeLast uint32
 	// nearest has a bit for each n of nW.
@@ -33,30 +33,30 @@ type monthDays struct {
 	nearestLast uint32
 }
 
-// weekDays is the day-of-week field.
-type weekDays struct {
+// dayOfWeekField is the day-of-week field.
+type dayOfWeekField struct {
 	any  bool // "*" or "?"
-	days weekdays
+	days weekdaySet
 	// nth has a bit for each weekday and number of d#n, at 8*d+n.
 	nth uint64
 	// last has a bit for each d of dL.
-	last weekdays
+	last weekdaySet
 }
 
 const (
-	allSeconds = 1<<60 - 1
-	allHours   = 1<<24 - 1
-	allMonths  = 1<<13 - 2
-	allDays    = 1<<32 - 2
-	allWeek    = 1<<7 - 1
+	allSeconds  = 1<<60 - 1
+	allHours    = 1<<24 - 1
+	allMonths   = 1<<13 - 2
+	allDays     = 1<<32 - 2
+	allWeekdays = 1<<7 - 1
 )
 
-// allDay reports whether all hours are named.
-func (c *calendar) allDay() bool { return c.hours == allHours }
+// coversAllHours reports whether all hours are named.
+func (c *calendar) coversAllHours() bool { return c.hours == allHours }
 
-// fixed reports whether the hours are fixed, see the package's documentation.
-func (c *calendar) fixed() bool {
-	return !c.allDay() && c.everyMinute == 0 && c.everySecond == 0
+// hasFixedHours reports whether the hours are fixed, see the package's documentation.
+func (c *calendar) hasFixedHours() bool {
+	return !c.coversAllHours() && c.everyMinute == 0 && c.everySecond == 0
 }
 
 // monthBits has a bit for each day of a month that both day fields let
@@ -73,7 +73,7 @@ func (c *calendar) monthBits(n, first int) uint32 {
 	return c.dom.bits(n, first) | c.dow.bits(n, first)
 }
 
-func (f *monthDays) bits(n, first int) uint32 {
+func (f *dayOfMonthField) bits(n, first int) uint32 {
 	set := f.days
 	for b := f.beforeLast; b != 0; b &= b - 1 {
 		if d := n - bits.TrailingZeros32(b); d >= 1 {
@@ -111,8 +111,8 @@ func nearestWorkday(d, n, first int) int {
 	return d
 }
 
-func (f *weekDays) bits(n, first int) uint32 {
-	set := everyWeek(f.days, first)
+func (f *dayOfWeekField) bits(n, first int) uint32 {
+	set := weekdayBits(f.days, first)
 	for b := f.nth; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		set |= 1 << (1 + (i/8-first+7)%7 + 7*(i%8-1))
@@ -124,21 +124,21 @@ func (f *weekDays) bits(n, first int) uint32 {
 	return set & (1<<(n+1) - 2)
 }
 
-// everyWeek has a bit for each day 1 to 31 that falls on one of the weekdays.
-func everyWeek(days weekdays, first int) uint32 {
+// weekdayBits has a bit for each day 1 to 31 that falls on one of the weekdays.
+func weekdayBits(days weekdaySet, first int) uint32 {
 	if days == 0 {
 		return 0
 	}
 	// The week turned so that its lowest bit is the first of the month, five
 	// times, and moved to where day 1 is.
 	week := uint64(days)<<7 | uint64(days)
-	week = week >> first & allWeek
+	week = week >> first & allWeekdays
 	return uint32((week | week<<7 | week<<14 | week<<21 | week<<28) << 1)
 }
 
-// timeOfDay returns the first time of the day that is not before second, -1 when
+// nextTimeOfDay returns the first time of the day that is not before second, -1 when
 // there is none.
-func (c *calendar) timeOfDay(second int64) int64 {
+func (c *calendar) nextTimeOfDay(second int64) int64 {
 	h, m, s := int(second/3600), int(second/60%60), int(second%60)
 	if c.hours>>h&1 != 0 {
 		if c.minutes>>m&1 != 0 {
@@ -159,39 +159,39 @@ func (c *calendar) timeOfDay(second int64) int64 {
 	return int64(h*3600 + bits.TrailingZeros64(c.minutes)*60 + bits.TrailingZeros64(c.seconds))
 }
 
-// freeTime is timeOfDay without what the windows of a weekday exclude.
-func (c *calendar) freeTime(weekday int, second int64) int64 {
-	for second < day {
-		t := c.timeOfDay(second)
+// nextAllowedTimeOfDay is nextTimeOfDay without what the windows of a weekday exclude.
+func (c *calendar) nextAllowedTimeOfDay(weekday int, second int64) int64 {
+	for second < secondsPerDay {
+		t := c.nextTimeOfDay(second)
 		if t < 0 {
 			return -1
 		}
-		if second = c.exclusions.window(weekday, t); second == t {
+		if second = c.exclusions.windowEnd(weekday, t); second == t {
 			return t
 		}
 	}
 	return -1
 }
 
-// ready computes what next needs; called once, when all fields are set.
-func (c *calendar) ready() {
-	c.gone, c.last = 0, new(lastSearch)
+// precompute computes what next needs; called once, when all fields are set.
+func (c *calendar) precompute() {
+	c.excludedWeekdays, c.searchCache = 0, new(searchCache)
 	for d := range 7 {
-		if c.freeTime(d, 0) < 0 {
-			c.gone |= 1 << d
+		if c.nextAllowedTimeOfDay(d, 0) < 0 {
+			c.excludedWeekdays |= 1 << d
 		}
 	}
 }
 
-// possible reports whether any month of any year has a day for it, exclusions
+// hasAnyDay reports whether any month of any year has a day for it, exclusions
 // aside.
-func (c *calendar) possible() bool {
+func (c *calendar) hasAnyDay() bool {
 	for month := 1; month <= 12; month++ {
 		if c.months>>month&1 == 0 {
 			continue
 		}
 		for first := range 7 {
-			if c.monthBits(longest(month), first) != 0 || month == 2 && c.monthBits(28, first) != 0 {
+			if c.monthBits(maxDaysInMonth(month), first) != 0 || month == 2 && c.monthBits(28, first) != 0 {
 				return true
 			}
 		}

@@ -28,9 +28,9 @@ func TestFixedHoursFireOncePerCivilDay(t *testing.T) {
 func checkDays(t *testing.T, p place, r *Rule, second int64) {
 	var at int64
 	shared, moved := 0, 0
-	first, last := year1970/day+2, year2040/day-2
+	first, last := year1970/secondsPerDay+2, year2040/secondsPerDay-2
 	for number := first; number < last; number++ {
-		c := number*day + second
+		c := number*secondsPerDay + second
 		want, exists := firstReached(p, c)
 		if number == first {
 			at = want - 1
@@ -57,7 +57,7 @@ func checkDays(t *testing.T, p place, r *Rule, second int64) {
 	}
 	skipped := 0
 	for _, c := range p.changes {
-		if c.after-c.before >= day {
+		if c.after-c.before >= secondsPerDay {
 			skipped++
 		}
 	}

@@ -24,10 +24,10 @@ func (r *Rule) Describe() string {
 		text += ", " + r.zone.loc.String()
 	}
 	if !r.config.Start.IsZero() {
-		text += ", starting at " + moment(r.zone.wall(r.first))
+		text += ", starting at " + formatCivilTime(r.zone.toWallTime(r.first))
 	}
 	if !r.config.End.IsZero() {
-		text += ", ending before " + moment(r.zone.wall(r.end))
+		text += ", ending before " + formatCivilTime(r.zone.toWallTime(r.end))
 	}
 	if !r.exclusions.empty() {
 		except := make([]string, len(r.exclusions.parts))
@@ -44,7 +44,7 @@ func (i *interval) describe() string {
 	for _, u := range [...]struct {
 		seconds int64
 		name    string
-	}{{day, "day"}, {3600, "hour"}, {60, "minute"}} {
+	}{{secondsPerDay, "day"}, {3600, "hour"}, {60, "minute"}} {
 		if i.every%u.seconds == 0 {
 			n, unit = i.every/u.seconds, u.name
 			break
@@ -54,31 +54,31 @@ func (i *interval) describe() string {
 	if n > 1 {
 		text = fmt.Sprintf("every %d %ss", n, unit)
 	}
-	if i.own {
+	if i.explicitAnchor {
 		text += " from " + dateOf(i.anchor).Format(time.RFC3339)
 	}
 	return text
 }
 
-func (o *once) describe() string { return "once at " + moment(o.planned) }
+func (o *oneShot) describe() string { return "once at " + formatCivilTime(o.planned) }
 
-// moment is a civil time: "09:00 on 1 January 2027".
-func moment(c int64) string { return clock(c) + " on " + date(c) }
+// formatCivilTime is a civil time: "09:00 on 1 January 2027".
+func formatCivilTime(c int64) string { return formatTimeOfDay(c) + " on " + formatDate(c) }
 
-// clock is the time of the day of a civil time, with seconds where there are any.
-func clock(c int64) string {
+// formatTimeOfDay is the time of the day of a civil time, with seconds where there are any.
+func formatTimeOfDay(c int64) string {
 	if _, second := civilDay(c); second%60 != 0 {
 		return dateOf(c).Format(time.TimeOnly)
 	}
 	return dateOf(c).Format("15:04")
 }
 
-func date(c int64) string { return dateOf(c).Format("2 January 2006") }
+func formatDate(c int64) string { return dateOf(c).Format("2 January 2006") }
 
 func (c *calendar) describe() string {
 	when := c.describeTimes()
 	days := c.describeDays()
-	if days == "" && strings.HasPrefix(when, "at ") && !c.allDay() {
+	if days == "" && strings.HasPrefix(when, "at ") && !c.coversAllHours() {
 		days = " " + everyDay
 	}
 	return when + days
@@ -101,19 +101,19 @@ func (c *calendar) describeTimes() string {
 	case c.seconds == allSeconds:
 		text = "every second of "
 	case c.seconds != 1:
-		text = "at " + numbers("second", c.seconds) + " of "
+		text = "at " + describeNumbers("second", c.seconds) + " of "
 	}
 	switch {
 	case c.minutes == allSeconds:
 		text += "every minute"
 	case text == "":
-		text = "at " + numbers("minute", c.minutes)
+		text = "at " + describeNumbers("minute", c.minutes)
 	default:
-		text += numbers("minute", c.minutes)
+		text += describeNumbers("minute", c.minutes)
 	}
 	switch {
-	case !c.allDay():
-		return text + " of " + numbers("hour", uint64(c.hours))
+	case !c.coversAllHours():
+		return text + " of " + describeNumbers("hour", uint64(c.hours))
 	case c.minutes == allSeconds:
 		return text
 	}
@@ -122,24 +122,24 @@ func (c *calendar) describeTimes() string {
 
 func (c *calendar) listTimes() string {
 	var times []string
-	for second := int64(0); second < day; second++ {
-		if second = c.timeOfDay(second); second < 0 {
+	for second := int64(0); second < secondsPerDay; second++ {
+		if second = c.nextTimeOfDay(second); second < 0 {
 			break
 		}
-		times = append(times, clock(second))
+		times = append(times, formatTimeOfDay(second))
 	}
-	return "at " + list(times)
+	return "at " + joinWithAnd(times)
 }
 
 // describeSteps says the common patterns: every so many seconds, minutes or
 // hours, all day or from one hour to another. It returns "" for all else.
 func (c *calendar) describeSteps() string {
 	var every string
-	switch minute := step(c.minutes, 60); {
+	switch minute := uniformStep(c.minutes, 60); {
 	case c.seconds == allSeconds && c.minutes == allSeconds:
 		every = "every second"
-	case c.minutes == allSeconds && c.seconds != 1 && step(c.seconds, 60) > 0:
-		every = fmt.Sprintf("every %d seconds", step(c.seconds, 60))
+	case c.minutes == allSeconds && c.seconds != 1 && uniformStep(c.seconds, 60) > 0:
+		every = fmt.Sprintf("every %d seconds", uniformStep(c.seconds, 60))
 	case c.seconds != 1:
 		return ""
 	case c.minutes == allSeconds:
@@ -151,43 +151,43 @@ func (c *calendar) describeSteps() string {
 	default:
 		return ""
 	}
-	hours := runs(uint64(c.hours))
+	hours := valueRanges(uint64(c.hours))
 	switch {
-	case c.allDay():
+	case c.coversAllHours():
 		return every
 	case len(hours) > 1:
 		return ""
 	}
-	return every + " from " + clock(c.timeOfDay(0)) + " to " + clock(c.lastTime())
+	return every + " from " + formatTimeOfDay(c.nextTimeOfDay(0)) + " to " + formatTimeOfDay(c.lastTimeOfDay())
 }
 
 // describeHours is describeSteps for a single minute.
 func (c *calendar) describeHours() string {
 	minute := bits.TrailingZeros64(c.minutes)
-	if c.allDay() {
+	if c.coversAllHours() {
 		if minute == 0 {
 			return "every hour"
 		}
 		return "every hour at minute " + strconv.Itoa(minute)
 	}
-	if n := step(uint64(c.hours), 24); n > 0 {
-		return fmt.Sprintf("every %d hours from %s", n, clock(c.timeOfDay(0)))
+	if n := uniformStep(uint64(c.hours), 24); n > 0 {
+		return fmt.Sprintf("every %d hours from %s", n, formatTimeOfDay(c.nextTimeOfDay(0)))
 	}
-	if len(runs(uint64(c.hours))) > 1 {
+	if len(valueRanges(uint64(c.hours))) > 1 {
 		return ""
 	}
-	return "every hour from " + clock(c.timeOfDay(0)) + " to " + clock(c.lastTime())
+	return "every hour from " + formatTimeOfDay(c.nextTimeOfDay(0)) + " to " + formatTimeOfDay(c.lastTimeOfDay())
 }
 
-// lastTime is the last time of a day.
-func (c *calendar) lastTime() int64 {
+// lastTimeOfDay is the last time of a day.
+func (c *calendar) lastTimeOfDay() int64 {
 	h, m, s := bits.Len32(c.hours)-1, bits.Len64(c.minutes)-1, bits.Len64(c.seconds)-1
 	return int64(h*3600 + m*60 + s)
 }
 
-// step returns n > 1 when set is every n-th value from 0 on, and n divides size;
+// uniformStep returns n > 1 when set is every n-th value from 0 on, and n divides size;
 // otherwise 0. The set of 0 alone gives size.
-func step(set uint64, size int) int {
+func uniformStep(set uint64, size int) int {
 	if set&1 == 0 {
 		return 0
 	}
@@ -208,23 +208,23 @@ func step(set uint64, size int) int {
 	return n
 }
 
-// numbers is "minute 5" or "minutes 5, 20 and 30 to 35".
-func numbers(noun string, set uint64) string {
+// describeNumbers is "minute 5" or "minutes 5, 20 and 30 to 35".
+func describeNumbers(noun string, set uint64) string {
 	if bits.OnesCount64(set) > 1 {
 		noun += "s"
 	}
-	return noun + " " + values(set, strconv.Itoa)
+	return noun + " " + describeValues(set, strconv.Itoa)
 }
 
-// values lists a set, rows of it as "a to b".
-func values(set uint64, name func(int) string) string {
+// describeValues lists a set, rows of it as "a to b".
+func describeValues(set uint64, name func(int) string) string {
 	var words []string
-	for _, r := range runs(set) {
+	for _, r := range valueRanges(set) {
 		if r.lo == r.hi {
 			words = append(words, name(r.lo))
 		} else {
 			words = append(words, name(r.lo)+" to "+name(r.hi))
 		}
 	}
-	return list(words)
+	return joinWithAnd(words)
 }

@@ -12,25 +12,25 @@ import (
 func (c *calendar) describeDays() string {
 	months := ""
 	if c.months != allMonths {
-		months = values(uint64(c.months), func(m int) string { return time.Month(m).String() })
+		months = describeValues(uint64(c.months), func(m int) string { return time.Month(m).String() })
 	}
 	switch {
 	case c.dom.any && c.dow.any:
-		return c.inMonths("", months)
+		return c.describeInMonths("", months)
 	case c.dom.any:
-		return c.inMonths(on(c.dow.describe()), months)
+		return c.describeInMonths(withOnPrefix(c.dow.describe()), months)
 	case !c.dow.any:
-		return c.inMonths(" on "+c.dom.describe()+" of the month or"+on(c.dow.describe()), months)
+		return c.describeInMonths(" on "+c.dom.describe()+" of the month or"+withOnPrefix(c.dow.describe()), months)
 	case months == "":
 		return " on " + c.dom.describe() + " of the month"
-	case bits.OnesCount16(c.months) == 1 && c.dom.plain():
-		return " on " + values(uint64(c.dom.days), strconv.Itoa) + " " + months
+	case bits.OnesCount16(c.months) == 1 && c.dom.onlyNumbers():
+		return " on " + describeValues(uint64(c.dom.days), strconv.Itoa) + " " + months
 	}
 	return " on " + c.dom.describe() + " of " + months
 }
 
-// on puts "on" before days that need it.
-func on(days string) string {
+// withOnPrefix puts "on" before days that need it.
+func withOnPrefix(days string) string {
 	if days == everyDay {
 		return " " + days
 	}
@@ -39,45 +39,45 @@ func on(days string) string {
 
 const everyDay = "every day"
 
-func (c *calendar) inMonths(days, months string) string {
+func (c *calendar) describeInMonths(days, months string) string {
 	if months == "" {
 		return days
 	}
-	if days == "" && !c.allDay() {
+	if days == "" && !c.coversAllHours() {
 		days = " " + everyDay
 	}
 	return days + " in " + months
 }
 
-// plain reports whether the field has numbers of days only.
-func (f *monthDays) plain() bool {
+// onlyNumbers reports whether the field has numbers of days only.
+func (f *dayOfMonthField) onlyNumbers() bool {
 	return f.beforeLast == 0 && f.nearest == 0 && f.nearestLast == 0
 }
 
-func (f *monthDays) describe() string {
+func (f *dayOfMonthField) describe() string {
 	var words []string
 	if f.days != 0 {
-		words = append(words, numbers("day", uint64(f.days)))
+		words = append(words, describeNumbers("day", uint64(f.days)))
 	}
 	for b := f.nearest; b != 0; b &= b - 1 {
 		words = append(words, fmt.Sprintf("the working day nearest to day %d", bits.TrailingZeros32(b)))
 	}
 	for b := f.beforeLast &^ 1; b != 0; b &= b - 1 {
-		words = append(words, "the day "+count(bits.TrailingZeros32(b), "day")+" before the last")
+		words = append(words, "the day "+pluralize(bits.TrailingZeros32(b), "day")+" before the last")
 	}
 	if f.beforeLast&1 != 0 {
 		words = append(words, "the last day")
 	}
 	for b := f.nearestLast &^ 1; b != 0; b &= b - 1 {
-		words = append(words, "the working day nearest to the day "+count(bits.TrailingZeros32(b), "day")+" before the last")
+		words = append(words, "the working day nearest to the day "+pluralize(bits.TrailingZeros32(b), "day")+" before the last")
 	}
 	if f.nearestLast&1 != 0 {
 		words = append(words, "the last working day")
 	}
-	return list(words)
+	return joinWithAnd(words)
 }
 
-func (f *weekDays) describe() string {
+func (f *dayOfWeekField) describe() string {
 	var words []string
 	if f.days != 0 {
 		words = append(words, f.days.describe())
@@ -89,7 +89,7 @@ func (f *weekDays) describe() string {
 	for b := f.last; b != 0; b &= b - 1 {
 		words = append(words, "the last "+time.Weekday(bits.TrailingZeros8(uint8(b))).String())
 	}
-	text := list(words)
+	text := joinWithAnd(words)
 	if f.nth != 0 || f.last != 0 {
 		text += " of the month"
 	}
@@ -99,20 +99,20 @@ func (f *weekDays) describe() string {
 var ordinals = [...]string{1: "first", 2: "second", 3: "third", 4: "fourth", 5: "fifth"}
 
 // describe lists weekdays from Monday on.
-func (w weekdays) describe() string {
-	if w == allWeek {
+func (w weekdaySet) describe() string {
+	if w == allWeekdays {
 		return everyDay
 	}
 	fromMonday := uint64(w>>1 | w&1<<6)
-	return values(fromMonday, func(d int) string { return time.Weekday((d + 1) % 7).String() })
+	return describeValues(fromMonday, func(d int) string { return time.Weekday((d + 1) % 7).String() })
 }
 
 func (e *exclusion) describe() string {
 	switch {
 	case e.dates != nil:
-		return through(date(e.dates.from*day), date(e.dates.to*day))
+		return describeRange(formatDate(e.dates.from*secondsPerDay), formatDate(e.dates.to*secondsPerDay))
 	case e.yearly != nil:
-		return through(e.yearly[0].String(), e.yearly[1].String())
+		return describeRange(e.yearly[0].String(), e.yearly[1].String())
 	case e.from == 0 && e.to == 24*60:
 		return e.days.describe()
 	}
@@ -125,7 +125,7 @@ func (e *exclusion) describe() string {
 
 func (m monthDay) String() string { return fmt.Sprintf("%d %s", m.day, time.Month(m.month)) }
 
-func through(from, to string) string {
+func describeRange(from, to string) string {
 	if from == to {
 		return from
 	}

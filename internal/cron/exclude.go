@@ -11,10 +11,10 @@ import (
 type exclusions struct {
 	// dates are ranges of numbered days, in order and apart from each other.
 	dates []dateRange
-	// yearly has a bit for every day of every month, as monthDays has them.
+	// yearly has a bit for every day of every month, as dayOfMonthField has them.
 	yearly [13]uint32
 	// weekly are the windows of each weekday, in order and apart from each other.
-	weekly [7][]window
+	weekly [7][]timeWindow
 	// parts are the strings they were made of.
 	parts []exclusion
 }
@@ -22,8 +22,8 @@ type exclusions struct {
 // dateRange is a row of numbered days, both ends included.
 type dateRange struct{ from, to int64 }
 
-// window is a part of a day in seconds, without its end.
-type window struct{ from, to int64 }
+// timeWindow is a part of a day in seconds, without its end.
+type timeWindow struct{ from, to int64 }
 
 // exclusion is one string of Config.Exclude. One of its three parts is set.
 type exclusion struct {
@@ -33,7 +33,7 @@ type exclusion struct {
 	// first.
 	yearly *[2]monthDay
 	// days are the weekdays on which a window begins.
-	days weekdays
+	days weekdaySet
 	// from and to are minutes of the day; to is later than from, and more than a
 	// day when the window goes on after midnight.
 	from, to int
@@ -41,11 +41,11 @@ type exclusion struct {
 
 type monthDay struct{ month, day int }
 
-// weekdays has a bit for each weekday, the lowest for Sunday.
-type weekdays uint8
+// weekdaySet has a bit for each weekday, the lowest for Sunday.
+type weekdaySet uint8
 
-// compile makes parts into what lookups need.
-func compile(parts []exclusion) exclusions {
+// compileExclusions makes parts into what lookups need.
+func compileExclusions(parts []exclusion) exclusions {
 	x := exclusions{parts: parts}
 	for _, p := range parts {
 		switch {
@@ -81,7 +81,7 @@ func (x *exclusions) addYearly(from, to monthDay) {
 		if at == to {
 			return
 		}
-		if at.day++; at.day > longest(at.month) {
+		if at.day++; at.day > maxDaysInMonth(at.month) {
 			at = monthDay{month: at.month%12 + 1, day: 1}
 		}
 	}
@@ -93,16 +93,16 @@ func (x *exclusions) addWindows(p exclusion) {
 		if p.days&(1<<d) == 0 {
 			continue
 		}
-		x.weekly[d] = append(x.weekly[d], window{from, min(to, day)})
-		if to > day {
+		x.weekly[d] = append(x.weekly[d], timeWindow{from, min(to, secondsPerDay)})
+		if to > secondsPerDay {
 			next := (d + 1) % 7
-			x.weekly[next] = append(x.weekly[next], window{0, to - day})
+			x.weekly[next] = append(x.weekly[next], timeWindow{0, to - secondsPerDay})
 		}
 	}
 }
 
-func mergeWindows(list []window) []window {
-	slices.SortFunc(list, func(a, b window) int { return int(a.from - b.from) })
+func mergeWindows(list []timeWindow) []timeWindow {
+	slices.SortFunc(list, func(a, b timeWindow) int { return int(a.from - b.from) })
 	merged := list[:0]
 	for _, w := range list {
 		if n := len(merged); n > 0 && w.from <= merged[n-1].to {
@@ -114,8 +114,8 @@ func mergeWindows(list []window) []window {
 	return merged
 }
 
-// dated returns the last day of the range of dates that a numbered day is in.
-func (x *exclusions) dated(number int64) (last int64, ok bool) {
+// dateRangeEnd returns the last day of the range of dates that a numbered day is in.
+func (x *exclusions) dateRangeEnd(number int64) (last int64, ok bool) {
 	if len(x.dates) == 0 {
 		return 0, false
 	}
@@ -126,9 +126,9 @@ func (x *exclusions) dated(number int64) (last int64, ok bool) {
 	return x.dates[i].to, true
 }
 
-// window returns the end of the window that a second of a weekday is in, or the
+// windowEnd returns the end of the window that a second of a weekday is in, or the
 // second itself.
-func (x *exclusions) window(weekday int, second int64) int64 {
+func (x *exclusions) windowEnd(weekday int, second int64) int64 {
 	list := x.weekly[weekday]
 	i := sort.Search(len(list), func(i int) bool { return list[i].to > second })
 	if i < len(list) && list[i].from <= second {
@@ -142,20 +142,20 @@ func (x *exclusions) window(weekday int, second int64) int64 {
 // another part.
 func (x *exclusions) skip(c int64) int64 {
 	number, second := civilDay(c)
-	if last, ok := x.dated(number); ok {
-		return (last + 1) * day
+	if last, ok := x.dateRangeEnd(number); ok {
+		return (last + 1) * secondsPerDay
 	}
 	if date := dateOf(c); x.yearly[date.Month()]&(1<<date.Day()) != 0 {
-		return (number + 1) * day
+		return (number + 1) * secondsPerDay
 	}
-	return c - second + x.window(weekday(number), second)
+	return c - second + x.windowEnd(weekday(number), second)
 }
 
 // empty reports whether nothing is excluded.
 func (x *exclusions) empty() bool { return len(x.parts) == 0 }
 
-// longest is how many days a month can have.
-func longest(month int) int {
+// maxDaysInMonth is how many days a month can have.
+func maxDaysInMonth(month int) int {
 	switch month {
 	case 2:
 		return 29

@@ -11,37 +11,37 @@ import (
 // are 0.
 func (c *calendar) String() string {
 	fields := []string{
-		everyText(c.everyMinute, c.minutes), setText(uint64(c.hours), &hourField),
-		c.dom.String(), setText(uint64(c.months), &monthField), c.dow.String(),
+		formatStepField(c.everyMinute, c.minutes), formatSet(uint64(c.hours), &hourField),
+		c.dom.String(), formatSet(uint64(c.months), &monthField), c.dow.String(),
 	}
 	if c.seconds != 1 || c.everySecond != 0 {
-		fields = append([]string{everyText(c.everySecond, c.seconds)}, fields...)
+		fields = append([]string{formatStepField(c.everySecond, c.seconds)}, fields...)
 	}
 	return strings.Join(fields, " ")
 }
 
-// everyText writes minutes or seconds. Whether they were written with * is kept,
+// formatStepField writes minutes or seconds. Whether they were written with * is kept,
 // because it decides what happens when the clock changes.
-func everyText(every int, set uint64) string {
+func formatStepField(every int, set uint64) string {
 	switch every {
 	case 0:
-		return strings.Join(setItems(set), ",")
+		return strings.Join(formatSetItems(set), ",")
 	case 1:
 		return "*"
 	}
 	return "*/" + strconv.Itoa(every)
 }
 
-// setText is "*" for all values, else a list of them and of their ranges.
-func setText(set uint64, f *field) string {
+// formatSet is "*" for all values, else a list of them and of their ranges.
+func formatSet(set uint64, f *fieldSpec) string {
 	if bits.OnesCount64(set) == f.hi-f.lo+1 {
 		return "*"
 	}
-	return strings.Join(setItems(set), ",")
+	return strings.Join(formatSetItems(set), ",")
 }
 
-func setItems(set uint64) (items []string) {
-	for _, r := range runs(set) {
+func formatSetItems(set uint64) (items []string) {
+	for _, r := range valueRanges(set) {
 		if r.lo == r.hi {
 			items = append(items, strconv.Itoa(r.lo))
 		} else {
@@ -51,29 +51,29 @@ func setItems(set uint64) (items []string) {
 	return items
 }
 
-// run is a row of values that follow each other.
-type run struct{ lo, hi int }
+// valueRange is a row of values that follow each other.
+type valueRange struct{ lo, hi int }
 
-// runs cuts a set into rows; two neighbours are no row, as people write them.
-func runs(set uint64) (list []run) {
+// valueRanges cuts a set into rows; two neighbours are no row, as people write them.
+func valueRanges(set uint64) (list []valueRange) {
 	for set != 0 {
 		lo := bits.TrailingZeros64(set)
 		hi := lo + bits.TrailingZeros64(^(set >> lo)) - 1
 		set &^= (1<<(hi-lo+1) - 1) << lo
 		if hi == lo+1 {
-			list = append(list, run{lo, lo})
+			list = append(list, valueRange{lo, lo})
 			lo = hi
 		}
-		list = append(list, run{lo, hi})
+		list = append(list, valueRange{lo, hi})
 	}
 	return list
 }
 
-func (f *monthDays) String() string {
+func (f *dayOfMonthField) String() string {
 	if f.any {
 		return "*"
 	}
-	items := setItems(uint64(f.days))
+	items := formatSetItems(uint64(f.days))
 	for b := f.nearest; b != 0; b &= b - 1 {
 		items = append(items, strconv.Itoa(bits.TrailingZeros32(b))+"W")
 	}
@@ -94,11 +94,11 @@ func (f *monthDays) String() string {
 	return strings.Join(items, ",")
 }
 
-func (f *weekDays) String() string {
+func (f *dayOfWeekField) String() string {
 	if f.any {
 		return "*"
 	}
-	items := setItems(uint64(f.days))
+	items := formatSetItems(uint64(f.days))
 	for b := f.nth; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		items = append(items, fmt.Sprintf("%d#%d", i/8, i%8))

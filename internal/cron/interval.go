@@ -8,24 +8,24 @@ import (
 // interval is "@every": anchor, anchor+every, anchor+2*every and so on.
 type interval struct {
 	anchor, every int64 // seconds
-	// own is set when the expression named the anchor itself.
-	own bool
+	// explicitAnchor is set when the expression named the anchor itself.
+	explicitAnchor bool
 
-	zone       zone
-	exclusions *exclusions
-	last       *lastSearch
+	zone        zone
+	exclusions  *exclusions
+	searchCache *searchCache
 }
 
-// lastSearch caches the last search of a term. A search may skip a century of months or up to
+// searchCache caches the last search of a term. A search may skip a century of months or up to
 // patience ticks, and a rule asks each of its terms again for every tick of any other term.
-type lastSearch struct {
+type searchCache struct {
 	mu                   sync.Mutex
 	after, tick, planned int64
 	done, ok             bool
 }
 
 // next returns search(after), from the cache if the last result still applies.
-func (l *lastSearch) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
+func (l *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.done || after < l.after || l.ok && after >= l.tick {
@@ -35,31 +35,31 @@ func (l *lastSearch) next(after int64, search func(int64) (int64, int64, bool)) 
 	return l.tick, l.planned, l.ok
 }
 
-// longestEvery bounds the seconds between two ticks to a hundred years.
-const longestEvery = 36525 * day
+// maxIntervalSeconds bounds the seconds between two ticks to a hundred years.
+const maxIntervalSeconds = 36525 * secondsPerDay
 
-// patience is how many ticks in a row may be excluded, each by something that
+// maxExcludedTicks is how many ticks in a row may be excluded, each by something that
 // doesn't touch what excluded the one before, until there is never another.
-const patience = 100_000
+const maxExcludedTicks = 100_000
 
 func (i *interval) next(after int64) (tick, planned int64, ok bool) {
 	if i.exclusions.empty() {
-		t := i.from(after + 1)
-		return t, t, t <= latest
+		t := i.firstTickFrom(after + 1)
+		return t, t, t <= maxUnixTime
 	}
-	return i.last.next(after, i.search)
+	return i.searchCache.next(after, i.search)
 }
 
 // search returns the first tick later than after that is not excluded.
 func (i *interval) search(after int64) (tick, planned int64, ok bool) {
-	t := i.from(after + 1)
-	s := i.zone.at(t)
-	for range patience {
-		if t > latest {
+	t := i.firstTickFrom(after + 1)
+	s := i.zone.periodAt(t)
+	for range maxExcludedTicks {
+		if t > maxUnixTime {
 			break
 		}
 		if t >= s.end {
-			s = i.zone.at(t)
+			s = i.zone.periodAt(t)
 		}
 		wall := t + s.offset
 		end := i.exclusions.skip(wall)
@@ -68,13 +68,13 @@ func (i *interval) search(after int64) (tick, planned int64, ok bool) {
 		}
 		// Everything up to the end is excluded, as long as the clock runs on
 		// without a change; at the change it shows something else.
-		t = i.from(min(end-s.offset, s.end))
+		t = i.firstTickFrom(min(end-s.offset, s.end))
 	}
 	return 0, 0, false
 }
 
-// from is the first tick that is not before t.
-func (i *interval) from(t int64) int64 {
+// firstTickFrom is the first tick that is not before t.
+func (i *interval) firstTickFrom(t int64) int64 {
 	if t <= i.anchor {
 		return i.anchor
 	}
@@ -83,21 +83,21 @@ func (i *interval) from(t int64) int64 {
 
 func (i *interval) String() string {
 	s := "@every " + (time.Duration(i.every) * time.Second).String()
-	if i.own {
+	if i.explicitAnchor {
 		s += " from " + dateOf(i.anchor).Format(time.RFC3339)
 	}
 	return s
 }
 
-// once is "@at": one instant.
-type once struct {
+// oneShot is "@at": one instant.
+type oneShot struct {
 	at, planned int64
 
 	exclusions *exclusions
 }
 
-func (o *once) next(after int64) (tick, planned int64, ok bool) {
+func (o *oneShot) next(after int64) (tick, planned int64, ok bool) {
 	return o.at, o.planned, o.at > after && o.exclusions.skip(o.planned) == o.planned
 }
 
-func (o *once) String() string { return "@at " + dateOf(o.at).Format(time.RFC3339) }
+func (o *oneShot) String() string { return "@at " + dateOf(o.at).Format(time.RFC3339) }

@@ -236,7 +236,7 @@ func TestNextAgreesWithAWalkBySeconds(t *testing.T) {
 				t.Fatal(err)
 			}
 			at := instant(tt.around).Unix()
-			tr := walk(loc, at-day, at+day)
+			tr := walk(loc, at-secondsPerDay, at+secondsPerDay)
 			list, rules := ruled(t, place{name: tt.zone, loc: loc})
 			for i := range list {
 				compare(t, loc, list[i], rules[i], tr)

@@ -16,12 +16,12 @@ type parser struct {
 	anchor int64
 
 	exclusions *exclusions
-	faults     []FieldError
+	errors     []FieldError
 }
 
 // fail notes a fault at a place in the text.
 func (p *parser) fail(offset int, format string, args ...any) {
-	p.faults = append(p.faults, FieldError{
+	p.errors = append(p.errors, FieldError{
 		Field: FieldExpressions, Index: p.index, Offset: min(offset, len(p.text)),
 		Message: fmt.Sprintf(format, args...),
 	})
@@ -39,8 +39,8 @@ func (t token) cut(sep string) (before, after token, found bool) {
 	return token{a, t.offset}, token{b, t.offset + len(a) + len(sep)}, found
 }
 
-// tokens splits text at blanks and ends of lines.
-func tokens(text string) []token {
+// tokenize splits text at blanks and ends of lines.
+func tokenize(text string) []token {
 	var list []token
 	start := -1
 	for i := 0; i <= len(text); i++ {
@@ -67,26 +67,26 @@ var macros = [...]struct{ name, fields string }{
 	{"@hourly", "0 * * * *"},
 }
 
-// expression reads the whole text. It returns nil after a fault.
-func (p *parser) expression() term {
+// parseExpression reads the whole text. It returns nil after a fault.
+func (p *parser) parseExpression() tickSource {
 	if len(p.text) > MaxLength {
 		p.fail(MaxLength, "%d bytes, but an expression has at most %d", len(p.text), MaxLength)
 		return nil
 	}
-	words := tokens(p.text)
+	words := tokenize(p.text)
 	if len(words) == 0 {
 		p.fail(0, `the expression is empty: write one such as "0 9 * * MON-FRI"`)
 		return nil
 	}
 	first := words[0]
 	if !strings.HasPrefix(first.text, "@") {
-		return p.fields(words)
+		return p.parseFields(words)
 	}
 	switch name := strings.ToLower(first.text); name {
 	case "@every":
-		return p.every(words[1:])
+		return p.parseEvery(words[1:])
 	case "@at":
-		return p.at(words[1:])
+		return p.parseAt(words[1:])
 	case "@reboot":
 		p.fail(first.offset, `"@reboot" has no meaning in a cluster, which doesn't start as one: write "@every", "@at" or five fields`)
 		return nil
@@ -100,26 +100,26 @@ func (p *parser) expression() term {
 				return nil
 			}
 			fields := parser{text: m.fields, zone: p.zone, exclusions: p.exclusions}
-			return fields.fields(tokens(m.fields))
+			return fields.parseFields(tokenize(m.fields))
 		}
 		known := []string{"@every", "@at"}
 		for _, m := range macros {
 			known = append(known, m.name)
 		}
-		p.fail(first.offset, "%s is not known%s", quote(first.text), didYouMean(first.text, known, ": there are "+list(known)))
+		p.fail(first.offset, "%s is not known%s", quote(first.text), didYouMean(first.text, known, ": there are "+joinWithAnd(known)))
 		return nil
 	}
 }
 
-// fields reads five fields, or six with seconds first.
-func (p *parser) fields(words []token) term {
+// parseFields reads five fields, or six with seconds first.
+func (p *parser) parseFields(words []token) tickSource {
 	if name, _, ok := strings.Cut(words[0].text, "="); ok && (name == "TZ" || name == "CRON_TZ") {
 		p.fail(words[0].offset, "the time zone is a setting of the schedule, no part of an expression: remove %s", quote(words[0].text))
 		return nil
 	}
 	switch n := len(words); {
 	case n < 5:
-		p.fail(len(p.text), "%s, but an expression has 5 (minute, hour, day of month, month, day of week), or 6 with seconds first", count(n, "field"))
+		p.fail(len(p.text), "%s, but an expression has 5 (minute, hour, day of month, month, day of week), or 6 with seconds first", pluralize(n, "field"))
 		return nil
 	case n > 6:
 		p.fail(words[6].offset, "%d fields, but an expression has 5 (minute, hour, day of month, month, day of week), or 6 with seconds first; "+
@@ -128,30 +128,30 @@ func (p *parser) fields(words []token) term {
 	}
 	c := &calendar{seconds: 1, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
-		c.seconds, c.everySecond = p.set(&secondField, words[0]), every(words[0].text)
+		c.seconds, c.everySecond = p.parseSet(&secondField, words[0]), parseStepField(words[0].text)
 		words = words[1:]
 	}
-	c.minutes, c.everyMinute = p.set(&minuteField, words[0]), every(words[0].text)
-	c.hours = uint32(p.set(&hourField, words[1]))
-	if c.allDay() && c.minutes == allSeconds {
+	c.minutes, c.everyMinute = p.parseSet(&minuteField, words[0]), parseStepField(words[0].text)
+	c.hours = uint32(p.parseSet(&hourField, words[1]))
+	if c.coversAllHours() && c.minutes == allSeconds {
 		c.everyMinute = 1 // 0-59 means the same here
 	}
-	c.dom = p.dayOfMonth(words[2])
-	c.months = uint16(p.set(&monthField, words[3]))
-	c.dow = p.dayOfWeek(words[4])
-	if len(p.faults) > 0 {
+	c.dom = p.parseDayOfMonth(words[2])
+	c.months = uint16(p.parseSet(&monthField, words[3]))
+	c.dow = p.parseDayOfWeek(words[4])
+	if len(p.errors) > 0 {
 		return nil
 	}
-	if !c.possible() {
-		p.fail(words[2].offset, "there is never such a day: %s; write L for the last day of a month", c.impossible(words[2].text))
+	if !c.hasAnyDay() {
+		p.fail(words[2].offset, "there is never such a day: %s; write L for the last day of a month", c.describeImpossibleDays(words[2].text))
 		return nil
 	}
-	c.ready()
+	c.precompute()
 	return c
 }
 
-// every returns n of a field that is */n, 1 of *, 0 of any other.
-func every(field string) int {
+// parseStepField returns n of a field that is */n, 1 of *, 0 of any other.
+func parseStepField(field string) int {
 	if field == "*" {
 		return 1
 	}
@@ -162,8 +162,8 @@ func every(field string) int {
 	return 0
 }
 
-// impossible says which months lack the days that are asked for.
-func (c *calendar) impossible(days string) string {
+// describeImpossibleDays says which months lack the days that are asked for.
+func (c *calendar) describeImpossibleDays(days string) string {
 	var names []string
 	for m := 1; m <= 12; m++ {
 		if c.months>>m&1 != 0 {
@@ -173,16 +173,16 @@ func (c *calendar) impossible(days string) string {
 	if len(names) == 1 {
 		return fmt.Sprintf("%s has no day %s", names[0], days)
 	}
-	return fmt.Sprintf("none of %s has a day %s", list(names), days)
+	return fmt.Sprintf("none of %s has a day %s", joinWithAnd(names), days)
 }
 
-// every reads what follows "@every".
-func (p *parser) every(rest []token) term {
+// parseEvery reads what follows "@every".
+func (p *parser) parseEvery(rest []token) tickSource {
 	if len(rest) == 0 {
 		p.fail(len(p.text), `a duration is missing: write "@every 90s", "@every 1h30m" or "@every 7d"`)
 		return nil
 	}
-	i := &interval{anchor: p.anchor, every: p.duration(rest[0]), zone: p.zone, exclusions: p.exclusions, last: new(lastSearch)}
+	i := &interval{anchor: p.anchor, every: p.parseDuration(rest[0]), zone: p.zone, exclusions: p.exclusions, searchCache: new(searchCache)}
 	if rest = rest[1:]; len(rest) > 0 {
 		if !strings.EqualFold(rest[0].text, "from") {
 			p.fail(rest[0].offset, `%s can't follow the duration: write "from" and a time, or nothing`, quote(rest[0].text))
@@ -192,17 +192,17 @@ func (p *parser) every(rest []token) term {
 			p.fail(len(p.text), `a time is missing: write "from 2027-01-01T00:00:00Z"`)
 			return nil
 		}
-		i.anchor, i.own = p.time(rest[1]).at, true
-		p.last(rest[2:])
+		i.anchor, i.explicitAnchor = p.parseTime(rest[1]).at, true
+		p.expectEnd(rest[2:])
 	}
-	if len(p.faults) > 0 {
+	if len(p.errors) > 0 {
 		return nil
 	}
 	return i
 }
 
-// duration reads a Go duration that may begin with days, in whole seconds.
-func (p *parser) duration(t token) int64 {
+// parseDuration reads a Go duration that may begin with days, in whole seconds.
+func (p *parser) parseDuration(t token) int64 {
 	text, days := t.text, int64(0)
 	if before, after, ok := strings.Cut(text, "d"); ok {
 		n, err := strconv.ParseUint(before, 10, 32)
@@ -220,69 +220,69 @@ func (p *parser) duration(t token) int64 {
 			return 0
 		}
 	}
-	every := days*day + int64(d/time.Second)
+	every := days*secondsPerDay + int64(d/time.Second)
 	switch {
 	case d%time.Second != 0:
 		p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quote(t.text))
 	case every < 1:
 		p.fail(t.offset, "%s is too short: write 1s or more", quote(t.text))
-	case every > longestEvery:
-		p.fail(t.offset, "%s is too long: write %dd or less", quote(t.text), longestEvery/day)
+	case every > maxIntervalSeconds:
+		p.fail(t.offset, "%s is too long: write %dd or less", quote(t.text), maxIntervalSeconds/secondsPerDay)
 	}
 	return every
 }
 
-// at reads what follows "@at".
-func (p *parser) at(rest []token) term {
+// parseAt reads what follows "@at".
+func (p *parser) parseAt(rest []token) tickSource {
 	if len(rest) == 0 {
 		p.fail(len(p.text), `a time is missing: write "@at 2027-01-01T09:00", or "@at 2027-01-01T09:00:00Z" for UTC`)
 		return nil
 	}
-	o := p.time(rest[0])
-	p.last(rest[1:])
-	if len(p.faults) > 0 {
+	o := p.parseTime(rest[0])
+	p.expectEnd(rest[1:])
+	if len(p.errors) > 0 {
 		return nil
 	}
 	o.exclusions = p.exclusions
 	return o
 }
 
-// last refuses words after the end.
-func (p *parser) last(rest []token) {
+// expectEnd refuses words after the end.
+func (p *parser) expectEnd(rest []token) {
 	if len(rest) > 0 {
 		p.fail(rest[0].offset, "nothing follows the time: remove %s", quote(rest[0].text))
 	}
 }
 
-// time reads an instant, or a civil time in the zone.
-func (p *parser) time(t token) *once {
+// parseTime reads an instant, or a civil time in the zone.
+func (p *parser) parseTime(t token) *oneShot {
 	if at, err := time.Parse(time.RFC3339, t.text); err == nil {
 		if at.Nanosecond() != 0 {
 			p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quote(t.text))
 		}
 		u := at.Unix()
-		p.within(t, u)
-		return &once{at: u, planned: p.zone.wall(u)}
+		p.checkTimeRange(t, u)
+		return &oneShot{at: u, planned: p.zone.toWallTime(u)}
 	}
 	for _, layout := range [...]string{"2006-01-02T15:04", "2006-01-02T15:04:05"} {
 		if civil, err := time.Parse(layout, t.text); err == nil && civil.Nanosecond() == 0 {
-			at := p.zone.instant(civil.Unix())
-			p.within(t, at)
-			return &once{at: at, planned: civil.Unix()}
+			at := p.zone.toInstant(civil.Unix())
+			p.checkTimeRange(t, at)
+			return &oneShot{at: at, planned: civil.Unix()}
 		}
 	}
 	p.fail(t.offset, "%s is no time: write 2027-01-01T09:00 for a time in the schedule's zone, or 2027-01-01T09:00:00Z for UTC", quote(t.text))
-	return &once{}
+	return &oneShot{}
 }
 
-func (p *parser) within(t token, at int64) {
-	if at < earliest || at > latest {
+func (p *parser) checkTimeRange(t token, at int64) {
+	if at < minUnixTime || at > maxUnixTime {
 		p.fail(t.offset, "%s is not in the years 1 to 9999", quote(t.text))
 	}
 }
 
-// count is "1 field", "2 fields", "2 days of the week".
-func count(n int, noun string) string {
+// pluralize is "1 field", "2 fields", "2 days of the week".
+func pluralize(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

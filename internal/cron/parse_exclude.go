@@ -19,14 +19,14 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 	parts := make([]exclusion, 0, len(texts))
 	for i, text := range texts {
 		p := excludeParser{text: text}
-		e := p.exclusion()
+		e := p.parseExclusion()
 		if p.message != "" {
 			faults = append(faults, FieldError{Field: FieldExclude, Index: i, Offset: min(p.offset, len(text)), Message: p.message})
 			continue
 		}
 		parts = append(parts, e)
 	}
-	return compile(parts), faults
+	return compileExclusions(parts), faults
 }
 
 // excludeParser reads one exclusion.
@@ -47,13 +47,13 @@ func (p *excludeParser) fail(offset int, format string, args ...any) {
 const exclusionForms = `write a date "2026-12-24", dates "2026-12-24..2027-01-01", a day of every year "12-25", ` +
 	`weekdays "sat,sun" or a window "mon-fri 22:00-06:00"`
 
-func (p *excludeParser) exclusion() exclusion {
+func (p *excludeParser) parseExclusion() exclusion {
 	e := exclusion{text: strings.Join(strings.Fields(p.text), " ")}
 	if len(p.text) > MaxLength {
 		p.fail(MaxLength, "%d bytes, but an exclusion has at most %d", len(p.text), MaxLength)
 		return e
 	}
-	words := tokens(p.text)
+	words := tokenize(p.text)
 	if len(words) == 0 {
 		p.fail(0, "the exclusion is empty: %s", exclusionForms)
 		return e
@@ -63,47 +63,47 @@ func (p *excludeParser) exclusion() exclusion {
 		if len(words) > 1 {
 			p.fail(words[1].offset, "nothing follows a date: remove %s", quote(words[1].text))
 		}
-		p.dates(&e, first)
+		p.parseDateRange(&e, first)
 		return e
 	}
-	e.days = p.weekdays(first)
+	e.days = p.parseWeekdays(first)
 	switch {
 	case len(words) == 1:
 		e.from, e.to = 0, 24*60
 	case len(words) > 2:
 		p.fail(words[2].offset, `nothing follows the window: remove %s`, quote(words[2].text))
 	default:
-		p.window(&e, words[1])
+		p.parseWindow(&e, words[1])
 	}
 	return e
 }
 
-// dates reads a date or two, with a year or without.
-func (p *excludeParser) dates(e *exclusion, t token) {
+// parseDateRange reads a date or two, with a year or without.
+func (p *excludeParser) parseDateRange(e *exclusion, t token) {
 	from, to, ranged := t.cut("..")
 	if !ranged {
 		to = from
 	}
 	if strings.Count(from.text, "-") == 1 && !strings.Contains(from.text, ":") {
-		e.yearly = &[2]monthDay{p.monthDay(from), p.monthDay(to)}
+		e.yearly = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
 		return
 	}
-	e.dates = &dateRange{p.date(from), p.date(to)}
+	e.dates = &dateRange{p.parseDate(from), p.parseDate(to)}
 	if e.dates.to < e.dates.from {
 		p.fail(to.offset, "%s is earlier than %s: swap the two", to.text, from.text)
 	}
 }
 
-func (p *excludeParser) date(t token) int64 {
+func (p *excludeParser) parseDate(t token) int64 {
 	d, err := time.Parse(time.DateOnly, t.text)
 	if err != nil {
-		p.fail(t.offset, "%s is no date: %s", quote(t.text), noDate(t.text))
+		p.fail(t.offset, "%s is no date: %s", quote(t.text), describeInvalidDate(t.text))
 	}
-	return d.Unix() / day
+	return d.Unix() / secondsPerDay
 }
 
-// noDate says what is wrong with a date.
-func noDate(text string) string {
+// describeInvalidDate says what is wrong with a date.
+func describeInvalidDate(text string) string {
 	if strings.Contains(text, ":") {
 		return `a window begins with its weekdays, such as "* 12:00-13:00"`
 	}
@@ -113,7 +113,7 @@ func noDate(text string) string {
 	return exclusionForms
 }
 
-func (p *excludeParser) monthDay(t token) monthDay {
+func (p *excludeParser) parseMonthDay(t token) monthDay {
 	// A leap year, so that 29 February is a day.
 	d, err := time.Parse(time.DateOnly, "2000-"+t.text)
 	if err != nil {
@@ -123,10 +123,10 @@ func (p *excludeParser) monthDay(t token) monthDay {
 	return monthDay{int(d.Month()), d.Day()}
 }
 
-// weekdays reads "*", or names and ranges of them.
-func (p *excludeParser) weekdays(t token) (set weekdays) {
+// parseWeekdays reads "*", or names and ranges of them.
+func (p *excludeParser) parseWeekdays(t token) (set weekdaySet) {
 	if t.text == "*" {
-		return allWeek
+		return allWeekdays
 	}
 	for more := true; more; {
 		var item token
@@ -136,10 +136,10 @@ func (p *excludeParser) weekdays(t token) (set weekdays) {
 			return 0
 		}
 		from, to, ranged := item.cut("-")
-		lo := p.weekday(from)
+		lo := p.parseWeekday(from)
 		hi := lo
 		if ranged {
-			hi = p.weekday(to)
+			hi = p.parseWeekday(to)
 		}
 		for d := lo; ; d = (d + 1) % 7 {
 			set |= 1 << d
@@ -151,7 +151,7 @@ func (p *excludeParser) weekdays(t token) (set weekdays) {
 	return set
 }
 
-func (p *excludeParser) weekday(t token) int {
+func (p *excludeParser) parseWeekday(t token) int {
 	for i, name := range weekdayNames {
 		if strings.EqualFold(name, t.text) {
 			return i
@@ -161,18 +161,18 @@ func (p *excludeParser) weekday(t token) int {
 		p.fail(t.offset, "a weekday is missing: write SUN to SAT")
 		return 0
 	}
-	p.fail(t.offset, "%s is no weekday%s", quote(t.text), weekdayField.nearest(t.text, `SUN to SAT, or "*" for every day`))
+	p.fail(t.offset, "%s is no weekday%s", quote(t.text), weekdayField.suggestName(t.text, `SUN to SAT, or "*" for every day`))
 	return 0
 }
 
-// window reads "22:00-06:00".
-func (p *excludeParser) window(e *exclusion, t token) {
+// parseWindow reads "22:00-06:00".
+func (p *excludeParser) parseWindow(e *exclusion, t token) {
 	from, to, ranged := t.cut("-")
 	if !ranged {
 		p.fail(t.offset, `%s is no window: write two times, such as "12:00-13:00"`, quote(t.text))
 		return
 	}
-	e.from, e.to = p.clock(from, 24*60-1), p.clock(to, 24*60)
+	e.from, e.to = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
 	switch {
 	case e.from == e.to:
 		p.fail(to.offset, `the window is empty: write "00:00-24:00" for the whole day`)
@@ -181,12 +181,12 @@ func (p *excludeParser) window(e *exclusion, t token) {
 	}
 }
 
-// clock reads a time of the day as minutes, at most most.
-func (p *excludeParser) clock(t token, most int) int {
+// parseTimeOfDay reads a time of the day as minutes, at most most.
+func (p *excludeParser) parseTimeOfDay(t token, most int) int {
 	h, m, ok := strings.Cut(t.text, ":")
 	hour, _ := strconv.Atoi(h)
 	minute, _ := strconv.Atoi(m)
-	if !ok || len(h) != 2 || len(m) != 2 || !digits(h) || !digits(m) || minute > 59 || hour*60+minute > most {
+	if !ok || len(h) != 2 || len(m) != 2 || !isDigits(h) || !isDigits(m) || minute > 59 || hour*60+minute > most {
 		limit := "23:59"
 		if most == 24*60 {
 			limit = "24:00"

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// field is what the fields of an expression differ in.
-type field struct {
+// fieldSpec is what the fields of an expression differ in.
+type fieldSpec struct {
 	noun   string
 	lo, hi int
-	// most is the highest number that may be written, 7 for Sunday.
-	most int
-	// spread is the highest value that H takes by itself.
-	spread int
-	names  []string
+	// maxLiteral is the highest number that may be written, 7 for Sunday.
+	maxLiteral int
+	// maxHashed is the highest value that H takes by itself.
+	maxHashed int
+	names     []string
 	// salt makes H differ between fields. It never changes.
 	salt byte
 }
@@ -23,17 +23,17 @@ var (
 	monthNames   = []string{"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"}
 	weekdayNames = []string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}
 
-	secondField  = field{noun: "second", hi: 59, most: 59, spread: 59, salt: 's'}
-	minuteField  = field{noun: "minute", hi: 59, most: 59, spread: 59, salt: 'm'}
-	hourField    = field{noun: "hour", hi: 23, most: 23, spread: 23, salt: 'h'}
-	domField     = field{noun: "day of the month", lo: 1, hi: 31, most: 31, spread: 28, salt: 'd'}
-	monthField   = field{noun: "month", lo: 1, hi: 12, most: 12, spread: 12, names: monthNames, salt: 'M'}
-	weekdayField = field{noun: "day of the week", hi: 6, most: 7, spread: 6, names: weekdayNames, salt: 'w'}
+	secondField  = fieldSpec{noun: "second", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 's'}
+	minuteField  = fieldSpec{noun: "minute", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 'm'}
+	hourField    = fieldSpec{noun: "hour", hi: 23, maxLiteral: 23, maxHashed: 23, salt: 'h'}
+	domField     = fieldSpec{noun: "day of the month", lo: 1, hi: 31, maxLiteral: 31, maxHashed: 28, salt: 'd'}
+	monthField   = fieldSpec{noun: "month", lo: 1, hi: 12, maxLiteral: 12, maxHashed: 12, names: monthNames, salt: 'M'}
+	weekdayField = fieldSpec{noun: "day of the week", hi: 6, maxLiteral: 7, maxHashed: 6, names: weekdayNames, salt: 'w'}
 )
 
-// items splits a field at its commas and hands them over one by one; it refuses
+// eachItem splits a field at its commas and hands them over one by one; it refuses
 // empty ones.
-func (p *parser) items(t token, each func(token)) {
+func (p *parser) eachItem(t token, each func(token)) {
 	for more := true; more; {
 		var item token
 		item, t, more = t.cut(",")
@@ -45,19 +45,19 @@ func (p *parser) items(t token, each func(token)) {
 	}
 }
 
-// set reads a field without special forms.
-func (p *parser) set(f *field, t token) (set uint64) {
-	p.items(t, func(item token) { set |= p.item(f, item) })
+// parseSet reads a field without special forms.
+func (p *parser) parseSet(f *fieldSpec, t token) (set uint64) {
+	p.eachItem(t, func(item token) { set |= p.parseItem(f, item) })
 	return set
 }
 
-// dayOfMonth reads the third field of five.
-func (p *parser) dayOfMonth(t token) (d monthDays) {
+// parseDayOfMonth reads the third field of five.
+func (p *parser) parseDayOfMonth(t token) (d dayOfMonthField) {
 	if t.text == "*" || t.text == "?" {
 		d.any = true
 		return d
 	}
-	p.items(t, func(item token) {
+	p.eachItem(t, func(item token) {
 		upper := strings.ToUpper(item.text)
 		switch {
 		case upper == "L":
@@ -69,55 +69,55 @@ func (p *parser) dayOfMonth(t token) (d monthDays) {
 			if strings.HasSuffix(upper, "W") {
 				set, text = &d.nearestLast, text[:len(text)-1]
 			}
-			if n, ok := p.number(item.offset+2, text, 1, 30, "number of days before the last"); ok {
+			if n, ok := p.parseNumber(item.offset+2, text, 1, 30, "number of days before the last"); ok {
 				*set |= 1 << n
 			}
 		case strings.HasSuffix(upper, "W"):
-			if n, ok := p.number(item.offset, item.text[:len(item.text)-1], 1, 31, "day of the month"); ok {
+			if n, ok := p.parseNumber(item.offset, item.text[:len(item.text)-1], 1, 31, "day of the month"); ok {
 				d.nearest |= 1 << n
 			}
 		default:
-			set := uint32(p.item(&domField, item))
+			set := uint32(p.parseItem(&domField, item))
 			d.days |= set
 			if set&(set-1) == 0 {
-				d.single |= set
+				d.explicitDays |= set
 			}
 		}
 	})
 	return d
 }
 
-// dayOfWeek reads the last field.
-func (p *parser) dayOfWeek(t token) (d weekDays) {
+// parseDayOfWeek reads the last field.
+func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
 	if t.text == "*" || t.text == "?" {
 		d.any = true
 		return d
 	}
-	p.items(t, func(item token) {
+	p.eachItem(t, func(item token) {
 		switch before, after, nth := item.cut("#"); {
 		case nth:
-			day, ok := p.value(&weekdayField, before)
-			n, fine := p.number(after.offset, after.text, 1, 5, "number of a weekday in a month")
+			day, ok := p.parseValue(&weekdayField, before)
+			n, fine := p.parseNumber(after.offset, after.text, 1, 5, "number of a weekday in a month")
 			if ok && fine {
 				d.nth |= 1 << (8*(day%7) + n)
 			}
 		case strings.EqualFold(item.text, "L"):
 			p.fail(item.offset, "L says which weekday is the last of the month: write 5L for the last Friday, or SAT")
 		case len(item.text) > 1 && strings.EqualFold(item.text[len(item.text)-1:], "L"):
-			if day, ok := p.value(&weekdayField, token{item.text[:len(item.text)-1], item.offset}); ok {
+			if day, ok := p.parseValue(&weekdayField, token{item.text[:len(item.text)-1], item.offset}); ok {
 				d.last |= 1 << (day % 7)
 			}
 		default:
-			d.days |= weekdays(p.item(&weekdayField, item))
+			d.days |= weekdaySet(p.parseItem(&weekdayField, item))
 		}
 	})
 	return d
 }
 
-// item reads what all fields have: *, a value, a range, H, ~, each with a step.
-func (p *parser) item(f *field, t token) uint64 {
+// parseItem reads what all fields have: *, a value, a range, H, ~, each with a step.
+func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 	base, step, stepped := t.cut("/")
-	lo, hi, hashed, ok := p.span(f, base, stepped)
+	lo, hi, hashed, ok := p.parseSpan(f, base, stepped)
 	if !ok {
 		return 0
 	}
@@ -127,7 +127,7 @@ func (p *parser) item(f *field, t token) uint64 {
 	}
 	by := 1
 	if stepped {
-		if by, ok = p.step(f, step, size); !ok {
+		if by, ok = p.parseStep(f, step, size); !ok {
 			return 0
 		}
 	}
@@ -150,8 +150,8 @@ func (p *parser) item(f *field, t token) uint64 {
 	return set
 }
 
-// span reads the part of an item before its step.
-func (p *parser) span(f *field, t token, stepped bool) (lo, hi int, hashed, ok bool) {
+// parseSpan reads the part of an item before its step.
+func (p *parser) parseSpan(f *fieldSpec, t token, stepped bool) (lo, hi int, hashed, ok bool) {
 	if t.text == "*" {
 		return f.lo, f.hi, false, true
 	}
@@ -160,15 +160,15 @@ func (p *parser) span(f *field, t token, stepped bool) (lo, hi int, hashed, ok b
 		return 0, 0, false, false
 	}
 	if t.text[:min(1, len(t.text))] == "H" || t.text[:min(1, len(t.text))] == "h" {
-		lo, hi, ok = p.hashRange(f, t)
+		lo, hi, ok = p.parseHashRange(f, t)
 		return lo, hi, true, ok
 	}
 	if from, to, tilde := t.cut("~"); tilde {
-		lo, hi, ok = p.bounds(f, from, to, f.lo, f.spread)
+		lo, hi, ok = p.parseBounds(f, from, to, f.lo, f.maxHashed)
 		return lo, hi, true, ok
 	}
 	from, to, ranged := t.cut("-")
-	if lo, ok = p.value(f, from); !ok {
+	if lo, ok = p.parseValue(f, from); !ok {
 		return 0, 0, false, false
 	}
 	if !ranged {
@@ -177,7 +177,7 @@ func (p *parser) span(f *field, t token, stepped bool) (lo, hi int, hashed, ok b
 		}
 		return lo, lo, false, true
 	}
-	if hi, ok = p.value(f, to); !ok {
+	if hi, ok = p.parseValue(f, to); !ok {
 		return 0, 0, false, false
 	}
 	if f.salt == weekdayField.salt {
@@ -189,44 +189,44 @@ func (p *parser) span(f *field, t token, stepped bool) (lo, hi int, hashed, ok b
 		return lo, hi, false, true
 	}
 	if lo > hi {
-		p.fail(t.offset, "the range %s runs backwards: write %s,%s", t.text, f.rangeText(lo, f.hi), f.rangeText(f.lo, hi))
+		p.fail(t.offset, "the range %s runs backwards: write %s,%s", t.text, f.formatRange(lo, f.hi), f.formatRange(f.lo, hi))
 		return 0, 0, false, false
 	}
 	return lo, hi, false, true
 }
 
-// hashRange reads H or H(lo-hi).
-func (p *parser) hashRange(f *field, t token) (lo, hi int, ok bool) {
+// parseHashRange reads H or H(lo-hi).
+func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 	inner := token{t.text[1:], t.offset + 1}
 	if inner.text == "" {
-		return f.lo, f.spread, true
+		return f.lo, f.maxHashed, true
 	}
 	if !strings.HasPrefix(inner.text, "(") || !strings.HasSuffix(inner.text, ")") || len(inner.text) < 2 {
-		p.fail(t.offset, "%s is no %s: write H, H(%d-%d) or H/%d", quote(t.text), f.noun, f.lo, f.spread, f.lo+2)
+		p.fail(t.offset, "%s is no %s: write H, H(%d-%d) or H/%d", quote(t.text), f.noun, f.lo, f.maxHashed, f.lo+2)
 		return 0, 0, false
 	}
 	from, to, ranged := token{inner.text[1 : len(inner.text)-1], inner.offset + 1}.cut("-")
 	if !ranged {
-		p.fail(from.offset, "%s is no range: write H(%d-%d)", quote(from.text), f.lo, f.spread)
+		p.fail(from.offset, "%s is no range: write H(%d-%d)", quote(from.text), f.lo, f.maxHashed)
 		return 0, 0, false
 	}
 	if from.text == "" || to.text == "" {
-		p.fail(from.offset, "a bound is missing: write H(%d-%d)", f.lo, f.spread)
+		p.fail(from.offset, "a bound is missing: write H(%d-%d)", f.lo, f.maxHashed)
 		return 0, 0, false
 	}
-	return p.bounds(f, from, to, 0, 0)
+	return p.parseBounds(f, from, to, 0, 0)
 }
 
-// bounds reads two values in order; a missing one is the default.
-func (p *parser) bounds(f *field, from, to token, lo, hi int) (int, int, bool) {
+// parseBounds reads two values in order; a missing one is the default.
+func (p *parser) parseBounds(f *fieldSpec, from, to token, lo, hi int) (int, int, bool) {
 	ok := true
 	if from.text != "" {
-		if lo, ok = p.value(f, from); to.text == "" {
+		if lo, ok = p.parseValue(f, from); to.text == "" {
 			hi = f.hi
 		}
 	}
 	if to.text != "" && ok {
-		hi, ok = p.value(f, to)
+		hi, ok = p.parseValue(f, to)
 	}
 	if ok && lo > hi {
 		p.fail(from.offset, "the range from %s to %s runs backwards: swap the two", from.text, to.text)
@@ -235,27 +235,27 @@ func (p *parser) bounds(f *field, from, to token, lo, hi int) (int, int, bool) {
 	return lo, hi, ok
 }
 
-func (f *field) rangeText(lo, hi int) string {
+func (f *fieldSpec) formatRange(lo, hi int) string {
 	if lo == hi {
-		return f.text(lo)
+		return f.formatValue(lo)
 	}
-	return f.text(lo) + "-" + f.text(hi)
+	return f.formatValue(lo) + "-" + f.formatValue(hi)
 }
 
-// text writes a value as people do.
-func (f *field) text(v int) string {
+// formatValue writes a value as people do.
+func (f *fieldSpec) formatValue(v int) string {
 	if f.names != nil {
 		return f.names[(v-f.lo)%len(f.names)]
 	}
 	return strconv.Itoa(v)
 }
 
-// step reads what follows a slash.
-func (p *parser) step(f *field, t token, size int) (int, bool) {
+// parseStep reads what follows a slash.
+func (p *parser) parseStep(f *fieldSpec, t token, size int) (int, bool) {
 	n, err := strconv.Atoi(t.text)
 	most := max(1, size-1) // a second value is reached
 	switch {
-	case err != nil || !digits(t.text):
+	case err != nil || !isDigits(t.text):
 		p.fail(t.offset, "%s is no step: write a number from 1 to %d", quote(t.text), most)
 	case n == 0:
 		p.fail(t.offset, "a step of 0 never moves: write a number from 1 to %d", most)
@@ -265,15 +265,15 @@ func (p *parser) step(f *field, t token, size int) (int, bool) {
 			hint = fmt.Sprintf("; FRI#%d is the %s Friday of a month", n, ordinals[n])
 		}
 		p.fail(t.offset, "the step %d leaves only the first of the %s it steps through: write a number from 1 to %d, or an interval such as \"@every %s\"%s",
-			n, count(size, f.noun), most, f.interval(n), hint)
+			n, pluralize(size, f.noun), most, f.formatInterval(n), hint)
 	default:
 		return n, true
 	}
 	return 0, false
 }
 
-// interval is a duration of n of what the field counts.
-func (f *field) interval(n int) string {
+// formatInterval is a duration of n of what the field counts.
+func (f *fieldSpec) formatInterval(n int) string {
 	switch f.salt {
 	case secondField.salt:
 		return fmt.Sprintf("%ds", n)
@@ -287,10 +287,10 @@ func (f *field) interval(n int) string {
 	return fmt.Sprintf("%dd", n)
 }
 
-// value reads a number or a name.
-func (p *parser) value(f *field, t token) (int, bool) {
-	if digits(t.text) {
-		return p.number(t.offset, t.text, f.lo, f.most, f.noun)
+// parseValue reads a number or a name.
+func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
+	if isDigits(t.text) {
+		return p.parseNumber(t.offset, t.text, f.lo, f.maxLiteral, f.noun)
 	}
 	for i, name := range f.names {
 		if strings.EqualFold(name, t.text) {
@@ -299,18 +299,18 @@ func (p *parser) value(f *field, t token) (int, bool) {
 	}
 	switch {
 	case t.text == "":
-		p.fail(t.offset, "a %s is missing: write %s", f.noun, f.allowed())
+		p.fail(t.offset, "a %s is missing: write %s", f.noun, f.describeAllowed())
 	case f.names == nil:
-		p.fail(t.offset, "%s is no %s: write %s", quote(t.text), f.noun, f.allowed())
+		p.fail(t.offset, "%s is no %s: write %s", quote(t.text), f.noun, f.describeAllowed())
 	default:
-		p.fail(t.offset, "%s is no %s%s", quote(t.text), f.noun, f.nearest(t.text, f.allowed()))
+		p.fail(t.offset, "%s is no %s%s", quote(t.text), f.noun, f.suggestName(t.text, f.describeAllowed()))
 	}
 	return 0, false
 }
 
-// nearest ends a sentence about a name that isn't known; allowed says what else
+// suggestName ends a sentence about a name that isn't known; allowed says what else
 // may be written.
-func (f *field) nearest(word, allowed string) string {
+func (f *fieldSpec) suggestName(word, allowed string) string {
 	if len(word) > 3 {
 		for _, name := range f.names {
 			if strings.HasPrefix(strings.ToUpper(word), name) {
@@ -321,19 +321,19 @@ func (f *field) nearest(word, allowed string) string {
 	return didYouMean(word, f.names, ": write "+allowed)
 }
 
-// allowed says what may be written.
-func (f *field) allowed() string {
+// describeAllowed says what may be written.
+func (f *fieldSpec) describeAllowed() string {
 	if f.names == nil {
 		return fmt.Sprintf("a number from %d to %d", f.lo, f.hi)
 	}
-	return fmt.Sprintf("%s to %s, or a number from %d to %d", f.names[0], f.names[len(f.names)-1], f.lo, f.most)
+	return fmt.Sprintf("%s to %s, or a number from %d to %d", f.names[0], f.names[len(f.names)-1], f.lo, f.maxLiteral)
 }
 
-// number reads a number within bounds.
-func (p *parser) number(offset int, text string, lo, hi int, noun string) (int, bool) {
+// parseNumber reads a number within bounds.
+func (p *parser) parseNumber(offset int, text string, lo, hi int, noun string) (int, bool) {
 	n, err := strconv.Atoi(text)
 	switch {
-	case !digits(text):
+	case !isDigits(text):
 		p.fail(offset, "%s is no %s: write a number from %d to %d", quote(text), noun, lo, hi)
 	case err != nil || n < lo || n > hi:
 		p.fail(offset, "%s is no %s: write a number from %d to %d", text, noun, lo, hi)
@@ -343,8 +343,8 @@ func (p *parser) number(offset int, text string, lo, hi int, noun string) (int, 
 	return 0, false
 }
 
-// digits reports whether text is made of digits only, and of at least one.
-func digits(text string) bool {
+// isDigits reports whether text is made of digits only, and of at least one.
+func isDigits(text string) bool {
 	for _, r := range text {
 		if r < '0' || r > '9' {
 			return false

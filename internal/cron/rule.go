@@ -40,7 +40,7 @@ const (
 // Rule is a set of instants, its ticks. It is immutable and safe for concurrent
 // use.
 type Rule struct {
-	terms      []term
+	terms      []tickSource
 	zone       zone
 	exclusions exclusions
 	// first and end bound the ticks: first <= t < end, in Unix seconds.
@@ -48,8 +48,8 @@ type Rule struct {
 	config     Config
 }
 
-// term is one expression of a rule.
-type term interface {
+// tickSource is one expression of a rule.
+type tickSource interface {
 	// next returns the first tick later than after and the civil time that it
 	// was planned for, both in seconds; ok is false when there is none.
 	next(after int64) (tick, planned int64, ok bool)
@@ -63,13 +63,13 @@ type term interface {
 // Instants outside are never ticks: the years 1 to 9999, which every format of a
 // time can write.
 const (
-	earliest = -62135596800
-	latest   = 253402300799
+	minUnixTime = -62135596800
+	maxUnixTime = 253402300799
 )
 
 // New makes a rule of cfg. The error is an *Error that lists all faults.
 func New(cfg Config) (*Rule, error) {
-	r := &Rule{config: cfg, first: earliest, end: latest + 1}
+	r := &Rule{config: cfg, first: minUnixTime, end: maxUnixTime + 1}
 	r.config.Expressions = slices.Clone(cfg.Expressions)
 	r.config.Exclude = slices.Clone(cfg.Exclude)
 
@@ -82,7 +82,7 @@ func New(cfg Config) (*Rule, error) {
 	if zoneFault != "" {
 		faults = append(faults, FieldError{Field: FieldZone, Index: -1, Message: zoneFault})
 	}
-	faults = append(faults, r.bound(cfg)...)
+	faults = append(faults, r.setBounds(cfg)...)
 	faults = append(faults, excludeFaults...)
 	if len(faults) > 0 {
 		return nil, &Error{Faults: faults}
@@ -90,26 +90,26 @@ func New(cfg Config) (*Rule, error) {
 	return r, nil
 }
 
-// bound sets first and end.
-func (r *Rule) bound(cfg Config) (faults []FieldError) {
+// setBounds sets first and end.
+func (r *Rule) setBounds(cfg Config) (faults []FieldError) {
 	if !cfg.Start.IsZero() {
-		r.first = max(r.first, ceil(cfg.Start))
+		r.first = max(r.first, ceilUnix(cfg.Start))
 	}
 	if !cfg.End.IsZero() {
-		r.end = min(r.end, ceil(cfg.End))
+		r.end = min(r.end, ceilUnix(cfg.End))
 	}
 	if !cfg.Start.IsZero() && !cfg.End.IsZero() && !cfg.Start.Before(cfg.End) {
 		faults = append(faults, FieldError{Field: FieldEnd, Index: -1, Message: fmt.Sprintf(
-			"the end %s is not later than the start %s", stamp(cfg.End), stamp(cfg.Start))})
+			"the end %s is not later than the start %s", formatRFC3339(cfg.End), formatRFC3339(cfg.Start))})
 	}
-	if a := cfg.Anchor; !a.IsZero() && (a.Unix() < earliest || a.Unix() > latest) {
+	if a := cfg.Anchor; !a.IsZero() && (a.Unix() < minUnixTime || a.Unix() > maxUnixTime) {
 		faults = append(faults, FieldError{Field: FieldAnchor, Index: -1, Message: "the anchor is not in the years 1 to 9999"})
 	}
 	return faults
 }
 
 // parse reads the expressions; zone and exclusions are there already.
-func (r *Rule) parse(cfg Config) (terms []term, faults []FieldError) {
+func (r *Rule) parse(cfg Config) (terms []tickSource, faults []FieldError) {
 	switch n := len(cfg.Expressions); {
 	case n == 0:
 		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}}
@@ -122,10 +122,10 @@ func (r *Rule) parse(cfg Config) (terms []term, faults []FieldError) {
 	}
 	for i, text := range cfg.Expressions {
 		p := parser{text: text, index: i, key: cfg.HashKey, zone: r.zone, anchor: anchor, exclusions: &r.exclusions}
-		if t := p.expression(); t != nil {
+		if t := p.parseExpression(); t != nil {
 			terms = append(terms, t)
 		}
-		faults = append(faults, p.faults...)
+		faults = append(faults, p.errors...)
 	}
 	return terms, faults
 }
@@ -140,7 +140,7 @@ func (r *Rule) parse(cfg Config) (terms []term, faults []FieldError) {
 // fall into exclusions that don't touch each other. Nothing fires after the year
 // 9999.
 func (r *Rule) Next(after time.Time) (next time.Time, ok bool) {
-	t, ok := r.next(floor(after))
+	t, ok := r.next(floorUnix(after))
 	if !ok {
 		return time.Time{}, false
 	}
@@ -172,20 +172,20 @@ func (r *Rule) Expressions() []string {
 	return list
 }
 
-// floor and ceil are the whole seconds around t, kept within what a tick can be
+// floorUnix and ceil are the whole seconds around t, kept within what a tick can be
 // compared with.
-func floor(t time.Time) int64 { return min(max(t.Unix(), earliest-1), latest+1) }
+func floorUnix(t time.Time) int64 { return min(max(t.Unix(), minUnixTime-1), maxUnixTime+1) }
 
-func ceil(t time.Time) int64 {
-	s := floor(t)
-	if t.Nanosecond() > 0 && s <= latest {
+func ceilUnix(t time.Time) int64 {
+	s := floorUnix(t)
+	if t.Nanosecond() > 0 && s <= maxUnixTime {
 		s++
 	}
 	return s
 }
 
-// stamp writes an instant the way the API does.
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+// formatRFC3339 writes an instant the way the API does.
+func formatRFC3339(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // Names of the fields of Config, as Fault has them.
 const (

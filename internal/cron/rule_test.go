@@ -136,7 +136,7 @@ func TestExcludedIntervalIsSearchedOnce(t *testing.T) {
 	for range 100 {
 		at, _ = r.Next(at)
 	}
-	if last := r.terms[1].(*interval).last; at != start.Add(100*time.Minute) || last.ok || last.after != start.Unix() {
+	if last := r.terms[1].(*interval).searchCache; at != start.Add(100*time.Minute) || last.ok || last.after != start.Unix() {
 		t.Errorf("reached %v; the last search started at %d and found a tick: %t", at, last.after, last.ok)
 	}
 }
@@ -151,7 +151,7 @@ func TestExcludedCalendarIsSearchedOnce(t *testing.T) {
 	for range 100 {
 		at, _ = r.Next(at)
 	}
-	if last := r.terms[1].(*calendar).last; at != start.Add(100*time.Second) || last.ok || last.after != start.Unix() {
+	if last := r.terms[1].(*calendar).searchCache; at != start.Add(100*time.Second) || last.ok || last.after != start.Unix() {
 		t.Errorf("reached %s; the last search started at %d, want %d", at, last.after, start.Unix())
 	}
 }

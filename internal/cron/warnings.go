@@ -12,66 +12,66 @@ import (
 // none. It takes microseconds for most rules, and some tens of milliseconds for the
 // largest.
 func (r *Rule) Warnings(from time.Time) []string {
-	now := max(floor(from), earliest)
+	now := max(floorUnix(from), minUnixTime)
 	if _, ok := r.next(now); !ok {
-		return []string{r.warnNever(now)}
+		return []string{r.warnNeverFires(now)}
 	}
 	var warnings []string
 	for i, t := range r.terms {
 		if c, ok := t.(*calendar); ok {
 			text := quote(r.config.Expressions[i])
-			warnings = append(warnings, c.warnBoth(text)...)
-			warnings = append(warnings, c.warnMissing(text, r.zone.wall(max(now, r.first)))...)
+			warnings = append(warnings, c.warnBothDayFields(text)...)
+			warnings = append(warnings, c.warnSkippedMonths(text, r.zone.toWallTime(max(now, r.first)))...)
 		}
 	}
 	for _, t := range r.terms {
-		for _, w := range r.warnChanges(t, now) {
+		for _, w := range r.warnClockChanges(t, now) {
 			if !slices.Contains(warnings, w) {
 				warnings = append(warnings, w)
 			}
 		}
 	}
-	return append(warnings, r.warnIdle(now)...)
+	return append(warnings, r.warnUnusedExclusions(now)...)
 }
 
-// warnNever says why there is no tick any more.
-func (r *Rule) warnNever(now int64) string {
+// warnNeverFires says why there is no tick any more.
+func (r *Rule) warnNeverFires(now int64) string {
 	text := "fires 0 times after " + dateOf(now).Format(time.RFC3339)
 	if r.end <= now+1 {
-		return text + ": it ended at " + stamp(r.config.End)
+		return text + ": it ended at " + formatRFC3339(r.config.End)
 	}
-	last := int64(earliest)
+	last := int64(minUnixTime)
 	for _, t := range r.terms {
-		tick, _, ok := without(t, &exclusions{}).next(max(now, r.first-1))
+		tick, _, ok := withExclusions(t, &exclusions{}).next(max(now, r.first-1))
 		if ok && tick < r.end {
 			return text + ": everything it plans is excluded"
 		}
 		if ok {
 			return text + ": its next time would be " + dateOf(tick).Format(time.RFC3339) + ", and it ends before"
 		}
-		if o, single := t.(*once); single {
+		if o, single := t.(*oneShot); single {
 			last = max(last, o.at)
 		}
 	}
-	if last > earliest {
+	if last > minUnixTime {
 		text += ": its last time was " + dateOf(last).Format(time.RFC3339)
 	}
 	return text
 }
 
-// without is a term with other exclusions than its own.
-func without(t term, x *exclusions) term {
+// withExclusions is a term with other exclusions than its own.
+func withExclusions(t tickSource, x *exclusions) tickSource {
 	switch t := t.(type) {
 	case *calendar:
 		c := *t
 		c.exclusions = x
-		c.ready()
+		c.precompute()
 		return &c
 	case *interval:
 		i := *t
-		i.exclusions, i.last = x, new(lastSearch)
+		i.exclusions, i.searchCache = x, new(searchCache)
 		return &i
-	case *once:
+	case *oneShot:
 		o := *t
 		o.exclusions = x
 		return &o
@@ -79,8 +79,8 @@ func without(t term, x *exclusions) term {
 	return t
 }
 
-// warnBoth says what two day fields mean together.
-func (c *calendar) warnBoth(text string) []string {
+// warnBothDayFields says what two day fields mean together.
+func (c *calendar) warnBothDayFields(text string) []string {
 	if c.dom.any || c.dow.any {
 		return nil
 	}
@@ -88,18 +88,18 @@ func (c *calendar) warnBoth(text string) []string {
 		text, c.dom.describe(), c.dow.describe())}
 }
 
-// looked is over how many months warnMissing counts.
-const looked = 12
+// skippedMonthsWindow is over how many months warnSkippedMonths counts.
+const skippedMonthsWindow = 12
 
-// warnMissing counts the months that lack the days of the expression.
-func (c *calendar) warnMissing(text string, wall int64) (warnings []string) {
+// warnSkippedMonths counts the months that lack the days of the expression.
+func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string) {
 	if c.dom.any == c.dow.any {
 		return nil
 	}
 	date := dateOf(wall)
 	year, month := date.Year(), int(date.Month())
 	empty, lack := 0, [32]int{}
-	for left := looked; left > 0; year, month = following(year, month) {
+	for left := skippedMonthsWindow; left > 0; year, month = nextMonth(year, month) {
 		if c.months>>month&1 == 0 {
 			continue
 		}
@@ -114,23 +114,23 @@ func (c *calendar) warnMissing(text string, wall int64) (warnings []string) {
 			lack[d]++
 		}
 	}
-	of := fmt.Sprintf("of the next %d months", looked)
+	of := fmt.Sprintf("of the next %d months", skippedMonthsWindow)
 	if c.months != allMonths {
-		of = fmt.Sprintf("of the next %d months that it names", looked)
+		of = fmt.Sprintf("of the next %d months that it names", skippedMonthsWindow)
 	}
 	if empty > 0 {
-		return []string{fmt.Sprintf("%s skips %d %s, for lack of %s", text, empty, of, c.lack())}
+		return []string{fmt.Sprintf("%s skips %d %s, for lack of %s", text, empty, of, c.describeMissingDays())}
 	}
 	for d := 29; d <= 31; d++ {
-		if c.dom.single>>d&1 != 0 && lack[d] > 0 {
+		if c.dom.explicitDays>>d&1 != 0 && lack[d] > 0 {
 			warnings = append(warnings, fmt.Sprintf("%s misses its day %d in %d %s (L is the last day of any month)", text, d, lack[d], of))
 		}
 	}
 	return warnings
 }
 
-// lack names what some months don't have, and what they all have.
-func (c *calendar) lack() string {
+// describeMissingDays names what some months don't have, and what they all have.
+func (c *calendar) describeMissingDays() string {
 	switch {
 	case c.dom.any:
 		return fmt.Sprintf("%s (%dL is the last one of any month)", c.dow.describe(), bits.TrailingZeros64(c.dow.nth)/8)
@@ -140,36 +140,36 @@ func (c *calendar) lack() string {
 	return c.dom.describe() + " (L is the last day of any month)"
 }
 
-// ahead is how far changes of the clock are looked for: a year and a month.
-const ahead = 396 * day
+// dstLookahead is how far changes of the clock are looked for: a year and a month.
+const dstLookahead = 396 * secondsPerDay
 
-// warnChanges says what a term that doesn't name all hours does where the clock
+// warnClockChanges says what a term that doesn't name all hours does where the clock
 // changes.
-func (r *Rule) warnChanges(t term, now int64) (warnings []string) {
+func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 	elapsed := false
 	switch t := t.(type) {
 	case *interval:
 		return nil
 	case *calendar:
-		if t.allDay() {
+		if t.coversAllHours() {
 			return nil
 		}
-		elapsed = !t.fixed()
+		elapsed = !t.hasFixedHours()
 	}
-	s := r.zone.at(now)
-	for s.end <= now+ahead {
+	s := r.zone.periodAt(now)
+	for s.end <= now+dstLookahead {
 		at := s.end
-		after := r.zone.at(at)
+		after := r.zone.periodAt(at)
 		low, high := at+s.offset, at+after.offset
 		gap := low < high
-		first, n := r.planned(t, min(low, high), max(low, high), now)
+		first, n := r.plannedBetween(t, min(low, high), max(low, high), now)
 		if s = after; n == 0 {
 			continue
 		}
-		what, exist, come, they, not := clock(first), "doesn't exist", "comes", "it fires", "it doesn't fire"
+		what, exist, come, they, not := formatTimeOfDay(first), "doesn't exist", "comes", "it fires", "it doesn't fire"
 		if n > 1 {
-			others := count(n-1, "other time")
-			if n == many {
+			others := pluralize(n-1, "other time")
+			if n == maxCountedTicks {
 				others = "many other times"
 			}
 			what, exist, come, they, not = what+" and "+others, "don't exist", "come", "they fire", "they don't fire"
@@ -187,7 +187,7 @@ func (r *Rule) warnChanges(t term, now int64) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("%s %s on %s in %s; %s then", what, exist, day, r.zone.loc, not))
 			continue
 		}
-		fires := clock(high)
+		fires := formatTimeOfDay(high)
 		if d := dateOf(high).Format(time.DateOnly); d != day {
 			fires += " on " + d
 		}
@@ -196,13 +196,13 @@ func (r *Rule) warnChanges(t term, now int64) (warnings []string) {
 	return warnings
 }
 
-// many is how many times planned counts to.
-const many = 60
+// maxCountedTicks is how many times planned counts to.
+const maxCountedTicks = 60
 
-// planned returns the first civil time from low to before high that a term plans
+// plannedBetween returns the first civil time from low to before high that a term plans
 // and that becomes a tick of the rule later than now, and how many there are, at
 // most many.
-func (r *Rule) planned(t term, low, high, now int64) (first int64, n int) {
+func (r *Rule) plannedBetween(t tickSource, low, high, now int64) (first int64, n int) {
 	each := func(c, tick int64) {
 		if tick <= now || tick < r.first || tick >= r.end {
 			return
@@ -214,11 +214,11 @@ func (r *Rule) planned(t term, low, high, now int64) (first int64, n int) {
 	}
 	switch t := t.(type) {
 	case *calendar:
-		for c, ok := t.civil(low); ok && c < high && n < many; c, ok = t.civil(c + 1) {
-			each(c, r.zone.instant(c))
+		for c, ok := t.nextCivilTime(low); ok && c < high && n < maxCountedTicks; c, ok = t.nextCivilTime(c + 1) {
+			each(c, r.zone.toInstant(c))
 		}
-	case *once:
-		if low <= t.planned && t.planned < high && r.zone.instant(t.planned) == t.at {
+	case *oneShot:
+		if low <= t.planned && t.planned < high && r.zone.toInstant(t.planned) == t.at {
 			each(t.planned, t.at)
 		}
 	}

@@ -26,7 +26,7 @@ func loadZone(name string) (zone, string) {
 	case strings.EqualFold(name, "local"):
 		return utc, `"` + name + `" differs from machine to machine: write the name of a zone, such as "Europe/Berlin"`
 	}
-	if loc, ok := loaded.Load(name); ok {
+	if loc, ok := zoneCache.Load(name); ok {
 		return zone{loc: loc.(*time.Location)}, ""
 	}
 	if !slices.Contains(strings.Fields(zoneNames), name) {
@@ -36,42 +36,42 @@ func loadZone(name string) (zone, string) {
 	if err != nil {
 		return utc, quote(name) + " can't be read: " + err.Error()
 	}
-	shared, _ := loaded.LoadOrStore(name, loc)
+	shared, _ := zoneCache.LoadOrStore(name, loc)
 	return zone{loc: shared.(*time.Location)}, ""
 }
 
-// loaded has each zone that was asked for, by its name. The time package reads a
+// zoneCache has each zone that was asked for, by its name. The time package reads a
 // zone's file for each LoadLocation and makes a table of some 15 KB of it, so ten
 // thousand schedules in one zone would hold 150 MB. It only remembers what the
 // name gave the first time, and has at most as many entries as there are names.
-var loaded sync.Map
+var zoneCache sync.Map
 
 // zone turns instants into civil times and back. Both are in seconds since the
 // beginning of 1970, instants in UTC.
 type zone struct{ loc *time.Location }
 
-// spread is more than any two offsets from UTC are apart, in seconds. The
+// maxOffsetSpread is more than any two offsets from UTC are apart, in seconds. The
 // widest in the data are -15:56:08 (Manila before 1844) and +15:13:42 (Metlakatla
 // before 1867). So W(s) < W(t) whenever s < t-spread, and |W(t)-t| < spread/2.
-const spread = 32 * 3600
+const maxOffsetSpread = 32 * 3600
 
-// stretch is a time in which the offset stays what it is.
-type stretch struct {
+// offsetPeriod is a time in which the offset stays what it is.
+type offsetPeriod struct {
 	offset int64
 	// end is the first instant that doesn't belong to it. The offset may be the
 	// same there.
 	end int64
 }
 
-// at returns the stretch that t is in.
-func (z zone) at(t int64) stretch {
+// periodAt returns the stretch that t is in.
+func (z zone) periodAt(t int64) offsetPeriod {
 	if z.loc == time.UTC {
-		return stretch{end: math.MaxInt64}
+		return offsetPeriod{end: math.MaxInt64}
 	}
 	local := time.Unix(t, 0).In(z.loc)
 	_, offset := local.Zone()
 	_, end := local.ZoneBounds()
-	s := stretch{offset: int64(offset), end: math.MaxInt64}
+	s := offsetPeriod{offset: int64(offset), end: math.MaxInt64}
 	if !end.IsZero() {
 		s.end = end.Unix()
 	}
@@ -79,45 +79,45 @@ func (z zone) at(t int64) stretch {
 		// Where a zone follows a yearly rule, the time package ends its last
 		// stretch of a year after 365 days, also in a leap year. There is no
 		// change on this day.
-		s.end = t - mod(t, day) + day
+		s.end = t - mod(t, secondsPerDay) + secondsPerDay
 	}
 	return s
 }
 
-// highest returns the highest civil time that the clock has shown up to t, and
+// maxWallTime returns the highest civil time that the clock has shown up to t, and
 // the stretch that t is in.
-func (z zone) highest(t int64) (int64, stretch) {
+func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 	wall := int64(math.MinInt64)
-	s := z.at(t - spread)
+	s := z.periodAt(t - maxOffsetSpread)
 	for s.end <= t {
 		wall = max(wall, s.end-1+s.offset)
-		s = z.at(s.end)
+		s = z.periodAt(s.end)
 	}
 	return max(wall, t+s.offset), s
 }
 
-// reach returns the first instant at which the clock has reached c. Before t,
+// firstInstantFrom returns the first instant at which the clock has reached c. Before t,
 // which is in the stretch s or where it ends, it had not.
-func (z zone) reach(c, t int64, s stretch) int64 {
+func (z zone) firstInstantFrom(c, t int64, s offsetPeriod) int64 {
 	for {
 		if u := max(t, c-s.offset); u < s.end {
 			return u
 		}
-		t = max(s.end, c-spread/2)
-		s = z.at(t)
+		t = max(s.end, c-maxOffsetSpread/2)
+		s = z.periodAt(t)
 	}
 }
 
-// instant returns the first instant at which the clock has reached c.
-func (z zone) instant(c int64) int64 {
-	t := c - spread/2
-	return z.reach(c, t, z.at(t))
+// toInstant returns the first instant at which the clock has reached c.
+func (z zone) toInstant(c int64) int64 {
+	t := c - maxOffsetSpread/2
+	return z.firstInstantFrom(c, t, z.periodAt(t))
 }
 
-// wall is what the clock shows at t.
-func (z zone) wall(t int64) int64 { return t + z.at(t).offset }
+// toWallTime is what the clock shows at t.
+func (z zone) toWallTime(t int64) int64 { return t + z.periodAt(t).offset }
 
-const day = 24 * 3600
+const secondsPerDay = 24 * 3600
 
 // mod is a modulo b, never negative.
 func mod(a, b int64) int64 {
@@ -131,8 +131,8 @@ func mod(a, b int64) int64 {
 // civilDay returns the number of the day of c, counted from 1970-01-01, and the
 // second of that day.
 func civilDay(c int64) (number, second int64) {
-	second = mod(c, day)
-	return (c - second) / day, second
+	second = mod(c, secondsPerDay)
+	return (c - second) / secondsPerDay, second
 }
 
 // weekday of a numbered day, 0 for Sunday.

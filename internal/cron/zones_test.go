@@ -136,7 +136,7 @@ func TestNextAgreesWithAWalkThroughTime(t *testing.T) {
 			}
 			for range 3 {
 				from := year1970 + random.Int64N(year2040-year1970)
-				look(from, from+3*day)
+				look(from, from+3*secondsPerDay)
 			}
 		})
 	}
@@ -153,7 +153,7 @@ func TestNextAgreesWithAWalkThroughAllTime(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			list, rules := ruled(t, p)
-			const month = 30 * day
+			const month = 30 * secondsPerDay
 			for from := year1970; from < year2040; from += month {
 				tr := walk(p.loc, from, from+month)
 				for i := range list {

@@ -73,9 +73,9 @@ type Allowance struct {
 // Unlimited is the room of a disk without a budget.
 var Unlimited = Allowance{NewWork: math.MaxInt64, Writes: math.MaxInt64}
 
-// roomFor returns the room for the given space. Each limit extends a little into the level that it
+// allowanceFor returns the room for the given space. Each limit extends a little into the level that it
 // protects, so that a steady stream of small writes reaches that level.
-func roomFor(free, available, needed, reserve int64) Allowance {
+func allowanceFor(free, available, needed, reserve int64) Allowance {
 	if reserve == 0 {
 		return Unlimited
 	}
@@ -114,15 +114,15 @@ type Config struct {
 
 // Budget tracks the available space of one data directory. Its methods are safe for concurrent use.
 type Budget struct {
-	cfg     Config
-	reserve atomic.Int64
-	free    atomic.Int64
-	needed  atomic.Int64 // the reserve plus the database's headroom
-	level   atomic.Int32
-	room    atomic.Pointer[Allowance]
-	checked Level         // the result of the latest full check; used only by Run
-	scratch int64         // the size of Config.Scratch at the latest check; used only by Run
-	shrunk  DatabaseUsage // the database at the latest call of Shrink; used only by Run
+	cfg          Config
+	reserve      atomic.Int64
+	free         atomic.Int64
+	needed       atomic.Int64 // the reserve plus the database's headroom
+	level        atomic.Int32
+	allowance    atomic.Pointer[Allowance]
+	checkedLevel Level         // the result of the latest full check; used only by Run
+	scratchBytes int64         // the size of Config.Scratch at the latest check; used only by Run
+	lastShrink   DatabaseUsage // the database at the latest call of Shrink; used only by Run
 }
 
 // New returns a budget whose level reflects the free space of the file system, so that no work
@@ -140,7 +140,7 @@ func New(cfg Config) (*Budget, error) {
 		return nil, err
 	}
 	b.level.Store(int32(classify(free, free, b.Reserve(), b.Reserve(), OK)))
-	b.room.Store(new(roomFor(free, free, b.Reserve(), b.Reserve())))
+	b.allowance.Store(new(allowanceFor(free, free, b.Reserve(), b.Reserve())))
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
 			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
@@ -160,7 +160,7 @@ func (b *Budget) Level() Level { return Level(b.level.Load()) }
 func (b *Budget) Free() int64 { return b.free.Load() }
 
 // Allowance returns the room as of the latest check.
-func (b *Budget) Allowance() Allowance { return *b.room.Load() }
+func (b *Budget) Allowance() Allowance { return *b.allowance.Load() }
 
 // Reserve returns the reserved space in bytes, or zero if the budget is disabled.
 func (b *Budget) Reserve() int64 { return b.reserve.Load() }
@@ -204,9 +204,9 @@ func (b *Budget) measure() (int64, error) {
 
 func (b *Budget) check(ctx context.Context) {
 	// A deleted copy disappears from the directory before the file system has freed its space.
-	previous := b.scratch
-	b.scratch = dirSize(b.cfg.Scratch)
-	temporary := max(previous, b.scratch)
+	previous := b.scratchBytes
+	b.scratchBytes = dirSize(b.cfg.Scratch)
+	temporary := max(previous, b.scratchBytes)
 	free, err := b.measure()
 	reserve := b.Reserve()
 	var db DatabaseUsage
@@ -230,13 +230,13 @@ func (b *Budget) check(ctx context.Context) {
 	}
 	b.needed.Store(needed)
 	available := free + db.Reusable + temporary - 2*db.Unflushed
-	b.room.Store(new(roomFor(free, available, needed, reserve)))
-	level := classify(free, available, needed, reserve, b.checked)
+	b.allowance.Store(new(allowanceFor(free, available, needed, reserve)))
+	level := classify(free, available, needed, reserve, b.checkedLevel)
 	b.level.Store(int32(level))
-	if level == b.checked {
+	if level == b.checkedLevel {
 		return
 	}
-	b.checked = level
+	b.checkedLevel = level
 	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("needed_bytes", needed)}
 	switch level {
 	case OK:
@@ -253,10 +253,10 @@ func (b *Budget) check(ctx context.Context) {
 // shrink calls Shrink if that is worthwhile, and reports whether it did. While the reserve is in
 // use, truncating the write-ahead log is worthwhile even without free pages.
 func (b *Budget) shrink(ctx context.Context, db DatabaseUsage, free int64) bool {
-	if b.cfg.Shrink == nil || db == b.shrunk || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {
+	if b.cfg.Shrink == nil || db == b.lastShrink || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {
 		return false
 	}
-	b.shrunk = db
+	b.lastShrink = db
 	if err := b.cfg.Shrink(); err != nil {
 		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", slog.Any("error", err))
 	}

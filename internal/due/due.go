@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/cron"
 )
 
-// maxCounted is how far ticks in a row are counted; beyond it the history says "at least".
-const maxCounted = 1000
+// maxCountedTicks is how far ticks in a row are counted; beyond it the history says "at least".
+const maxCountedTicks = 1000
 
 // Ticks returns what becomes of the ticks after the cursor of a schedule that is not paused,
 // oldest first: paused, missed, fired or caught up. Overlap is the caller's to decide. More may
@@ -29,7 +29,7 @@ func Ticks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
 	// What was planned before the longest jitter has come due for certain; of what is
 	// younger only the first tick is looked at, so that they keep their order.
 	through := max(next, now-job.Time(row.Jitter))
-	chosen := choose(row, rule, from, through, now)
+	chosen := selectCatchUpTicks(row, rule, from, through, now)
 	if len(chosen) == 0 {
 		return SkippedRange(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
 	}
@@ -55,9 +55,9 @@ func SkippedRange(rule *cron.Rule, from, through job.Time, action job.TickAction
 	}
 	span := job.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
 	for t := Next(rule, first); t != 0 && t <= through; t = Next(rule, t) {
-		if span.Through = t; span.Count == maxCounted {
+		if span.Through = t; span.Count == maxCountedTicks {
 			span.AtLeast = true
-			span.Through = newest(rule, t-1, through, 1)[0]
+			span.Through = newestTicks(rule, t-1, through, 1)[0]
 			break
 		}
 		span.Count++
@@ -65,16 +65,16 @@ func SkippedRange(rule *cron.Rule, from, through job.Time, action job.TickAction
 	return []job.Tick{span}
 }
 
-// choose returns those of the ticks in (from, through] that the catch-up policy has
+// selectCatchUpTicks returns those of the ticks in (from, through] that the catch-up policy has
 // fire, oldest first.
-func choose(row *job.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
+func selectCatchUpTicks(row *job.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
 	c := row.CatchUp
 	from = max(from, now-job.Time(c.Window)-1)
 	n := 1
 	if c.Policy == job.CatchUpAll {
 		n = c.Max
 	}
-	list := newest(rule, from, through, n)
+	list := newestTicks(rule, from, through, n)
 	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(FireAt(row, list[0])) > job.TickGracePeriod {
 		return nil
 	}
@@ -92,13 +92,13 @@ func missedReason(c job.CatchUp) string {
 	return fmt.Sprintf("it could not be decided in time, and catch_up takes the newest one of the last %s", c.Window)
 }
 
-// rule is the part of a *cron.Rule that iterates over ticks.
-type rule interface {
+// tickIterator is the part of a *cron.Rule that iterates over ticks.
+type tickIterator interface {
 	Next(after time.Time) (time.Time, bool)
 }
 
 // Next returns the first planned time of a rule behind a moment, 0 when there is none.
-func Next(r rule, after job.Time) job.Time {
+func Next(r tickIterator, after job.Time) job.Time {
 	next, ok := r.Next(after.Time())
 	if !ok {
 		return 0
@@ -106,19 +106,19 @@ func Next(r rule, after job.Time) job.Time {
 	return job.TimeOf(next)
 }
 
-// newest returns up to n of the newest ticks in (after, through], oldest first. A rule can only
+// newestTicks returns up to n of the newest ticks in (after, through], oldest first. A rule can only
 // be iterated forward, so a range with more than n ticks is bisected. That visits O(n log range)
 // ticks, however unevenly they are distributed.
-func newest(r rule, after, through job.Time, n int) []job.Time {
+func newestTicks(r tickIterator, after, through job.Time, n int) []job.Time {
 	var list []job.Time
 	for t := Next(r, after); n > 0 && t != 0 && t <= through; t = Next(r, t) {
 		if len(list) == n {
 			middle := list[0] + (through-list[0])/2
-			later := newest(r, middle, through, n)
+			later := newestTicks(r, middle, through, n)
 			if len(later) == n {
 				return later
 			}
-			return append(newest(r, after, middle, n-len(later)), later...)
+			return append(newestTicks(r, after, middle, n-len(later)), later...)
 		}
 		list = append(list, t)
 	}

@@ -13,10 +13,10 @@ func TestCatchUpIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	const now = job.Time(1_800_000_000_000)
-	if got, want := newest(rule, 0, now, 3), []job.Time{now - 2000, now - 1000, now}; !slices.Equal(got, want) {
+	if got, want := newestTicks(rule, 0, now, 3), []job.Time{now - 2000, now - 1000, now}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := SkippedRange(rule, 1, now-1, job.TickMissed, "")[0]; got.Count != maxCounted || !got.AtLeast || got.Through != now-1000 {
+	if got := SkippedRange(rule, 1, now-1, job.TickMissed, "")[0]; got.Count != maxCountedTicks || !got.AtLeast || got.Through != now-1000 {
 		t.Errorf("got %+v", got)
 	}
 }

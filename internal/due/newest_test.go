@@ -28,7 +28,7 @@ func TestNewestSkipsDenseRanges(t *testing.T) {
 	}
 	month := func(m time.Month) job.Time { return job.TimeOf(time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)) }
 	r := &countingRule{Rule: parsed}
-	got := newest(r, month(time.January), month(time.December), 3)
+	got := newestTicks(r, month(time.January), month(time.December), 3)
 	want := []job.Time{month(time.February).Add(-2 * job.Second), month(time.February).Add(-job.Second), month(time.June)}
 	if !slices.Equal(got, want) || r.calls > 500 {
 		t.Errorf("got %v after %d calls, want %v after at most 500", got, r.calls, want)

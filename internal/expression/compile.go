@@ -63,7 +63,7 @@ type Env struct {
 func NewEnv(l Language) (*Env, error) {
 	options := []cel.EnvOption{cel.Abbrevs(l.Abbreviations...)}
 	if l.Library {
-		options = append(options, library()...)
+		options = append(options, libraryFunctions()...)
 	}
 	for name, f := range l.Predicates {
 		options = append(options, cel.Function(name, cel.MemberOverload("string_"+name, []*cel.Type{cel.StringType, cel.StringType}, cel.BoolType,
@@ -135,12 +135,12 @@ type Error struct {
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// maxMessage limits error messages, which may quote a value.
-const maxMessage = 500
+// maxMessageBytes limits error messages, which may quote a value.
+const maxMessageBytes = 500
 
 func errorAt(l common.Location, message string) *Error {
-	if len(message) > maxMessage {
-		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
+	if len(message) > maxMessageBytes {
+		message = strings.ToValidUTF8(message[:maxMessageBytes], "") + "…"
 	}
 	if l.Line() < 1 {
 		return &Error{Message: message}
@@ -167,12 +167,12 @@ func (t *Tree) ErrorAt(e ast.Expr, message string) *Error {
 // Type returns the result type of a checked expression.
 func (t *Tree) Type() *types.Type { return t.GetType(t.Expr().ID()) }
 
-var factory = ast.NewExprFactory()
+var exprFactory = ast.NewExprFactory()
 
 // wrap returns a call of function with e as its argument.
 func (t *Tree) wrap(function string, e ast.Expr) ast.Expr {
 	t.lastID++
-	return factory.NewCall(t.lastID, function, e)
+	return exprFactory.NewCall(t.lastID, function, e)
 }
 
 // Parse parses an expression. It charges b in advance for parsing, checking and planning. The
@@ -189,7 +189,7 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 	parsed, issues := e.parser.Parse(source)
 	if all := issues.GetErrors(); len(all) > 0 {
 		err := errorAt(all[0].Location, all[0].Message)
-		if rest := text[offset(text, err):]; strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
+		if rest := text[errorOffset(text, err):]; strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
 			err.Message = SingleEqualsMessage
 		}
 		return nil, err
@@ -232,8 +232,8 @@ const SingleEqualsMessage = "a single = is not an operator; write =="
 // patternBudget is the number of steps for compiling the patterns of one expression.
 const patternBudget = 300_000
 
-// offset returns the position of an error in text, in bytes.
-func offset(text string, err *Error) int {
+// errorOffset returns the position of an error in text, in bytes.
+func errorOffset(text string, err *Error) int {
 	at := 0
 	for range err.Line - 1 {
 		at += strings.IndexByte(text[at:], '\n') + 1
@@ -303,10 +303,10 @@ func (t *Tree) eraseTypes() {
 		case accumulators[e.ID()]:
 		case kind == ast.ListKind && e.AsList().Size() == 0:
 			t.lastID++
-			e.SetKindCase(erase(factory.NewList(t.lastID, nil, nil)))
+			e.SetKindCase(erase(exprFactory.NewList(t.lastID, nil, nil)))
 		case kind == ast.MapKind && e.AsMap().Size() == 0:
 			t.lastID++
-			e.SetKindCase(erase(factory.NewMap(t.lastID, nil)))
+			e.SetKindCase(erase(exprFactory.NewMap(t.lastID, nil)))
 		case kind == ast.ListKind:
 			replaceEach(e.AsList().Elements(), erase)
 		case kind == ast.MapKind:
@@ -326,7 +326,7 @@ func replaceEach(list []ast.Expr, f func(ast.Expr) ast.Expr) {
 func replaceEntries(m ast.Expr, key, value func(ast.Expr) ast.Expr) {
 	entries := m.AsMap().Entries()
 	for i, e := range entries {
-		entries[i] = factory.NewMapEntry(e.ID(), key(e.AsMapEntry().Key()), value(e.AsMapEntry().Value()), false)
+		entries[i] = exprFactory.NewMapEntry(e.ID(), key(e.AsMapEntry().Key()), value(e.AsMapEntry().Value()), false)
 	}
 }
 
@@ -348,6 +348,6 @@ func (e *Error) FieldError(text, prefix string) *FieldError {
 	}
 	return &FieldError{
 		Detail:   fmt.Sprintf("%s: line %d, column %d: %s", prefix, e.Line, e.Column, e.Message),
-		Position: utf8.RuneCountInString(text[:offset(text, e)]) + 1,
+		Position: utf8.RuneCountInString(text[:errorOffset(text, e)]) + 1,
 	}
 }

@@ -186,16 +186,16 @@ func length(v ref.Val) int {
 
 // copyList flattens an operand of +. CEL concatenates lists lazily, so each concatenation would
 // otherwise slow down every later access to an element.
-func copyList(s *state, v ref.Val) ref.Val {
+func copyList(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Lister); !ok {
 		return v
 	}
 	s.spend(listCost + length(v))
-	return listed(elements(v))
+	return toList(elements(v))
 }
 
 // checkKey is the hook for the keys of a map literal. It admits only keys that can be sorted.
-func checkKey(s *state, key ref.Val) ref.Val {
+func checkKey(s *evalState, key ref.Val) ref.Val {
 	switch key.(type) {
 	case types.String, types.Int, types.Uint, types.Bool:
 		s.spend(byteLength(key) / hashedBytesPerStep)
@@ -205,7 +205,7 @@ func checkKey(s *state, key ref.Val) ref.Val {
 }
 
 // sortKeys is the hook for the range of a loop. It replaces a map with the sorted list of its keys.
-func sortKeys(s *state, v ref.Val) ref.Val {
+func sortKeys(s *evalState, v ref.Val) ref.Val {
 	if _, ok := v.(traits.Mapper); !ok {
 		return v
 	}
@@ -222,5 +222,5 @@ func sortKeys(s *state, v ref.Val) ref.Val {
 		}
 		return int(a.(traits.Comparer).Compare(b).(types.Int))
 	})
-	return listed(keys)
+	return toList(keys)
 }

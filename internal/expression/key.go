@@ -41,20 +41,20 @@ type KeyCache struct {
 	// even if it is larger. Set it before the first use.
 	MaxBytes int
 
-	mu    sync.Mutex
-	ready map[string]*program
-	bytes int
+	mu       sync.Mutex
+	programs map[string]*cachedProgram
+	bytes    int
 }
 
-// program is an expression that is compiled, or what is wrong with it.
-type program struct {
-	once  sync.Once
-	run   *Program
-	fault *FieldError
+// cachedProgram is an expression that is compiled, or what is wrong with it.
+type cachedProgram struct {
+	once     sync.Once
+	compiled *Program
+	err      *FieldError
 }
 
-// environment knows the variables. There is one for all expressions.
-var environment = sync.OnceValues(func() (*Env, error) {
+// keyEnv knows the variables. There is one for all expressions.
+var keyEnv = sync.OnceValues(func() (*Env, error) {
 	return NewEnv(Language{
 		// CEL reserves the name type, so the variable is declared with a prefix.
 		Abbreviations: []string{"job.type"},
@@ -70,19 +70,19 @@ var environment = sync.OnceValues(func() (*Env, error) {
 })
 
 // Check returns what is wrong with an expression, as far as that can be told without a job.
-func (c *KeyCache) Check(text string) *FieldError { return c.of(text, nil).fault }
+func (c *KeyCache) Check(text string) *FieldError { return c.lookupOrCompile(text, nil).err }
 
 // Eval returns the text that an expression gives for a job. It reads the payload of v once for
 // all expressions. It spends the work, including any compilation, from b, which may be nil. The
 // result is meaningless if b.Err() is not nil afterwards.
 func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *FieldError) {
-	p := c.of(text, b)
-	if p.fault != nil {
-		return "", p.fault
+	p := c.lookupOrCompile(text, b)
+	if p.err != nil {
+		return "", p.err
 	}
-	out, err := p.run.Eval(b.Sub(maxKeySteps), v.lookup)
+	out, err := p.compiled.Eval(b.Sub(maxKeySteps), v.lookup)
 	if err != nil {
-		return "", evaluationFault(text, err)
+		return "", evaluationError(text, err)
 	}
 	s, ok := out.(types.String)
 	if !ok {
@@ -91,15 +91,15 @@ func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *Fie
 	return string(s), nil
 }
 
-func (c *KeyCache) of(text string, b *budget.Budget) *program {
+func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram {
 	c.mu.Lock()
-	p := c.ready[text]
+	p := c.programs[text]
 	if p == nil {
-		if c.bytes += CompiledBytes(text); c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.ready == nil {
-			c.ready, c.bytes = make(map[string]*program), CompiledBytes(text)
+		if c.bytes += CompiledBytes(text); c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.programs == nil {
+			c.programs, c.bytes = make(map[string]*cachedProgram), CompiledBytes(text)
 		}
-		p = new(program)
-		c.ready[text] = p
+		p = new(cachedProgram)
+		c.programs[text] = p
 	}
 	c.mu.Unlock()
 	p.once.Do(func() {
@@ -111,10 +111,10 @@ func (c *KeyCache) of(text string, b *budget.Budget) *program {
 	return p
 }
 
-func (p *program) compile(text string, b *budget.Budget) {
-	env, err := environment()
+func (p *cachedProgram) compile(text string, b *budget.Budget) {
+	env, err := keyEnv()
 	if err != nil {
-		p.fault = &FieldError{Detail: "can't be used: " + err.Error()} // a test would see it
+		p.err = &FieldError{Detail: "can't be used: " + err.Error()} // a test would see it
 		return
 	}
 	tree, invalid := env.Parse(text, b)
@@ -122,20 +122,20 @@ func (p *program) compile(text string, b *budget.Budget) {
 		invalid = env.Check(tree)
 	}
 	if invalid != nil {
-		p.fault = invalid.FieldError(text, "can't be read")
+		p.err = invalid.FieldError(text, "can't be read")
 		return
 	}
 	// What a payload gives is seen when there is one: the compiler only guesses.
 	if t := tree.Type(); !t.IsExactType(types.StringType) && !t.IsExactType(types.DynType) && !strings.Contains(text, "payload") {
-		p.fault = &FieldError{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", t)}
+		p.err = &FieldError{Detail: fmt.Sprintf("gives a value of type %s, and must give text; string(x) makes text of a number", t)}
 		return
 	}
-	if p.run, invalid = env.Plan(tree); invalid != nil {
-		p.fault = invalid.FieldError(text, "can't be used")
+	if p.compiled, invalid = env.Plan(tree); invalid != nil {
+		p.err = invalid.FieldError(text, "can't be used")
 	}
 }
 
-func evaluationFault(text string, err error) *FieldError {
+func evaluationError(text string, err error) *FieldError {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		e = &Error{Message: fmt.Sprintf("it exceeds the limit of %d work units; use fewer loops or smaller values", maxKeySteps)}

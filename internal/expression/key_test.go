@@ -75,8 +75,8 @@ func TestCache_is_bounded(t *testing.T) {
 		if got, fault := c.Eval(`"`+want+`"`, vars(), nil); got != want || fault != nil {
 			t.Fatalf("%q, %v", got, fault)
 		}
-		if len(c.ready) > 10 {
-			t.Fatalf("%d are kept", len(c.ready))
+		if len(c.programs) > 10 {
+			t.Fatalf("%d are kept", len(c.programs))
 		}
 	}
 }

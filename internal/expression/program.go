@@ -34,7 +34,7 @@ type Program struct {
 
 // Plan turns a checked tree into a program. The tree must not be used afterwards.
 func (e *Env) Plan(t *Tree) (*Program, *Error) {
-	p := &planner{tree: t, hooks: make(map[int64]hook)}
+	p := &planner{tree: t, hooks: make(map[int64]meterHook)}
 	steps := p.instrument(t.Expr(), 0)
 	program, err := e.runtime.PlanProgram(t.AST, cel.CustomDecoratorV2(p.decorate))
 	if err != nil {
@@ -55,7 +55,7 @@ func (p *Program) Eval(b *budget.Budget, variables Variables) (ref.Val, error) {
 	if !b.Spend(p.steps) {
 		return nil, b.Err()
 	}
-	v, _, err := p.program.Eval(&state{budget: b, variables: variables, slots: make([]ref.Val, p.slots)})
+	v, _, err := p.program.Eval(&evalState{budget: b, variables: variables, slots: make([]ref.Val, p.slots)})
 	if b.Err() != nil {
 		return nil, b.Err()
 	}
@@ -69,8 +69,8 @@ func (p *Program) Eval(b *budget.Budget, variables Variables) (ref.Val, error) {
 	return nil, errorAt(p.positions.GetStartLocation(id), err.Error())
 }
 
-// state is the state of one evaluation.
-type state struct {
+// evalState is the state of one evaluation.
+type evalState struct {
 	budget    *budget.Budget
 	variables Variables
 	slots     []ref.Val
@@ -87,10 +87,10 @@ type binding struct {
 }
 
 // Parent implements cel.Activation.
-func (*state) Parent() cel.Activation { return nil }
+func (*evalState) Parent() cel.Activation { return nil }
 
 // ResolveName implements cel.Activation.
-func (s *state) ResolveName(name string) (any, bool) {
+func (s *evalState) ResolveName(name string) (any, bool) {
 	if name == stateVariable {
 		return s, true
 	}
@@ -119,21 +119,21 @@ func (s *state) ResolveName(name string) (any, bool) {
 }
 
 // spend aborts the evaluation if the budget is exhausted. cel.Program.Eval recovers the panic.
-func (s *state) spend(steps int) {
+func (s *evalState) spend(steps int) {
 	if !s.budget.Spend(steps) {
 		panic(interpreter.EvalCancelledError{Cause: interpreter.CostLimitExceeded})
 	}
 }
 
-// A hook receives a value before the operation that uses it runs. It spends the cost of that
+// A meterHook receives a value before the operation that uses it runs. It spends the cost of that
 // operation and returns the value to use.
-type hook func(s *state, v ref.Val) ref.Val
+type meterHook func(s *evalState, v ref.Val) ref.Val
 
 // meter is the node that runs a hook.
 type meter struct {
 	id   int64
 	arg  interpreter.InterpretableV2
-	hook hook
+	hook meterHook
 }
 
 // ID implements interpreter.Interpretable.
@@ -147,20 +147,20 @@ func (m *meter) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	v := m.arg.Exec(frame)
 	s, _ := frame.ResolveName(stateVariable)
 	if types.IsError(v) {
-		s.(*state).spend(errorCost)
+		s.(*evalState).spend(errorCost)
 		return v
 	}
-	return m.hook(s.(*state), v)
+	return m.hook(s.(*evalState), v)
 }
 
 // planner inserts meters into a tree.
 type planner struct {
 	tree  *Tree
-	hooks map[int64]hook
+	hooks map[int64]meterHook
 	slots int
 }
 
-func (p *planner) meter(e ast.Expr, h hook) ast.Expr {
+func (p *planner) meter(e ast.Expr, h meterHook) ast.Expr {
 	call := p.tree.wrap(meterFunction, e)
 	p.hooks[call.ID()] = h
 	return call
@@ -203,11 +203,11 @@ func (p *planner) instrument(e ast.Expr, slot int) int {
 		c := e.AsComprehension()
 		steps += listCost + p.instrument(c.IterRange(), slot) + p.instrument(c.AccuInit(), slot) + p.instrument(c.Result(), slot)
 		iteration := p.instrument(c.LoopCondition(), slot) + p.instrument(c.LoopStep(), slot)
-		condition := p.meter(c.LoopCondition(), func(s *state, v ref.Val) ref.Val {
+		condition := p.meter(c.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
 			s.spend(iteration)
 			return v
 		})
-		e.SetKindCase(factory.NewComprehension(e.ID(), p.meter(c.IterRange(), sortKeys), c.IterVar(), c.AccuVar(), c.AccuInit(), condition, c.LoopStep(), c.Result()))
+		e.SetKindCase(exprFactory.NewComprehension(e.ID(), p.meter(c.IterRange(), sortKeys), c.IterVar(), c.AccuVar(), c.AccuInit(), condition, c.LoopStep(), c.Result()))
 	default:
 	}
 	return steps
@@ -226,36 +226,36 @@ func (p *planner) instrumentCall(e ast.Expr, slot int) (steps int) {
 	case constantTime[name], name == operators.Add && isAccumulator(args[0]):
 		return steps
 	case name == overloads.Matches:
-		p.hooks[e.ID()] = match(p.tree.patterns[e.ID()])
+		p.hooks[e.ID()] = matchHook(p.tree.patterns[e.ID()])
 		return steps
 	case name == operators.Index:
-		args[1] = p.meter(args[1], func(s *state, key ref.Val) ref.Val {
+		args[1] = p.meter(args[1], func(s *evalState, key ref.Val) ref.Val {
 			s.spend(1 + byteLength(key)/hashedBytesPerStep)
 			return key
 		})
 	default:
 		p.slots = max(p.slots, slot+len(args))
 		for i := range args {
-			args[i] = p.meter(args[i], argument(name, slot, i, len(args)))
+			args[i] = p.meter(args[i], argumentHook(name, slot, i, len(args)))
 		}
 	}
 	if call.IsMemberFunction() {
-		e.SetKindCase(factory.NewMemberCall(e.ID(), name, args[0], args[1:]...))
+		e.SetKindCase(exprFactory.NewMemberCall(e.ID(), name, args[0], args[1:]...))
 	} else {
-		e.SetKindCase(factory.NewCall(e.ID(), name, args...))
+		e.SetKindCase(exprFactory.NewCall(e.ID(), name, args...))
 	}
 	return steps + 1
 }
 
 // isAccumulator reports whether e is the hidden result of a macro, which is appended to in place.
 func isAccumulator(e ast.Expr) bool {
-	return e.Kind() == ast.IdentKind && e.AsIdent() == factory.AccuIdentName()
+	return e.Kind() == ast.IdentKind && e.AsIdent() == exprFactory.AccuIdentName()
 }
 
-// argument returns the hook for the i-th argument of a call with n arguments. The hook of the
+// argumentHook returns the hook for the i-th argument of a call with n arguments. The hook of the
 // last argument charges the cost of the call.
-func argument(function string, slot, i, n int) hook {
-	return func(s *state, v ref.Val) ref.Val {
+func argumentHook(function string, slot, i, n int) meterHook {
+	return func(s *evalState, v ref.Val) ref.Val {
 		if function == operators.Add {
 			v = copyList(s, v)
 		}
@@ -267,9 +267,9 @@ func argument(function string, slot, i, n int) hook {
 	}
 }
 
-// match returns the hook that implements matches with a pattern that is already compiled.
-func match(p *pattern.Pattern) hook {
-	return func(s *state, v ref.Val) ref.Val {
+// matchHook returns the hook that implements matches with a pattern that is already compiled.
+func matchHook(p *pattern.Pattern) meterHook {
+	return func(s *evalState, v ref.Val) ref.Val {
 		text, ok := v.(types.String)
 		if !ok {
 			return types.NewErr("no such overload: matches")

@@ -12,46 +12,46 @@ import (
 // for reading back. What is nested deeper than any payload may be is taken as
 // it is.
 func Canonical(raw []byte) []byte {
-	return canonicalAt(make([]byte, 0, len(raw)+len(raw)/4+16), raw, 0)
+	return appendCanonicalValue(make([]byte, 0, len(raw)+len(raw)/4+16), raw, 0)
 }
 
 // AppendCanonical appends the canonical form of raw to b. See Canonical.
-func AppendCanonical(b, raw []byte) []byte { return canonicalAt(b, raw, 0) }
+func AppendCanonical(b, raw []byte) []byte { return appendCanonicalValue(b, raw, 0) }
 
-const deepest = 100
+const maxDepth = 100
 
-func canonicalAt(to, raw []byte, depth int) []byte {
+func appendCanonicalValue(to, raw []byte, depth int) []byte {
 	raw = Trim(raw)
-	if len(raw) == 0 || depth > deepest {
+	if len(raw) == 0 || depth > maxDepth {
 		return append(to, raw...)
 	}
 	switch raw[0] {
 	case '"':
-		return canonicalString(to, raw)
+		return appendCanonicalString(to, raw)
 	case '[':
 		to = append(to, '[')
 		for _, value := range Elements(raw) {
-			to = append(canonicalAt(to, value, depth+1), ',')
+			to = append(appendCanonicalValue(to, value, depth+1), ',')
 		}
 		return append(to, ']')
 	case '{':
-		return append(canonicalMembers(append(to, '{'), raw, depth), '}')
+		return append(appendCanonicalObject(append(to, '{'), raw, depth), '}')
 	}
 	return append(to, raw...)
 }
 
-// canonicalMembers writes the fields of an object one after another, and puts them into
+// appendCanonicalObject writes the fields of an object one after another, and puts them into
 // their order afterwards if they are not in it.
-func canonicalMembers(to, raw []byte, depth int) []byte {
+func appendCanonicalObject(to, raw []byte, depth int) []byte {
 	type member struct{ from, colon, to int } // in the text
 	var room [16]member
 	all, sorted := room[:0], true
 	begin := len(to)
 	for key, value := range Members(raw) {
 		m := member{from: len(to)}
-		to = canonicalString(to, key)
+		to = appendCanonicalString(to, key)
 		m.colon = len(to)
-		to = append(canonicalAt(append(to, ':'), value, depth+1), ',')
+		to = append(appendCanonicalValue(append(to, ':'), value, depth+1), ',')
 		m.to = len(to)
 		if n := len(all); n > 0 && bytes.Compare(to[all[n-1].from:all[n-1].colon], to[m.from:m.colon]) > 0 {
 			sorted = false
@@ -70,9 +70,9 @@ func canonicalMembers(to, raw []byte, depth int) []byte {
 	return append(to[:begin], to[end:]...)
 }
 
-// canonicalString writes length and content, so that no content can look like
+// appendCanonicalString writes length and content, so that no content can look like
 // the end of the string.
-func canonicalString(to, raw []byte) []byte {
+func appendCanonicalString(to, raw []byte) []byte {
 	if n := len(raw); n >= 2 && bytes.IndexByte(raw, '\\') < 0 {
 		to = strconv.AppendInt(append(to, '"'), int64(n-2), 10)
 		return append(append(to, ':'), raw[1:n-1]...)

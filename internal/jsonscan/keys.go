@@ -53,7 +53,7 @@ func checkValue(dec *jsontext.Decoder, t reflect.Type) error {
 	if _, err := dec.ReadToken(); err != nil {
 		return err
 	}
-	var seen []*field
+	var seen []*structField
 	for kind := dec.PeekKind(); kind != '}' && kind != ']'; kind = dec.PeekKind() {
 		element, err := nextElement(dec, t, &seen)
 		if err == nil {
@@ -69,7 +69,7 @@ func checkValue(dec *jsontext.Decoder, t reflect.Type) error {
 
 // nextElement returns the type of the next element of the container t, and consumes its key if it
 // has one. seen holds the struct fields that earlier keys selected.
-func nextElement(dec *jsontext.Decoder, t reflect.Type, seen *[]*field) (reflect.Type, error) {
+func nextElement(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField) (reflect.Type, error) {
 	if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
 		return t.Elem(), nil
 	}
@@ -81,9 +81,9 @@ func nextElement(dec *jsontext.Decoder, t reflect.Type, seen *[]*field) (reflect
 		return t.Elem(), nil
 	}
 	key, fields := token.String(), fieldsOf(t)
-	i := slices.IndexFunc(fields, func(f *field) bool { return f.name == key })
+	i := slices.IndexFunc(fields, func(f *structField) bool { return f.name == key })
 	if i < 0 {
-		i = slices.IndexFunc(fields, func(f *field) bool { return strings.EqualFold(f.name, key) })
+		i = slices.IndexFunc(fields, func(f *structField) bool { return strings.EqualFold(f.name, key) })
 	}
 	if i < 0 {
 		return nil, nil
@@ -99,8 +99,8 @@ func nextElement(dec *jsontext.Decoder, t reflect.Type, seen *[]*field) (reflect
 	return f.typ, nil
 }
 
-// field is a struct field as encoding/json sees it.
-type field struct {
+// structField is a struct field as encoding/json sees it.
+type structField struct {
 	name   string
 	tagged bool
 	typ    reflect.Type
@@ -111,16 +111,16 @@ var fieldCache sync.Map
 
 // fieldsOf returns the fields of a struct type, including those of embedded structs, in order of
 // precedence: shallower before deeper, then tagged before untagged.
-func fieldsOf(t reflect.Type) []*field {
+func fieldsOf(t reflect.Type) []*structField {
 	if cached, ok := fieldCache.Load(t); ok {
-		fields, _ := cached.([]*field)
+		fields, _ := cached.([]*structField)
 		return fields
 	}
-	var fields []*field
+	var fields []*structField
 	visited := map[reflect.Type]bool{t: true}
 	for level := []reflect.Type{t}; len(level) > 0; {
 		var embedded []reflect.Type
-		var untagged []*field
+		var untagged []*structField
 		for _, s := range level {
 			for f := range s.Fields() {
 				name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -132,9 +132,9 @@ func fieldsOf(t reflect.Type) []*field {
 				switch {
 				case f.Tag.Get("json") == "-", !f.IsExported() && !embedsStruct:
 				case name != "":
-					fields = append(fields, &field{name: name, tagged: true, typ: f.Type})
+					fields = append(fields, &structField{name: name, tagged: true, typ: f.Type})
 				case !embedsStruct:
-					untagged = append(untagged, &field{name: f.Name, typ: f.Type})
+					untagged = append(untagged, &structField{name: f.Name, typ: f.Type})
 				case !visited[inner]:
 					visited[inner] = true
 					embedded = append(embedded, inner)

@@ -80,7 +80,7 @@ func copyAttr(a slog.Attr, size *int) slog.Attr {
 		case error:
 			*size += len(fmt.Sprint(v))
 		default:
-			f := format(v)
+			f := formatValue(v)
 			*size += len(f.text) + len(f.json)
 			a.Value = slog.AnyValue(f)
 		}
@@ -89,16 +89,16 @@ func copyAttr(a slog.Attr, size *int) slog.Attr {
 	return a
 }
 
-// formatted is a value in both of the forms that the standard handlers write.
-type formatted struct {
+// formattedValue is a value in both of the forms that the standard handlers write.
+type formattedValue struct {
 	text string
 	json []byte
 }
 
-func format(v any) (f formatted) {
+func formatValue(v any) (f formattedValue) {
 	defer func() {
 		if recover() != nil { // a marshaler with a nil receiver, which slog tolerates too
-			f = formatted{text: fmt.Sprint(v)}
+			f = formattedValue{text: fmt.Sprint(v)}
 		}
 	}()
 	f.json, _ = json.Marshal(v) // MarshalJSON falls back to the text
@@ -113,10 +113,10 @@ func format(v any) (f formatted) {
 }
 
 // String implements fmt.Stringer.
-func (f formatted) String() string { return f.text }
+func (f formattedValue) String() string { return f.text }
 
 // MarshalJSON implements json.Marshaler.
-func (f formatted) MarshalJSON() ([]byte, error) {
+func (f formattedValue) MarshalJSON() ([]byte, error) {
 	if f.json == nil {
 		return json.Marshal(f.text)
 	}

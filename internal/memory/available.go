@@ -10,26 +10,26 @@ import (
 	"strings"
 )
 
-// unknown is what is assumed where the system doesn't tell.
-const unknown = 4 << 30
+// defaultAvailableBytes is what is assumed where the system doesn't tell.
+const defaultAvailableBytes = 4 << 30
 
 // Available returns how much memory this process may have, in bytes: the limit of its
 // control group, or three quarters of the machine's.
 func Available() int64 { return available("/") }
 
 func available(root string) int64 {
-	machine := machineBytes(root)
-	if limit := groupLimit(root); limit < machine {
+	machine := totalMemory(root)
+	if limit := cgroupLimit(root); limit < machine {
 		return limit
 	}
 	return machine / 4 * 3
 }
 
-// machineBytes is how much memory the machine has.
-func machineBytes(root string) int64 {
+// totalMemory is how much memory the machine has.
+func totalMemory(root string) int64 {
 	b, err := os.ReadFile(filepath.Join(root, "proc/meminfo"))
 	if err != nil {
-		return unknown
+		return defaultAvailableBytes
 	}
 	for line := range strings.Lines(string(b)) {
 		f := strings.Fields(line)
@@ -39,12 +39,12 @@ func machineBytes(root string) int64 {
 			}
 		}
 	}
-	return unknown
+	return defaultAvailableBytes
 }
 
-// groupLimit is the least limit of the control groups that this process is in, of
+// cgroupLimit is the least limit of the control groups that this process is in, of
 // version 2 or 1; math.MaxInt64 for none.
-func groupLimit(root string) int64 {
+func cgroupLimit(root string) int64 {
 	b, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
 		return math.MaxInt64
@@ -65,7 +65,7 @@ func groupLimit(root string) int64 {
 		}
 		// In a container the path is that of the host, and the group is the root.
 		for dir := f[2]; ; dir = filepath.Dir(dir) {
-			least = min(least, limitIn(filepath.Join(root, at, dir, file)))
+			least = min(least, readLimitFile(filepath.Join(root, at, dir, file)))
 			if dir == "/" || dir == "." {
 				break
 			}
@@ -74,8 +74,8 @@ func groupLimit(root string) int64 {
 	return least
 }
 
-// limitIn reads a file with a number of bytes, or "max".
-func limitIn(path string) int64 {
+// readLimitFile reads a file with a number of bytes, or "max".
+func readLimitFile(path string) int64 {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return math.MaxInt64

@@ -15,13 +15,13 @@ const (
 	MinBudget = 128 << 20
 	// A process needs memory outside of Go's heap: SQLite's pages and the rows in its hands,
 	// of which a node under the worst input had 60 MiB, what the kernel counts, and a little
-	// because the heap may pass its limit for a moment. leastReserve is the least, and reserve
+	// because the heap may pass its limit for a moment. minNonHeapBytes is the least, and reserve
 	// what it is when that is no more than three eighths.
-	leastReserve, reserve = 48 << 20, 96 << 20
-	// lookEvery is how often Watch looks at the heap, sweepAfter after how long without a
+	minNonHeapBytes, nonHeapBytes = 48 << 20, 96 << 20
+	// heapCheckInterval is how often Watch looks at the heap, forceGCAfter after how long without a
 	// collection it asks for one while the budget is exhausted.
-	lookEvery  = 100 * time.Millisecond
-	sweepAfter = time.Second
+	heapCheckInterval = 100 * time.Millisecond
+	forceGCAfter      = time.Second
 )
 
 // Budget is how much memory a process may have.
@@ -29,9 +29,9 @@ type Budget struct {
 	limit int64
 	pools []*Pool
 
-	live atomic.Int64 // heap in use after the newest collection
-	full atomic.Bool
-	held atomic.Int64 // times that it became full
+	liveHeap  atomic.Int64 // heap in use after the newest collection
+	full      atomic.Bool
+	timesFull atomic.Int64 // times that it became full
 }
 
 // New makes a budget of so many bytes; zero means what Available returns.
@@ -47,7 +47,7 @@ func (b *Budget) Limit() int64 { return b.limit }
 
 // HeapLimit is what of it Go's heap may have: the limit for the collector (GOMEMLIMIT).
 func (b *Budget) HeapLimit() int64 {
-	return b.limit - max(leastReserve, min(reserve, b.limit/8*3), b.limit/8)
+	return b.limit - max(minNonHeapBytes, min(nonHeapBytes, b.limit/8*3), b.limit/8)
 }
 
 // Share returns one part in so many of the budget, but at least and at most so many
@@ -69,12 +69,12 @@ func (b *Budget) Full() bool { return b.full.Load() }
 
 // LiveHeap is the heap in use after the newest collection, in bytes, as Watch has seen it; all
 // of the heap before the first one.
-func (b *Budget) LiveHeap() int64 { return b.live.Load() }
+func (b *Budget) LiveHeap() int64 { return b.liveHeap.Load() }
 
 // Watch looks at the heap until ctx ends.
 func (b *Budget) Watch(ctx context.Context) error {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}, {Name: "/memory/classes/heap/objects:bytes"}}
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(heapCheckInterval)
 	defer tick.Stop()
 	var cycles uint64
 	since := time.Now()
@@ -84,10 +84,10 @@ func (b *Budget) Watch(ctx context.Context) error {
 		if live == 0 { // nothing has been collected yet, which takes minutes on an idle node
 			live = samples[2].Value.Uint64()
 		}
-		b.look(int64(live)) //nolint:gosec // far below
+		b.observeHeap(int64(live)) //nolint:gosec // far below
 		if n := samples[1].Value.Uint64(); n != cycles {
 			cycles, since = n, time.Now()
-		} else if b.full.Load() && time.Since(since) > sweepAfter {
+		} else if b.full.Load() && time.Since(since) > forceGCAfter {
 			// On an idle node nothing else would show that there is room again.
 			runtime.GC()
 		}
@@ -99,14 +99,14 @@ func (b *Budget) Watch(ctx context.Context) error {
 	}
 }
 
-// look takes note of the live heap. The budget is full at four fifths of Heap, until
+// observeHeap takes note of the live heap. The budget is full at four fifths of Heap, until
 // it is under three quarters again.
-func (b *Budget) look(live int64) {
-	b.live.Store(live)
+func (b *Budget) observeHeap(live int64) {
+	b.liveHeap.Store(live)
 	switch full := b.full.Load(); {
 	case !full && live > b.HeapLimit()/5*4:
 		b.full.Store(true)
-		b.held.Add(1)
+		b.timesFull.Add(1)
 	case full && live < b.HeapLimit()/4*3:
 		b.full.Store(false)
 	}
@@ -130,6 +130,6 @@ func (b *Budget) Register(r prometheus.Registerer) {
 		gauge("orrery_memory_pool_limit_bytes", "How large a part of the memory is.", labels, func() float64 { return float64(p.limit) })
 		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "orrery_memory_pool_refusals_total", Help: "What was refused because a part of the memory was full.", ConstLabels: labels,
-		}, func() float64 { return float64(p.refused.Load()) }))
+		}, func() float64 { return float64(p.rejections.Load()) }))
 	}
 }

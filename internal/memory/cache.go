@@ -11,18 +11,18 @@ import (
 type Cache[K comparable, V any] struct {
 	mu           sync.Mutex
 	limit, bytes int
-	retained     map[K]sized[*V]
-	evicted      map[K]sized[weak.Pointer[V]]
+	retained     map[K]sizedValue[*V]
+	evicted      map[K]sizedValue[weak.Pointer[V]]
 }
 
-type sized[P any] struct {
+type sizedValue[P any] struct {
 	value P
 	bytes int
 }
 
 // NewCache returns a cache that retains at most limit bytes. Call Prune periodically.
 func NewCache[K comparable, V any](limit int) *Cache[K, V] {
-	return &Cache[K, V]{limit: limit, retained: make(map[K]sized[*V]), evicted: make(map[K]sized[weak.Pointer[V]])}
+	return &Cache[K, V]{limit: limit, retained: make(map[K]sizedValue[*V]), evicted: make(map[K]sizedValue[weak.Pointer[V]])}
 }
 
 // Get returns the value of key, or nil.
@@ -57,7 +57,7 @@ func (c *Cache[K, V]) Put(key K, v *V, bytes int) {
 func (c *Cache[K, V]) put(key K, v *V, bytes int) {
 	c.remove(key)
 	if bytes > c.limit {
-		c.evicted[key] = sized[weak.Pointer[V]]{weak.Make(v), bytes}
+		c.evicted[key] = sizedValue[weak.Pointer[V]]{weak.Make(v), bytes}
 		return
 	}
 	for other, x := range c.retained {
@@ -65,9 +65,9 @@ func (c *Cache[K, V]) put(key K, v *V, bytes int) {
 			break
 		}
 		c.remove(other)
-		c.evicted[other] = sized[weak.Pointer[V]]{weak.Make(x.value), x.bytes}
+		c.evicted[other] = sizedValue[weak.Pointer[V]]{weak.Make(x.value), x.bytes}
 	}
-	c.retained[key], c.bytes = sized[*V]{v, bytes}, c.bytes+bytes
+	c.retained[key], c.bytes = sizedValue[*V]{v, bytes}, c.bytes+bytes
 }
 
 // Delete removes the value of key.

@@ -18,8 +18,8 @@ func TestPool(t *testing.T) {
 			t.Errorf("%d are taken", p.Used())
 		}
 		p.Release(40)
-		if !p.Acquire(40) || p.refused.Load() != 1 {
-			t.Errorf("%d are taken, %d were refused", p.Used(), p.refused.Load())
+		if !p.Acquire(40) || p.rejections.Load() != 1 {
+			t.Errorf("%d are taken, %d were refused", p.Used(), p.rejections.Load())
 		}
 	})
 	t.Run("lets one in that is too large", func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestBudget(t *testing.T) {
 		live int64
 		want bool
 	}{{1, false}, {full, false}, {full + 1, true}, {full, true}, {b.HeapLimit()/4*3 + 1, true}, {b.HeapLimit()/4*3 - 1, false}, {full, false}} {
-		if b.look(step.live); b.Full() != step.want {
+		if b.observeHeap(step.live); b.Full() != step.want {
 			t.Errorf("with %d live: full is %v", step.live, b.Full())
 		}
 	}
@@ -111,12 +111,12 @@ func TestAvailable(t *testing.T) {
 		want  int64
 	}{
 		"a machine":  {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/\n"}, 6 << 30},
-		"nothing":    {nil, unknown / 4 * 3},
+		"nothing":    {nil, defaultAvailableBytes / 4 * 3},
 		"version 2":  {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/b/memory.max": "max\n", "sys/fs/cgroup/a/memory.max": "268435456\n"}, 256 << 20},
 		"container":  {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/docker/abc\n", "sys/fs/cgroup/memory.max": "268435456\n"}, 256 << 20},
 		"version 1":  {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "5:cpu:/x\n4:memory:/x\n", "sys/fs/cgroup/memory/x/memory.limit_in_bytes": "1073741824\n"}, 1 << 30},
 		"v1, no end": {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "4:memory:/x\n", "sys/fs/cgroup/memory/x/memory.limit_in_bytes": "9223372036854771712\n"}, 6 << 30},
-		"nonsense":   {map[string]string{"proc/meminfo": "MemTotal: x\n", "proc/self/cgroup": "nonsense\n"}, unknown / 4 * 3},
+		"nonsense":   {map[string]string{"proc/meminfo": "MemTotal: x\n", "proc/self/cgroup": "nonsense\n"}, defaultAvailableBytes / 4 * 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir()

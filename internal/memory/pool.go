@@ -12,12 +12,12 @@ type Pool struct {
 	name  string
 	limit int64
 
-	used    atomic.Int64
-	refused atomic.Int64
+	used       atomic.Int64
+	rejections atomic.Int64
 
-	waiting atomic.Int64
-	mu      sync.Mutex
-	room    chan struct{} // closed when something was given back; nil while nobody waits
+	waiters  atomic.Int64
+	mu       sync.Mutex
+	released chan struct{} // closed when something was given back; nil while nobody waits
 }
 
 // NewPool makes a pool of so many bytes. Its name is for the metrics.
@@ -28,7 +28,7 @@ func NewPool(name string, bytes int64) *Pool { return &Pool{name: name, limit: b
 func (p *Pool) Acquire(n int64) bool {
 	ok := p.TryAcquire(n)
 	if !ok {
-		p.refused.Add(1)
+		p.rejections.Add(1)
 	}
 	return ok
 }
@@ -54,14 +54,14 @@ func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
 	if p.TryAcquire(n) {
 		return nil
 	}
-	p.waiting.Add(1)
-	defer p.waiting.Add(-1)
+	p.waiters.Add(1)
+	defer p.waiters.Add(-1)
 	for {
 		p.mu.Lock()
-		if p.room == nil {
-			p.room = make(chan struct{})
+		if p.released == nil {
+			p.released = make(chan struct{})
 		}
-		room := p.room
+		room := p.released
 		p.mu.Unlock()
 		if p.TryAcquire(n) { // what was given back before room was there
 			return nil
@@ -69,7 +69,7 @@ func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
 		select {
 		case <-room:
 		case <-ctx.Done():
-			p.refused.Add(1)
+			p.rejections.Add(1)
 			return context.Cause(ctx)
 		}
 	}
@@ -81,14 +81,14 @@ func (p *Pool) Release(n int64) {
 		return
 	}
 	p.used.Add(-n)
-	if p.waiting.Load() == 0 {
+	if p.waiters.Load() == 0 {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.room != nil {
-		close(p.room)
-		p.room = nil
+	if p.released != nil {
+		close(p.released)
+		p.released = nil
 	}
 }
 

@@ -38,7 +38,7 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	size, ranges := measure(parsed)
+	size, ranges := programSize(parsed)
 	if size > MaxSize || !b.Spend(10*size+ranges) {
 		return nil, ErrTooLarge
 	}
@@ -76,11 +76,11 @@ func parseCost(text string) int {
 
 var caseInsensitive = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 
-// measure returns an upper bound of the number of instructions, and of the character ranges in
+// programSize returns an upper bound of the number of instructions, and of the character ranges in
 // them, after repetitions are expanded. The parser limits the product of nested counts to 1000.
-func measure(re *syntax.Regexp) (size, ranges int) {
+func programSize(re *syntax.Regexp) (size, ranges int) {
 	for _, sub := range re.Sub {
-		s, r := measure(sub)
+		s, r := programSize(sub)
 		size, ranges = size+s, ranges+r
 	}
 	switch re.Op {

@@ -34,8 +34,8 @@ type Schema struct {
 	budget *budget.Budget
 	// nesting is the number of subschemas that are being applied.
 	nesting int
-	// errors is the weight of the validation errors that are held in memory.
-	errors int
+	// errorWeight is the weight of the validation errors that are held in memory.
+	errorWeight int
 	// caseVariant describes an ambiguous key that the current check has found.
 	caseVariant string
 }
@@ -43,24 +43,24 @@ type Schema struct {
 // The steps that a check may take: some, and more for each byte of what is checked. A step
 // takes about 100 ns.
 const (
-	stepsLeast   = 20_000
+	baseSteps    = 20_000
 	stepsPerByte = 4
 )
 
 // maxObjects limits the non-empty objects in a value. Each takes over 300 bytes once it is decoded.
 const maxObjects = 160_000
 
-// tired is panicked with when a check has taken its steps.
-type tired struct{}
+// budgetExhausted is panicked with when a check has taken its steps.
+type budgetExhausted struct{}
 
-// base is the address of a schema that has none.
-const base = "orrery://type/schema"
+// defaultSchemaURL is the address of a schema that has none.
+const defaultSchemaURL = "orrery://type/schema"
 
-// alone is the loader of schemas: there are none.
-type alone struct{}
+// rejectingLoader is the loader of schemas: there are none.
+type rejectingLoader struct{}
 
 // Load implements jsonschema.URLLoader.
-func (alone) Load(string) (any, error) { return nil, errors.New("nothing is loaded") }
+func (rejectingLoader) Load(string) (any, error) { return nil, errors.New("nothing is loaded") }
 
 // New compiles a schema, which must be valid JSON. Faults are what is wrong with it.
 func New(text []byte) (*Schema, []FieldError) {
@@ -82,19 +82,19 @@ func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 		return nil, []FieldError{{"", "is too complex together with the rest of the definition"}}
 	}
 	c := jsonschema.NewCompiler()
-	c.UseLoader(alone{})
+	c.UseLoader(rejectingLoader{})
 	c.AssertFormat()
-	patterns := patterns{ready: make(map[string]*pattern.Pattern), budget: b.Sub(maxPatternSteps)}
+	patterns := patternCompiler{compiled: make(map[string]*pattern.Pattern), budget: b.Sub(maxPatternSteps)}
 	c.UseRegexpEngine(patterns.compile)
-	if err := c.AddResource(base, doc); err != nil {
+	if err := c.AddResource(defaultSchemaURL, doc); err != nil {
 		return nil, []FieldError{{"", "is no JSON Schema: " + err.Error()}}
 	}
-	root, err := c.Compile(base)
-	if patterns.fault != nil {
-		return nil, []FieldError{*patterns.fault}
+	root, err := c.Compile(defaultSchemaURL)
+	if patterns.firstErr != nil {
+		return nil, []FieldError{*patterns.firstErr}
 	}
 	if err != nil {
-		return nil, unfit(err)
+		return nil, describeCompileError(err)
 	}
 	s := &Schema{root: root}
 	if fault := s.instrument(); fault != nil {
@@ -103,17 +103,17 @@ func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	return s, nil
 }
 
-// unfit says why a schema can't be compiled.
-func unfit(err error) []FieldError {
+// describeCompileError says why a schema can't be compiled.
+func describeCompileError(err error) []FieldError {
 	if e, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
 		if v, ok := errors.AsType[*jsonschema.ValidationError](e.Err); ok {
-			return faultsOf(v)
+			return describeErrors(v)
 		}
 	}
 	if e, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
 		return []FieldError{{"", fmt.Sprintf("refers to %s; it can only refer to itself, such as #/$defs/name", strings.TrimPrefix(e.URL, "orrery://type/"))}}
 	}
-	return []FieldError{{"", "can't be used: " + strings.ReplaceAll(err.Error(), base, "")}}
+	return []FieldError{{"", "can't be used: " + strings.ReplaceAll(err.Error(), defaultSchemaURL, "")}}
 }
 
 // Check returns what is wrong with a value, which must be valid JSON.
@@ -132,11 +132,11 @@ func (s *Schema) TryCheck(value []byte, b *budget.Budget) []FieldError {
 
 func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []FieldError) {
 	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjects {
-		return tooLong()
+		return budgetExceededErrors()
 	}
 	if !wait && budget.IsLargeValue(len(value)) {
 		b.Spend(b.Remaining() + 1)
-		return tooLong()
+		return budgetExceededErrors()
 	}
 	defer budget.AcquireForValue(len(value))()
 	v, faults := decode(value)
@@ -150,23 +150,23 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fiel
 		s.mu.Lock()
 	} else if !s.mu.TryLock() {
 		b.Spend(b.Remaining() + 1)
-		return tooLong()
+		return budgetExceededErrors()
 	}
 	defer s.mu.Unlock()
 	s.caseVariant = ""
-	s.budget, s.nesting, s.errors = b.Sub(stepsLeast+stepsPerByte*len(value)), 0, 0
+	s.budget, s.nesting, s.errorWeight = b.Sub(baseSteps+stepsPerByte*len(value)), 0, 0
 	defer func() {
 		switch x := recover().(type) {
 		case nil:
-		case tired:
-			faults = tooLong()
+		case budgetExhausted:
+			faults = budgetExceededErrors()
 		default:
 			panic(x)
 		}
 	}()
 	err := s.root.Validate(v)
 	if e, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
-		return faultsOf(e)
+		return describeErrors(e)
 	}
 	if s.caseVariant != "" {
 		return []FieldError{{"", s.caseVariant}}
@@ -174,15 +174,15 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fiel
 	return nil
 }
 
-func tooLong() []FieldError {
+func budgetExceededErrors() []FieldError {
 	return []FieldError{{"", "takes too long to be checked against its schema; use a smaller value or a simpler schema"}}
 }
 
-// maxNumber bounds the text of a number, and maxExponent what stands behind its e: the
+// maxNumberLength bounds the text of a number, and maxExponentDigits what stands behind its e: the
 // validator reckons with all digits that it stands for.
 const (
-	maxNumber   = 400
-	maxExponent = 3 // digits
+	maxNumberLength   = 400
+	maxExponentDigits = 3 // digits
 )
 
 // decode reads JSON with its numbers as they are written.
@@ -193,29 +193,29 @@ func decode(text []byte) (any, []FieldError) {
 	if err := d.Decode(&v); err != nil {
 		return nil, []FieldError{{"", "is no JSON: " + err.Error()}}
 	}
-	if at, bad := hugeNumber(v, ""); bad {
+	if at, bad := findHugeNumber(v, ""); bad {
 		return nil, []FieldError{{at, "has too many digits, or an exponent of more than three, to be checked"}}
 	}
 	return v, nil
 }
 
-// hugeNumber finds a number that would take long to reckon with.
-func hugeNumber(v any, at string) (string, bool) {
+// findHugeNumber finds a number that would take long to reckon with.
+func findHugeNumber(v any, at string) (string, bool) {
 	switch v := v.(type) {
 	case json.Number:
 		_, exponent, _ := strings.Cut(strings.ToLower(string(v)), "e")
-		return at, len(v) > maxNumber || len(strings.TrimLeft(exponent, "+-0")) > maxExponent
+		return at, len(v) > maxNumberLength || len(strings.TrimLeft(exponent, "+-0")) > maxExponentDigits
 	case []any:
 		for i := range v {
-			if place, bad := hugeNumber(v[i], at); bad {
+			if place, bad := findHugeNumber(v[i], at); bad {
 				return place, true
 			}
 		}
 	case map[string]any:
 		for key, x := range v {
-			if place, bad := hugeNumber(x, at); bad {
+			if place, bad := findHugeNumber(x, at); bad {
 				if place == at {
-					place += "/" + escape(key)
+					place += "/" + escapePointerToken(key)
 				}
 				return place, true
 			}
@@ -224,17 +224,17 @@ func hugeNumber(v any, at string) (string, bool) {
 	return at, false
 }
 
-// maxQuoted limits a name or pattern in a fault, in bytes.
-const maxQuoted = 256
+// maxQuotedBytes limits a name or pattern in a fault, in bytes.
+const maxQuotedBytes = 256
 
 func clip(s string) string {
-	if len(s) <= maxQuoted {
+	if len(s) <= maxQuotedBytes {
 		return s
 	}
-	return strings.ToValidUTF8(s[:maxQuoted], "") + "…"
+	return strings.ToValidUTF8(s[:maxQuotedBytes], "") + "…"
 }
 
-func escape(key string) string {
+func escapePointerToken(key string) string {
 	key = clip(key)
 	return strings.ReplaceAll(strings.ReplaceAll(key, "~", "~0"), "/", "~1")
 }
@@ -242,25 +242,25 @@ func escape(key string) string {
 // maxPatternSteps limits compiling all patterns of a schema.
 const maxPatternSteps = 500_000
 
-// patterns are those of a schema that is being compiled.
-type patterns struct {
-	ready  map[string]*pattern.Pattern
-	budget *budget.Budget
-	fault  *FieldError // the first that can't be used
+// patternCompiler are those of a schema that is being compiled.
+type patternCompiler struct {
+	compiled map[string]*pattern.Pattern
+	budget   *budget.Budget
+	firstErr *FieldError // the first that can't be used
 }
 
 // compile implements jsonschema.RegexpEngine.
-func (p *patterns) compile(text string) (jsonschema.Regexp, error) {
-	if re := p.ready[text]; re != nil {
+func (p *patternCompiler) compile(text string) (jsonschema.Regexp, error) {
+	if re := p.compiled[text]; re != nil {
 		return re, nil
 	}
 	re, err := pattern.Compile(text, p.budget)
 	if err != nil {
-		if p.fault == nil {
-			p.fault = &FieldError{"", fmt.Sprintf("has the pattern %q, which can't be used: %s", clip(text), clip(err.Error()))}
+		if p.firstErr == nil {
+			p.firstErr = &FieldError{"", fmt.Sprintf("has the pattern %q, which can't be used: %s", clip(text), clip(err.Error()))}
 		}
 		return nil, err
 	}
-	p.ready[text] = re
+	p.compiled[text] = re
 	return re, nil
 }

@@ -22,8 +22,8 @@ const assumedLength = 100
 // variables are what an expression may name.
 var variables = []string{"id", "name", "group", "node", "version", "labels", "gauges", "queues", "capabilities"}
 
-// environment knows the variables. There is one for all expressions.
-var environment = sync.OnceValues(func() (*expression.Env, error) {
+// celEnv knows the variables. There is one for all expressions.
+var celEnv = sync.OnceValues(func() (*expression.Env, error) {
 	text := types.StringType
 	return expression.NewEnv(expression.Language{
 		Variables: map[string]*types.Type{
@@ -57,42 +57,42 @@ func isCEL(text string) bool {
 	return strings.Contains(p, "&&") || strings.Contains(p, "||") || strings.ContainsAny(p, "([{?") || slices.Contains(strings.Fields(p), "in")
 }
 
-// compile reads an expression.
-func (s *Selector) compile(b *budget.Budget) error {
-	env, err := environment()
+// compileCEL reads an expression.
+func (s *Selector) compileCEL(b *budget.Budget) error {
+	env, err := celEnv()
 	if err != nil {
-		return fault(0, "can't be used: %v", err) // a test would see it
+		return errorAt(0, "can't be used: %v", err) // a test would see it
 	}
 	tree, invalid := env.Parse(s.text, b)
 	if invalid == nil {
-		invalid = restrict(tree)
+		invalid = rejectConstructors(tree)
 	}
 	if invalid == nil {
 		invalid = env.Check(tree)
 	}
 	if invalid != nil {
-		invalid.Message = explain(invalid.Message)
+		invalid.Message = rewriteCELError(invalid.Message)
 		return invalid.FieldError(s.text, "can't be read")
 	}
 	if t := tree.Type(); !t.IsExactType(types.BoolType) {
-		return fault(0, "gives a value of type %s, and must be true or false for an agent", t)
+		return errorAt(0, "gives a value of type %s, and must be true or false for an agent", t)
 	}
-	if err := s.look(tree.AST); err != nil {
+	if err := s.collectNames(tree.AST); err != nil {
 		return err
 	}
-	if estimate(ast.NavigateAST(tree.AST)) > maxSteps {
-		return fault(0, "would make too much work with each agent; look at fewer things, or go through labels only once")
+	if estimateSteps(ast.NavigateAST(tree.AST)) > maxSteps {
+		return errorAt(0, "would make too much work with each agent; look at fewer things, or go through labels only once")
 	}
-	s.facts = factsIn(tree.Expr())
+	s.indexKeys = indexKeysOf(tree.Expr())
 	if s.cel, invalid = env.Plan(tree); invalid != nil {
 		return invalid.FieldError(s.text, "can't be used")
 	}
 	return nil
 }
 
-// restrict rejects expressions that build maps, or lists of anything but literals. That includes
+// rejectConstructors rejects expressions that build maps, or lists of anything but literals. That includes
 // the macros map and filter.
-func restrict(tree *expression.Tree) (err *expression.Error) {
+func rejectConstructors(tree *expression.Tree) (err *expression.Error) {
 	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if err == nil && (e.Kind() == ast.MapKind || e.Kind() == ast.ListKind && slices.ContainsFunc(e.AsList().Elements(), computed)) {
@@ -102,9 +102,9 @@ func restrict(tree *expression.Tree) (err *expression.Error) {
 	return err
 }
 
-// estimate returns about how many nodes are evaluated for a large agent, up to just above maxSteps.
+// estimateSteps returns about how many nodes are evaluated for a large agent, up to just above maxSteps.
 // It lets Parse reject nested loops with a clear error. The evaluator enforces the actual limit.
-func estimate(e ast.NavigableExpr) int {
+func estimateSteps(e ast.NavigableExpr) int {
 	n, children := 1, e.Children()
 	iterations := 1
 	if e.Kind() == ast.ComprehensionKind {
@@ -112,20 +112,20 @@ func estimate(e ast.NavigableExpr) int {
 		if children[0].Kind() == ast.ListKind {
 			iterations = children[0].AsList().Size()
 		}
-		n, children = estimate(children[0]), children[1:]
+		n, children = estimateSteps(children[0]), children[1:]
 	}
 	for _, child := range children {
-		n += iterations * estimate(child)
+		n += iterations * estimateSteps(child)
 	}
 	return min(n, maxSteps+1)
 }
 
-// undeclared is what CEL says of a name that it doesn't know.
-var undeclared = regexp.MustCompile(`^undeclared reference to '([^']*)'`)
+// undeclaredPattern is what CEL says of a name that it doesn't know.
+var undeclaredPattern = regexp.MustCompile(`^undeclared reference to '([^']*)'`)
 
-// explain makes of what CEL says what a person can follow.
-func explain(message string) string {
-	switch m := undeclared.FindStringSubmatch(message); {
+// rewriteCELError makes of what CEL says what a person can follow.
+func rewriteCELError(message string) string {
+	switch m := undeclaredPattern.FindStringSubmatch(message); {
 	case m != nil && spelling.Nearest(m[1], variables) == "":
 		return "there is no \"" + m[1] + "\"; a label is labels." + m[1] + ", a gauge gauges." + m[1]
 	case m != nil:
@@ -138,10 +138,10 @@ func explain(message string) string {
 	return message
 }
 
-// look finds the names of labels and gauges, and what would not do what was meant.
-func (s *Selector) look(whole *ast.AST) (err error) {
+// collectNames finds the names of labels and gauges, and what would not do what was meant.
+func (s *Selector) collectNames(whole *ast.AST) (err error) {
 	ast.PreOrderVisit(whole.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if group, name := member(e); group == "labels" {
+		if group, name := mapAccess(e); group == "labels" {
 			s.labels = append(s.labels, name)
 		} else if group == "gauges" {
 			s.gauges = append(s.gauges, name)
@@ -151,22 +151,22 @@ func (s *Selector) look(whole *ast.AST) (err error) {
 		for _, o := range whole.GetOverloadIDs(e.ID()) {
 			if slices.Contains([]string{overloads.LessString, overloads.LessEqualsString, overloads.GreaterString, overloads.GreaterEqualsString}, o) {
 				at := whole.SourceInfo().GetStartLocation(e.ID())
-				err = fault(at.Column()+1, `texts would be compared letter by letter; write version.atLeast("1.10")`)
+				err = errorAt(at.Column()+1, `texts would be compared letter by letter; write version.atLeast("1.10")`)
 			}
 		}
 	}))
 	return err
 }
 
-// member returns "labels" and "env" of labels.env and labels["env"].
-func member(e ast.Expr) (group, name string) {
+// mapAccess returns "labels" and "env" of labels.env and labels["env"].
+func mapAccess(e ast.Expr) (group, name string) {
 	var of ast.Expr
 	switch {
 	case e.Kind() == ast.SelectKind:
 		of, name = e.AsSelect().Operand(), e.AsSelect().FieldName()
 	case e.Kind() == ast.CallKind && e.AsCall().FunctionName() == operators.Index:
 		args := e.AsCall().Args()
-		text, ok := literal(args[1])
+		text, ok := stringLiteral(args[1])
 		if !ok {
 			return "", ""
 		}
@@ -180,7 +180,7 @@ func member(e ast.Expr) (group, name string) {
 	return of.AsIdent(), name
 }
 
-func literal(e ast.Expr) (string, bool) {
+func stringLiteral(e ast.Expr) (string, bool) {
 	if e.Kind() != ast.LiteralKind {
 		return "", false
 	}
@@ -188,9 +188,9 @@ func literal(e ast.Expr) (string, bool) {
 	return string(s), ok
 }
 
-// evaluate reports whether the expression is true for an agent. An error, such as a missing label,
+// evaluateCEL reports whether the expression is true for an agent. An error, such as a missing label,
 // counts as false.
-func (s *Selector) evaluate(a Agent, b *budget.Budget) bool {
+func (s *Selector) evaluateCEL(a Agent, b *budget.Budget) bool {
 	out, err := s.cel.Eval(b, func(name string) (any, bool) { return a.variable(name, b) })
 	return err == nil && out == types.True
 }

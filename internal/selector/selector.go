@@ -23,12 +23,12 @@ const (
 	maxSteps = 20_000
 	// maxSelectSteps limits the evaluation of a selector for all agents in one call of Select.
 	maxSelectSteps = 4_000_000
-	// maxSimpleText is the maximum length of a simple selector, in bytes.
-	maxSimpleText = 256
+	// maxSimpleLength is the maximum length of a simple selector, in bytes.
+	maxSimpleLength = 256
 )
 
 // IsSimple reports whether text is a small selector in the short form. Parsing one takes microseconds.
-func IsSimple(text string) bool { return len(text) <= maxSimpleText && !isCEL(text) }
+func IsSimple(text string) bool { return len(text) <= maxSimpleLength && !isCEL(text) }
 
 // Agent is what is known of an agent.
 type Agent struct {
@@ -44,7 +44,7 @@ type Selector struct {
 	cel   *expression.Program // nil for the short form
 	// labels and gauges are the names that it looks at.
 	labels, gauges []string
-	facts          []IndexKey
+	indexKeys      []IndexKey
 	// allGauges means that it goes through them.
 	allGauges bool
 }
@@ -59,17 +59,17 @@ func parse(text string, b *budget.Budget) (*Selector, error) {
 	}
 	switch {
 	case len(text) > MaxLength:
-		return nil, fault(0, "is %d bytes long; the limit is %d", len(text), MaxLength)
+		return nil, errorAt(0, "is %d bytes long; the limit is %d", len(text), MaxLength)
 	case !utf8.ValidString(text):
-		return nil, fault(0, "is not valid UTF-8")
+		return nil, errorAt(0, "is not valid UTF-8")
 	}
 	s := &Selector{text: text}
 	var err error
 	if isCEL(text) {
-		err = s.compile(b)
+		err = s.compileCEL(b)
 	} else {
 		b.Spend(len(text))
-		err = s.read()
+		err = s.parseShortForm()
 	}
 	if err != nil {
 		return nil, err
@@ -98,11 +98,11 @@ func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
 		return true
 	}
 	if s.cel != nil {
-		return s.evaluate(a, b.Sub(maxSteps))
+		return s.evaluateCEL(a, b.Sub(maxSteps))
 	}
 	own := b.Sub(maxSteps)
 	for i := range s.terms {
-		if t := &s.terms[i]; !own.Spend(t.cost(a)) || !t.fits(a) {
+		if t := &s.terms[i]; !own.Spend(t.cost(a)) || !t.matches(a) {
 			return false
 		}
 	}
@@ -152,7 +152,7 @@ func (s *Selector) DescribeUnknownNames(agents []Agent) string {
 	}
 	for _, name := range s.labels {
 		if !known["label"+name] {
-			return "no agent has the label \"" + name + "\"" + spelling.DidYouMean(name, append(labels, fields...))
+			return "no agent has the label \"" + name + "\"" + spelling.DidYouMean(name, append(labels, builtinFields...))
 		}
 	}
 	for _, name := range s.gauges {
@@ -170,13 +170,13 @@ type Cache struct {
 	// even if it is larger. Set it before the first use.
 	MaxBytes int
 
-	mu    sync.Mutex
-	ready map[string]*Selector
-	bytes int
+	mu        sync.Mutex
+	selectors map[string]*Selector
+	bytes     int
 }
 
-// most bounds the selectors that a cache keeps: each takes some kilobytes.
-const most = 1000
+// maxCachedSelectors bounds the selectors that a cache keeps: each takes some kilobytes.
+const maxCachedSelectors = 1000
 
 const defaultCacheBytes = 16 << 20
 
@@ -190,7 +190,7 @@ func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 		return parse(text, b)
 	}
 	c.mu.Lock()
-	s, ok := c.ready[text]
+	s, ok := c.selectors[text]
 	c.mu.Unlock()
 	if ok {
 		return s, nil
@@ -205,9 +205,9 @@ func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bytes += size; c.ready == nil || len(c.ready) >= most || c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
-		c.ready, c.bytes = make(map[string]*Selector), size
+	if c.bytes += size; c.selectors == nil || len(c.selectors) >= maxCachedSelectors || c.bytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
+		c.selectors, c.bytes = make(map[string]*Selector), size
 	}
-	c.ready[text] = s
+	c.selectors[text] = s
 	return s, nil
 }

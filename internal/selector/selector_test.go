@@ -233,11 +233,11 @@ func TestCompareVersions(t *testing.T) {
 
 func TestCache_is_bounded(t *testing.T) {
 	var c Cache
-	for i := range most + 10 {
+	for i := range maxCachedSelectors + 10 {
 		text := fmt.Sprintf("env=%d", i)
 		a, err := c.Parse(text)
-		if b, _ := c.Parse(text); err != nil || a != b || len(c.ready) > most {
-			t.Fatal(err, a == b, len(c.ready))
+		if b, _ := c.Parse(text); err != nil || a != b || len(c.selectors) > maxCachedSelectors {
+			t.Fatal(err, a == b, len(c.selectors))
 		}
 	}
 }

@@ -14,69 +14,69 @@ import (
 
 // term is a part of the short form, such as env=prod.
 type term struct {
-	source source
+	source termSource
 	name   string // of a label, a gauge or a type
 	op     operator
 	// values are what = and != compare with, of which one must be equal.
-	values []value
+	values []globValue
 	// number is the value for a gauge; without one no gauge fits.
 	number   float64
 	isNumber bool
 }
 
-// source is what a term looks at.
-type source uint8
+// termSource is what a term looks at.
+type termSource uint8
 
 const (
-	aLabel source = iota
-	aGauge
-	// aMeasure is a label, or else a gauge.
-	aMeasure
-	theID
-	theName
-	theGroup
-	theNode
-	theVersion
-	aQueue
-	aType
-	// aCapability is the version in which the agent handles a type.
-	aCapability
+	sourceLabel termSource = iota
+	sourceGauge
+	// sourceLabelOrGauge is a label, or else a gauge.
+	sourceLabelOrGauge
+	sourceID
+	sourceName
+	sourceGroup
+	sourceNode
+	sourceVersion
+	sourceQueue
+	sourceType
+	// sourceCapability is the version in which the agent handles a type.
+	sourceCapability
 )
 
-// fields are the names that are no labels, in the order of their sources.
-var fields = []string{"id", "name", "group", "node", "version", "queue", "type"}
+// builtinFields are the names that are no labels, in the order of their sources.
+var builtinFields = []string{"id", "name", "group", "node", "version", "queue", "type"}
 
 type operator uint8
 
 const (
-	has operator = iota
-	hasNot
-	equal
-	unequal
-	less
-	atMost
-	greater
-	atLeast
+	opExists operator = iota
+	opNotExists
+	opEqual
+	opNotEqual
+	opLess
+	opLessOrEqual
+	opGreater
+	opGreaterOrEqual
 )
 
-// signs are in the order in which they are looked for.
-var signs = []struct {
+// operatorTokens are in the order in which they are looked for.
+var operatorTokens = []struct {
 	text string
 	op   operator
-}{{"!=", unequal}, {"==", equal}, {"=", equal}, {"<=", atMost}, {">=", atLeast}, {"<", less}, {">", greater}}
+}{{"!=", opNotEqual}, {"==", opEqual}, {"=", opEqual}, {"<=", opLessOrEqual}, {">=", opGreaterOrEqual}, {"<", opLess}, {">", opGreater}}
 
-// value is text, in which * stands for any characters unless it was quoted.
-type value struct {
+// globValue is text, in which * stands for any characters unless it was quoted.
+type globValue struct {
 	text   string
 	quoted bool
 }
 
-// exact reports whether it stands for nothing but its text.
-func (v value) exact() bool { return v.quoted || !strings.Contains(v.text, "*") }
+// isLiteral reports whether it stands for nothing but its text.
+func (v globValue) isLiteral() bool { return v.quoted || !strings.Contains(v.text, "*") }
 
-func (v value) is(s string) bool {
+func (v globValue) matches(s string) bool {
 	first, rest, star := strings.Cut(v.text, "*")
-	if v.exact() {
+	if v.isLiteral() {
 		return s == v.text
 	}
 	s, ok := strings.CutPrefix(s, first)
@@ -99,26 +99,26 @@ func (t *term) cost(a Agent) int {
 	const bytesPerStep = 32
 	strs, size := 1, 0
 	switch t.source {
-	case aQueue:
+	case sourceQueue:
 		strs = len(a.Queues)
 		for _, q := range a.Queues {
 			size += len(q)
 		}
-	case aType:
+	case sourceType:
 		strs = len(a.Capabilities)
 		for _, c := range a.Capabilities {
 			size += len(c.Type)
 		}
-	case aCapability:
+	case sourceCapability:
 		strs += len(a.Capabilities) / 10
 		fallthrough
 	default:
-		text, _ := t.textOf(a.Agent)
+		text, _ := t.stringValue(a.Agent)
 		size = len(text)
 	}
 	steps := 1
 	for _, v := range t.values {
-		if t.op >= less { // versions are compared part by part
+		if t.op >= opLess { // versions are compared part by part
 			steps += (size + len(v.text)) / 4
 		}
 		steps += strs*(1+len(v.text)/bytesPerStep) + size/bytesPerStep
@@ -126,47 +126,47 @@ func (t *term) cost(a Agent) int {
 	return max(steps, strs)
 }
 
-// fits reports whether an agent has what the term asks for.
-func (t *term) fits(a Agent) bool {
+// matches reports whether an agent has what the term asks for.
+func (t *term) matches(a Agent) bool {
 	switch t.source {
-	case aQueue:
-		return t.any(slices.Values(a.Queues))
-	case aType:
-		return t.any(func(yield func(string) bool) {
+	case sourceQueue:
+		return t.matchesAny(slices.Values(a.Queues))
+	case sourceType:
+		return t.matchesAny(func(yield func(string) bool) {
 			for _, c := range a.Capabilities {
 				if !yield(c.Type) {
 					return
 				}
 			}
 		})
-	case aGauge:
+	case sourceGauge:
 		g, ok := a.Gauges[t.name]
-		return t.measures(g, ok)
-	case aMeasure:
+		return t.matchesGauge(g, ok)
+	case sourceLabelOrGauge:
 		if v, ok := a.Label(t.name); ok {
-			return t.says(v, true)
+			return t.matchesString(v, true)
 		}
 		g, ok := a.Gauges[t.name]
-		return t.measures(g, ok)
+		return t.matchesGauge(g, ok)
 	default:
-		return t.says(t.textOf(a.Agent))
+		return t.matchesString(t.stringValue(a.Agent))
 	}
 }
 
-// textOf returns what the agent has as text, if it has it.
-func (t *term) textOf(a *job.Agent) (string, bool) {
+// stringValue returns what the agent has as text, if it has it.
+func (t *term) stringValue(a *job.Agent) (string, bool) {
 	switch t.source {
-	case theID:
+	case sourceID:
 		return a.ID, true
-	case theName:
+	case sourceName:
 		return a.Name, true
-	case theGroup:
+	case sourceGroup:
 		return a.Group, a.Group != ""
-	case theNode:
+	case sourceNode:
 		return a.Node, a.Node != ""
-	case theVersion:
+	case sourceVersion:
 		return a.Version, a.Version != ""
-	case aCapability:
+	case sourceCapability:
 		for _, c := range a.Capabilities {
 			if c.Type == t.name {
 				return c.Version, true
@@ -178,170 +178,170 @@ func (t *term) textOf(a *job.Agent) (string, bool) {
 	}
 }
 
-// any compares with each of several texts.
-func (t *term) any(texts func(yield func(string) bool)) bool {
+// matchesAny compares with each of several texts.
+func (t *term) matchesAny(texts func(yield func(string) bool)) bool {
 	found := false
 	for s := range texts {
-		if slices.ContainsFunc(t.values, func(v value) bool { return v.is(s) }) {
+		if slices.ContainsFunc(t.values, func(v globValue) bool { return v.matches(s) }) {
 			found = true
 			break
 		}
 	}
-	return found == (t.op == equal)
+	return found == (t.op == opEqual)
 }
 
-// says compares with a text, which may not be there.
-func (t *term) says(s string, there bool) bool {
+// matchesString compares with a text, which may not be there.
+func (t *term) matchesString(s string, there bool) bool {
 	switch t.op {
-	case has, hasNot:
-		return there == (t.op == has)
-	case equal, unequal:
-		return there && slices.ContainsFunc(t.values, func(v value) bool { return v.is(s) }) == (t.op == equal) ||
-			!there && t.op == unequal
+	case opExists, opNotExists:
+		return there == (t.op == opExists)
+	case opEqual, opNotEqual:
+		return there && slices.ContainsFunc(t.values, func(v globValue) bool { return v.matches(s) }) == (t.op == opEqual) ||
+			!there && t.op == opNotEqual
 	default:
-		return there && s != "" && t.ordered(CompareVersions(s, t.values[0].text))
+		return there && s != "" && t.acceptsOrder(CompareVersions(s, t.values[0].text))
 	}
 }
 
-// measures compares with a gauge, which may not be there.
-func (t *term) measures(g float64, there bool) bool {
+// matchesGauge compares with a gauge, which may not be there.
+func (t *term) matchesGauge(g float64, there bool) bool {
 	switch {
-	case t.op == has, t.op == hasNot:
-		return there == (t.op == has)
+	case t.op == opExists, t.op == opNotExists:
+		return there == (t.op == opExists)
 	case !there || !t.isNumber:
-		return t.op == unequal
+		return t.op == opNotEqual
 	case g < t.number:
-		return t.ordered(-1)
+		return t.acceptsOrder(-1)
 	case g > t.number:
-		return t.ordered(1)
+		return t.acceptsOrder(1)
 	}
-	return g == t.number && t.ordered(0) // not for NaN
+	return g == t.number && t.acceptsOrder(0) // not for NaN
 }
 
-// ordered reports whether the operator is content with an order: less than zero is less.
-func (t *term) ordered(c int) bool {
+// acceptsOrder reports whether the operator is content with an order: less than zero is less.
+func (t *term) acceptsOrder(c int) bool {
 	switch t.op {
-	case equal:
+	case opEqual:
 		return c == 0
-	case unequal:
+	case opNotEqual:
 		return c != 0
-	case less:
+	case opLess:
 		return c < 0
-	case atMost:
+	case opLessOrEqual:
 		return c <= 0
-	case greater:
+	case opGreater:
 		return c > 0
-	case atLeast:
+	case opGreaterOrEqual:
 		return c >= 0
 	default:
 		return false
 	}
 }
 
-// reader goes through the short form.
-type reader struct {
-	text string
-	at   int // in bytes
+// termParser goes through the short form.
+type termParser struct {
+	text   string
+	offset int // in bytes
 }
 
-// read reads the short form.
-func (s *Selector) read() error {
-	r := reader{text: s.text}
+// parseShortForm reads the short form.
+func (s *Selector) parseShortForm() error {
+	r := termParser{text: s.text}
 	for {
-		t, err := r.term()
+		t, err := r.parseTerm()
 		if err != nil {
 			return err
 		}
 		switch t.source {
-		case aLabel:
+		case sourceLabel:
 			s.labels = append(s.labels, t.name)
-		case aGauge, aMeasure:
+		case sourceGauge, sourceLabelOrGauge:
 			s.gauges = append(s.gauges, t.name)
 		default:
 		}
 		s.terms = append(s.terms, t)
-		if f, ok := t.fact(); ok {
-			s.facts = append(s.facts, f)
+		if f, ok := t.indexKey(); ok {
+			s.indexKeys = append(s.indexKeys, f)
 		}
-		if r.blanks(); r.at == len(r.text) {
+		if r.skipSpaces(); r.offset == len(r.text) {
 			return nil
 		}
-		if r.text[r.at] != ',' {
-			return r.fault(r.at, "expected a comma before %q", clip(r.text[r.at:]))
+		if r.text[r.offset] != ',' {
+			return r.errorAt(r.offset, "expected a comma before %q", clip(r.text[r.offset:]))
 		}
-		r.at++
+		r.offset++
 	}
 }
 
-func (r *reader) blanks() {
-	for r.at < len(r.text) && strings.IndexByte(" \t\r\n", r.text[r.at]) >= 0 {
-		r.at++
+func (r *termParser) skipSpaces() {
+	for r.offset < len(r.text) && strings.IndexByte(" \t\r\n", r.text[r.offset]) >= 0 {
+		r.offset++
 	}
 }
 
-// until returns what comes before one of the characters in stops, without blanks at the end.
-func (r *reader) until(stops string) string {
-	n := strings.IndexAny(r.text[r.at:], stops)
+// readUntil returns what comes before one of the characters in stops, without blanks at the end.
+func (r *termParser) readUntil(stops string) string {
+	n := strings.IndexAny(r.text[r.offset:], stops)
 	if n < 0 {
-		n = len(r.text) - r.at
+		n = len(r.text) - r.offset
 	}
-	s := r.text[r.at : r.at+n]
-	r.at += n
+	s := r.text[r.offset : r.offset+n]
+	r.offset += n
 	return strings.TrimRight(s, " \t\r\n")
 }
 
-func (r *reader) term() (term, error) {
-	r.blanks()
-	start := r.at
-	not := strings.HasPrefix(r.text[r.at:], "!")
+func (r *termParser) parseTerm() (term, error) {
+	r.skipSpaces()
+	start := r.offset
+	not := strings.HasPrefix(r.text[r.offset:], "!")
 	if not {
-		r.at++
-		r.blanks()
+		r.offset++
+		r.skipSpaces()
 	}
-	nameAt := r.at
-	name := r.until("=!<>,")
-	t, err := r.named(name, nameAt)
+	nameAt := r.offset
+	name := r.readUntil("=!<>,")
+	t, err := r.resolveName(name, nameAt)
 	if err != nil {
 		return t, err
 	}
-	t.op = has
-	for _, o := range signs {
-		if strings.HasPrefix(r.text[r.at:], o.text) {
-			r.at += len(o.text)
+	t.op = opExists
+	for _, o := range operatorTokens {
+		if strings.HasPrefix(r.text[r.offset:], o.text) {
+			r.offset += len(o.text)
 			t.op = o.op
 			break
 		}
 	}
 	switch {
-	case t.op == has && r.at < len(r.text) && r.text[r.at] == '!':
-		return t, r.fault(r.at, "expected != after %q", clip(name))
-	case t.op == has && (t.source == aQueue || t.source == aType):
-		return t, r.fault(start, "%s needs a value, as in %[1]s=mail", name)
-	case t.op == has && not:
-		t.op = hasNot
+	case t.op == opExists && r.offset < len(r.text) && r.text[r.offset] == '!':
+		return t, r.errorAt(r.offset, "expected != after %q", clip(name))
+	case t.op == opExists && (t.source == sourceQueue || t.source == sourceType):
+		return t, r.errorAt(start, "%s needs a value, as in %[1]s=mail", name)
+	case t.op == opExists && not:
+		t.op = opNotExists
 		return t, nil
-	case t.op == has:
+	case t.op == opExists:
 		return t, nil
 	case not:
-		return t, r.fault(start, "a term with a value has no ! in front; write %s!=…", clip(name))
+		return t, r.errorAt(start, "a term with a value has no ! in front; write %s!=…", clip(name))
 	}
-	return t, r.compared(&t, name)
+	return t, r.parseOperands(&t, name)
 }
 
-// named finds what a name means.
-func (r *reader) named(name string, at int) (t term, err error) {
+// resolveName finds what a name means.
+func (r *termParser) resolveName(name string, at int) (t term, err error) {
 	if name == "" {
-		return t, r.fault(at, "expected a name; write it as in env=prod,group!=web")
+		return t, r.errorAt(at, "expected a name; write it as in env=prod,group!=web")
 	}
 	if strings.ContainsAny(name, "\"' \t\r\n") {
-		return t, r.fault(at, "%q is no name; write it as in env=prod,group!=web", clip(name))
+		return t, r.errorAt(at, "%q is no name; write it as in env=prod,group!=web", clip(name))
 	}
-	if i := slices.Index(fields, name); i >= 0 {
-		t.source = theID + source(i)
+	if i := slices.Index(builtinFields, name); i >= 0 {
+		t.source = sourceID + termSource(i)
 		return t, nil
 	}
 	if typ, ok := strings.CutSuffix(name, "@"); ok && typ != "" {
-		t.source, t.name = aCapability, typ
+		t.source, t.name = sourceCapability, typ
 		return t, nil
 	}
 	group, rest, dot := strings.Cut(name, ".")
@@ -350,72 +350,72 @@ func (r *reader) named(name string, at int) (t term, err error) {
 		t.name = rest
 		return t, nil
 	case dot && rest != "" && group == "gauges":
-		t.source, t.name = aGauge, rest
+		t.source, t.name = sourceGauge, rest
 		return t, nil
 	case dot && spelling.Nearest(group, []string{"labels", "gauges"}) != "":
-		return t, r.fault(at, "%q is neither labels nor gauges%s", clip(group), spelling.DidYouMean(group, []string{"labels", "gauges"}))
+		return t, r.errorAt(at, "%q is neither labels nor gauges%s", clip(group), spelling.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
-		return t, r.fault(at, "%q is a list%s", name, spelling.DidYouMean(name, fields))
+		return t, r.errorAt(at, "%q is a list%s", name, spelling.DidYouMean(name, builtinFields))
 	}
 	t.name = name
 	return t, nil
 }
 
-// compared reads what stands behind an operator.
-func (r *reader) compared(t *term, name string) error {
-	at := r.at
+// parseOperands reads what stands behind an operator.
+func (r *termParser) parseOperands(t *term, name string) error {
+	at := r.offset
 	for {
-		r.blanks()
-		v, err := r.value()
+		r.skipSpaces()
+		v, err := r.parseValue()
 		if err != nil {
 			return err
 		}
 		t.values = append(t.values, v)
-		if r.at == len(r.text) || r.text[r.at] != '|' {
+		if r.offset == len(r.text) || r.text[r.offset] != '|' {
 			break
 		}
-		r.at++
+		r.offset++
 	}
 	if n, err := strconv.ParseFloat(t.values[0].text, 64); err == nil && len(t.values) == 1 {
 		t.number, t.isNumber = n, true
 	}
-	ordering := t.op != equal && t.op != unequal
+	ordering := t.op != opEqual && t.op != opNotEqual
 	switch {
-	case ordering && t.source == aLabel && !strings.HasPrefix(name, "labels."):
-		t.source = aMeasure
-	case t.source == aGauge && !t.isNumber:
-		return r.fault(at, "a gauge is compared with one number, not with %q", clip(strings.TrimSpace(r.text[at:r.at])))
-	case ordering && (t.source == aQueue || t.source == aType):
-		return r.fault(at, "%s is compared with = and != only", name)
+	case ordering && t.source == sourceLabel && !strings.HasPrefix(name, "labels."):
+		t.source = sourceLabelOrGauge
+	case t.source == sourceGauge && !t.isNumber:
+		return r.errorAt(at, "a gauge is compared with one number, not with %q", clip(strings.TrimSpace(r.text[at:r.offset])))
+	case ordering && (t.source == sourceQueue || t.source == sourceType):
+		return r.errorAt(at, "%s is compared with = and != only", name)
 	}
 	if ordering && (len(t.values) > 1 || t.values[0].text == "") {
-		return r.fault(at, "%s is compared with one number or version", clip(name))
+		return r.errorAt(at, "%s is compared with one number or version", clip(name))
 	}
 	return nil
 }
 
-// value reads one value, in quotes or up to a comma or a bar.
-func (r *reader) value() (value, error) {
-	if r.at == len(r.text) || r.text[r.at] != '"' && r.text[r.at] != '\'' {
-		return value{text: r.until(",|")}, nil
+// parseValue reads one value, in quotes or up to a comma or a bar.
+func (r *termParser) parseValue() (globValue, error) {
+	if r.offset == len(r.text) || r.text[r.offset] != '"' && r.text[r.offset] != '\'' {
+		return globValue{text: r.readUntil(",|")}, nil
 	}
-	start, quote := r.at, r.text[r.at:r.at+1]
-	text, _, ok := strings.Cut(r.text[r.at+1:], quote)
+	start, quote := r.offset, r.text[r.offset:r.offset+1]
+	text, _, ok := strings.Cut(r.text[r.offset+1:], quote)
 	if !ok {
-		return value{}, r.fault(start, "the quotation mark has no second one")
+		return globValue{}, r.errorAt(start, "the quotation mark has no second one")
 	}
-	r.at += len(text) + 2
-	r.blanks()
-	return value{text: text, quoted: true}, nil
+	r.offset += len(text) + 2
+	r.skipSpaces()
+	return globValue{text: text, quoted: true}, nil
 }
 
-// fault names a place, given in bytes.
-func (r *reader) fault(at int, format string, args ...any) error {
-	return fault(1+utf8.RuneCountInString(r.text[:at]), format, args...)
+// errorAt names a place, given in bytes.
+func (r *termParser) errorAt(at int, format string, args ...any) error {
+	return errorAt(1+utf8.RuneCountInString(r.text[:at]), format, args...)
 }
 
-// fault says what is wrong at a character, counted from 1; zero is the whole.
-func fault(at int, format string, args ...any) *expression.FieldError {
+// errorAt says what is wrong at a character, counted from 1; zero is the whole.
+func errorAt(at int, format string, args ...any) *expression.FieldError {
 	f := &expression.FieldError{Detail: fmt.Sprintf(format, args...), Position: at}
 	if at > 0 {
 		f.Detail = fmt.Sprintf("can't be read: character %d: %s", at, f.Detail)

@@ -9,13 +9,13 @@ func Nearest(word string, known []string) string {
 	if word == "" || len(word) > longest {
 		return ""
 	}
-	word = plain(word)
+	word = normalize(word)
 	best, least := "", 1+max(1, len(word)/3)
 	for _, k := range known {
-		p := plain(k[:min(len(k), 2*longest)])       // known words may be user input too
+		p := normalize(k[:min(len(k), 2*longest)])   // known words may be user input too
 		d := max(len(word)-len(p), len(p)-len(word)) // a lower bound of the distance
 		if d < least {
-			d = distance(word, p)
+			d = editDistance(word, p)
 		}
 		// A beginning of the word counts as close: "prio", "meta", "idempotency".
 		if len(word) >= 3 && (strings.HasPrefix(p, word) || strings.HasPrefix(word, p) && len(p) >= 3) {
@@ -28,14 +28,14 @@ func Nearest(word string, known []string) string {
 	return best
 }
 
-// plain drops what spelling conventions differ in: maxAttempts, max-attempts and
+// normalize drops what spelling conventions differ in: maxAttempts, max-attempts and
 // max_attempts are the same.
-func plain(s string) string { return separators.Replace(strings.ToLower(s)) }
+func normalize(s string) string { return separators.Replace(strings.ToLower(s)) }
 
 var separators = strings.NewReplacer("_", "", "-", "", " ", "")
 
-// distance is Levenshtein's, with the swap of two neighbours as one step.
-func distance(a, b string) int {
+// editDistance is Levenshtein's, with the swap of two neighbours as one step.
+func editDistance(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j

@@ -11,7 +11,7 @@ import (
 )
 
 func TestGroupLimitsAreWritten(t *testing.T) {
-	g := &Cgroups{dir: t.TempDir(), has: map[string]bool{"memory": true, "cpu": true}}
+	g := &Cgroups{dir: t.TempDir(), controllers: map[string]bool{"memory": true, "cpu": true}}
 	if lacks := g.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); lacks != "pids" {
 		t.Errorf("it lacks %q", lacks)
 	}
@@ -27,7 +27,7 @@ func TestGroupLimitsAreWritten(t *testing.T) {
 	if OutOfMemory(dir) {
 		t.Error("out of memory without events")
 	}
-	if err := write(dir, "memory.events", "low 0\noom 2\noom_kill 2\n"); err != nil {
+	if err := writeCgroupFile(dir, "memory.events", "low 0\noom 2\noom_kill 2\n"); err != nil {
 		t.Fatal(err)
 	}
 	if !OutOfMemory(dir) {
@@ -44,7 +44,7 @@ func TestOnlyControlGroupsAreGroups(t *testing.T) {
 // TestCommandInItsGroup needs a system whose control groups can be written.
 func TestCommandInItsGroup(t *testing.T) {
 	testenv.RequireProgram(t, "setsid")
-	own, err := ownGroup()
+	own, err := ownCgroup()
 	if err != nil {
 		t.Skip(err)
 	}
@@ -54,7 +54,7 @@ func TestCommandInItsGroup(t *testing.T) {
 		t.Skipf("control groups can't be written here: %v", err)
 	}
 	defer func() {
-		if err := removeGroups(dir); err != nil {
+		if err := removeCgroupTree(dir); err != nil {
 			t.Errorf("something is left: %v", err)
 		}
 	}()
@@ -71,7 +71,7 @@ func TestCommandInItsGroup(t *testing.T) {
 		Path: "/bin/sh", Argv: []string{"sh", "-c", `cat /proc/self/cgroup; setsid sleep 3600 & :`}, Dir: "/", Stdout: out, Stderr: out, Cgroup: group,
 		Limits: map[string]uint64{"nofile": 100},
 	}, Lifetime{
-		Deadline: func() (Time, <-chan struct{}) { return forever, nil },
+		Deadline: func() (Time, <-chan struct{}) { return noDeadline, nil },
 		Started:  func() {},
 	})
 	if err != nil || exit.Code != 0 || !exit.LeftChildren {

@@ -18,8 +18,8 @@ import (
 // supervisor, and what a list of processes shows.
 const ProcessTitle = "orrery-exec"
 
-// socket is the file by which the supervisor speaks with the agent.
-const socket = 3
+// socketFD is the file by which the supervisor speaks with the agent.
+const socketFD = 3
 
 var ready atomic.Bool
 
@@ -33,7 +33,7 @@ func Main() {
 	if len(os.Args) != 1 || os.Args[0] != ProcessTitle {
 		return
 	}
-	if kind, err := unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM {
+	if kind, err := unix.GetsockoptInt(socketFD, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM {
 		fmt.Fprintln(os.Stderr, ProcessTitle+": this is a part of an agent, which starts it itself")
 		os.Exit(2)
 	}
@@ -45,14 +45,14 @@ func Main() {
 	s := &supervisor{alarm: newAlarm()}
 	err := HideProcess()
 	if err == nil {
-		err = becomeParent()
+		err = initSupervisorProcess()
 	}
 	if err == nil {
-		err = unix.SetNonblock(socket, true)
+		err = unix.SetNonblock(socketFD, true)
 	}
 	if err == nil {
-		unix.CloseOnExec(socket)
-		unix.CloseOnExec(socket + 1) // the claim, if there is one
+		unix.CloseOnExec(socketFD)
+		unix.CloseOnExec(socketFD + 1) // the claim, if there is one
 		err = s.run()
 	}
 	if err != nil {

@@ -17,16 +17,16 @@ var supervisors = struct {
 	pids map[int]bool
 }{pids: map[int]bool{}}
 
-// adopt makes this process the one to which the orphans of its supervisors fall, and reports
+// enableSubreaper makes this process the one to which the orphans of its supervisors fall, and reports
 // whether they do.
-var adopt = sync.OnceValue(func() bool { return hasTree && becomeSubreaper() == nil })
+var enableSubreaper = sync.OnceValue(func() bool { return canListDescendants && becomeSubreaper() == nil })
 
 // launch starts the process of a supervisor.
-func (l *link) launch() error {
-	adopt()
+func (l *supervisorConn) launch() error {
+	enableSubreaper()
 	supervisors.Lock()
 	defer supervisors.Unlock()
-	l.began = Now()
+	l.startedAt = Now()
 	if err := l.process.Start(); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (l *link) launch() error {
 }
 
 // waitExit waits for the end of the supervisor.
-func (l *link) waitExit() {
+func (l *supervisorConn) waitExit() {
 	_ = l.process.Wait()
 	supervisors.Lock()
 	defer supervisors.Unlock()
@@ -43,15 +43,15 @@ func (l *link) waitExit() {
 	close(l.exited)
 }
 
-// cleanUp kills what the supervisor looked after, when the supervisor is gone or no longer
+// killLeftovers kills what the supervisor looked after, when the supervisor is gone or no longer
 // answers. The process group of the command is zero when it is not known.
-func (l *link) cleanUp(group int) Exit {
+func (l *supervisorConn) killLeftovers(group int) Exit {
 	_ = l.process.Process.Kill() // it may be alive, and have sent something invalid
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
 	}
 	exit := Exit{SupervisorLost: true, MayHaveOrphans: true}
-	if !adopt() {
+	if !enableSubreaper() {
 		return exit
 	}
 	// Its files are closed before its children get a new parent.
@@ -64,7 +64,7 @@ func (l *link) cleanUp(group int) Exit {
 	}
 	exit.MayHaveOrphans = false
 	for end := Now().Add(killTimeout); ; time.Sleep(time.Millisecond) {
-		left, none := killOrphans(l.began)
+		left, none := killOrphans(l.startedAt)
 		if none || Now() >= end {
 			exit.Survivors = left
 			return exit
@@ -78,17 +78,17 @@ func (l *link) cleanUp(group int) Exit {
 func killOrphans(since Time) (left []string, none bool) {
 	supervisors.Lock()
 	defer supervisors.Unlock()
-	all, own := processes(), ownSession()
+	all, own := listProcesses(), ownSession()
 	var first []descendant
 	for _, d := range all[unix.Getpid()] {
 		// Whatever a supervisor starts is in another session than this process, and can't
 		// come back. What this process starts itself is not, unless it asks for that.
-		if d.session != own && d.born >= since && !supervisors.pids[d.pid] {
+		if d.session != own && d.startedAt >= since && !supervisors.pids[d.pid] {
 			first = append(first, d)
 		}
 	}
-	for _, d := range all.tree(first) {
-		if d.ended {
+	for _, d := range all.withDescendants(first) {
+		if d.zombie {
 			continue
 		}
 		_ = unix.Kill(d.pid, unix.SIGKILL)
@@ -104,10 +104,10 @@ func killOrphans(since Time) (left []string, none bool) {
 type descendant struct {
 	pid     int
 	name    string
-	ended   bool // and nobody has asked how
+	zombie  bool // and nobody has asked how
 	session int
-	// born is when it was started, or up to a tick of the system later.
-	born Time
+	// startedAt is when it was started, or up to a tick of the system later.
+	startedAt Time
 }
 
 func (d descendant) String() string { return fmt.Sprintf("%d (%s)", d.pid, d.name) }
@@ -115,8 +115,8 @@ func (d descendant) String() string { return fmt.Sprintf("%d (%s)", d.pid, d.nam
 // processTree is all processes, by the parent of each.
 type processTree map[int][]descendant
 
-// tree returns these processes and all below them.
-func (f processTree) tree(first []descendant) []descendant {
+// withDescendants returns these processes and all below them.
+func (f processTree) withDescendants(first []descendant) []descendant {
 	all := append([]descendant(nil), first...)
 	for i := 0; i < len(all); i++ {
 		all = append(all, f[all[i].pid]...)
@@ -126,9 +126,9 @@ func (f processTree) tree(first []descendant) []descendant {
 
 // descendants lists the processes below this one that have not ended.
 func descendants() (all []descendant) {
-	f := processes()
-	for _, d := range f.tree(f[unix.Getpid()]) {
-		if !d.ended {
+	f := listProcesses()
+	for _, d := range f.withDescendants(f[unix.Getpid()]) {
+		if !d.zombie {
 			all = append(all, d)
 		}
 	}

@@ -28,7 +28,7 @@ type Pool struct{}
 
 // Run runs a command until its own process has ended; others that it starts are not
 // known here.
-func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
+func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	if c.User != nil || len(c.Limits) > 0 {
 		return Exit{}, errors.New("commands can have neither another user nor limits on this system")
 	}
@@ -36,31 +36,31 @@ func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
 	if c.Stdin != nil {
 		cmd.Stdin = c.Stdin
 	}
-	until, moved := life.Deadline()
+	deadline, deadlineChanged := lifetime.Deadline()
 	if err := cmd.Start(); err != nil {
 		return Exit{}, err
 	}
-	life.Started()
-	ended := make(chan struct{})
+	lifetime.Started()
+	zombie := make(chan struct{})
 	go func() {
 		_ = cmd.Wait()
-		close(ended)
+		close(zombie)
 	}()
 	var late, stopped bool
-	for stop := life.Stop; ; {
-		deadline := time.NewTimer(time.Duration(until - Now()))
+	for stop := lifetime.Stop; ; {
+		deadline := time.NewTimer(time.Duration(deadline - Now()))
 		select {
-		case <-moved:
-			until, moved = life.Deadline()
+		case <-deadlineChanged:
+			deadline, deadlineChanged = lifetime.Deadline()
 		case <-stop: // there is no way to ask it
 			stop, stopped = nil, true
 			_ = cmd.Process.Kill()
 		case <-deadline.C:
 			late = true
 			_ = cmd.Process.Kill()
-			<-ended
+			<-zombie
 			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
-		case <-ended:
+		case <-zombie:
 			deadline.Stop()
 			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
 		}

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// keepIdle is for how long a supervisor without a command is kept.
-	keepIdle = 10 * time.Second
-	// answerWithin bounds how long a supervisor may take to start a command, beyond what
+	// idleTimeout is for how long a supervisor without a command is kept.
+	idleTimeout = 10 * time.Second
+	// startResponseTimeout bounds how long a supervisor may take to start a command, beyond what
 	// it needs to end one: somebody may have stopped it.
-	answerWithin = 10 * time.Second
+	startResponseTimeout = 10 * time.Second
 )
 
 // Pool are the supervisors of a process. The zero value is ready. Its methods may be
@@ -32,21 +32,21 @@ type Pool struct {
 	mu sync.Mutex
 	// idle have no command, the one that had one last at the end. There are never more
 	// than commands ran at once.
-	idle []*link
+	idle []*supervisorConn
 }
 
-// link is a supervisor as the agent sees it.
-type link struct {
+// supervisorConn is a supervisor as the agent sees it.
+type supervisorConn struct {
 	process *exec.Cmd
 	conn    *net.UnixConn
 	// events are the frames that it sends, closed when it has ended. It never sends more than
 	// two without a request.
 	events chan frame
-	// began is when it was started at the earliest; exited is closed when it has ended.
-	began  Time
-	exited chan struct{}
-	// expire ends it when it has been idle for long.
-	expire *time.Timer
+	// startedAt is when it was started at the earliest; exited is closed when it has ended.
+	startedAt Time
+	exited    chan struct{}
+	// idleTimer ends it when it has been idle for long.
+	idleTimer *time.Timer
 }
 
 // Run runs a command until none of its processes is left. The error says why it was not
@@ -54,29 +54,29 @@ type link struct {
 func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
 	for {
 		until, moved := life.Deadline()
-		l, fresh, err := p.take()
+		l, fresh, err := p.acquire()
 		if err != nil {
 			return Exit{}, err
 		}
 		pid, err := l.start(c, until)
 		if err == nil {
 			life.Started()
-			exit := (&process{link: l, pid: pid, life: life, moved: moved}).wait()
+			exit := (&runningCommand{supervisor: l, pid: pid, lifetime: life, deadlineChanged: moved}).wait()
 			if exit.SupervisorLost || len(exit.Survivors) > 0 {
-				l.end()
+				l.close()
 			} else {
-				p.put(l)
+				p.release(l)
 			}
 			return exit, nil
 		}
 		if errno := syscall.Errno(0); errors.As(err, &errno) {
-			p.put(l)
-			return Exit{DeadlineExceeded: errno == errLate}, &os.PathError{Op: "start", Path: c.Path, Err: errno}
+			p.release(l)
+			return Exit{DeadlineExceeded: errno == errDeadlinePassed}, &os.PathError{Op: "start", Path: c.Path, Err: errno}
 		}
-		l.end()
-		if errors.Is(err, errSilent) {
+		l.close()
+		if errors.Is(err, errNoResponse) {
 			life.Started() // or not; but nobody may start it once more
-			return l.cleanUp(0), nil
+			return l.killLeftovers(0), nil
 		}
 		// One that was kept may have been ended by somebody.
 		if fresh {
@@ -85,42 +85,42 @@ func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
 	}
 }
 
-func (p *Pool) take() (l *link, fresh bool, err error) {
+func (p *Pool) acquire() (l *supervisorConn, fresh bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := len(p.idle); n > 0 {
 		l := p.idle[n-1]
 		p.idle = p.idle[:n-1]
-		l.expire.Stop()
+		l.idleTimer.Stop()
 		return l, false, nil
 	}
-	l, err = newLink(p.claim)
+	l, err = startSupervisor(p.claim)
 	return l, true, err
 }
 
-// put returns a supervisor to the pool.
-func (p *Pool) put(l *link) {
+// release returns a supervisor to the pool.
+func (p *Pool) release(l *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.idle = append(p.idle, l)
-	l.expire = time.AfterFunc(keepIdle, func() { p.drop(l) })
+	l.idleTimer = time.AfterFunc(idleTimeout, func() { p.expireIdle(l) })
 }
 
-// drop ends a supervisor if it is still idle.
-func (p *Pool) drop(l *link) {
+// expireIdle ends a supervisor if it is still idle.
+func (p *Pool) expireIdle(l *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, x := range p.idle {
 		if x == l {
 			p.idle = append(p.idle[:i], p.idle[i+1:]...)
-			l.end()
+			l.close()
 			return
 		}
 	}
 }
 
-// newLink starts a supervisor.
-func newLink(claim *os.File) (*link, error) {
+// startSupervisor starts a supervisor.
+func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	path, err := executable()
 	if err != nil {
 		return nil, fmt.Errorf("find the program itself: %w", err)
@@ -135,7 +135,7 @@ func newLink(claim *os.File) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a socket: %w", err)
 	}
-	l := &link{conn: conn.(*net.UnixConn), events: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // it was made so
+	l := &supervisorConn{conn: conn.(*net.UnixConn), events: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // it was made so
 	// It ends with the socket; a context would only kill it.
 	l.process = exec.Command(path) //nolint:noctx // see above
 	l.process.Args = []string{ProcessTitle}
@@ -150,7 +150,7 @@ func newLink(claim *os.File) (*link, error) {
 		_ = l.conn.Close()
 		return nil, fmt.Errorf("start %s as %s: %w", path, ProcessTitle, err)
 	}
-	go l.listen()
+	go l.readLoop()
 	return l, nil
 }
 
@@ -167,8 +167,8 @@ func socketPair() (a, b *os.File, err error) {
 	return os.NewFile(uintptr(fds[0]), "supervisor"), os.NewFile(uintptr(fds[1]), "agent"), nil
 }
 
-// listen receives frames until the supervisor has ended, and waits for its process.
-func (l *link) listen() {
+// readLoop receives frames until the supervisor has ended, and waits for its process.
+func (l *supervisorConn) readLoop() {
 	defer func() {
 		_ = l.conn.Close()
 		l.waitExit()
@@ -196,20 +196,20 @@ func (l *link) listen() {
 	}
 }
 
-// end closes the connection. The supervisor then kills its command and ends.
-func (l *link) end() { _ = l.conn.Close() }
+// close closes the connection. The supervisor then kills its command and ends.
+func (l *supervisorConn) close() { _ = l.conn.Close() }
 
 // send sends a frame to the supervisor. Its end is noticed by listen.
-func (l *link) send(kind byte, body []byte) error {
+func (l *supervisorConn) send(kind byte, body []byte) error {
 	_, err := l.conn.Write(appendFrame(nil, kind, body))
 	return err
 }
 
-// errSilent means that the supervisor didn't answer the request to start a command, or that
+// errNoResponse means that the supervisor didn't answer the request to start a command, or that
 // the answer was invalid.
-var errSilent = errors.New("it did not answer")
+var errNoResponse = errors.New("it did not answer")
 
-func (l *link) start(c *Command, until Time) (pid int, err error) {
+func (l *supervisorConn) start(c *Command, until Time) (pid int, err error) {
 	files := []int{int(c.Stdout.Fd()), int(c.Stderr.Fd())}
 	if c.Stdin != nil {
 		files = append(files, int(c.Stdin.Fd()))
@@ -217,7 +217,7 @@ func (l *link) start(c *Command, until Time) (pid int, err error) {
 	for _, fd := range files {
 		_ = unix.SetNonblock(fd, false) // as programs expect it
 	}
-	_ = l.conn.SetWriteDeadline(time.Now().Add(answerWithin))
+	_ = l.conn.SetWriteDeadline(time.Now().Add(startResponseTimeout))
 	if _, _, err := l.conn.WriteMsgUnix(appendFrame(nil, cmdFiles, nil), unix.UnixRights(files...), nil); err != nil {
 		return 0, err
 	}
@@ -225,25 +225,25 @@ func (l *link) start(c *Command, until Time) (pid int, err error) {
 		return 0, err
 	}
 	_ = l.conn.SetWriteDeadline(time.Time{})
-	timer := time.NewTimer(answerWithin)
+	timer := time.NewTimer(startResponseTimeout)
 	defer timer.Stop()
 	select {
 	case f, ok := <-l.events:
 		if !ok {
-			return 0, errSilent
+			return 0, errNoResponse
 		}
 		n, err := decodeNumber(f.body)
 		switch {
 		case err != nil:
-			return 0, errSilent
+			return 0, errNoResponse
 		case f.kind == eventFailed:
 			return 0, syscall.Errno(n)
 		case f.kind == eventStarted:
 			return int(n), nil
 		default:
-			return 0, errSilent
+			return 0, errNoResponse
 		}
 	case <-timer.C:
-		return 0, errSilent
+		return 0, errNoResponse
 	}
 }

@@ -4,50 +4,50 @@ package supervise
 
 import "time"
 
-// process is a command that runs, as the agent sees it.
-type process struct {
-	link *link
-	pid  int
-	life Lifetime
-	// moved is closed when the deadline may have changed.
-	moved <-chan struct{}
-	// ended means that its own process has; stopped that it was told to before.
-	ended, stopped bool
-	exit           Exit
+// runningCommand is a command that runs, as the agent sees it.
+type runningCommand struct {
+	supervisor *supervisorConn
+	pid        int
+	lifetime   Lifetime
+	// deadlineChanged is closed when the deadline may have changed.
+	deadlineChanged <-chan struct{}
+	// exited means that its own process has; stopped that it was told to before.
+	exited, stopped bool
+	exit            Exit
 }
 
 // wait waits until the supervisor reports that no process of the command is left, and passes
 // on deadlines and requests to stop meanwhile.
-func (p *process) wait() (exit Exit) {
-	stop, drained := p.life.Stop, (<-chan struct{})(nil)
+func (p *runningCommand) wait() (exit Exit) {
+	stop, drained := p.lifetime.Stop, (<-chan struct{})(nil)
 	var linger, overdue <-chan time.Time
 	kill := func() {
-		_ = p.link.send(cmdKill, nil)
+		_ = p.supervisor.send(cmdKill, nil)
 		if overdue == nil {
-			overdue = time.After(killTimeout + answerWithin)
+			overdue = time.After(killTimeout + startResponseTimeout)
 		}
 		linger, drained = nil, nil
 	}
 	defer func() { exit.Stopped = p.stopped }()
 	for {
 		select {
-		case f, ok := <-p.link.events:
+		case f, ok := <-p.supervisor.events:
 			if !ok || !p.handle(f) {
-				return p.link.cleanUp(p.pid)
+				return p.supervisor.killLeftovers(p.pid)
 			}
 			if f.kind == eventGone {
 				return p.exit
 			}
-			linger, drained = time.After(p.life.Linger), p.life.Drained
-		case <-p.moved:
+			linger, drained = time.After(p.lifetime.Linger), p.lifetime.Drained
+		case <-p.deadlineChanged:
 			if !p.sendDeadline() {
 				kill()
 			}
 		case <-stop:
 			stop = nil
-			p.stopped = !p.ended
-			if grace := p.life.Grace(); grace > 0 {
-				_ = p.link.send(cmdStop, []byte(number(int64(grace))))
+			p.stopped = !p.exited
+			if grace := p.lifetime.Grace(); grace > 0 {
+				_ = p.supervisor.send(cmdStop, []byte(formatInt(int64(grace))))
 			} else {
 				kill()
 			}
@@ -57,14 +57,14 @@ func (p *process) wait() (exit Exit) {
 			kill()
 		case <-overdue:
 			// Somebody has stopped it.
-			_ = p.link.process.Process.Kill()
+			_ = p.supervisor.process.Process.Kill()
 			overdue = nil
 		}
 	}
 }
 
 // handle handles a frame of the supervisor. It returns false for an invalid one.
-func (p *process) handle(f frame) bool {
+func (p *runningCommand) handle(f frame) bool {
 	if f.kind != eventExited && f.kind != eventGone {
 		return false
 	}
@@ -72,17 +72,17 @@ func (p *process) handle(f frame) bool {
 	if err != nil {
 		return false
 	}
-	p.exit, p.ended = exit, true
+	p.exit, p.exited = exit, true
 	return true
 }
 
 // sendDeadline sends the supervisor the new deadline. It returns false when it has passed.
-func (p *process) sendDeadline() bool {
-	until, moved := p.life.Deadline()
-	p.moved = moved
+func (p *runningCommand) sendDeadline() bool {
+	until, moved := p.lifetime.Deadline()
+	p.deadlineChanged = moved
 	if Now() >= until {
 		return false
 	}
-	_ = p.link.send(cmdUntil, []byte(number(int64(until))))
+	_ = p.supervisor.send(cmdDeadline, []byte(formatInt(int64(until))))
 	return true
 }

@@ -13,7 +13,7 @@ func FuzzCutFrame(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte{0, 0, 0, 0})
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 's'})
-	f.Add(appendFrame(appendFrame(nil, cmdKill, nil), cmdUntil, []byte("12")))
+	f.Add(appendFrame(appendFrame(nil, cmdKill, nil), cmdDeadline, []byte("12")))
 	f.Add(appendFrame(nil, cmdStart, encodeStart(&Command{Path: "/bin/ls", Argv: []string{"ls", "-l"}, Env: []string{"A=b"}, Dir: "/"}, 77)))
 	f.Add(appendFrame(nil, eventGone, encodeExit(Exit{Code: 3, LeftChildren: true, Survivors: []string{"1 (init)"}})))
 	f.Fuzz(func(t *testing.T, in []byte) {
@@ -43,18 +43,18 @@ func FuzzCutFrame(f *testing.F) {
 }
 
 func TestCutFrame(t *testing.T) {
-	whole := appendFrame(nil, cmdUntil, []byte("12"))
+	whole := appendFrame(nil, cmdDeadline, []byte("12"))
 	for n := range whole {
 		if _, rest, ok, err := cutFrame(whole[:n]); ok || err != nil || len(rest) != n {
 			t.Errorf("the first %d bytes: ok %t, %v, %d left", n, ok, err, len(rest))
 		}
 	}
 	f, rest, ok, err := cutFrame(append(whole, 'x'))
-	if !ok || err != nil || f.kind != cmdUntil || string(f.body) != "12" || string(rest) != "x" {
+	if !ok || err != nil || f.kind != cmdDeadline || string(f.body) != "12" || string(rest) != "x" {
 		t.Errorf("got %c %q, rest %q, ok %t, %v", f.kind, f.body, rest, ok, err)
 	}
 	for _, bad := range [][]byte{{0, 0, 0, 0}, {0, 0x80, 0, 1}} {
-		if _, _, _, err := cutFrame(bad); !errors.Is(err, errFrame) {
+		if _, _, _, err := cutFrame(bad); !errors.Is(err, errMalformedFrame) {
 			t.Errorf("%x: %v", bad, err)
 		}
 	}

@@ -15,11 +15,11 @@ import (
 // A frame is its length (4 bytes, of what follows), a letter, and what that letter says.
 const (
 	// From the agent. The files of a command come with cmdFiles, before cmdStart.
-	cmdFiles = 'f'
-	cmdStart = 's'
-	cmdUntil = 'u' // a Time
-	cmdStop  = 't' // how long the grace is, in nanoseconds
-	cmdKill  = 'k'
+	cmdFiles    = 'f'
+	cmdStart    = 's'
+	cmdDeadline = 'u' // a Time
+	cmdStop     = 't' // how long the grace is, in nanoseconds
+	cmdKill     = 'k'
 
 	// From the supervisor.
 	eventStarted = 'p'
@@ -28,8 +28,8 @@ const (
 	eventGone    = 'g' // an Exit
 )
 
-// errLate is the error's number when the deadline had passed before the start.
-const errLate = syscall.ETIMEDOUT
+// errDeadlinePassed is the error's number when the deadline had passed before the start.
+const errDeadlinePassed = syscall.ETIMEDOUT
 
 // maxFrame bounds a frame: the system takes no longer arguments.
 const maxFrame = 8 << 20
@@ -44,7 +44,7 @@ func appendFrame(b []byte, kind byte, body []byte) []byte {
 	return append(append(b, kind), body...)
 }
 
-var errFrame = errors.New("a frame that cannot be read")
+var errMalformedFrame = errors.New("a frame that cannot be read")
 
 // cutFrame takes the first frame off b. Without a whole one, ok is false.
 func cutFrame(b []byte) (f frame, rest []byte, ok bool, err error) {
@@ -53,7 +53,7 @@ func cutFrame(b []byte) (f frame, rest []byte, ok bool, err error) {
 	}
 	n := binary.BigEndian.Uint32(b)
 	if n == 0 || n > maxFrame {
-		return frame{}, nil, false, errFrame
+		return frame{}, nil, false, errMalformedFrame
 	}
 	if uint32(len(b)-4) < n {
 		return frame{}, b, false, nil
@@ -61,11 +61,11 @@ func cutFrame(b []byte) (f frame, rest []byte, ok bool, err error) {
 	return frame{b[4], b[5 : 4+n]}, b[4+n:], true, nil
 }
 
-// join writes numbers and text, divided by NUL bytes, which neither arguments nor variables can
+// joinNUL writes numbers and text, divided by NUL bytes, which neither arguments nor variables can
 // have.
-func join(parts ...string) []byte { return []byte(strings.Join(parts, "\x00")) }
+func joinNUL(parts ...string) []byte { return []byte(strings.Join(parts, "\x00")) }
 
-func number(n int64) string { return strconv.FormatInt(n, 10) }
+func formatInt(n int64) string { return strconv.FormatInt(n, 10) }
 
 // encodeStart is the body of cmdStart.
 func encodeStart(c *Command, until Time) []byte {
@@ -73,31 +73,31 @@ func encodeStart(c *Command, until Time) []byte {
 	if c.Stdin != nil {
 		stdin = "1"
 	}
-	parts := append([]string{number(int64(until)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.Cgroup, strconv.Itoa(len(c.Argv))}, c.Argv...)
-	return join(append(parts, c.Env...)...)
+	parts := append([]string{formatInt(int64(until)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.Cgroup, strconv.Itoa(len(c.Argv))}, c.Argv...)
+	return joinNUL(append(parts, c.Env...)...)
 }
 
-// startParts are the parts of cmdStart before the arguments.
-const startParts = 8
+// startHeaderFields are the parts of cmdStart before the arguments.
+const startHeaderFields = 8
 
 func decodeStart(body []byte) (c Command, stdin bool, until Time, err error) {
 	parts := strings.Split(string(body), "\x00")
-	if len(parts) < startParts {
-		return c, false, 0, errFrame
+	if len(parts) < startHeaderFields {
+		return c, false, 0, errMalformedFrame
 	}
 	u, err1 := strconv.ParseInt(parts[0], 10, 64)
-	args, err2 := strconv.Atoi(parts[startParts-1])
-	if err1 != nil || err2 != nil || args < 1 || len(parts)-startParts < args {
-		return c, false, 0, errFrame
+	args, err2 := strconv.Atoi(parts[startHeaderFields-1])
+	if err1 != nil || err2 != nil || args < 1 || len(parts)-startHeaderFields < args {
+		return c, false, 0, errMalformedFrame
 	}
 	if c.User, err1 = decodeUser(parts[4]); err1 != nil {
-		return c, false, 0, errFrame
+		return c, false, 0, errMalformedFrame
 	}
 	if c.Limits, err1 = decodeLimits(parts[5]); err1 != nil {
-		return c, false, 0, errFrame
+		return c, false, 0, errMalformedFrame
 	}
 	c.Path, c.Dir, c.Cgroup = parts[2], parts[3], parts[6]
-	c.Argv, c.Env = parts[startParts:startParts+args], parts[startParts+args:]
+	c.Argv, c.Env = parts[startHeaderFields:startHeaderFields+args], parts[startHeaderFields+args:]
 	return c, parts[1] == "1", Time(u), nil
 }
 
@@ -127,7 +127,7 @@ func decodeUser(text string) (*User, error) {
 		ids = append(ids, uint32(id))
 	}
 	if len(ids) < 2 {
-		return nil, errFrame
+		return nil, errMalformedFrame
 	}
 	u := &User{UID: ids[0], GID: ids[1]}
 	if len(ids) > 2 {
@@ -169,13 +169,13 @@ func encodeExit(e Exit) []byte {
 	if e.DeadlineExceeded {
 		flags |= 2
 	}
-	return join(append([]string{strconv.Itoa(e.Code), strconv.Itoa(e.Signal), strconv.Itoa(flags)}, e.Survivors...)...)
+	return joinNUL(append([]string{strconv.Itoa(e.Code), strconv.Itoa(e.Signal), strconv.Itoa(flags)}, e.Survivors...)...)
 }
 
 func decodeExit(body []byte) (e Exit, err error) {
 	parts := strings.Split(string(body), "\x00")
 	if len(parts) < 3 {
-		return e, errFrame
+		return e, errMalformedFrame
 	}
 	code, err1 := strconv.Atoi(parts[0])
 	signal, err2 := strconv.Atoi(parts[1])

@@ -20,19 +20,19 @@ import (
 // is quick.
 const starterTitle = ProcessTitle + "-start"
 
-// startWithin bounds how long such a process may take. Its user may be able to stop it.
-const startWithin = 5 * time.Second
+// limitedStartTimeout bounds how long such a process may take. Its user may be able to stop it.
+const limitedStartTimeout = 5 * time.Second
 
 // rlimits are the numbers of limits.
 var rlimits = map[string]int{"cpu": unix.RLIMIT_CPU, "data": unix.RLIMIT_DATA, "fsize": unix.RLIMIT_FSIZE, "nofile": unix.RLIMIT_NOFILE}
 
 // startCommand starts the command. Without limits that is one fork.
 func startCommand(c *Command, files []uintptr, pidfd *int, until Time) (pid int, err error) {
-	sys := attributes(pidfd)
+	sys := sysProcAttr(pidfd)
 	if c.User != nil {
 		sys.Credential = &syscall.Credential{Uid: c.User.UID, Gid: c.User.GID, Groups: c.User.Groups}
 	}
-	leave, err := enterGroup(sys, c.Cgroup)
+	leave, err := enterCgroup(sys, c.Cgroup)
 	if err != nil {
 		return 0, err
 	}
@@ -59,7 +59,7 @@ func startCommand(c *Command, files []uintptr, pidfd *int, until Time) (pid int,
 	if err != nil {
 		return 0, err
 	}
-	if err := becameCommand(fds[0], until); err != nil {
+	if err := awaitExec(fds[0], until); err != nil {
 		_ = unix.Kill(-pid, unix.SIGKILL)
 		_, _ = unix.Wait4(pid, nil, 0, nil)
 		if *pidfd >= 0 {
@@ -70,10 +70,10 @@ func startCommand(c *Command, files []uintptr, pidfd *int, until Time) (pid int,
 	return pid, nil
 }
 
-// becameCommand waits until the other end of the pipe is closed, which is when the process has
+// awaitExec waits until the other end of the pipe is closed, which is when the process has
 // become the command. What comes before is the number of an error.
-func becameCommand(pipe int, until Time) error {
-	for end := min(Now().Add(startWithin), until); ; {
+func awaitExec(pipe int, until Time) error {
+	for end := min(Now().Add(limitedStartTimeout), until); ; {
 		left := time.Duration(end - Now())
 		if left <= 0 {
 			return syscall.EBUSY
@@ -92,7 +92,7 @@ func becameCommand(pipe int, until Time) error {
 
 // startLimited sets the limits and becomes the command. It doesn't return.
 func startLimited() {
-	const errors = 3 // the pipe of becameCommand
+	const errors = 3 // the pipe of awaitExec
 	unix.CloseOnExec(errors)
 	runtime.LockOSThread()
 	err := limitAndExec(os.Args)
@@ -108,7 +108,7 @@ func startLimited() {
 // limitAndExec does so by the arguments: the supervisor, the limits, the file, its arguments.
 func limitAndExec(args []string) error {
 	if len(args) < 5 {
-		return errFrame
+		return errMalformedFrame
 	}
 	limits, err := decodeLimits(args[2])
 	if err != nil {
@@ -124,7 +124,7 @@ func limitAndExec(args []string) error {
 	for name, most := range limits {
 		what, ok := rlimits[name]
 		if !ok {
-			return errFrame
+			return errMalformedFrame
 		}
 		var now unix.Rlimit
 		if err := unix.Getrlimit(what, &now); err != nil {

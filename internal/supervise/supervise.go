@@ -11,13 +11,13 @@ type Time int64
 
 // Add returns the moment d later. It doesn't overflow.
 func (t Time) Add(d time.Duration) Time {
-	if d > 0 && t > forever-Time(d) {
-		return forever
+	if d > 0 && t > noDeadline-Time(d) {
+		return noDeadline
 	}
 	return t + Time(d)
 }
 
-const forever = Time(1<<63 - 1)
+const noDeadline = Time(1<<63 - 1)
 
 // Command is what to run.
 type Command struct {

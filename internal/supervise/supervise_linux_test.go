@@ -101,7 +101,7 @@ func TestRun(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			var p Pool
-			until := forever
+			until := noDeadline
 			if tt.within > 0 {
 				until = Now().Add(tt.within)
 			}
@@ -132,7 +132,7 @@ func TestRunStartsNothingPastTheDeadline(t *testing.T) {
 		Deadline: func() (Time, <-chan struct{}) { return Now(), nil },
 	})
 	_ = in.Close()
-	if text, _ := bufio.NewReader(out).ReadString('\n'); text != "" || !exit.DeadlineExceeded || !errors.Is(err, errLate) {
+	if text, _ := bufio.NewReader(out).ReadString('\n'); text != "" || !exit.DeadlineExceeded || !errors.Is(err, errDeadlinePassed) {
 		t.Errorf("it wrote %q, %+v, %v", text, exit, err)
 	}
 }
@@ -140,7 +140,7 @@ func TestRunStartsNothingPastTheDeadline(t *testing.T) {
 func TestRunUsesASupervisorAgainButNoneThatWasKilled(t *testing.T) {
 	var p Pool
 	parent := func(script string) (string, Exit) {
-		r := start(t, &p, 0, forever, "echo $PPID; "+script)
+		r := start(t, &p, 0, noDeadline, "echo $PPID; "+script)
 		return r.line(), <-r.ended
 	}
 	first, _ := parent("")
@@ -163,9 +163,9 @@ func TestKilledSupervisorTakesNoOthersWithIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := start(t, &p, 0, forever, hidden+"wait")
+	other := start(t, &p, 0, noDeadline, hidden+"wait")
 	other.line()
-	killed := start(t, &p, 0, forever, hidden+"sleep 0.01; kill -9 $PPID; wait")
+	killed := start(t, &p, 0, noDeadline, hidden+"sleep 0.01; kill -9 $PPID; wait")
 	if exit := <-killed.ended; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.Survivors) > 0 {
 		t.Errorf("got %+v", exit)
 	}
@@ -187,7 +187,7 @@ func TestKilledSupervisorTakesNoOthersWithIt(t *testing.T) {
 func TestParseStat(t *testing.T) {
 	const text = "77 (a) b (c) S 5 6 9 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 1234 99 1"
 	parent, d, ok := parseStat(text)
-	if !ok || parent != 5 || d.name != "a) b (c" || d.session != 9 || d.ended || d.born != Time(1235*10*time.Millisecond) {
+	if !ok || parent != 5 || d.name != "a) b (c" || d.session != 9 || d.zombie || d.startedAt != Time(1235*10*time.Millisecond) {
 		t.Errorf("got %d, %+v, %t", parent, d, ok)
 	}
 	for n := range text {

@@ -17,43 +17,43 @@ const (
 	// can't; orphanKillTimeout is how long it tries when the agent is gone.
 	killTimeout       = 5 * time.Second
 	orphanKillTimeout = time.Minute
-	// lookEvery is the polling interval on systems that don't report the end of a process.
-	lookEvery = 10 * time.Millisecond
+	// pollInterval is the polling interval on systems that don't report the end of a process.
+	pollInterval = 10 * time.Millisecond
 )
 
 // supervisor is all that its process does, in one thread and one loop. It starts no further
 // thread while a command runs: the command may have used up the user's limit of processes.
 type supervisor struct {
 	alarm alarm
-	// in has received bytes that are not a whole frame yet, files the received descriptors.
-	in    []byte
-	files []int
-	buf   [64 << 10]byte
+	// pendingInput has received bytes that are not a whole frame yet, files the received descriptors.
+	pendingInput []byte
+	files        []int
+	buf          [64 << 10]byte
 	// agentGone means that the connection to the agent has ended.
 	agentGone bool
-	cmd       *supervised
+	cmd       *supervisedCommand
 }
 
-// supervised is the command, from its start until nothing of it is left.
-type supervised struct {
+// supervisedCommand is the command, from its start until nothing of it is left.
+type supervisedCommand struct {
 	pid int
 	// pidfd is readable when the process has ended; -1 when the kernel has no such thing.
-	pidfd int
-	until Time
+	pidfd    int
+	deadline Time
 	// group is its control group, "" for none of its own.
 	group string
 	// killAt is when the grace ends; zero for no grace.
 	killAt Time
-	// killing is since when it is being killed; zero for not.
-	killing Time
-	passes  int
-	// ended means that the command's own process was waited for; reported that the agent
+	// killingSince is since when it is being killed; zero for not.
+	killingSince Time
+	killPasses   int
+	// exited means that the command's own process was waited for; reported that the agent
 	// was told.
-	ended, reported bool
-	// before means that it had ended before the killing began; left that others had to be
+	exited, reported bool
+	// exitedBeforeKill means that it had ended before the killing began; left that others had to be
 	// killed then.
-	before, left bool
-	exit         Exit
+	exitedBeforeKill, leftChildren bool
+	exit                           Exit
 }
 
 func (s *supervisor) run() error {
@@ -82,25 +82,25 @@ func (s *supervisor) wait() error {
 		}
 	}
 	if !s.agentGone {
-		add(socket)
+		add(socketFD)
 	}
 	timeout := -1
 	if c := s.cmd; c != nil {
-		at := c.until
+		at := c.deadline
 		if c.killAt != 0 {
 			at = min(at, c.killAt)
 		}
-		if c.killing != 0 {
+		if c.killingSince != 0 {
 			// What is killed takes a moment to end, and may have started others meanwhile.
-			timeout = min(c.passes/4, 10)
+			timeout = min(c.killPasses/4, 10)
 		} else {
 			s.alarm.set(at)
 			add(s.alarm.fd)
-			if !c.ended {
+			if !c.exited {
 				add(c.pidfd)
 			}
-			if s.alarm.fd < 0 || !c.ended && c.pidfd < 0 {
-				timeout = int(lookEvery.Milliseconds())
+			if s.alarm.fd < 0 || !c.exited && c.pidfd < 0 {
+				timeout = int(pollInterval.Milliseconds())
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func (s *supervisor) wait() error {
 func (s *supervisor) receive() error {
 	for !s.agentGone {
 		oob := make([]byte, unix.CmsgSpace(3*4))
-		n, oobn, _, _, err := unix.Recvmsg(socket, s.buf[:], oob, 0)
+		n, oobn, _, _, err := unix.Recvmsg(socketFD, s.buf[:], oob, 0)
 		switch {
 		case errors.Is(err, unix.EAGAIN):
 			return nil
@@ -125,13 +125,13 @@ func (s *supervisor) receive() error {
 			return nil //nolint:nilerr // whatever it is: nobody is there any more
 		}
 		if oobn > 0 {
-			if err := s.unpack(oob[:oobn]); err != nil {
+			if err := s.receiveFDs(oob[:oobn]); err != nil {
 				return err
 			}
 		}
-		s.in = append(s.in, s.buf[:n]...)
+		s.pendingInput = append(s.pendingInput, s.buf[:n]...)
 		for {
-			f, rest, ok, err := cutFrame(s.in)
+			f, rest, ok, err := cutFrame(s.pendingInput)
 			if err != nil {
 				return err
 			}
@@ -141,16 +141,16 @@ func (s *supervisor) receive() error {
 			if err := s.handle(f); err != nil {
 				return err
 			}
-			s.in = rest
+			s.pendingInput = rest
 		}
-		if len(s.in) == 0 {
-			s.in = nil
+		if len(s.pendingInput) == 0 {
+			s.pendingInput = nil
 		}
 	}
 	return nil
 }
 
-func (s *supervisor) unpack(oob []byte) error {
+func (s *supervisor) receiveFDs(oob []byte) error {
 	msgs, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {
 		return fmt.Errorf("read the files: %w", err)
@@ -175,13 +175,13 @@ func (s *supervisor) handle(f frame) error {
 		return nil
 	case cmdStart:
 		return s.start(f.body)
-	case cmdUntil, cmdStop:
+	case cmdDeadline, cmdStop:
 		n, err := decodeNumber(f.body)
 		if err != nil {
-			return errFrame
+			return errMalformedFrame
 		}
-		if c := s.cmd; c != nil && f.kind == cmdUntil {
-			c.until = Time(n)
+		if c := s.cmd; c != nil && f.kind == cmdDeadline {
+			c.deadline = Time(n)
 		} else if c != nil {
 			c.stop(time.Duration(n))
 		}
@@ -192,7 +192,7 @@ func (s *supervisor) handle(f frame) error {
 		}
 		return nil
 	default:
-		return errFrame
+		return errMalformedFrame
 	}
 }
 
@@ -203,7 +203,7 @@ func (s *supervisor) start(body []byte) error {
 		want = 3
 	}
 	if err != nil || s.cmd != nil || len(s.files) != want {
-		return errFrame
+		return errMalformedFrame
 	}
 	defer func() {
 		for _, fd := range s.files {
@@ -217,7 +217,7 @@ func (s *supervisor) start(body []byte) error {
 	}
 	pidfd := -1
 	if Now() >= until { // the agent was stopped between asking for it and now
-		s.send(eventFailed, []byte(number(int64(errLate))))
+		s.send(eventFailed, []byte(formatInt(int64(errDeadlinePassed))))
 		return nil
 	}
 	pid, err := startCommand(&c, files, &pidfd, until)
@@ -226,11 +226,11 @@ func (s *supervisor) start(body []byte) error {
 		if !errors.As(err, &errno) {
 			errno = syscall.EINVAL
 		}
-		s.send(eventFailed, []byte(number(int64(errno))))
+		s.send(eventFailed, []byte(formatInt(int64(errno))))
 		return nil
 	}
-	s.cmd = &supervised{pid: pid, pidfd: pidfd, until: until, group: c.Cgroup}
-	s.send(eventStarted, []byte(number(int64(pid))))
+	s.cmd = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: until, group: c.Cgroup}
+	s.send(eventStarted, []byte(formatInt(int64(pid))))
 	return nil
 }
 
@@ -240,26 +240,26 @@ func (s *supervisor) check() {
 	none := c.reap()
 	now := Now()
 	switch {
-	case none || c.killing != 0:
+	case none || c.killingSince != 0:
 	case s.agentGone:
 		c.kill(now)
-	case now >= c.until:
-		c.exit.DeadlineExceeded = !c.ended
+	case now >= c.deadline:
+		c.exit.DeadlineExceeded = !c.exited
 		c.kill(now)
 	case c.killAt != 0 && now >= c.killAt:
 		c.kill(now)
 	}
-	if c.killing != 0 && !none {
+	if c.killingSince != 0 && !none {
 		c.killAll()
 		none = c.reap()
 	}
-	tried := time.Duration(now - c.killing)
+	tried := time.Duration(now - c.killingSince)
 	switch {
 	case none:
 		s.finish(nil)
-	case c.killing != 0 && (tried >= orphanKillTimeout || tried >= killTimeout && !s.agentGone):
+	case c.killingSince != 0 && (tried >= orphanKillTimeout || tried >= killTimeout && !s.agentGone):
 		s.finish(survivors())
-	case c.ended && !c.reported:
+	case c.exited && !c.reported:
 		c.reported = true
 		s.send(eventExited, encodeExit(c.exit))
 	}
@@ -273,7 +273,7 @@ func (s *supervisor) finish(survivors []string) {
 	if s.agentGone {
 		RemoveCgroup(s.cmd.group)
 	}
-	s.cmd.exit.LeftChildren, s.cmd.exit.Survivors = s.cmd.left, survivors
+	s.cmd.exit.LeftChildren, s.cmd.exit.Survivors = s.cmd.leftChildren, survivors
 	s.send(eventGone, encodeExit(s.cmd.exit))
 	if s.cmd.pidfd >= 0 {
 		_ = unix.Close(s.cmd.pidfd)
@@ -288,7 +288,7 @@ func (s *supervisor) send(kind byte, body []byte) {
 	}
 	b := appendFrame(nil, kind, body)
 	for len(b) > 0 {
-		n, err := unix.Write(socket, b)
+		n, err := unix.Write(socketFD, b)
 		switch {
 		case err == nil:
 			b = b[n:]
@@ -301,38 +301,38 @@ func (s *supervisor) send(kind byte, body []byte) {
 }
 
 // stop asks the command to end, and has it killed after the grace.
-func (c *supervised) stop(grace time.Duration) {
+func (c *supervisedCommand) stop(grace time.Duration) {
 	if c.killAt == 0 {
 		c.killAt = Now().Add(grace)
 	}
-	if !c.ended {
+	if !c.exited {
 		_ = unix.Kill(-c.pid, unix.SIGTERM)
 	}
 }
 
 // kill begins to end everything.
-func (c *supervised) kill(now Time) {
-	if c.killing == 0 {
-		c.killing, c.before = max(now, 1), c.ended
+func (c *supervisedCommand) kill(now Time) {
+	if c.killingSince == 0 {
+		c.killingSince, c.exitedBeforeKill = max(now, 1), c.exited
 	}
 }
 
 // killAll kills all processes of the command that exist at the moment.
-func (c *supervised) killAll() {
-	c.passes++
-	if !c.ended || !hasTree {
+func (c *supervisedCommand) killAll() {
+	c.killPasses++
+	if !c.exited || !canListDescendants {
 		_ = unix.Kill(-c.pid, unix.SIGKILL)
 	}
 	all := descendants()
-	killGroup(c.group)
+	killCgroup(c.group)
 	for _, d := range all {
 		_ = unix.Kill(d.pid, unix.SIGKILL)
 	}
-	c.left = c.left || c.before && (len(all) > 0 || !hasTree)
+	c.leftChildren = c.leftChildren || c.exitedBeforeKill && (len(all) > 0 || !canListDescendants)
 }
 
 // reap waits for what has ended, and reports whether nothing is left.
-func (c *supervised) reap() (none bool) {
+func (c *supervisedCommand) reap() (none bool) {
 	for {
 		var status unix.WaitStatus
 		pid, err := unix.Wait4(-1, &status, unix.WNOHANG, nil)
@@ -341,11 +341,11 @@ func (c *supervised) reap() (none bool) {
 		case err != nil:
 			// There are no children, and orphans would be children too. On systems without a
 			// subreaper the group may still have members.
-			return c.ended && (hasTree || errors.Is(unix.Kill(-c.pid, 0), unix.ESRCH))
+			return c.exited && (canListDescendants || errors.Is(unix.Kill(-c.pid, 0), unix.ESRCH))
 		case pid == 0:
 			return false
 		case pid == c.pid:
-			c.ended = true
+			c.exited = true
 			c.exit.Code = status.ExitStatus()
 			if status.Signaled() {
 				c.exit.Signal = int(status.Signal())

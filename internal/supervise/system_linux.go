@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// self is the program that runs, also when its file has been replaced since.
-const self = "/proc/self/exe"
+// selfExecutable is the program that runs, also when its file has been replaced since.
+const selfExecutable = "/proc/self/exe"
 
-func executable() (string, error) { return self, nil }
+func executable() (string, error) { return selfExecutable, nil }
 
-// hasTree means that whatever a command starts can be found.
-const hasTree = true
+// canListDescendants means that whatever a command starts can be found.
+const canListDescendants = true
 
 // Now is the time since the machine was started, suspensions included.
 func Now() Time {
@@ -38,13 +38,13 @@ func HideProcess(secrets ...string) error {
 	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err == nil && dumpable == 0 {
 		return nil // done before, or by the system
 	}
-	err := forget(secrets)
+	err := scrubEnv(secrets)
 	return errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
 }
 
-// forget overwrites variables in the environment with which the process was started, of
+// scrubEnv overwrites variables in the environment with which the process was started, of
 // which os.Getenv has copies.
-func forget(names []string) error {
+func scrubEnv(names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
@@ -88,9 +88,9 @@ func forget(names []string) error {
 	return nil
 }
 
-// becomeParent makes orphans below this process its children, and keeps what it
+// initSupervisorProcess makes orphans below this process its children, and keeps what it
 // inherited from the commands.
-func becomeParent() error {
+func initSupervisorProcess() error {
 	// Kernels before 5.9 have no close_range; then only our own files are kept back,
 	// which are opened so.
 	_ = unix.CloseRange(3, 1<<31-1, unix.CLOSE_RANGE_CLOEXEC)
@@ -100,9 +100,9 @@ func becomeParent() error {
 // becomeSubreaper makes orphans below this process its children.
 func becomeSubreaper() error { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
-// attributes are those of a new command. pidfd becomes readable when it has ended, if
+// sysProcAttr are those of a new command. pidfd becomes readable when it has ended, if
 // the kernel knows that.
-func attributes(pidfd *int) *syscall.SysProcAttr {
+func sysProcAttr(pidfd *int) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL, PidFD: pidfd}
 }
 
@@ -126,8 +126,8 @@ func (a alarm) set(at Time) {
 	_ = unix.TimerfdSettime(a.fd, unix.TFD_TIMER_ABSTIME, &spec, nil)
 }
 
-// processes lists all processes.
-func processes() processTree {
+// listProcesses lists all processes.
+func listProcesses() processTree {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil
@@ -168,7 +168,7 @@ func parseStat(text string) (parent int, d descendant, ok bool) {
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
 	born, err3 := strconv.ParseInt(fields[19], 10, 64)
-	d = descendant{name: text[open+1 : shut], ended: fields[0] == "Z" || fields[0] == "X", session: session, born: Time(born+1) * Time(10*time.Millisecond)}
+	d = descendant{name: text[open+1 : shut], zombie: fields[0] == "Z" || fields[0] == "X", session: session, startedAt: Time(born+1) * Time(10*time.Millisecond)}
 	return parent, d, err1 == nil && err2 == nil && err3 == nil
 }
 

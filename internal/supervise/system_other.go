@@ -10,7 +10,7 @@ import (
 
 func executable() (string, error) { return os.Executable() }
 
-const hasTree = false
+const canListDescendants = false
 
 // Now is the wall clock, the only one here that processes share.
 func Now() Time { return Time(time.Now().UnixNano()) }
@@ -18,9 +18,9 @@ func Now() Time { return Time(time.Now().UnixNano()) }
 // HideProcess is not possible here.
 func HideProcess(...string) error { return nil }
 
-func becomeParent() error { return nil }
+func initSupervisorProcess() error { return nil }
 
-func attributes(*int) *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+func sysProcAttr(*int) *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 type alarm struct{ fd int }
 
@@ -31,12 +31,12 @@ func (alarm) set(Time) {}
 func becomeSubreaper() error { return nil }
 
 // processes are not known here beyond the process group.
-func processes() processTree { return nil }
+func listProcesses() processTree { return nil }
 
 func ownSession() int { return 0 }
 
 func dieWithParent() error { return nil }
 
-func enterGroup(*syscall.SysProcAttr, string) (leave func(), err error) { return func() {}, nil }
+func enterCgroup(*syscall.SysProcAttr, string) (leave func(), err error) { return func() {}, nil }
 
-func killGroup(string) {}
+func killCgroup(string) {}

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// shortest is how many characters a token has at least.
-	shortest = 16
-	// maxFile and maxTokens bound a file, in bytes and lines: every token is compared
+	// minLength is how many characters a token has at least.
+	minLength = 16
+	// maxFileBytes and maxTokens bound a file, in bytes and lines: every token is compared
 	// with each request's.
-	maxFile   = 64 << 10
-	maxTokens = 100
-	maxName   = 64
+	maxFileBytes  = 64 << 10
+	maxTokens     = 100
+	maxNameLength = 64
 )
 
 // Token is one token of a file.
@@ -49,7 +49,7 @@ func ReadFirst(path string) (string, error) {
 // ReadFile returns the tokens of a file, at least one. Its errors are sentences for
 // people, and never hold a token.
 func ReadFile(path string) ([]Token, error) {
-	text, err := read(path)
+	text, err := readLimited(path)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func ReadFile(path string) ([]Token, error) {
 		if text = strings.TrimSpace(text); text == "" || text[0] == '#' {
 			continue
 		}
-		t, problem := parse(text, line)
+		t, problem := parseLine(text, line)
 		if problem == "" && names[t.Name] > 0 {
 			problem = fmt.Sprintf("has the name of the one in line %d; each needs its own", names[t.Name])
 		}
@@ -76,20 +76,20 @@ func ReadFile(path string) ([]Token, error) {
 	}
 	switch {
 	case len(all) == 0:
-		return nil, fmt.Errorf("the token file %s is empty; it must hold a token of at least %d characters", path, shortest)
+		return nil, fmt.Errorf("the token file %s is empty; it must hold a token of at least %d characters", path, minLength)
 	case len(all) > maxTokens:
 		return nil, fmt.Errorf("the token file %s holds %d tokens; the limit is %d", path, len(all), maxTokens)
 	}
 	return all, nil
 }
 
-func read(path string) (string, error) {
+func readLimited(path string) (string, error) {
 	f, err := os.Open(path)
 	if err == nil {
 		defer f.Close()
 		var b []byte
-		if b, err = io.ReadAll(io.LimitReader(f, maxFile+1)); len(b) > maxFile {
-			return "", fmt.Errorf("the token file %s is larger than %d bytes; name another", path, maxFile)
+		if b, err = io.ReadAll(io.LimitReader(f, maxFileBytes+1)); len(b) > maxFileBytes {
+			return "", fmt.Errorf("the token file %s is larger than %d bytes; name another", path, maxFileBytes)
 		}
 		if err == nil {
 			return string(b), nil
@@ -104,29 +104,29 @@ func read(path string) (string, error) {
 	return "", fmt.Errorf("token file: %w", err)
 }
 
-// parse reads one line, and returns what is wrong with it.
-func parse(text string, line int) (t Token, problem string) {
+// parseLine reads one line, and returns what is wrong with it.
+func parseLine(text string, line int) (t Token, problem string) {
 	t = Token{Name: fmt.Sprintf("line %d", line), Secret: text}
 	if name, secret, named := strings.Cut(text, ":"); named {
 		t = Token{Name: name, Secret: strings.TrimSpace(secret)}
-		if !goodName(name) {
-			return t, fmt.Sprintf("what is before the colon is no name of up to %d letters, digits, dots, hyphens and underscores", maxName)
+		if !validName(name) {
+			return t, fmt.Sprintf("what is before the colon is no name of up to %d letters, digits, dots, hyphens and underscores", maxNameLength)
 		}
 	}
 	words := len(strings.Fields(t.Secret))
 	switch {
 	case words > 1:
-		return t, fmt.Sprintf("it holds %d words; a token is one word of at least %d characters, or a name, a colon, and such a word", words, shortest)
-	case len(t.Secret) < shortest:
-		return t, fmt.Sprintf("it holds only %d characters; a token is one word of at least %d characters", len(t.Secret), shortest)
+		return t, fmt.Sprintf("it holds %d words; a token is one word of at least %d characters, or a name, a colon, and such a word", words, minLength)
+	case len(t.Secret) < minLength:
+		return t, fmt.Sprintf("it holds only %d characters; a token is one word of at least %d characters", len(t.Secret), minLength)
 	case strings.ContainsFunc(t.Secret, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }):
 		return t, "a token has no colon, and only characters that every keyboard has"
 	}
 	return t, ""
 }
 
-func goodName(name string) bool {
-	return name != "" && len(name) <= maxName && !strings.ContainsFunc(name, func(r rune) bool {
+func validName(name string) bool {
+	return name != "" && len(name) <= maxNameLength && !strings.ContainsFunc(name, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(".-_", r))
 	})
 }

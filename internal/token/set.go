@@ -15,18 +15,18 @@ var ErrRevoked = errors.New("the token was withdrawn")
 
 // Set is the tokens that are in force. Safe for concurrent use.
 type Set struct {
-	path    string // "" for tokens that came otherwise
-	reading sync.Mutex
-	known   atomic.Pointer[[]*Grant]
+	path     string // "" for tokens that came otherwise
+	reloadMu sync.Mutex
+	grants   atomic.Pointer[[]*Grant]
 }
 
 // Grant is a token in force, without the token.
 type Grant struct {
 	Name string
 	// Valid ends with ErrRevoked when the token is withdrawn.
-	Valid    context.Context //nolint:containedctx // it is the life of the token
-	withdraw context.CancelCauseFunc
-	sum      [sha256.Size]byte
+	Valid  context.Context //nolint:containedctx // it is the life of the token
+	revoke context.CancelCauseFunc
+	sum    [sha256.Size]byte
 }
 
 // NewSet returns a set of tokens that don't change.
@@ -60,10 +60,10 @@ func (s *Set) Reload() (changed bool, err error) {
 
 // replace keeps the grants of the tokens that stay, and withdraws those of the others.
 func (s *Set) replace(tokens []Token) (changed bool) {
-	s.reading.Lock()
-	defer s.reading.Unlock()
+	s.reloadMu.Lock()
+	defer s.reloadMu.Unlock()
 	var old []*Grant
-	if p := s.known.Load(); p != nil {
+	if p := s.grants.Load(); p != nil {
 		old = *p
 	}
 	before := make(map[[sha256.Size]byte]*Grant, len(old))
@@ -82,9 +82,9 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 		all = append(all, g)
 	}
 	changed = changed || len(before) > 0
-	s.known.Store(&all)
+	s.grants.Store(&all)
 	for _, g := range before {
-		g.withdraw(ErrRevoked)
+		g.revoke(ErrRevoked)
 	}
 	return changed
 }
@@ -93,10 +93,10 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
 	g := &Grant{Name: name, sum: sum}
 	if before != nil {
-		g.Valid, g.withdraw = before.Valid, before.withdraw
+		g.Valid, g.revoke = before.Valid, before.revoke
 		return g
 	}
-	g.Valid, g.withdraw = context.WithCancelCause(context.Background())
+	g.Valid, g.revoke = context.WithCancelCause(context.Background())
 	return g
 }
 
@@ -105,7 +105,7 @@ func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
 func (s *Set) Find(secret string) *Grant {
 	sum := sha256.Sum256([]byte(secret))
 	var found *Grant
-	for _, g := range *s.known.Load() {
+	for _, g := range *s.grants.Load() {
 		if subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1 {
 			found = g
 		}
@@ -116,7 +116,7 @@ func (s *Set) Find(secret string) *Grant {
 // Names are those of the tokens in force.
 func (s *Set) Names() []string {
 	var names []string
-	for _, g := range *s.known.Load() {
+	for _, g := range *s.grants.Load() {
 		names = append(names, g.Name)
 	}
 	return names

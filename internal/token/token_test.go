@@ -45,7 +45,7 @@ func TestReadFile(t *testing.T) {
 		{"another alphabet", "ñandú" + one, nil, "characters"},
 		{"a name twice", "a: " + one + "\na: " + two, nil, "line 2: has the name of the one in line 1"},
 		{"a token twice", "a: " + one + "\nb: " + one, nil, "line 2: has the token of line 1"},
-		{"too large", strings.Repeat("#", maxFile+1), nil, "larger than"},
+		{"too large", strings.Repeat("#", maxFileBytes+1), nil, "larger than"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			all, err := ReadFile(file(t, tt.text))
@@ -140,7 +140,7 @@ func FuzzReadFile(f *testing.F) {
 			t.Error("no token and no error")
 		}
 		for _, x := range all {
-			if len(x.Secret) < shortest || strings.ContainsAny(x.Secret, " \t\r\n:") {
+			if len(x.Secret) < minLength || strings.ContainsAny(x.Secret, " \t\r\n:") {
 				t.Errorf("%q was taken", x.Secret)
 			}
 		}

@@ -58,24 +58,26 @@ func (c Config) TLS() (*tls.Config, error) {
 		pins = append(pins, sum)
 	}
 	cfg.InsecureSkipVerify = c.CAFile == "" // the pin is what is verified
-	cfg.VerifyConnection = func(s tls.ConnectionState) error { return check(s, pins) }
+	cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyPins(s, pins) }
 	return cfg, nil
 }
 
-// errPin is the error of a node with another key.
-type errPin struct{ shown string }
+// pinMismatchError is the error of a node with another key.
+type pinMismatchError struct{ presented string }
 
-func (e *errPin) Error() string { return "the node has the key " + e.shown + ", which is not pinned" }
+func (e *pinMismatchError) Error() string {
+	return "the node has the key " + e.presented + ", which is not pinned"
+}
 
-// check looks for a pinned key: of the node, or of an authority that signed for its name.
-func check(s tls.ConnectionState, pins [][]byte) error {
+// verifyPins looks for a pinned key: of the node, or of an authority that signed for its name.
+func verifyPins(s tls.ConnectionState, pins [][]byte) error {
 	leaf := s.PeerCertificates[0]
-	if pinned(leaf, pins) {
+	if isPinned(leaf, pins) {
 		return nil
 	}
 	for _, chain := range s.VerifiedChains {
 		for _, c := range chain {
-			if pinned(c, pins) {
+			if isPinned(c, pins) {
 				return nil
 			}
 		}
@@ -84,7 +86,7 @@ func check(s tls.ConnectionState, pins [][]byte) error {
 		roots, between := x509.NewCertPool(), x509.NewCertPool()
 		found := false
 		for _, c := range s.PeerCertificates[1:] {
-			if pinned(c, pins) {
+			if isPinned(c, pins) {
 				roots.AddCert(c)
 				found = true
 			}
@@ -98,10 +100,10 @@ func check(s tls.ConnectionState, pins [][]byte) error {
 			return err
 		}
 	}
-	return &errPin{Pin(leaf)}
+	return &pinMismatchError{Pin(leaf)}
 }
 
-func pinned(c *x509.Certificate, pins [][]byte) bool {
+func isPinned(c *x509.Certificate, pins [][]byte) bool {
 	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
 	for _, p := range pins {
 		if bytes.Equal(p, sum[:]) {
@@ -154,9 +156,9 @@ func ExplainTLSError(addr string, err error) (text, hint string) {
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
-	var pin *errPin
+	var pin *pinMismatchError
 	switch {
-	case err != nil && speaksTLS(err):
+	case err != nil && isTLSAlert(err):
 		return fmt.Sprintf("%s speaks https", addr), "use https://" + host
 	case err != nil && strings.HasSuffix(err.Error(), "tls: no application protocol"):
 		return fmt.Sprintf("%s speaks TLS, but not https", addr), "when it is the cluster port of a node, use the port of --http, 7700 by default"
@@ -173,7 +175,7 @@ func ExplainTLSError(addr string, err error) (text, hint string) {
 	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
 		return fmt.Sprintf("the certificate of %s has no names", addr), "when it is the cluster port of a node, use the port of --http, 7700 by default; else make a certificate that has one (subjectAltName)"
 	case errors.As(err, &name):
-		return fmt.Sprintf("the certificate of %s is for other names: %s", addr, names(name.Certificate)), "use one of them, or make a certificate that has this one (subjectAltName)"
+		return fmt.Sprintf("the certificate of %s is for other names: %s", addr, certNames(name.Certificate)), "use one of them, or make a certificate that has this one (subjectAltName)"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		c := invalid.Cert
 		if time.Now().Before(c.NotBefore) {
@@ -184,7 +186,7 @@ func ExplainTLSError(addr string, err error) (text, hint string) {
 	return "", ""
 }
 
-func names(c *x509.Certificate) string {
+func certNames(c *x509.Certificate) string {
 	all := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
 		all = append(all, ip.String())
@@ -192,22 +194,22 @@ func names(c *x509.Certificate) string {
 	return strings.Join(all, ", ")
 }
 
-// speaksTLS reports whether the answer to a plain request is an alert of TLS, as some
+// isTLSAlert reports whether the answer to a plain request is an alert of TLS, as some
 // programs send instead of words.
-func speaksTLS(err error) bool {
+func isTLSAlert(err error) bool {
 	_, answer, ok := strings.Cut(err.Error(), `malformed HTTP response "`)
 	return ok && (strings.HasPrefix(answer, `\x15\x03`) || strings.HasPrefix(answer, `\x16\x03`))
 }
 
-// maxSaid bounds what is shown of what a stranger says, in bytes.
-const maxSaid = 200
+// maxSummaryBytes bounds what is shown of what a stranger says, in bytes.
+const maxSummaryBytes = 200
 
 // ResponseSummary returns the first line of an answer in plain text, for what answers is no node and
 // may say what it is; "" for any other answer.
 func ResponseSummary(contentType string, body []byte) string {
 	kind, _, _ := strings.Cut(contentType, ";")
 	line, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
-	if strings.TrimSpace(kind) != "text/plain" || len(line) > maxSaid || !utf8.ValidString(line) {
+	if strings.TrimSpace(kind) != "text/plain" || len(line) > maxSummaryBytes || !utf8.ValidString(line) {
 		return ""
 	}
 	return strings.TrimSpace(line)

@@ -59,7 +59,7 @@ func TestUpdate(t *testing.T) {
 				}
 			}
 			for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-				if _, err := os.Stat(old(file)); err != nil {
+				if _, err := os.Stat(previousPath(file)); err != nil {
 					break
 				}
 				if time.Now().After(end) {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-func apart() *syscall.SysProcAttr { return nil }
+func newProcessGroup() *syscall.SysProcAttr { return nil }
 
 func closeOnExec(int) {}
 

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// apart keeps what is sent to the keeper's process group, such as Ctrl-C, from the child.
-func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// newProcessGroup keeps what is sent to the keeper's process group, such as Ctrl-C, from the child.
+func newProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func closeOnExec(fd int) { syscall.CloseOnExec(fd) }
 

@@ -80,7 +80,7 @@ type row struct {
 	key    string
 	unit   unit
 	budget float64
-	// atLeast means that more is better.
+	// opGreaterOrEqual means that more is better.
 	atLeast bool
 }
 

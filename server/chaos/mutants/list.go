@@ -59,12 +59,12 @@ var mutants = []mutant{
 	{
 		name: "read", missing: "a linearizable read does not ask whether this node still leads",
 		invariants: "5", faults: "pause-leader", duration: "40s",
-		edits: []edit{{"cluster/read.go", `		if err := q.confirm(ctx, r, term); err != nil {`, `		if err := error(nil); err != nil {`}},
+		edits: []edit{{"cluster/read_index.go", `		if err := q.confirm(ctx, r, term); err != nil {`, `		if err := error(nil); err != nil {`}},
 	},
 	{
 		name: "index", missing: "a linearizable read has what its leader has applied, not what is committed",
 		pkg: "./cluster", test: "TestThreeNodes",
-		edits: []edit{{"cluster/read.go", `for i := r.CommitIndex(); i > q`, `for i := uint64(0); i > q`}},
+		edits: []edit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > q`, `for i := uint64(0); i > q`}},
 	},
 	{
 		name: "cursor", missing: "apply takes a tick whatever the cursor and the revision",

@@ -1,0 +1,131 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/machinetest"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+// TestOlderNode lets a leader be asked for what a node of an older version can't apply:
+// in the log it would stop that node.
+func TestOlderNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		known := [3]int{2, 2, 2} // the schema that each node's program knows
+		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchema = known[i] })
+		c.record(t, 0, `"before"`)
+		old := c.leader(t)
+		for i := range known {
+			if i != old {
+				c.stop(t, i)
+				known[i] = 3
+				c.start(t, i)
+				c.record(t, i, `"x"`) // it has caught up
+			}
+		}
+		c.stop(t, old)
+		l := c.leader(t) // a newer one
+		c.start(t, old)
+		c.record(t, old, `"x"`)
+		c.equal(t)
+
+		settings := command.Item{Command: &command.SetSettings{Reset: []string{"lease"}}}
+		for i := range known {
+			_, err := c.node(i).Propose(t.Context(), settings)
+			if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "schema_too_old" || e.Kind != job.Unavailable {
+				t.Errorf("node %d says %v", i, err)
+			}
+		}
+		before := c.node(l).applier.LastCommand()
+		results, err := c.node(l).Propose(t.Context(), realSubmit("1"), settings, realSubmit("2"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if results[0].Job == 0 || results[2].Job != results[0].Job+1 || results[1].Err == nil || results[1].Err.Code != "schema_too_old" {
+			t.Errorf("it gave %+v", results)
+		}
+		if results[1].Index != 0 || c.node(l).applier.LastCommand() != before+1 {
+			t.Error("the newer command is in the log")
+		}
+		c.equal(t)
+	})
+}
+
+// TestScreen asks about every kind while the leader has no room.
+func TestScreen(t *testing.T) {
+	t.Parallel()
+	// Passing the check for event triggers must not exempt a command from the other checks.
+	s := commandFilter{memoryErr: errMemoryFull, triggerChecker: &machinetest.Machine{}}
+	for _, k := range command.Kinds() {
+		want := map[command.Kind]*job.Error{
+			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
+			command.KindTick: errMemoryFull, command.KindRunSchedule: errMemoryFull, command.KindCreateBatch: errMemoryFull,
+			command.KindSetType: errMemoryFull, command.KindSetLimit: errMemoryFull, command.KindChangeTwin: errMemoryFull,
+			command.KindSetWorkflow: errMemoryFull, command.KindStartRun: errMemoryFull, command.KindReportTicks: errMemoryFull,
+		}[k]
+		if got := s.check(&command.Item{Command: command.New(k)}); got != want {
+			t.Errorf("%s: %v, want %v", k, got, want)
+		}
+	}
+	if s.check(&command.Item{}) != nil {
+		t.Error("no command at all is refused for want of room")
+	}
+}
+
+// TestActor forwards who did something.
+func TestActor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, nil)
+		c.record(t, 0, `"before"`)
+		follower := (c.leader(t) + 1) % 3
+		_, err := c.node(follower).Propose(t.Context(),
+			command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "q", Paused: true}}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.equal(t)
+		for i := range 3 {
+			if q, err := c.node(i).machine.Queue("q"); err != nil || q.PausedBy != "ci" {
+				t.Errorf("node %d has %+v, %v", i, q, err)
+			}
+			if q, err := c.node(i).machine.Queue("q2"); err != nil || q.PausedBy != "" {
+				t.Errorf("node %d has %+v, %v", i, q, err)
+			}
+		}
+		long := command.Item{Actor: strings.Repeat("x", command.MaxName+1), Command: &command.Verify{}}
+		for i := range 3 {
+			if _, err := c.node(i).Propose(t.Context(), long); job.KindOf(err) != job.Invalid {
+				t.Errorf("node %d says %v", i, err)
+			}
+		}
+	})
+}
+
+func TestLowDiskRejectsLargePayloads(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{maxPayloadOnLowDisk, maxPayloadOnLowDisk + 1} {
+		payload := make(job.JSON, size)
+		for _, c := range []command.Command{
+			&command.SetJob{Set: job.Change{Payload: payload}},
+			&command.StartOperation{Set: job.Change{PayloadBytes: payload}},
+			&command.Redrive{Jobs: []job.ID{1}, Payload: payload},
+			&command.SignalJob{Payload: payload},
+			&command.TellRun{Message: job.RunMessage{Kind: job.RunSignal, Payload: payload}},
+		} {
+			rejected := commandFilter{memoryErr: errDiskLow, diskLow: true}.check(&command.Item{Command: c}) != nil
+			if rejected != (size > maxPayloadOnLowDisk) {
+				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
+			}
+		}
+		result := &command.TellRun{Message: job.RunMessage{Kind: job.RunStepEnded, Payload: payload}}
+		if err := (commandFilter{memoryErr: errDiskLow, diskLow: true}).check(&command.Item{Command: result}); err != nil {
+			t.Errorf("a step's result of %d bytes: %v", size, err)
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Config says when a node makes backups of itself, and where.
+type Config struct {
+	// Dir is the folder of the backups. It is created when it is missing. Required.
+	Dir string
+	// Write writes a backup to a file, as fsm.Machine.Backup does. Required.
+	Write func(ctx context.Context, path string, madeAt time.Time) (fsm.BackupInfo, error)
+	// Interval is the time between two backups; zero means 24h, less than zero never.
+	Interval time.Duration
+	// Keep is how many are kept; zero means 3.
+	Keep int
+	// RequiredSpace returns the free space in bytes that a backup needs, including what must remain free
+	// afterwards. A backup is skipped if there is less. Nil means no check.
+	RequiredSpace func() int64
+	// Log gets what there is to tell; nil means nowhere.
+	Log *slog.Logger
+	// Registerer gets the metrics; nil means none.
+	Registerer prometheus.Registerer
+
+	diskFree func(dir string) (int64, error) // replaces disk.Free in tests
+}
+
+// Service makes backups on schedule and removes old ones.
+type Service struct {
+	cfg     Config
+	created prometheus.Counter
+	failed  prometheus.Counter
+	skipped prometheus.Counter
+	pruned  prometheus.Counter
+}
+
+// New starts nothing.
+func New(cfg Config) (*Service, error) {
+	if cfg.Dir == "" || cfg.Write == nil {
+		return nil, errors.New("backups: Config.Dir and Make are required")
+	}
+	cfg.Interval = cmp.Or(cfg.Interval, 24*time.Hour)
+	cfg.Keep = cmp.Or(cfg.Keep, 3)
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.diskFree == nil {
+		cfg.diskFree = disk.Free
+	}
+	b := &Service{
+		cfg: cfg,
+		created: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "orrery_cluster_backups_total",
+			Help: "Backups that this node has made of itself on schedule.",
+		}),
+		failed: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "orrery_cluster_backups_failed_total",
+			Help: "Backups on schedule that could not be made.",
+		}),
+		skipped: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "orrery_cluster_backups_skipped_total",
+			Help: "Automatic backups that were skipped for lack of disk space.",
+		}),
+		pruned: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "orrery_cluster_backups_pruned_total",
+			Help: "Automatic backups that were deleted early to free disk space.",
+		}),
+	}
+	if cfg.Registerer != nil {
+		cfg.Registerer.MustRegister(b.created, b.failed, b.skipped, b.pruned)
+	}
+	return b, nil
+}
+
+// maxRetryDelay is when a backup that failed is tried again, at the latest.
+const maxRetryDelay = time.Hour
+
+// startupDelay is how long a node that has just started is left to its work at least.
+const startupDelay = time.Minute
+
+// Run makes backups until ctx ends, and returns nil then. The first is made when the
+// newest one in the folder is old enough or there is none, but not in the first minute.
+func (b *Service) Run(ctx context.Context) error {
+	if b.cfg.Interval < 0 {
+		<-ctx.Done()
+		return nil
+	}
+	least := min(b.cfg.Interval, startupDelay)
+	for {
+		wait := least
+		least = 0
+		if found, err := b.listBackups(); err == nil && len(found) > 0 {
+			// A clock that was ahead doesn't put it off for long.
+			wait = max(wait, min(b.cfg.Interval-time.Since(found[len(found)-1].at), b.cfg.Interval))
+		}
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(wait):
+			}
+			err := b.createBackup(ctx)
+			if err == nil {
+				break
+			}
+			if ctx.Err() != nil {
+				return nil //nolint:nilerr // it was cancelled
+			}
+			wait = min(b.cfg.Interval, maxRetryDelay)
+			if errors.Is(err, errNoSpace) {
+				b.skipped.Inc()
+				b.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full", obs.Path(b.cfg.Dir), slog.Duration("again_in", wait))
+				continue
+			}
+			b.failed.Inc()
+			b.cfg.Log.ErrorContext(ctx, "the backup on schedule could not be made; the ones before are kept", obs.Path(b.cfg.Dir), obs.Err(err), slog.Duration("again_in", wait))
+		}
+	}
+}
+
+// The names of backups say when they were made: they must not change when somebody
+// copies the folder.
+const (
+	filePrefix     = "orrery-"
+	fileSuffix     = ".db"
+	fileTimeLayout = "20060102T150405Z"
+)
+
+// backupFile is one backup in the folder.
+type backupFile struct {
+	path string
+	at   time.Time
+}
+
+// listBackups returns the backups in the folder, oldest first.
+func (b *Service) listBackups() ([]backupFile, error) {
+	entries, err := os.ReadDir(b.cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	var found []backupFile
+	for _, e := range entries {
+		text, ok := strings.CutPrefix(e.Name(), filePrefix)
+		text, suffix := strings.CutSuffix(text, fileSuffix)
+		if !ok || !suffix {
+			continue
+		}
+		if at, err := time.Parse(fileTimeLayout, text); err == nil {
+			found = append(found, backupFile{filepath.Join(b.cfg.Dir, e.Name()), at})
+		}
+	}
+	slices.SortFunc(found, func(x, y backupFile) int { return x.at.Compare(y.at) })
+	return found, nil
+}
+
+// createBackup makes one backup, and removes those that are too many.
+func (b *Service) createBackup(ctx context.Context) error {
+	if err := atomicfs.MkdirAll(b.cfg.Dir); err != nil {
+		return err
+	}
+	if err := b.removeTempFiles(); err != nil {
+		return err
+	}
+	if err := b.freeSpace(ctx); err != nil {
+		return err
+	}
+	now := time.Now().UTC()
+	if _, err := b.cfg.Write(ctx, filepath.Join(b.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix), now); err != nil {
+		return err
+	}
+	b.created.Inc()
+	found, err := b.listBackups()
+	if err != nil {
+		return err
+	}
+	for len(found) > max(b.cfg.Keep, 1) {
+		if err := os.Remove(found[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("remove an old backup: %w", err)
+		}
+		found = found[1:]
+	}
+	return nil
+}
+
+// removeTempFiles removes what a process that was killed left behind.
+func (b *Service) removeTempFiles() error {
+	left, err := filepath.Glob(filepath.Join(b.cfg.Dir, filePrefix+"*"+fileSuffix+".part*"))
+	if err != nil {
+		return err
+	}
+	for _, path := range left {
+		if err := os.Remove(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}

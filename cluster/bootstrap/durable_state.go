@@ -1,0 +1,170 @@
+package bootstrap
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+)
+
+// Server is a founder.
+type Server struct {
+	ID      string `json:"id"`
+	Address string `json:"address"`
+}
+
+// Proposal is a list of founders that one of them wants to begin a cluster with.
+type Proposal struct {
+	Proposer string `json:"proposer"`
+	// Number tells the proposals of one proposer apart; later ones have higher numbers.
+	Number  uint64   `json:"number"`
+	Cluster string   `json:"cluster"`
+	Servers []Server `json:"servers"`
+}
+
+// serverIDs are the founders' ids, as they are in the list.
+func serverIDs(servers []Server) []string {
+	list := make([]string, len(servers))
+	for i, s := range servers {
+		list[i] = s.ID
+	}
+	return list
+}
+
+// validate refuses what no proposer sends.
+func (p Proposal) validate(from, to string, expect int) error {
+	list := serverIDs(p.Servers)
+	slices.Sort(list)
+	switch {
+	case p.Proposer != from || p.Number == 0 || p.Cluster == "":
+		return errors.New("the proposal is not the sender's")
+	case len(slices.Compact(slices.Clone(list))) != len(list), slices.Contains(list, ""):
+		return errors.New("the proposal names a node twice, or none")
+	case !slices.Contains(list, from), !slices.Contains(list, to):
+		return errors.New("the proposal is not for this node")
+	case len(list) != expect:
+		return fmt.Errorf("the proposal is for %d nodes, and this one waits for %d", len(list), expect)
+	}
+	return nil
+}
+
+func (p Proposal) String() string { return strings.Join(serverIDs(p.Servers), ", ") }
+
+func (p Proposal) raftServers() []raft.Server {
+	list := make([]raft.Server, len(p.Servers))
+	for i, s := range p.Servers {
+		list[i] = raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address)}
+	}
+	return list
+}
+
+// durableState is what a node must never forget about founding. Its zero value is a node
+// that has done nothing yet. The methods that change it return the changed copy, which
+// counts once it is on disk.
+type durableState struct {
+	// Version of the file.
+	Version int `json:"layout"`
+	// Number is the highest that this node has given a proposal of its own.
+	Number uint64 `json:"number,omitempty"`
+	// Promised is the only proposal that may begin with this node; nil while it is free.
+	Promised *Proposal `json:"promised,omitempty"`
+	// Committed is true once this node has decided to begin Promised, its own.
+	Committed bool `json:"begun,omitempty"`
+	// JoinedCluster is a cluster that has begun, with or without this node: it founds none.
+	JoinedCluster string `json:"joins,omitempty"`
+}
+
+// decided reports whether this node has nothing to do with founding any longer.
+func (r durableState) decided() bool { return r.Committed || r.JoinedCluster != "" }
+
+// openProposal returns this node's proposal that is neither begun nor given up.
+func (r durableState) openProposal(self string) (Proposal, bool) {
+	if r.Promised == nil || r.Promised.Proposer != self || r.decided() {
+		return Proposal{}, false
+	}
+	return *r.Promised, true
+}
+
+// propose makes a proposal, which counts as promised by this node itself.
+func (r durableState) propose(self, cluster string, servers []Server) (durableState, error) {
+	if r.decided() || r.Promised != nil {
+		return r, errors.New("this node is not free to propose")
+	}
+	r.Number++
+	r.Promised = &Proposal{Proposer: self, Number: r.Number, Cluster: cluster, Servers: servers}
+	return r, nil
+}
+
+// abort makes sure that this node's proposal never begins.
+func (r durableState) abort(self string) (durableState, error) {
+	if _, ok := r.openProposal(self); !ok {
+		return r, errors.New("this node has no proposal to give up")
+	}
+	r.Promised = nil
+	return r, nil
+}
+
+// commit decides that this node's proposal begins.
+func (r durableState) commit(self string, number uint64) (durableState, error) {
+	if p, ok := r.openProposal(self); !ok || p.Number != number {
+		return r, errors.New("this proposal was given up")
+	}
+	r.Committed = true
+	return r, nil
+}
+
+// promise binds this node to a proposal of another node.
+func (r durableState) promise(p Proposal) (durableState, error) {
+	switch held := r.Promised; {
+	case r.decided():
+		return r, errors.New("it belongs to a cluster already")
+	case held == nil:
+	case held.Proposer != p.Proposer:
+		return r, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", held, held.Proposer)
+	case held.Number > p.Number:
+		return r, errors.New("it has a later proposal of the same node")
+	}
+	r.Promised = &p
+	return r, nil
+}
+
+// releasePromise takes this node's promise back, because the proposer has given it up.
+func (r durableState) releasePromise(p Proposal) durableState {
+	if held := r.Promised; held != nil && !r.decided() && held.Proposer == p.Proposer && held.Number == p.Number {
+		r.Promised = nil
+	}
+	return r
+}
+
+// join notes that a cluster has begun. Bound nodes join no other than the promised.
+func (r durableState) join(cluster string) (durableState, error) {
+	if r.Promised != nil && r.Promised.Cluster != cluster {
+		return r, errors.New("this node is bound by a promise")
+	}
+	if !r.decided() {
+		r.JoinedCluster = cluster
+	}
+	return r, nil
+}
+
+// proposalStatus says what became of a proposal of this node.
+func (r durableState) proposalStatus(self string, number uint64) proposalStatus {
+	switch {
+	case r.Promised == nil || r.Promised.Proposer != self || r.Promised.Number != number:
+		return statusAborted
+	case r.Committed:
+		return statusCommitted
+	}
+	return statusOpen
+}
+
+// proposalStatus of a proposal.
+type proposalStatus string
+
+const (
+	statusOpen      proposalStatus = "open"
+	statusCommitted proposalStatus = "begun"
+	statusAborted   proposalStatus = "given up"
+)

@@ -1,0 +1,94 @@
+package bootstrap
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/orrery-io/orrery/internal/atomicfs"
+)
+
+// fileVersion is the version of the file.
+const fileVersion = 1
+
+// recordStore keeps a record. After save has returned nil the record survives a crash; after
+// an error or a crash it is the old one or the new one.
+type recordStore interface {
+	load() (durableState, error)
+	save(r durableState) error
+}
+
+// fileStore is a store on disk.
+type fileStore struct {
+	path      string
+	failpoint func(name string) error // between the steps of save, for tests; nil for none
+}
+
+func (f fileStore) load() (durableState, error) {
+	b, err := os.ReadFile(f.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return durableState{}, nil
+	}
+	if err != nil {
+		return durableState{}, fmt.Errorf("read what this node has promised about a new cluster: %w", err)
+	}
+	var r durableState
+	if err := json.Unmarshal(b, &r); err != nil || r.Version < 1 {
+		return durableState{}, fmt.Errorf("%s is damaged; if this node has already joined its cluster, move the file aside and start the node again; if the cluster has never started, stop all its nodes, move their data directories aside and start them again", f.path)
+	}
+	if r.Version > fileVersion {
+		return durableState{}, fmt.Errorf("%s was written by a newer version of Orrery; start this node with that version", f.path)
+	}
+	return r, nil
+}
+
+func (f fileStore) save(r durableState) error {
+	r.Version = fileVersion
+	b, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := f.writeAtomic(append(b, '\n')); err != nil {
+		return fmt.Errorf("write down what this node promises about a new cluster: %w", err)
+	}
+	return nil
+}
+
+// writeAtomic replaces the file: a crash at any moment leaves the old content or the new.
+func (f fileStore) writeAtomic(b []byte) error {
+	fresh := f.path + ".new"
+	w, err := os.OpenFile(fresh, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(b)
+	if err == nil {
+		err = f.runFailpoint("written")
+	}
+	if err == nil {
+		err = w.Sync()
+	}
+	if err = errors.Join(err, w.Close()); err != nil {
+		return err
+	}
+	if err := f.runFailpoint("synced"); err != nil {
+		return err
+	}
+	if err := os.Rename(fresh, f.path); err != nil {
+		return err
+	}
+	if err := f.runFailpoint("renamed"); err != nil {
+		return err
+	}
+	return atomicfs.SyncDir(filepath.Dir(f.path))
+}
+
+func (f fileStore) runFailpoint(name string) error {
+	if f.failpoint == nil {
+		return nil
+	}
+	return f.failpoint(name)
+}

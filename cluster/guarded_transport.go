@@ -1,0 +1,280 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// guardedTransport stands between raft and the other nodes. It refuses votes below the vote
+// floor, in both directions, and notices when the leader's log contradicts the
+// database of this node.
+type guardedTransport struct {
+	raft.Transport
+	node     *Node
+	rpcs     chan raft.RPC // to raft; no capacity, so that nothing waits here
+	injected chan raft.RPC // from inject; capacity 1: raft's own messages come anyway
+	// checkingLeader means that a leader is asked, or was a moment ago, how long its log is.
+	checkingLeader atomic.Bool
+}
+
+func newGuardedTransport(n *Node) *guardedTransport {
+	return &guardedTransport{Transport: n.cfg.Transport, node: n, rpcs: make(chan raft.RPC), injected: make(chan raft.RPC, 1)}
+}
+
+var (
+	_ raft.WithPreVote = (*guardedTransport)(nil)
+	_ raft.WithClose   = (*guardedTransport)(nil)
+)
+
+// run hands requests to raft until ctx ends.
+func (g *guardedTransport) run(ctx context.Context) {
+	from := g.Transport.Consumer()
+	for {
+		var rpc raft.RPC
+		select {
+		case <-ctx.Done():
+			return
+		case rpc = <-from:
+		case rpc = <-g.injected:
+		}
+		if g.rejectUnsafeRPC(rpc) {
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case g.rpcs <- rpc:
+		}
+	}
+}
+
+// inject gives raft a message that nobody waits for, in place of the one before if that is
+// still there. One goroutine calls it at a time.
+func (g *guardedTransport) inject(command any) {
+	select {
+	case <-g.injected:
+	default:
+	}
+	g.injected <- raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)}
+}
+
+// Consumer implements raft.Transport.
+func (g *guardedTransport) Consumer() <-chan raft.RPC { return g.rpcs }
+
+// rejectUnsafeRPC answers a request that raft must not see.
+func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
+	switch req := rpc.Command.(type) {
+	case *raft.RequestVoteRequest:
+		if g.belowVoteFloor(req.RPCHeader, logstore.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}) {
+			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: g.rpcHeader(), Term: g.currentTerm()}, nil)
+			return true
+		}
+	case *raft.RequestPreVoteRequest:
+		if g.belowVoteFloor(req.RPCHeader, logstore.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}) {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: g.rpcHeader(), Term: g.currentTerm()}, nil)
+			return true
+		}
+	case *raft.TimeoutNowRequest:
+		if !g.node.tryLiftVoteFloor() {
+			rpc.Respond(nil, errBelowVoteFloor)
+			return true
+		}
+	case *raft.AppendEntriesRequest:
+		if slices.ContainsFunc(req.Entries, logstore.IsTermOnly) {
+			rpc.Respond(nil, errors.New("the content of an entry is missing"))
+			return true
+		}
+		if m := g.node.snapshots.Position(); req.Term >= g.currentTerm() && conflictsWithMarker(req, m) {
+			rpc.Respond(nil, errors.New("this node has another history"))
+			g.node.stopOnLogConflict(m)
+			return true
+		}
+		if n := len(req.Entries); n > 0 {
+			g.checkLeaderLog(req.ID, req.Term, req.Entries[n-1].Index)
+		}
+	case *raft.InstallSnapshotRequest:
+		if last := g.lastIndex(); req.Term >= g.currentTerm() && req.LastLogIndex < last {
+			// The leader doesn't have what the log has behind there. Raft would empty the
+			// log, go on believing that it ends where it ended, refuse every entry for
+			// that, and be sent the database again and again.
+			rpc.Respond(nil, errors.New("this node has another history"))
+			g.node.scheduleResync(logstore.Position{Index: last})
+			return true
+		}
+		g.checkLeaderLog(req.ID, req.Term, req.LastLogIndex)
+	}
+	return false
+}
+
+// lastIndex is where the log of this node ends for raft, which counts what a snapshot stands
+// for: the log itself is empty after a restore.
+func (g *guardedTransport) lastIndex() uint64 {
+	if r := g.node.raft.Load(); r != nil {
+		return r.LastIndex()
+	}
+	return max(g.node.logStore.LastPosition().Index, g.node.snapshots.Marker())
+}
+
+// checkLeaderLog checks a leader that sends entries up to index, below this node's marker. A leader has every
+// committed entry, so its log must reach the marker and have the same term there. This includes a leader
+// of the marker's own term: nodes that were rolled back can hold a second election for that term.
+func (g *guardedTransport) checkLeaderLog(leader []byte, term, index uint64) {
+	m := g.node.snapshots.Position()
+	if index >= m.Index || term < m.Term || g.node.cfg.Peers == nil || !g.checkingLeader.CompareAndSwap(false, true) {
+		return
+	}
+	go func() {
+		ctx, cancel := context.WithTimeout(g.node.runCtx(), readRoundTimeout)
+		defer cancel()
+		theirs, last, at, err := g.node.readBatcher.fetchPeerEntryTerm(ctx, string(leader), m.Index)
+		if err == nil && theirs == term && (last < m.Index || at > 0 && at != m.Term) && g.node.snapshots.Position() == m {
+			g.node.stopOnLogConflict(m)
+		}
+		time.AfterFunc(readRoundTimeout, func() { g.checkingLeader.Store(false) })
+	}()
+}
+
+// belowVoteFloor reports whether a candidate lacks what this node had.
+func (g *guardedTransport) belowVoteFloor(from raft.RPCHeader, candidate logstore.Position) bool {
+	if g.node.tryLiftVoteFloor() {
+		return false
+	}
+	floor := g.node.voteFloor.Load()
+	if floor == nil || !candidate.Before(*floor) {
+		return false
+	}
+	g.node.log.Warn("no vote for a node that lacks entries which this one had before it lost its database",
+		obs.Node(string(from.ID)), obs.Term(candidate.Term), obs.Index(candidate.Index))
+	return true
+}
+
+func (g *guardedTransport) rpcHeader() raft.RPCHeader {
+	return raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.node.cfg.ID),
+		Addr: g.EncodePeer(raft.ServerID(g.node.cfg.ID), g.LocalAddr()),
+	}
+}
+
+func (g *guardedTransport) currentTerm() uint64 {
+	if r := g.node.raft.Load(); r != nil {
+		return r.CurrentTerm()
+	}
+	return 0
+}
+
+var errBelowVoteFloor = errors.New("this node has lost its database and waits for the leader's")
+
+// RequestVote implements raft.Transport.
+func (g *guardedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if !g.node.tryLiftVoteFloor() {
+		return errBelowVoteFloor
+	}
+	return g.Transport.RequestVote(id, target, req, resp)
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (g *guardedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if !g.node.tryLiftVoteFloor() {
+		return errBelowVoteFloor
+	}
+	t, ok := g.Transport.(raft.WithPreVote)
+	if !ok {
+		return fmt.Errorf("%T knows no pre-vote", g.Transport)
+	}
+	return t.RequestPreVote(id, target, req, resp)
+}
+
+// Close implements raft.WithClose.
+func (g *guardedTransport) Close() error {
+	if t, ok := g.Transport.(raft.WithClose); ok {
+		return t.Close()
+	}
+	return nil
+}
+
+// conflictsWithMarker reports whether a leader's log proves that marker m was never agreed
+// on: it has an entry of another term there. That happens to a leader that began to
+// restore a backup and failed before another node had it.
+func conflictsWithMarker(req *raft.AppendEntriesRequest, m logstore.Position) bool {
+	if m.Index == 0 {
+		return false
+	}
+	if req.PrevLogEntry == m.Index {
+		return req.PrevLogTerm != m.Term
+	}
+	if n := len(req.Entries); n == 0 || req.Entries[0].Index > m.Index || req.Entries[n-1].Index < m.Index {
+		return false
+	}
+	return req.Entries[m.Index-req.Entries[0].Index].Term != m.Term
+}
+
+// stopOnLogConflict stops the node because the leader lacks its snapshot at m. That is expected if the
+// snapshot is a restore that never reached a majority. Otherwise the leader has lost committed entries.
+func (n *Node) stopOnLogConflict(m logstore.Position) {
+	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalled); err == nil && m.Index > installed {
+		n.lifecycle.fail(logstore.ErrLostCommits)
+		return
+	}
+	n.scheduleResync(m)
+}
+
+// scheduleResync has the next start drop what this node has and get the leader's, and ends
+// the node.
+func (n *Node) scheduleResync(m logstore.Position) {
+	if err := n.logStore.SetUint64(logstore.KeyDiscard, 1); err != nil {
+		return // the node ends for that
+	}
+	n.lifecycle.fail(fmt.Errorf("the state of this node at entry %d was never confirmed by the others: a backup that it began to restore did not reach them; %w", m.Index, ErrRestartToResync))
+}
+
+// Raft bounds the entries of one request by their number, and an entry may have
+// megabytes: the follower would have all of them in memory at once. So the request is
+// shortened on its way out. Raft goes on behind the last entry that it finds in the
+// request afterwards.
+
+// truncateAppend leaves as many entries in a request as fit into most bytes, at least one.
+func truncateAppend(req *raft.AppendEntriesRequest, most int) {
+	size := 0
+	for i, l := range req.Entries {
+		if size += len(l.Data); size > most && i > 0 {
+			clear(req.Entries[i:])
+			req.Entries = req.Entries[:i]
+			return
+		}
+	}
+}
+
+// AppendEntries implements raft.Transport.
+func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	truncateAppend(req, g.node.cfg.MaxAppendBytes)
+	return g.Transport.AppendEntries(id, target, req, resp)
+}
+
+// AppendEntriesPipeline implements raft.Transport.
+func (g *guardedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := g.Transport.AppendEntriesPipeline(id, target)
+	if err != nil {
+		return nil, err
+	}
+	return &sizeLimitedPipeline{p, g.node.cfg.MaxAppendBytes}, nil
+}
+
+// sizeLimitedPipeline shortens what goes through a pipeline.
+type sizeLimitedPipeline struct {
+	raft.AppendPipeline
+	maxBytes int
+}
+
+// AppendEntries implements raft.AppendPipeline.
+func (p *sizeLimitedPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	truncateAppend(req, p.maxBytes)
+	return p.AppendPipeline.AppendEntries(req, resp)
+}

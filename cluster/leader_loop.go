@@ -1,0 +1,168 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/proposer"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
+)
+
+// leaderLoop runs the terms in which this node leads.
+type leaderLoop struct{ nodeDeps }
+
+// run follows the leadership until ctx ends: one term at a time, each over before
+// the next begins.
+func (t *leaderLoop) run(ctx context.Context, r *raft.Raft) {
+	end, leads := func() {}, false
+	defer func() { end() }()
+	for {
+		var req *restoreRequest
+		select {
+		case <-ctx.Done():
+			return
+		case leads = <-r.LeaderCh():
+		case req = <-t.node.restorer.pending:
+		}
+		// True after true means lost and won again in between.
+		end()
+		end = func() {}
+		if req != nil {
+			t.node.restorer.running.Store(true)
+			err := t.node.restorer.restore(ctx, r, req)
+			t.node.restorer.running.Store(false)
+			req.done <- err
+		}
+		if leads {
+			end = t.startTerm(ctx, r)
+		}
+	}
+}
+
+// startTerm runs a term beside the caller, and returns what ends it and waits.
+func (t *leaderLoop) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := t.runTerm(ctx, r); err != nil && ctx.Err() == nil {
+			t.node.lifecycle.fail(err)
+		}
+	}()
+	return func() {
+		cancel(job.ErrNotLeader)
+		t.leaveTerm()
+		t.node.lifecycle.stalls.endingTerm.enter()
+		<-done
+		t.node.lifecycle.stalls.endingTerm.leave()
+	}
+}
+
+func (t *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
+	if !t.node.restorer.confirmRestored(ctx, r) {
+		return nil
+	}
+	term := r.CurrentTerm()
+	if err := t.prepareCluster(ctx, r); err != nil {
+		return err
+	}
+	t.metrics.terms.Inc()
+	t.log.InfoContext(ctx, "this node leads", obs.Term(term))
+	defer t.node.members.StartReconciler(ctx, r)()
+	if t.enterTerm(ctx, term) {
+		err := t.cfg.OnLeadership(context.WithValue(ctx, termContextKey{}, term), term)
+		if err != nil && ctx.Err() == nil {
+			return fmt.Errorf("lead term %d: %w", term, err)
+		}
+	}
+	<-ctx.Done()
+	t.log.InfoContext(context.WithoutCancel(ctx), "this node leads no longer", obs.Term(term))
+	return nil
+}
+
+// enterTerm opens the proposer, unless the term is over already.
+func (t *leaderLoop) enterTerm(ctx context.Context, term uint64) bool {
+	t.node.leaderTerm.Store(term)
+	t.node.proposer.Open()
+	t.node.leaderTracker.notifyWaiters()
+	if ctx.Err() != nil {
+		t.leaveTerm()
+		return false
+	}
+	return true
+}
+
+// leaveTerm refuses proposals. Whoever ends a term cancels its context first, so that
+// enterTerm cannot open the proposer behind it.
+func (t *leaderLoop) leaveTerm() {
+	t.node.leaderTerm.Store(0)
+	t.node.proposer.Close(job.ErrNotLeader)
+	t.node.leaderTracker.notifyWaiters()
+}
+
+// barrier waits until everything committed in earlier terms is applied. It reports
+// false when the leadership has gone.
+func (t *leaderLoop) barrier(ctx context.Context, r *raft.Raft) bool {
+	const pause = 10 * time.Millisecond
+	for ctx.Err() == nil {
+		err := r.Barrier(0).Error()
+		switch {
+		case err == nil:
+			return ctx.Err() == nil
+		case errors.Is(err, raft.ErrLeadershipTransferInProgress):
+			select {
+			case <-ctx.Done():
+			case <-time.After(pause):
+			}
+		default:
+			return false // LeaderCh tells what follows
+		}
+	}
+	return false
+}
+
+// prepareCluster gives an empty cluster its schema and its id, before anything else
+// is recorded. A node alone also brings an older schema to its own version; with
+// others that waits until all of them know it.
+func (t *leaderLoop) prepareCluster(ctx context.Context, r *raft.Raft) error {
+	var items []command.Item
+	empty := t.cfg.Machine.ClusterID() == ""
+	single := len(r.GetConfiguration().Configuration().Servers) == 1
+	if t.cfg.Machine.SchemaVersion() < t.cfg.newestSchema && (empty || single) {
+		items = append(items, command.Item{Command: &command.Migrate{To: t.cfg.newestSchema}})
+	}
+	if empty {
+		id, err := t.node.startup.initialClusterID()
+		if err != nil {
+			return err
+		}
+		items = append(items, command.Item{Command: &command.Init{ClusterID: id}})
+	}
+	if len(items) == 0 {
+		return nil
+	}
+	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: t.cfg.Version, Items: items}
+	data, err := e.Append(nil)
+	if err != nil {
+		return err
+	}
+	results, err := proposer.Await(r.Apply(data, 0))
+	if err != nil {
+		// The next term sees what became of it.
+		t.log.DebugContext(ctx, "cluster not prepared in this term", obs.Err(err))
+		<-ctx.Done()
+		return nil
+	}
+	for _, res := range results {
+		if res.Err != nil {
+			return fmt.Errorf("prepare the cluster: %w", res.Err)
+		}
+	}
+	return nil
+}

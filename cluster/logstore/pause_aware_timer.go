@@ -1,0 +1,50 @@
+package logstore
+
+import (
+	"sync"
+	"time"
+)
+
+// deadlineSteps is in how many steps an overdue waits.
+const deadlineSteps = 10
+
+// pauseAwareTimer calls late when it isn't stopped within a time in which this process ran. A
+// process that was paused, with its machine or by a signal, has not waited for the
+// disk meanwhile: whatever the clock says then, a pause counts as a single step.
+type pauseAwareTimer struct {
+	mu        sync.Mutex
+	timer     *time.Timer
+	step      time.Duration
+	stepsLeft int // zero: over
+	onExpire  func()
+}
+
+func newPauseAwareTimer(limit time.Duration, late func()) *pauseAwareTimer {
+	o := &pauseAwareTimer{step: limit / deadlineSteps, stepsLeft: deadlineSteps, onExpire: late}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.timer = time.AfterFunc(o.step, o.tick)
+	return o
+}
+
+func (o *pauseAwareTimer) tick() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case o.stepsLeft == 0: // stopped at this moment
+	case o.stepsLeft == 1:
+		o.stepsLeft = 0
+		go o.onExpire()
+	default:
+		o.stepsLeft--
+		o.timer.Reset(o.step)
+	}
+}
+
+// stop ends the waiting. It may be called more than once.
+func (o *pauseAwareTimer) stop() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.stepsLeft = 0
+	o.timer.Stop()
+}

@@ -1,0 +1,347 @@
+package membership
+
+import (
+	"context"
+	"crypto/rand"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/peers"
+)
+
+const (
+	// membersTimeout is how long Members waits for the leader's answer, and membersLeaderWait
+	// for a leader that is about to be elected, before it tells what this node knows
+	// itself.
+	membersTimeout    = 2 * time.Second
+	membersLeaderWait = 500 * time.Millisecond
+	// electionTimeoutFactor is how many election timeouts an election takes at most, as a rule.
+	electionTimeoutFactor = 4
+)
+
+// Node is what Members ask of the node that they belong to.
+type Node interface {
+	// Raft returns nil until it has started.
+	Raft() *raft.Raft
+	// IsLeader reports whether the node leads and takes proposals, and Term in which term;
+	// zero: none.
+	IsLeader() bool
+	Term() uint64
+	// CurrentLeader returns who leads, "" for nobody, and what is closed when that may have
+	// changed; Leaderless for how long nobody has, false while somebody does.
+	CurrentLeader() (id string, changed <-chan struct{})
+	LeaderlessDuration() (time.Duration, bool)
+	// UnavailableError says why the node answers nothing.
+	UnavailableError() error
+	// Fail ends the node.
+	Fail(err error)
+	// Applied is the last command of the log that the node has applied, and ReadIndex an
+	// index that holds everything that was acknowledged anywhere.
+	Applied() uint64
+	ReadIndex(ctx context.Context) (uint64, error)
+	// LastEntry asks another node for the last entry of its log.
+	LastEntry(ctx context.Context, id string) (uint64, error)
+	// Report describes the node to others.
+	Report() Report
+	// Join and Remove have whoever leads do it.
+	Join(ctx context.Context, j JoinRequest) (JoinReply, error)
+	Remove(ctx context.Context, id string, force bool) error
+	// Migrate brings the schema of the database to a version.
+	Migrate(ctx context.Context, to int) error
+}
+
+// Machine is what Members ask of the state machine.
+type Machine interface {
+	ClusterID() string
+	SchemaVersion() int
+	Configuration() (index uint64, conf []byte)
+	Settings() *job.SettingsRow
+}
+
+// Config says for whom Members work. All but Peers, Contacts and Cleanup is required.
+type Config struct {
+	ID, Address, HTTP, Version string
+	// Schema is the newest schema that the program knows.
+	Schema    int
+	Node      Node
+	Machine   Machine
+	Store     *logstore.Store
+	Conflicts *Conflicts
+	// Peers is nil for a node that has no others, and Contacts names who else may know the
+	// cluster.
+	Peers     peers.Peers
+	SeedNodes func() []string
+	// WasMember reports whether this node has ever seen the given one as a member. Nil means yes.
+	WasMember func(id string) bool
+	// MinVotersAfterCleanup is how many voters stay at least when a silent one is removed. Cleanup is
+	// for tests, in the place of the setting node_cleanup_after.
+	MinVotersAfterCleanup int
+	CleanupAfter          time.Duration
+	ElectionTimeout       time.Duration
+	Log                   *slog.Logger
+}
+
+// Manager looks after the members of a cluster, as one node sees them: while it leads it
+// decides who is one and who has a vote, and otherwise sees to it that the leader knows it.
+type Manager struct {
+	cfg         Config
+	node        Node
+	log         *slog.Logger
+	changeLock  chan struct{}              // capacity 1: held while the members are changed
+	health      atomic.Pointer[peerHealth] // nil while this node doesn't lead
+	instance    string                     // random; see Report.Instance
+	joinPending atomic.Pointer[string]     // see Joining; nil once this node has joined
+}
+
+// New makes Members. It starts nothing.
+func New(cfg Config) *Manager {
+	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, changeLock: make(chan struct{}, 1), instance: rand.Text()}
+}
+
+// report describes this node.
+func (m *Manager) report() Report {
+	rep := m.node.Report()
+	rep.Instance, rep.Conflicts = m.instance, m.cfg.Conflicts.List()
+	return rep
+}
+
+// JoinPendingReason returns why this node has not finished joining the cluster, or "" if it has. servers is the
+// current configuration. A new node has finished when it is a voter and it is safe to replace the next node.
+func (m *Manager) JoinPendingReason(servers []Server) string {
+	if why := m.joinPending.Load(); why != nil {
+		return *why
+	}
+	if s, _ := FindServer(servers, m.cfg.ID); !s.Voter {
+		return reasonNotVoter
+	}
+	return ""
+}
+
+// Handlers answers other nodes.
+func (m *Manager) Handlers() map[string]peers.Handler {
+	return map[string]peers.Handler{
+		MethodStatus:  peers.JSONHandler(func(context.Context, string, struct{}) (Report, error) { return m.report(), nil }),
+		MethodMembers: peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]Member, error) { return m.listMembers(ctx) }),
+		MethodJoin:    peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
+		MethodAdmit:   peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.admit(ctx, j) }),
+		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, q RemoveRequest) (struct{}, error) {
+			return struct{}{}, m.remove(ctx, q)
+		}),
+		MethodTransfer: peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.transfer(ctx, to) }),
+		MethodRemoved:  peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) { return struct{}{}, m.handleRemoved(id) }),
+	}
+}
+
+// LeaderWait is how long it is worth to wait for a leader: not at all when none has been
+// known for longer than an election takes, or while this node is in no cluster.
+func (m *Manager) LeaderWait() time.Duration {
+	r := m.node.Raft()
+	if r == nil || len(Servers(r)) == 0 {
+		return 0
+	}
+	if since, unknown := m.node.LeaderlessDuration(); unknown && since > electionTimeoutFactor*m.cfg.ElectionTimeout {
+		return 0
+	}
+	return membersLeaderWait
+}
+
+// leaderState returns what the leader needs for its work, or job.ErrNotLeader.
+func (m *Manager) leaderState() (*raft.Raft, *peerHealth, error) {
+	r, c := m.node.Raft(), m.health.Load()
+	if r == nil || c == nil || !m.node.IsLeader() {
+		return nil, nil, m.node.UnavailableError()
+	}
+	return r, c, nil
+}
+
+// listMembers is Members on the leader.
+func (m *Manager) listMembers(ctx context.Context) ([]Member, error) {
+	r, c, err := m.leaderState()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.awaitFirstPoll(ctx); err != nil {
+		return nil, err
+	}
+	others := m.Followers()
+	var list []Member
+	for _, s := range Servers(r) {
+		if s.ID == m.cfg.ID {
+			list = append(list, m.selfMember(s, true))
+			continue
+		}
+		added := Follower{Server: s, FirstPolled: time.Now()}
+		m := added.member() // the answers are a moment old
+		for _, f := range others {
+			if f.ID == s.ID {
+				m = f.member()
+			}
+		}
+		list = append(list, m)
+	}
+	return list, nil
+}
+
+// selfMember is this node as a member.
+func (m *Manager) selfMember(s Server, leads bool) Member {
+	f := Follower{Server: s, Report: m.report(), LastContact: time.Now(), Alive: true}
+	return f.member().withLeader(leads)
+}
+
+func (m Member) withLeader(leader bool) Member {
+	m.Leader = leader
+	return m
+}
+
+func (f *Follower) member() Member {
+	m := Member{
+		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.LastContact,
+		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
+		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
+	}
+	m.Address = m.KnownAddress()
+	return m
+}
+
+// firstContactGrace is how long a server that was added may take to say its first word before it
+// counts as silent.
+const firstContactGrace = 30 * time.Second
+
+// state is how the server stands.
+func (f *Follower) state() MemberState {
+	switch {
+	case f.Report.Stopping && f.Alive:
+		return MemberStopping
+	case f.Report.Stopping:
+		return MemberStopped
+	case !f.Alive && f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolled) < firstContactGrace:
+		return MemberJoining
+	case !f.Alive:
+		return MemberSilent
+	case f.Report.Installing != nil:
+		return MemberInstalling
+	case f.Report.Restoring:
+		return MemberRestoring
+	case f.Report.DiskProblem != "", f.Report.Divergence != "", f.Report.Stuck != "", len(f.Report.Conflicts) > 0:
+		return MemberTroubled
+	case f.Report.Draining:
+		return MemberDraining
+	case !f.Voter:
+		return MemberJoining
+	}
+	return MemberReady
+}
+
+// LocalMembers is what this node knows without a leader.
+func (m *Manager) LocalMembers() []Member {
+	var list []Member
+	mine := Server{ID: m.cfg.ID, Address: m.cfg.Address}
+	if r := m.node.Raft(); r != nil {
+		for _, s := range Servers(r) {
+			if s.ID == m.cfg.ID {
+				mine = s
+				continue
+			}
+			unknown := Follower{Server: s}
+			list = append(list, unknown.member())
+		}
+	}
+	list = append([]Member{m.selfMember(mine, false)}, list...)
+	for i := range list {
+		list[i].Stale = true
+		if !list[i].Alive {
+			list[i].State = MemberUnknown
+		}
+	}
+	return list
+}
+
+// Server is one member of the cluster.
+type Server struct {
+	ID      string `json:"id"`
+	Address string `json:"address"`
+	Voter   bool   `json:"voter"`
+}
+
+// KnownAddress returns the server's address, or "" if the configuration has only a placeholder: another
+// node has taken the address, or the server has never had a cluster port.
+func (s Server) KnownAddress() string {
+	if s.Address == s.ID || strings.HasPrefix(s.Address, displacedAddress(s.ID, "")) {
+		return ""
+	}
+	return s.Address
+}
+
+// Member is one server of the cluster as the leader sees it.
+type Member struct {
+	Server
+	// Leader is true for the one that leads.
+	Leader bool `json:"leader"`
+	// HTTP is where its API is, "" while that is not known.
+	HTTP    string `json:"http,omitempty"`
+	Version string `json:"version,omitempty"`
+	// Alive is false when the leader has not heard of it for a while; LastContact is
+	// when it last has.
+	Alive       bool      `json:"alive"`
+	LastContact time.Time `json:"last_contact,omitzero"`
+	// DiskProblem says what is wrong with its disk, "" when nothing is known to be.
+	DiskProblem string `json:"trouble,omitempty"`
+	// Divergence is set while this node's state differs from another node's and no majority agrees
+	// on either. It names the log index and each node's checksum.
+	Divergence string `json:"divergence,omitempty"`
+	// Stuck is the cause while the node's write path is stuck.
+	Stuck string `json:"stuck,omitempty"`
+	// Conflicts is the node's Conflicts.List.
+	Conflicts []string `json:"conflicts,omitempty"`
+	// Stale is true when there was no leader to ask: this is what the node that was
+	// asked knows itself, and of the others it knows little.
+	Stale bool `json:"stale,omitempty"`
+	// Applied is how much of the log it has applied, Lag how many entries the leader
+	// is ahead of that.
+	Applied uint64 `json:"applied"`
+	Lag     uint64 `json:"lag"`
+	// Installing is set while it receives a copy of the database.
+	Installing *SnapshotProgress `json:"installing,omitempty"`
+	// Draining is true while it gives its agents away and takes no new ones.
+	Draining bool `json:"draining,omitempty"`
+	// Memory is what it may have of it and uses; nil when it has not told.
+	Memory *Memory `json:"memory,omitempty"`
+	// State says how it stands, in one word.
+	State MemberState `json:"state"`
+}
+
+// Memory is how much memory a node may have, and how much of it its heap has in use, in
+// bytes. Full means that it refuses new jobs until there is less in use.
+type Memory struct {
+	Limit int64 `json:"limit"`
+	Used  int64 `json:"used"`
+	Full  bool  `json:"full,omitempty"`
+}
+
+// MemberState is how a server stands.
+type MemberState string
+
+// The states of a member.
+const (
+	MemberReady      MemberState = "ready"
+	MemberJoining    MemberState = "joining"    // it has no vote yet
+	MemberInstalling MemberState = "installing" // it receives a copy of the database
+	MemberRestoring  MemberState = "restoring"  // a backup takes the place of what it had
+	MemberDraining   MemberState = "draining"
+	MemberTroubled   MemberState = "troubled" // see Trouble, Divergence, Stuck and Conflicts
+	MemberStopping   MemberState = "stopping" // it was told to stop
+	MemberStopped    MemberState = "stopped"  // it was, and says nothing any more
+	MemberSilent     MemberState = "silent"   // it says nothing, and nobody knows why
+	MemberUnknown    MemberState = "unknown"  // there is no leader to ask
+)
+
+// SnapshotProgress is how far a copy of the database has come.
+type SnapshotProgress struct {
+	Bytes int64 `json:"bytes"`
+	Size  int64 `json:"size"`
+}

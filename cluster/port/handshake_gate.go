@@ -1,0 +1,121 @@
+package port
+
+import (
+	"container/list"
+	"net"
+	"sync"
+)
+
+// handshakeGate bounds the connections of which nothing is known yet. When it is full, one goes
+// for each that comes: the oldest of the host that has the most. An honest handshake
+// takes milliseconds and passes; one that only waits is pushed out.
+type handshakeGate struct {
+	max int
+
+	mu              sync.Mutex
+	unauthenticated *list.List // of *stranger, the oldest first
+	authenticated   map[*pendingHandshake]struct{}
+	countByHost     map[string]int
+	closed          bool
+}
+
+// pendingHandshake is a connection whose handshake isn't done.
+type pendingHandshake struct {
+	tcp     *tcpConn
+	host    string
+	element *list.Element // nil when it has left
+	evicted bool
+}
+
+func newHandshakeGate(most int) *handshakeGate {
+	return &handshakeGate{max: most, unauthenticated: list.New(), authenticated: map[*pendingHandshake]struct{}{}, countByHost: map[string]int{}}
+}
+
+// add takes a connection in, or returns nil when the gate is closed.
+func (g *handshakeGate) add(w *tcpConn) *pendingHandshake {
+	host, _, err := net.SplitHostPort(w.RemoteAddr().String())
+	if err != nil {
+		host = w.RemoteAddr().String()
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closed {
+		return nil
+	}
+	s := &pendingHandshake{tcp: w, host: host}
+	s.element = g.unauthenticated.PushBack(s)
+	g.countByHost[host]++
+	if g.unauthenticated.Len() > g.max {
+		g.evict()
+	}
+	return s
+}
+
+// evict closes one connection. The caller holds mu.
+func (g *handshakeGate) evict() {
+	most := 0
+	for _, n := range g.countByHost {
+		most = max(most, n)
+	}
+	for e := g.unauthenticated.Front(); e != nil; e = e.Next() {
+		if s := e.Value.(*pendingHandshake); g.countByHost[s.host] == most {
+			s.evicted = true
+			_ = s.tcp.Close()
+			g.remove(s)
+			return
+		}
+	}
+}
+
+// remove takes s out, if it is still in. The caller holds mu.
+func (g *handshakeGate) remove(s *pendingHandshake) {
+	if s.element == nil {
+		return
+	}
+	g.unauthenticated.Remove(s.element)
+	s.element = nil
+	if g.countByHost[s.host]--; g.countByHost[s.host] == 0 {
+		delete(g.countByHost, s.host)
+	}
+}
+
+// markAuthenticated takes note that s has shown to have the key: it isn't counted any more, and
+// can't be pushed out. False means that it was, before.
+func (g *handshakeGate) markAuthenticated(s *pendingHandshake) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.remove(s)
+	if !s.evicted {
+		g.authenticated[s] = struct{}{}
+	}
+	return !s.evicted
+}
+
+// release takes s out, and reports whether it had to go before.
+func (g *handshakeGate) release(s *pendingHandshake) (evicted bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.remove(s)
+	delete(g.authenticated, s)
+	return s.evicted
+}
+
+// pendingCount is how many are in of which nothing is known.
+func (g *handshakeGate) pendingCount() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.unauthenticated.Len()
+}
+
+// close closes everything that is in, and lets nobody in any more.
+func (g *handshakeGate) close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.closed = true
+	for e := g.unauthenticated.Front(); e != nil; e = e.Next() {
+		_ = e.Value.(*pendingHandshake).tcp.Close()
+	}
+	for s := range g.authenticated {
+		_ = s.tcp.Close()
+	}
+}

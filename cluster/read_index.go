@@ -1,0 +1,328 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// readBatcher are the readers that wait for an index, one question for all of them.
+type readBatcher struct {
+	nodeDeps
+	requests chan *readRequest
+}
+
+// readRequest is one reader.
+type readRequest struct {
+	index uint64
+	// term is that in which this node led, by the word of a majority after the question
+	// was put; 0 when another node has answered.
+	term uint64
+	err  error
+	done chan struct{} // closed when index or err is there
+}
+
+func newReadBatcher(part nodeDeps) *readBatcher {
+	return &readBatcher{nodeDeps: part, requests: make(chan *readRequest)}
+}
+
+// ReadIndex returns an index such that a reader who sees everything up to it sees
+// everything that was acknowledged, on any node, before ReadIndex was called; here it
+// is applied when ReadIndex returns. It works on every node: the leader makes sure
+// that it still leads, and those who ask at the same time share one question. While
+// there is no leader it waits for up to Config.LeaderWait.
+func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
+	index, err := n.readBatcher.readIndexViaLeader(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return index, n.cfg.Machine.WaitApplied(ctx, index)
+}
+
+// Methods of other nodes that reading uses.
+const (
+	methodRead    = "cluster.read"
+	methodConfirm = "cluster.confirm"
+)
+
+func (q *readBatcher) readHandlers() map[string]Handler {
+	return map[string]Handler{methodRead: q.handleReadIndex, methodConfirm: q.handleConfirm}
+}
+
+// readRoundTimeout bounds one question to other nodes: it can be put again.
+const readRoundTimeout = time.Second
+
+// readIndexViaLeader returns an index as ReadIndex does, which need not be applied here.
+func (q *readBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err error) {
+	if q.cfg.Peers == nil {
+		if q.node.leaderTerm.Load() == 0 {
+			return 0, q.node.lifecycle.unavailableError()
+		}
+		index, _, err = q.joinRound(ctx)
+		return index, err
+	}
+	if !q.node.lifecycle.beginCall() {
+		return 0, job.ErrClosed
+	}
+	defer q.node.lifecycle.inflight.Done()
+	err = q.node.retryWithLeader(ctx, q.cfg.LeaderWait, func(string) (err error) {
+		index, _, err = q.joinRound(ctx)
+		return err
+	})
+	return index, err
+}
+
+// ConfirmLeadership returns nil when this node led in the given term at a moment after the
+// call: then no other node had led in a later one. It shares its question with those who
+// ask for an index.
+func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
+	if n.leaderTerm.Load() != term {
+		return n.lifecycle.unavailableError()
+	}
+	_, led, err := n.readBatcher.joinRound(ctx)
+	if err == nil && led != term {
+		err = n.lifecycle.unavailableError()
+	}
+	return err
+}
+
+// joinRound takes part in the next question.
+func (q *readBatcher) joinRound(ctx context.Context) (index, term uint64, err error) {
+	r := &readRequest{done: make(chan struct{})}
+	select {
+	case q.requests <- r:
+	case <-ctx.Done():
+		return 0, 0, context.Cause(ctx)
+	case <-q.node.lifecycle.done:
+		return 0, 0, job.ErrClosed
+	}
+	select {
+	case <-r.done:
+		return r.index, r.term, r.err
+	case <-ctx.Done():
+		return 0, 0, context.Cause(ctx)
+	}
+}
+
+// run puts one question at a time, for all who have joined by then.
+func (q *readBatcher) run(ctx context.Context, r *raft.Raft) {
+	var waiting []*readRequest
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case one := <-q.requests:
+			waiting = append(waiting[:0], one)
+		}
+		for more := true; more; {
+			select {
+			case one := <-q.requests:
+				waiting = append(waiting, one)
+			default:
+				more = false
+			}
+		}
+		index, term, err := q.runRound(ctx, r)
+		if err != nil && ctx.Err() != nil {
+			err = job.ErrClosed
+		}
+		for _, one := range waiting {
+			one.index, one.term, one.err = index, term, err
+			close(one.done)
+		}
+		clear(waiting)
+	}
+}
+
+// runRound finds an index for readers who are waiting already: here when this node
+// leads, else from the leader. Nothing is lost when it goes wrong: every error that
+// another attempt may not meet is job.ErrNotLeader.
+func (q *readBatcher) runRound(ctx context.Context, r *raft.Raft) (index, led uint64, err error) {
+	if term := q.node.leaderTerm.Load(); term != 0 {
+		index, err := q.lastCommittedCommand(r)
+		if err != nil {
+			return 0, 0, err
+		}
+		if err := q.confirmQuorum(ctx, r, term); err != nil {
+			return 0, 0, err
+		}
+		return index, term, nil
+	}
+	leader := q.node.Leader()
+	if leader == "" || leader == q.cfg.ID || q.cfg.Peers == nil {
+		return 0, 0, q.node.lifecycle.unavailableError()
+	}
+	ctx, cancel := context.WithTimeout(ctx, readRoundTimeout)
+	defer cancel()
+	answer, err := q.cfg.Peers.Call(ctx, leader, methodRead, msgp.AppendUint64(nil, r.CurrentTerm()))
+	if err != nil {
+		q.log.DebugContext(ctx, "the leader gives no read index", obs.Node(leader), obs.Err(err))
+		return 0, 0, job.ErrNotLeader
+	}
+	index, _, err = msgp.ReadUint64Bytes(answer)
+	if err != nil {
+		return 0, 0, fmt.Errorf("read index of node %s: %w", leader, err)
+	}
+	return index, 0, nil
+}
+
+// lastCommittedCommand returns the index of the newest command that is committed, as the leader
+// knows it: nobody can have seen more. What this node has applied would be too little,
+// though it is all that was acknowledged: a reader at a node that is quicker, or here
+// while an entry is being applied, has seen more. Everything of earlier terms is behind
+// the barrier with which the term began.
+func (q *readBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
+	for i := r.CommitIndex(); i > q.node.applier.LastCommand(); i-- {
+		// The machine, and so whoever waits for an index, sees commands only.
+		var l raft.Log
+		err := q.node.logCache.GetLog(i, &l)
+		if errors.Is(err, raft.ErrLogNotFound) {
+			break // the log begins after it: it is applied and stored
+		}
+		if err != nil {
+			return 0, err
+		}
+		if l.Type == raft.LogCommand {
+			return i, nil
+		}
+	}
+	return q.node.applier.LastCommand(), nil
+}
+
+// confirmQuorum makes sure that no other node has led since it was called: a majority of the
+// voters says, after that, that it knows no later term. Raft's own VerifyLeader asks
+// for less: it counts nodes without a vote, and answers to what was sent before.
+func (q *readBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
+	if q.cfg.Peers == nil {
+		if err := r.VerifyLeader().Error(); err != nil || q.node.leaderTerm.Load() != term {
+			return q.node.lifecycle.unavailableError()
+		}
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readRoundTimeout)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	others, need := q.otherVoters(r)
+	answers := make(chan bool, len(others))
+	for _, id := range others {
+		asking.Go(func() { answers <- q.peerConfirmsTerm(ctx, id, term) })
+	}
+	for range others {
+		if need <= 0 {
+			break
+		}
+		if <-answers {
+			need--
+		}
+	}
+	if need > 0 || q.node.leaderTerm.Load() != term || r.CurrentTerm() != term {
+		return q.node.lifecycle.unavailableError()
+	}
+	return nil
+}
+
+// otherVoters returns the other voters, and how many of them make a majority with this node.
+func (q *readBatcher) otherVoters(r *raft.Raft) (others []string, need int) {
+	all, mine := 0, 0
+	for _, s := range r.GetConfiguration().Configuration().Servers {
+		switch {
+		case s.Suffrage != raft.Voter:
+		case s.ID == raft.ServerID(q.cfg.ID):
+			all, mine = all+1, 1
+		default:
+			all++
+			others = append(others, string(s.ID))
+		}
+	}
+	return others, all/2 + 1 - mine
+}
+
+func (q *readBatcher) peerConfirmsTerm(ctx context.Context, id string, term uint64) bool {
+	theirs, _, err := q.fetchPeerTerm(ctx, id)
+	return err == nil && theirs <= term
+}
+
+// fetchPeerTerm asks another node for its term, in a later one of which it has not voted,
+// and the last entry of its log.
+func (q *readBatcher) fetchPeerTerm(ctx context.Context, id string) (term, last uint64, err error) {
+	term, last, _, err = q.fetchPeerEntryTerm(ctx, id, 0)
+	return term, last, err
+}
+
+// fetchPeerEntryTerm asks what fetchPeerTerm asks, and for the term of the entry at index; that is 0 when
+// the other node doesn't know it (any more).
+func (q *readBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
+	var question []byte
+	if index > 0 {
+		question = msgp.AppendUint64(nil, index)
+	}
+	answer, err := q.cfg.Peers.Call(ctx, id, methodConfirm, question)
+	if err != nil {
+		return 0, 0, 0, err
+	}
+	if term, answer, err = msgp.ReadUint64Bytes(answer); err != nil {
+		return 0, 0, 0, err
+	}
+	if last, answer, err = msgp.ReadUint64Bytes(answer); err == nil && len(answer) > 0 {
+		at, _, err = msgp.ReadUint64Bytes(answer)
+	}
+	return term, last, at, err
+}
+
+func (q *readBatcher) handleConfirm(_ context.Context, _ string, question []byte) ([]byte, error) {
+	r := q.node.raft.Load()
+	if r == nil || q.node.lifecycle.isClosed() {
+		return nil, q.node.lifecycle.unavailableError()
+	}
+	b := msgp.AppendUint64(nil, r.CurrentTerm())
+	b = msgp.AppendUint64(b, r.LastIndex())
+	if len(question) == 0 {
+		return b, nil
+	}
+	index, _, err := msgp.ReadUint64Bytes(question)
+	if err != nil {
+		return nil, job.Errorf(job.Invalid, "malformed_read", "the question for an entry can't be read")
+	}
+	var l raft.Log
+	if err := q.node.logCache.GetLog(index, &l); err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+		return nil, err
+	}
+	return msgp.AppendUint64(b, l.Term), nil
+}
+
+// handleReadIndex gives another node an index for its readers. With that node, which knew no
+// later term after they had begun to wait, three voters have their majority.
+func (q *readBatcher) handleReadIndex(ctx context.Context, from string, body []byte) ([]byte, error) {
+	theirs, _, err := msgp.ReadUint64Bytes(body)
+	if err != nil {
+		return nil, job.Errorf(job.Invalid, "malformed_read", "the request for a read index can't be read")
+	}
+	if err := q.node.awaitLeaderReady(ctx); err != nil {
+		return nil, err
+	}
+	r, term := q.node.raft.Load(), q.node.leaderTerm.Load()
+	if others, need := q.otherVoters(r); need <= 1 && slices.Contains(others, from) && theirs <= term {
+		index, err := q.lastCommittedCommand(r)
+		if err != nil {
+			return nil, err
+		}
+		if r.CurrentTerm() != term || q.node.leaderTerm.Load() != term {
+			return nil, q.node.lifecycle.unavailableError()
+		}
+		return msgp.AppendUint64(nil, index), nil
+	}
+	index, _, err := q.joinRound(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return msgp.AppendUint64(nil, index), nil
+}

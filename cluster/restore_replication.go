@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/cluster/peers"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// The leader replaces its own state first when a backup is restored, and only then the
+// others get it. So it looks before whether they have room for it, and when a majority
+// can't take it after all, it gives up what it has restored: nobody else could lead, since
+// its log is the longest, and nothing that it proposes would be committed.
+
+// checkDiskSpace rejects a backup of the given size if a live node has no space for one more copy.
+// Followers need the space to receive the backup, and the leader needs it for the trial copy.
+func (s *restorer) checkDiskSpace(size int64) error {
+	var full []string
+	check := func(id string, free, reserve int64) {
+		if need := fsm.RoomFor(size, reserve); free < need {
+			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, disk.CeilMiB(need)))
+		}
+	}
+	if free, err := s.cfg.diskFree(s.cfg.Dir); err == nil {
+		check(s.cfg.ID, free, s.cfg.DiskReserve())
+	}
+	for _, f := range s.node.members.Followers() {
+		if f.Alive && f.Report.DiskFree > 0 {
+			check(f.ID, f.Report.DiskFree, f.Report.DiskReserve)
+		}
+	}
+	if len(full) == 0 {
+		return nil
+	}
+	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored, because there is no disk space for another copy of the %d MiB backup: %s", disk.CeilMiB(size), strings.Join(full, ", ")).
+		WithHint("add disk space on these nodes, or restore into a new, empty cluster whose disks hold two copies of the backup and the disk reserve")
+}
+
+// Bounds on how long the leader waits while the others come no further with what it has
+// restored: a while, and longer for a large one, which is checked when all of it is there.
+const (
+	restoreStallTimeout        = time.Minute
+	restoreCheckBytesPerSecond = 16 << 20 // bytes
+)
+
+// monitorReplication watches how the others take what this node has restored until ctx ends, which it
+// does when a majority has it or another node leads, and gives it up when they don't.
+func (s *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
+	most, last := map[string]int64{}, time.Now() // how much each has had at best
+	tick := time.NewTicker(membership.PollInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		marker := s.node.snapshots.Position()
+		restored, size := s.node.logStore.PendingRestore()
+		if restored == 0 || restored != marker.Index {
+			last = time.Now() // it is being put in place here
+			continue
+		}
+		voters, _ := s.node.readBatcher.otherVoters(r)
+		for _, id := range voters {
+			limited, cancel := context.WithTimeout(ctx, membership.PollTimeout)
+			rep, err := peers.CallJSON[membership.Report](limited, s.cfg.Peers, id, membership.MethodStatus, struct{}{})
+			cancel()
+			if err == nil && rep.Installing != nil && rep.Installing.Bytes > most[id] {
+				most[id], last = rep.Installing.Bytes, time.Now()
+			}
+		}
+		if time.Since(last) < restoreStallTimeout+time.Duration(size/restoreCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
+			continue
+		}
+		s.log.ErrorContext(ctx, "no majority takes the backup that was restored here, it is given up", obs.Index(marker.Index), obs.Took(time.Since(last)))
+		s.node.scheduleResync(marker)
+		return
+	}
+}
+
+// confirmRestored waits for the barrier of a new term. When this node has restored a backup
+// that the others may not have, it leads only as long as they take it.
+func (s *restorer) confirmRestored(ctx context.Context, r *raft.Raft) bool {
+	if restored, _ := s.node.logStore.PendingRestore(); restored == 0 || s.cfg.Peers == nil {
+		return s.node.leaderLoop.barrier(ctx, r)
+	}
+	waiting, end := context.WithCancel(ctx)
+	defer end()
+	go s.monitorReplication(waiting, r)
+	if !s.node.leaderLoop.barrier(ctx, r) {
+		return false
+	}
+	return s.node.logStore.SetUint64(logstore.KeyRestored, 0) == nil
+}

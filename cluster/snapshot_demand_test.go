@@ -1,0 +1,120 @@
+package cluster
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestCopyOnlyWhenWanted(t *testing.T) {
+	t.Parallel()
+	inBubble(t, "no copy is made for a node that is away, one when it is back", func(t *testing.T) {
+		w := newMemCluster(t, 3, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
+		w.record("0")
+		away := remove([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		if err := w.stop(away); err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range payloads(1, 200) {
+			w.record(p)
+		}
+		here := remove([]string{"n1", "n2", "n3"}, away)
+		w.agree(here...)
+		for _, id := range here {
+			n := w.node(id)
+			n.machine.Flush()
+			if err := n.takeSnapshot(n.raft.Load()); err != nil {
+				t.Fatal(err)
+			}
+			if st := n.Status(); st.LogFirst < 100 {
+				t.Fatalf("the log of %s still starts at %d", id, st.LogFirst)
+			}
+		}
+		for i := range 60 {
+			w.record(payloads(300+i, 300+i)[0])
+			time.Sleep(time.Second)
+		}
+		if c := w.copies(here...); c != 0 {
+			t.Errorf("%d copies were made for nobody", c)
+		}
+		w.start(away)
+		w.agree(away)
+		if c := w.copies(here...); c != 1 {
+			t.Errorf("%d copies were made", c)
+		}
+		// And it joins in again for good.
+		w.record("400")
+		w.agree(away)
+	})
+
+	inBubble(t, "a node gets on that has installed one and ended before it could say so", func(t *testing.T) {
+		var armed atomic.Pointer[string]
+		w := newMemCluster(t, 3, func(cfg *Config) {
+			cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
+			id := cfg.ID
+			cfg.failpoint = func(step string) error {
+				if p := armed.Load(); step != "noted" || p == nil || *p != id {
+					return nil
+				}
+				armed.Store(nil)
+				return errors.New("killed")
+			}
+		})
+		w.record("0")
+		away := remove([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		if err := w.stop(away); err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range payloads(1, 200) {
+			w.record(p)
+		}
+		here := remove([]string{"n1", "n2", "n3"}, away)
+		w.agree(here...)
+		for _, id := range here {
+			n := w.node(id)
+			n.machine.Flush()
+			if err := n.takeSnapshot(n.raft.Load()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		armed.Store(&away)
+		w.start(away)
+		w.await("the end of the node", func() bool { return armed.Load() == nil })
+		if err := w.stop(away); err == nil {
+			t.Fatal("the node was not killed")
+		}
+		w.record("300")
+		w.start(away)
+		w.agree(away)
+	})
+
+	inBubble(t, "a new node gets one", func(t *testing.T) {
+		w := newMemCluster(t, 1, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
+		for _, p := range payloads(1, 200) {
+			w.record(p)
+		}
+		n := w.node("n1")
+		n.machine.Flush()
+		if err := n.takeSnapshot(n.raft.Load()); err != nil {
+			t.Fatal(err)
+		}
+		w.build("n2", nil)
+		w.start("n2")
+		w.awaitVoters("n1", "n2")
+		w.agree("n2")
+		if c := w.copies("n1"); c != 1 {
+			t.Errorf("%d copies were made", c)
+		}
+	})
+}
+
+func (w *memCluster) copies(ids ...string) (c int) {
+	for _, id := range ids {
+		m := w.node(id).machine
+		m.Mu.Lock()
+		c += m.Copies
+		m.Mu.Unlock()
+	}
+	return c
+}

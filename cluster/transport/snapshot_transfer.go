@@ -1,0 +1,117 @@
+package transport
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// errInterrupted is what becomes of sending or receiving a database when the node
+// stops.
+var errInterrupted = errors.New("the node stops")
+
+// progressLogInterval is how often the log tells how far a database has come.
+const progressLogInterval = 3 * time.Second
+
+// snapshotTransfer is how far a database has come on its way to or from another node.
+type snapshotTransfer struct {
+	log      *slog.Logger
+	outbound bool // false: it comes
+	size     int64
+	start    time.Time
+
+	transferred      atomic.Int64 // bytes, with those of the request
+	lastProgress     atomic.Int64 // when done changed last, in nanoseconds
+	lastLogged       time.Time    // when, last; used by the one who calls move
+	completionLogged bool         // logged that all is there; likewise
+
+	mu          sync.Mutex
+	conn        closer // nil until it is there
+	interrupted bool
+}
+
+// newSnapshotTransfer begins to follow a database; node is where it goes, "" when it comes.
+func newSnapshotTransfer(t *Transport, node string, size int64) *snapshotTransfer {
+	now := time.Now()
+	p := &snapshotTransfer{log: t.log, outbound: node != "", size: size, start: now, lastLogged: now}
+	if p.outbound {
+		p.log = p.log.With(obs.Member(node))
+	}
+	p.lastProgress.Store(now.UnixNano())
+	return p
+}
+
+// addBytes counts bytes. Only one goroutine may call it.
+func (p *snapshotTransfer) addBytes(n int) {
+	if n == 0 {
+		return
+	}
+	now := time.Now()
+	p.transferred.Add(int64(n))
+	p.lastProgress.Store(now.UnixNano())
+	switch {
+	case p.complete():
+		p.logCompletion()
+	case now.Sub(p.lastLogged) >= progressLogInterval:
+		p.lastLogged = now
+		far := slog.String("progress", obs.FormatBytes(p.bytes())+" of "+obs.FormatBytes(p.size))
+		if p.outbound {
+			p.log.Info("sending the database", far)
+		} else {
+			p.log.Info("receiving the database", far)
+		}
+	}
+}
+
+// logCompletion tells once that all of it is there, or sent.
+func (p *snapshotTransfer) logCompletion() {
+	if p.completionLogged {
+		return
+	}
+	p.completionLogged = true
+	took := time.Since(p.start)
+	if p.outbound {
+		p.log.Info("the database is sent, now it is installed there", obs.Bytes(p.size), obs.Took(took))
+	} else {
+		p.log.Info("the database is here, now it is installed", obs.Bytes(p.size), obs.Took(took))
+	}
+}
+
+// bytes is how much has come, or gone. What the request itself takes is not worth
+// subtracting.
+func (p *snapshotTransfer) bytes() int64 { return min(p.transferred.Load(), p.size) }
+
+func (p *snapshotTransfer) complete() bool { return p.transferred.Load() >= p.size }
+
+// attach says over which connection it goes. False means that it was interrupted before.
+func (p *snapshotTransfer) attach(c closer) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.conn = c
+	return !p.interrupted
+}
+
+// interrupt ends it.
+func (p *snapshotTransfer) interrupt() {
+	p.mu.Lock()
+	c := p.conn
+	p.interrupted = true
+	p.mu.Unlock()
+	if c != nil {
+		go func() { _ = c.Close() }() // the caller holds locks that Close needs
+	}
+}
+
+// failureCause returns why it has failed: an interruption, or what it looked like.
+func (p *snapshotTransfer) failureCause(err error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil && p.interrupted {
+		return errInterrupted
+	}
+	return err
+}

@@ -1,0 +1,303 @@
+package transport
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// destination is whom to connect to. Raft's transport keeps idle connections by
+// address, so it gets all of this as an address.
+type destination struct {
+	node, addr string
+	serial     uint64 // of the database to send; zero for anything else
+}
+
+func (d destination) encode() raft.ServerAddress {
+	return raft.ServerAddress(strings.Join([]string{d.node, d.addr, strconv.FormatUint(d.serial, 10)}, "\x00"))
+}
+
+func decodeDestination(addr raft.ServerAddress) (destination, error) {
+	parts := strings.Split(string(addr), "\x00")
+	if len(parts) != 3 {
+		return destination{}, fmt.Errorf("%q is no address", addr)
+	}
+	serial, err := strconv.ParseUint(parts[2], 10, 64)
+	return destination{node: parts[0], addr: parts[1], serial: serial}, err
+}
+
+// A connection begins with what it is for: one of these bytes, and the size in eight
+// more, most significant first, when it is a database.
+const (
+	connTypeRPC      = 'r'
+	connTypeSnapshot = 'd'
+)
+
+// streamLayer makes connections for raft.
+type streamLayer struct{ t *Transport }
+
+// Addr implements net.Listener.
+func (s streamLayer) Addr() net.Addr { return s.t.cfg.Listener.Addr() }
+
+// Close implements net.Listener.
+func (s streamLayer) Close() error { return s.t.cfg.Listener.Close() }
+
+// Accept implements net.Listener.
+func (s streamLayer) Accept() (net.Conn, error) {
+	c, err := s.t.cfg.Listener.Accept()
+	if errors.Is(err, net.ErrClosed) {
+		<-s.t.ctx.Done() // raft would ask again and again
+	}
+	if err != nil {
+		return nil, err
+	}
+	a := &inboundConn{Conn: c, t: s.t}
+	return a, s.t.trackConn(s.t.ctx, a)
+}
+
+// Dial implements raft.StreamLayer.
+func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	to, err := decodeDestination(address)
+	if err != nil {
+		return nil, err
+	}
+	timeout = min(timeout, s.t.cfg.DialTimeout)
+	ctx, cancel := context.WithTimeout(s.t.outboundCtx, timeout)
+	defer cancel()
+	c, err := s.t.cfg.Dial(ctx, to.node, to.addr)
+	if err != nil {
+		return nil, &unreachableError{err}
+	}
+	purpose := []byte{connTypeRPC}
+	d := &outboundConn{Conn: c, t: s.t, to: to}
+	if to.serial != 0 {
+		s.t.mu.Lock()
+		d.snapshot = s.t.sending[to.serial]
+		s.t.mu.Unlock()
+		if d.snapshot == nil {
+			return nil, errors.Join(errInterrupted, c.Close())
+		}
+		// Its disk may be slow.
+		if u, ok := c.(interface{ SetUserTimeout(d time.Duration) }); ok {
+			u.SetUserTimeout(s.t.cfg.SendStallTimeout)
+		}
+		purpose = binary.BigEndian.AppendUint64([]byte{connTypeSnapshot}, uint64(d.snapshot.size)) //nolint:gosec // a size
+	}
+	_ = c.SetWriteDeadline(time.Now().Add(timeout))
+	if _, err := c.Write(purpose); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	_ = c.SetWriteDeadline(time.Time{})
+	if err := s.t.trackConn(s.t.outboundCtx, d); err != nil {
+		return nil, err
+	}
+	if d.snapshot != nil && !d.snapshot.attach(d) {
+		return nil, errors.Join(errInterrupted, d.Close())
+	}
+	return d, nil
+}
+
+// unreachableError says that there is no connection.
+type unreachableError struct{ error }
+
+// Unwrap returns why.
+func (u *unreachableError) Unwrap() error { return u.error }
+
+// trackConn remembers a connection until it is closed; there is none once while has ended.
+func (t *Transport) trackConn(while context.Context, c closer) error {
+	t.mu.Lock()
+	if while.Err() == nil {
+		t.conns[c] = struct{}{}
+		t.mu.Unlock()
+		return nil
+	}
+	t.mu.Unlock()
+	return errors.Join(net.ErrClosed, c.Close())
+}
+
+func (t *Transport) untrackConn(c closer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.conns, c)
+}
+
+// outboundConn is a connection that this node made.
+type outboundConn struct {
+	net.Conn
+	t        *Transport
+	to       destination
+	snapshot *snapshotTransfer // of the database that is sent; nil for requests
+
+	awaitingResponse bool // all is sent, and the answer is waited for
+}
+
+// Close implements net.Conn.
+func (d *outboundConn) Close() error {
+	d.t.untrackConn(d)
+	return d.Conn.Close()
+}
+
+// SetDeadline implements net.Conn. Raft limits the whole of a database; here, each part
+// of it has its limit.
+func (d *outboundConn) SetDeadline(at time.Time) error {
+	if d.snapshot != nil {
+		return nil
+	}
+	return d.Conn.SetDeadline(at)
+}
+
+// sendChunkBytes is how much must get through within SendStallTimeout.
+const sendChunkBytes = 16 << 10
+
+// Write implements net.Conn.
+func (d *outboundConn) Write(b []byte) (n int, err error) {
+	if d.snapshot == nil {
+		return d.Conn.Write(b)
+	}
+	for len(b) > 0 && err == nil {
+		part := b[:min(len(b), sendChunkBytes)]
+		b = b[len(part):]
+		_ = d.Conn.SetWriteDeadline(time.Now().Add(d.t.cfg.SendStallTimeout))
+		var m int
+		m, err = d.Conn.Write(part)
+		n += m
+		d.snapshot.addBytes(m)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		err = fmt.Errorf("node %s takes nothing more of the database since %s: %w", d.to.node, d.t.cfg.SendStallTimeout, err)
+	}
+	return n, err
+}
+
+// Read implements net.Conn.
+func (d *outboundConn) Read(b []byte) (int, error) {
+	if d.snapshot == nil {
+		return d.Conn.Read(b)
+	}
+	if !d.awaitingResponse {
+		d.awaitingResponse = true
+		_ = d.Conn.SetReadDeadline(time.Now().Add(installTimeout(d.snapshot.size)))
+	}
+	return d.Conn.Read(b)
+}
+
+// installTimeout is how long the other node may take to install a database that it has:
+// even a slow disk syncs and checks more than 8 MiB in a second.
+func installTimeout(size int64) time.Duration {
+	return time.Minute + time.Duration(size/(8<<20))*time.Second
+}
+
+// inboundConn is a connection that another node made.
+type inboundConn struct {
+	net.Conn
+	t *Transport
+
+	preambleRead bool              // what it is for
+	snapshot     *snapshotTransfer // of the database that is received; nil for requests
+	once         sync.Once
+}
+
+// Close implements net.Conn.
+func (a *inboundConn) Close() error {
+	a.once.Do(func() {
+		a.t.untrackConn(a)
+		a.t.mu.Lock()
+		defer a.t.mu.Unlock()
+		for p, c := range a.t.receiving {
+			if c == a {
+				delete(a.t.receiving, p)
+			}
+		}
+	})
+	return a.Conn.Close()
+}
+
+// Read implements net.Conn. It is called by one goroutine at a time.
+func (a *inboundConn) Read(b []byte) (int, error) {
+	if !a.preambleRead {
+		if err := a.readPreamble(); err != nil {
+			return 0, normalizeEOF(err)
+		}
+		a.preambleRead = true
+	}
+	if a.snapshot == nil {
+		n, err := a.Conn.Read(b)
+		return n, normalizeEOF(err)
+	}
+	// While raft waits here for more of the database, this node can't vote.
+	_ = a.Conn.SetReadDeadline(time.Now().Add(a.t.cfg.ReceiveStallTimeout))
+	n, err := a.Conn.Read(b)
+	a.snapshot.addBytes(n)
+	if err == nil {
+		return n, nil
+	}
+	_ = a.Close() // raft reads on after an error
+	if errors.Is(err, os.ErrDeadlineExceeded) && !a.snapshot.complete() {
+		err = fmt.Errorf("the rest of the database did not come within %s, %s of %s are here: %w",
+			a.t.cfg.ReceiveStallTimeout, obs.FormatBytes(a.snapshot.bytes()), obs.FormatBytes(a.snapshot.size), err)
+	}
+	return n, a.snapshot.failureCause(err)
+}
+
+// readPreamble reads what the connection is for.
+func (a *inboundConn) readPreamble() error {
+	var first [1]byte
+	if _, err := io.ReadFull(a.Conn, first[:]); err != nil {
+		return err
+	}
+	switch first[0] {
+	case connTypeRPC:
+		return nil
+	case connTypeSnapshot:
+	default:
+		return fmt.Errorf("a connection for raft begins with byte %d; is the other node's version another one?", first[0])
+	}
+	var length [8]byte
+	if _, err := io.ReadFull(a.Conn, length[:]); err != nil {
+		return err
+	}
+	n := int64(binary.BigEndian.Uint64(length[:])) //nolint:gosec // checked
+	if n < 0 {
+		return errors.New("a database of negative size")
+	}
+	p := newSnapshotTransfer(a.t, "", n)
+	if !p.attach(a) {
+		return errInterrupted
+	}
+	a.t.mu.Lock()
+	defer a.t.mu.Unlock()
+	if a.t.outboundCtx.Err() != nil {
+		return errInterrupted
+	}
+	a.t.receiving[p] = a
+	a.snapshot = p
+	return nil
+}
+
+// Write implements net.Conn: it answers.
+func (a *inboundConn) Write(b []byte) (int, error) {
+	if a.snapshot != nil {
+		_ = a.Conn.SetWriteDeadline(time.Now().Add(a.t.cfg.Timeout))
+	}
+	return a.Conn.Write(b)
+}
+
+// normalizeEOF makes the end of a connection what raft doesn't complain about: nodes come
+// and go.
+func normalizeEOF(err error) error {
+	if err != nil && isConnClosed(err) {
+		return io.EOF
+	}
+	return err
+}

@@ -1,0 +1,123 @@
+package atomicfs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// tempSuffix ends the name of a file that is being written.
+const tempSuffix = ".new"
+
+// LockDir makes the folder if need be, and locks it until the result is closed or the process
+// ends. It fails when another process has the folder, or when it was made for another owner.
+func LockDir(dir, owner string) (io.Closer, error) {
+	if err := MkdirAll(dir); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(LockPath(dir), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err = lock(f); err == nil {
+		err = checkOwner(dir, owner)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// LockPath returns the file that Claim locks.
+func LockPath(dir string) string { return filepath.Join(dir, "lock") }
+
+func checkOwner(dir, owner string) error {
+	name := filepath.Join(dir, "owner")
+	was, err := os.ReadFile(name)
+	if errors.Is(err, os.ErrNotExist) {
+		return WriteFile(name, []byte(owner))
+	}
+	if err == nil && string(was) != owner {
+		return fmt.Errorf("it belongs to %q; give %q a folder of its own", was, owner)
+	}
+	return err
+}
+
+// List returns the paths of the files with a suffix, in the order of their names. It removes
+// those that a process before has not written to their end.
+func List(dir, suffix string) ([]string, error) {
+	files, err := os.ReadDir(dir)
+	var names []string
+	for _, f := range files {
+		switch name := filepath.Join(dir, f.Name()); {
+		case strings.HasSuffix(name, suffix+tempSuffix):
+			_ = os.Remove(name) // it is only in the way
+		case strings.HasSuffix(name, suffix):
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
+// WriteFile replaces a file, and returns when the disk has it.
+func WriteFile(name string, data []byte) error {
+	f, err := os.OpenFile(name+tempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = os.Rename(name+tempSuffix, name)
+	}
+	if err != nil {
+		_ = os.Remove(name + tempSuffix) // the disk may be full
+		return err
+	}
+	return SyncDir(filepath.Dir(name))
+}
+
+// MkdirAll creates dir and any missing parents with mode 0700. It syncs the parent of each
+// directory it creates, so that the directories survive a power failure.
+func MkdirAll(dir string) error {
+	var missing []string
+	for d := filepath.Clean(dir); d != filepath.Dir(d); d = filepath.Dir(d) {
+		if _, err := os.Stat(d); !errors.Is(err, os.ErrNotExist) {
+			break
+		}
+		missing = append(missing, d)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	for _, d := range missing {
+		// A parent that is writable but not readable cannot be opened for syncing.
+		if err := SyncDir(filepath.Dir(d)); err != nil && !errors.Is(err, os.ErrPermission) {
+			return err
+		}
+	}
+	return nil
+}
+
+// MoveAside renames a file or directory to the first unused name of the form PATH.aside-N and
+// returns that name. It returns "" if path does not exist.
+func MoveAside(path string) (string, error) {
+	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	for n := 1; ; n++ {
+		aside := fmt.Sprintf("%s.aside-%d", path, n)
+		switch _, err := os.Lstat(aside); {
+		case err == nil:
+			continue
+		case !errors.Is(err, os.ErrNotExist):
+			return "", err
+		}
+		if err := os.Rename(path, aside); err != nil {
+			return "", err
+		}
+		return aside, SyncDir(filepath.Dir(path))
+	}
+}

@@ -1,0 +1,67 @@
+package budget
+
+import "sync/atomic"
+
+// Semaphore limits how many CPU-bound operations with a large working set run at the same time. The
+// input limits allow one such operation about 64 MB, which can be a hundred times its input, so
+// limiting the size of requests is not enough. Callers are admitted in order of arrival. A Gate is
+// safe for concurrent use.
+type Semaphore struct {
+	slots atomic.Pointer[chan struct{}]
+}
+
+// The gates are global because the heap is. They are separate so that a flood of one kind of work
+// does not delay the others. A goroutine inside a gate may enter only those declared after it, and
+// must not wait for a client.
+var (
+	// ClientParsing is for parsing, planning and comparing definitions on behalf of a client.
+	ClientParsing = newSemaphore()
+	// StoredParsing is for parsing stored definitions and schemas that are not cached.
+	StoredParsing = newSemaphore()
+	// valueDecoding is for decoding large JSON values; see AcquireForValue.
+	valueDecoding = newSemaphore()
+)
+
+const (
+	// heapBytesPerSlot is the heap per concurrent operation of each gate.
+	heapBytesPerSlot = 512 << 20
+	// maxSlots is the number of concurrent operations per gate on a node with a large heap.
+	maxSlots = 16
+	// largeValueBytes is the size above which decoding a JSON value can take more than a megabyte.
+	largeValueBytes = 8 << 10
+)
+
+func newSemaphore() *Semaphore {
+	g := new(Semaphore)
+	g.resize(maxSlots)
+	return g
+}
+
+func (g *Semaphore) resize(slots int64) { g.slots.Store(new(make(chan struct{}, slots))) }
+
+// SizeSemaphores sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
+// affects the whole process.
+func SizeSemaphores(heap int64) {
+	for _, g := range []*Semaphore{ClientParsing, StoredParsing, valueDecoding} {
+		g.resize(min(max(heap/heapBytesPerSlot, 1), maxSlots))
+	}
+}
+
+// Acquire waits for a slot. The caller must call leave once.
+func (g *Semaphore) Acquire() (leave func()) {
+	slots := *g.slots.Load()
+	slots <- struct{}{}
+	return func() { <-slots }
+}
+
+// AcquireForValue waits until a JSON value of the given size in bytes may be decoded. It returns
+// immediately for a small value. The caller must call leave once, when it has dropped the result.
+func AcquireForValue(size int) (leave func()) {
+	if !IsLargeValue(size) {
+		return func() {}
+	}
+	return valueDecoding.Acquire()
+}
+
+// IsLargeValue reports whether AcquireForValue may wait for a value of the given size.
+func IsLargeValue(size int) bool { return size > largeValueBytes }

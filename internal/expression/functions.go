@@ -1,0 +1,229 @@
+package expression
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+)
+
+// maxListLength limits the lists that split, range and flatten return.
+const maxListLength = 100_000
+
+// libraryFunctions declares the functions of Language.Library. callCost has their costs.
+func libraryFunctions() []cel.EnvOption {
+	text, dyn := cel.StringType, cel.DynType
+	texts, values, object := cel.ListType(text), cel.ListType(dyn), cel.MapType(text, dyn)
+	// CEL checks the key type of an argument on one random entry, so parameters accept any keys.
+	anyMap := cel.MapType(dyn, dyn)
+	a, b := cel.TypeParamType("A"), cel.ListType(cel.TypeParamType("A"))
+	return []cel.EnvOption{
+		cel.Function("split", cel.MemberOverload("text_split", []*cel.Type{text, text}, texts, cel.BinaryBinding(split))),
+		cel.Function("join", cel.MemberOverload("list_join", []*cel.Type{values, text}, text, cel.BinaryBinding(join))),
+		cel.Function("replace", cel.MemberOverload("text_replace", []*cel.Type{text, text, text}, text, cel.FunctionBinding(replace))),
+		cel.Function("lower", cel.MemberOverload("text_lower", []*cel.Type{text}, text, stringOverload(strings.ToLower))),
+		cel.Function("upper", cel.MemberOverload("text_upper", []*cel.Type{text}, text, stringOverload(strings.ToUpper))),
+		cel.Function("trim", cel.MemberOverload("text_trim", []*cel.Type{text}, text, stringOverload(strings.TrimSpace))),
+		cel.Function("json", cel.Overload("json_of", []*cel.Type{dyn}, text, cel.UnaryBinding(toJSON))),
+		cel.Function("parse", cel.Overload("parse_text", []*cel.Type{text}, dyn, cel.UnaryBinding(parseJSON))),
+		cel.Function("range", cel.Overload("range_int", []*cel.Type{cel.IntType}, cel.ListType(cel.IntType), cel.UnaryBinding(rangeTo))),
+		cel.Function("flatten", cel.MemberOverload("list_flatten", []*cel.Type{values}, values, cel.UnaryBinding(flatten))),
+		cel.Function("unique", cel.MemberOverload("list_unique", []*cel.Type{b}, b, cel.UnaryBinding(unique))),
+		cel.Function("sort", cel.MemberOverload("list_sort", []*cel.Type{b}, b, cel.UnaryBinding(sorted))),
+		cel.Function("sum", cel.MemberOverload("list_sum", []*cel.Type{b}, a, cel.UnaryBinding(sum))),
+		cel.Function("merge", cel.MemberOverload("object_merge", []*cel.Type{anyMap, anyMap}, object, cel.BinaryBinding(merge))),
+		cel.Function("chunks", cel.MemberOverload("list_chunks", []*cel.Type{values, cel.IntType}, cel.ListType(values), cel.BinaryBinding(chunks))),
+		cel.Function("keys", cel.MemberOverload("object_keys", []*cel.Type{anyMap}, texts, cel.UnaryBinding(keys))),
+	}
+}
+
+func stringOverload(f func(string) string) cel.OverloadOpt {
+	return cel.UnaryBinding(func(v ref.Val) ref.Val { return types.String(f(string(v.(types.String)))) })
+}
+
+func toList[T any](all []T) ref.Val { return types.DefaultTypeAdapter.NativeToValue(all) }
+
+// elements returns the elements of a list or the keys of a map.
+func elements(v ref.Val) []ref.Val {
+	all := make([]ref.Val, 0, length(v))
+	for it := v.(traits.Iterable).Iterator(); it.HasNext() == types.True; {
+		all = append(all, it.Next())
+	}
+	return all
+}
+
+func split(v, by ref.Val) ref.Val {
+	text, sep := string(v.(types.String)), string(by.(types.String))
+	if strings.Count(text, sep) > maxListLength {
+		return types.NewErr("split gives more than %d parts", maxListLength)
+	}
+	return toList(strings.Split(text, sep))
+}
+
+func join(v, by ref.Val) ref.Val {
+	var b strings.Builder
+	sep := string(by.(types.String))
+	for i, x := range elements(v) {
+		if i > 0 {
+			b.WriteString(sep)
+		}
+		text, ok := x.ConvertToType(types.StringType).(types.String)
+		if !ok {
+			return types.NewErr("join needs a list of texts or numbers; write json(x) for what is neither")
+		}
+		if b.Len()+len(text) > MaxJSON {
+			return types.NewErr("join gives more than 1 MiB")
+		}
+		b.WriteString(string(text))
+	}
+	return types.String(b.String())
+}
+
+func replace(args ...ref.Val) ref.Val {
+	text, from, to := string(args[0].(types.String)), string(args[1].(types.String)), string(args[2].(types.String))
+	if len(text)+strings.Count(text, from)*len(to) > MaxJSON {
+		return types.NewErr("replace gives more than 1 MiB")
+	}
+	return types.String(strings.ReplaceAll(text, from, to))
+}
+
+func toJSON(v ref.Val) ref.Val {
+	b, err := appendValue(nil, v, 0)
+	if err != nil {
+		return types.NewErr("json %v", err)
+	}
+	return types.String(b)
+}
+
+func parseJSON(v ref.Val) ref.Val {
+	text := string(v.(types.String))
+	if !json.Valid([]byte(text)) {
+		return types.NewErr("parse: the text is no JSON")
+	}
+	return types.DefaultTypeAdapter.NativeToValue(Decode([]byte(text), cel.DynType))
+}
+
+func rangeTo(v ref.Val) ref.Val {
+	n := int64(v.(types.Int))
+	if n < 0 || n > maxListLength {
+		return types.NewErr("range(%d): it must be 0 to %d", n, maxListLength)
+	}
+	all := make([]int64, n)
+	for i := range all {
+		all[i] = int64(i)
+	}
+	return toList(all)
+}
+
+func flatten(v ref.Val) ref.Val {
+	var all []ref.Val
+	for _, x := range elements(v) {
+		if _, ok := x.(traits.Lister); ok {
+			all = append(all, elements(x)...)
+		} else {
+			all = append(all, x)
+		}
+		if len(all) > maxListLength {
+			return types.NewErr("flatten gives more than %d values", maxListLength)
+		}
+	}
+	return toList(all)
+}
+
+func unique(v ref.Val) ref.Val {
+	var all []ref.Val
+	seen := make(map[string]bool)
+	for _, x := range elements(v) {
+		key, err := appendValue(nil, x, 0)
+		if err != nil {
+			return types.NewErr("unique: a value %v", err)
+		}
+		if !seen[string(key)] {
+			seen[string(key)] = true
+			all = append(all, x)
+		}
+	}
+	return toList(all)
+}
+
+func sorted(v ref.Val) ref.Val {
+	all := elements(v)
+	var wrong ref.Val
+	slices.SortStableFunc(all, func(a, b ref.Val) int {
+		c, ok := a.(traits.Comparer)
+		if !ok {
+			wrong = types.NewErr("sort needs a list of numbers or texts")
+			return 0
+		}
+		n, ok := c.Compare(b).(types.Int)
+		if !ok {
+			wrong = types.NewErr("sort needs values of one kind")
+		}
+		return cmp.Compare(n, 0)
+	})
+	if wrong != nil {
+		return wrong
+	}
+	return toList(all)
+}
+
+func sum(v ref.Val) ref.Val {
+	var total ref.Val = types.Int(0)
+	for _, x := range elements(v) {
+		switch x.(type) {
+		case types.Int, types.Double:
+		default:
+			return types.NewErr("sum needs a list of numbers")
+		}
+		if x.Type() != total.Type() {
+			total, x = total.ConvertToType(types.DoubleType), x.ConvertToType(types.DoubleType)
+		}
+		if total = total.(traits.Adder).Add(x); types.IsError(total) {
+			return total
+		}
+	}
+	return total
+}
+
+func merge(v, with ref.Val) ref.Val {
+	all := make(map[string]ref.Val)
+	for _, m := range []ref.Val{v, with} {
+		for it := m.(traits.Mapper).Iterator(); it.HasNext() == types.True; {
+			key := it.Next()
+			name, ok := key.(types.String)
+			if !ok {
+				return types.NewErr("merge needs objects whose names are text")
+			}
+			all[string(name)] = m.(traits.Mapper).Get(key)
+		}
+	}
+	return types.DefaultTypeAdapter.NativeToValue(all)
+}
+
+func chunks(v, by ref.Val) ref.Val {
+	n := int(by.(types.Int))
+	if n < 1 {
+		return types.NewErr("chunks(%d): it must be at least 1", n)
+	}
+	var all []ref.Val
+	for c := range slices.Chunk(elements(v), n) {
+		all = append(all, toList(c))
+	}
+	return toList(all)
+}
+
+func keys(v ref.Val) ref.Val {
+	var all []string
+	for it := v.(traits.Mapper).Iterator(); it.HasNext() == types.True; {
+		if name, ok := it.Next().(types.String); ok {
+			all = append(all, string(name))
+		}
+	}
+	slices.Sort(all)
+	return toList(all)
+}

@@ -1,0 +1,68 @@
+package schema
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// A handler must decode the same values that the schema validated. JSON decoders disagree about
+// duplicate keys, and some match keys case-insensitively, so both kinds of key are rejected.
+
+// duplicateKey reports the first key that appears twice in one object.
+func duplicateKey(value []byte) []FieldError {
+	err := jsontext.NewDecoder(bytes.NewBuffer(value), jsontext.AllowInvalidUTF8(true)).SkipValue()
+	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
+		return []FieldError{{string(e.JSONPointer), "appears twice; remove the duplicate key"}}
+	}
+	return nil
+}
+
+// propertyNames are the property names that one subschema mentions.
+type propertyNames struct {
+	exact map[string]bool
+	// byFold maps the case-folded form of a name to the name.
+	byFold map[string]string
+	// longest is the length of the longest name, in bytes.
+	longest int
+}
+
+func propertyNamesOf(x *jsonschema.Schema) propertyNames {
+	n := propertyNames{exact: map[string]bool{}, byFold: map[string]string{}}
+	add := func(name string) {
+		n.exact[name], n.longest = true, max(n.longest, len(name))
+		n.byFold[foldCase(name)] = max(n.byFold[foldCase(name)], name)
+	}
+	for name := range x.Properties {
+		add(name)
+	}
+	for _, name := range x.Required {
+		add(name)
+	}
+	return n
+}
+
+func foldCase(s string) string { return strings.ToLower(strings.ToUpper(s)) }
+
+// caseVariant returns an error detail if a key of v matches a property name except for case, and
+// "" otherwise. The result does not depend on map order.
+func (n propertyNames) caseVariant(v any) (detail string) {
+	object, ok := v.(map[string]any)
+	if !ok || len(n.exact) == 0 {
+		return ""
+	}
+	for key := range object {
+		// Folding shortens a key by at most a factor of three, so longer keys cannot match.
+		if n.exact[key] || len(key) > 3*n.longest {
+			continue
+		}
+		if name, ok := n.byFold[foldCase(key)]; ok {
+			detail = max(detail, fmt.Sprintf("has the key %.64q, which differs from the schema's %.64q only in case; write %.64[2]q", key, name))
+		}
+	}
+	return detail
+}

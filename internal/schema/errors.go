@@ -1,0 +1,171 @@
+package schema
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+)
+
+// describeErrors says in sentences what the validator has found, in the order of the places.
+func describeErrors(e *jsonschema.ValidationError) []FieldError {
+	list := collectErrors(nil, e)
+	if len(list) == 0 {
+		return []FieldError{{"", "does not fit its schema"}}
+	}
+	slices.SortStableFunc(list, func(a, b FieldError) int {
+		return cmp.Or(strings.Compare(a.Pointer, b.Pointer), strings.Compare(a.Detail, b.Detail))
+	})
+	return slices.Compact(list)
+}
+
+func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldError {
+	if e == errOmitted || len(list) >= maxErrors { //nolint:errorlint // never wrapped
+		return list
+	}
+	var place strings.Builder
+	for _, name := range e.InstanceLocation {
+		place.WriteString("/" + escapePointerToken(name))
+	}
+	at := place.String()
+	say := func(format string, args ...any) { list = append(list, FieldError{at, fmt.Sprintf(format, args...)}) }
+	fields := func(names []string, detail string) {
+		for _, name := range names[:min(len(names), maxErrors/(1+len(at)/maxQuotedBytes))] {
+			list = append(list, FieldError{at + "/" + escapePointerToken(name), detail})
+		}
+	}
+	switch k := e.ErrorKind.(type) {
+	case *kind.Schema, *kind.Group, *kind.AllOf, *kind.Reference:
+		for _, cause := range e.Causes {
+			list = collectErrors(list, cause)
+		}
+	case *kind.AnyOf:
+		return append(append(list, FieldError{at, "fits none of the forms that it may have"}), closestAlternative(e.Causes)...)
+	case *kind.OneOf:
+		if k.Subschemas == nil {
+			return append(append(list, FieldError{at, "fits none of the forms that it may have"}), closestAlternative(e.Causes)...)
+		}
+		say("fits two of the forms that it may have, and must fit one")
+	case *kind.Type:
+		say("must be %s, not %s", describeTypes(k.Want...), describeTypes(k.Got))
+	case *kind.Required:
+		fields(k.Missing, "is required")
+	case *kind.Dependency:
+		fields(k.Missing, "is required beside "+clip(k.Prop))
+	case *kind.DependentRequired:
+		fields(k.Missing, "is required beside "+clip(k.Prop))
+	case *kind.AdditionalProperties:
+		fields(k.Properties, "is not a field here")
+	case *kind.FalseSchema:
+		say("must not be there")
+	case *kind.PropertyNames:
+		say("has the field %q, whose name is not allowed", clip(k.Property))
+	case *kind.Format:
+		say("%s", describeValueError(k))
+	case *kind.Pattern:
+		say("must match the pattern %s", clip(k.Want))
+	default:
+		if text := describeBound(e.ErrorKind); text != "" {
+			say("%s", text)
+		} else if e.ErrorKind != nil {
+			say("does not fit %s of its schema", strings.Join(e.ErrorKind.KeywordPath(), "/"))
+		} else {
+			say("does not fit its schema")
+		}
+	}
+	return list
+}
+
+// describeBound says which bound of a number, a length or a count a value has passed.
+func describeBound(e jsonschema.ErrorKind) string {
+	number := func(r *big.Rat) string { return strings.TrimSuffix(strings.TrimRight(r.FloatString(6), "0"), ".") }
+	switch k := e.(type) {
+	case *kind.Minimum:
+		return "must be at least " + number(k.Want)
+	case *kind.Maximum:
+		return "must be at most " + number(k.Want)
+	case *kind.ExclusiveMinimum:
+		return "must be more than " + number(k.Want)
+	case *kind.ExclusiveMaximum:
+		return "must be less than " + number(k.Want)
+	case *kind.MultipleOf:
+		return "must be a multiple of " + number(k.Want)
+	case *kind.MinLength:
+		return fmt.Sprintf("has %d characters; it must have at least %d", k.Got, k.Want)
+	case *kind.MaxLength:
+		return fmt.Sprintf("has %d characters; it must have at most %d", k.Got, k.Want)
+	case *kind.MinItems:
+		return fmt.Sprintf("has %d entries; it must have at least %d", k.Got, k.Want)
+	case *kind.MaxItems:
+		return fmt.Sprintf("has %d entries; it must have at most %d", k.Got, k.Want)
+	case *kind.MinProperties:
+		return fmt.Sprintf("has %d fields; it must have at least %d", k.Got, k.Want)
+	case *kind.MaxProperties:
+		return fmt.Sprintf("has %d fields; it must have at most %d", k.Got, k.Want)
+	case *kind.Enum: // of the schema of schemas
+		return describeEnum(k.Want)
+	case *kind.Const:
+		return describeEnum([]any{k.Want})
+	case *kind.UniqueItems:
+		return fmt.Sprintf("has equal entries, %d and %d", k.Duplicates[0], k.Duplicates[1])
+	}
+	return ""
+}
+
+// closestAlternative are the faults of the form that has the fewest of them.
+func closestAlternative(forms []*jsonschema.ValidationError) (best []FieldError) {
+	for i, form := range forms {
+		if list := collectErrors(nil, form); i == 0 || len(list) > 0 && len(list) < len(best) {
+			best = list
+		}
+	}
+	return best
+}
+
+// describeTypes names types of values as people do.
+func describeTypes(types ...string) string {
+	words := make([]string, len(types))
+	for i, t := range types {
+		switch t {
+		case "integer":
+			words[i] = "a whole number"
+		case "null":
+			words[i] = "null"
+		case "object", "array":
+			words[i] = "an " + t
+		default:
+			words[i] = "a " + t
+		}
+	}
+	return strings.Join(words, " or ")
+}
+
+// maxListedValues is how many values a sentence names.
+const maxListedValues = 10
+
+func describeValueError(k *kind.Format) string {
+	switch err := k.Err.(type) { //nolint:errorlint // made by part.checkValue, never wrapped
+	case formatError:
+		return "must have the format " + err.name
+	case enumError:
+		return err.schema.describeAllowed()
+	}
+	return "must have the format " + k.Want
+}
+
+func describeEnum(list []any) string {
+	var values []string
+	for _, v := range list {
+		text, _ := json.Marshal(v) // it was JSON
+		values = append(values, fmt.Sprintf("%.40s", text))
+	}
+	if n := len(values); n > maxListedValues {
+		return fmt.Sprintf("must be one of %d values, such as %s", n, strings.Join(values[:3], ", "))
+	}
+	return "must be " + strings.Join(values, " or ")
+}

@@ -1,0 +1,493 @@
+package schema
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"math/big"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/orrery-io/orrery/internal/pattern"
+)
+
+// The validator has no limits of its own. So every compiled subschema is replaced by an empty one
+// with an extension, a part, that spends the cost of the original before it applies it. The part
+// also implements the keywords whose cost the library does not bound: const, enum and uniqueItems,
+// and the common ones that it checks slowly: type and the bounds of numbers.
+
+const (
+	// maxNesting limits the subschemas that are being applied at the same time.
+	maxNesting = 1000
+	// maxErrors limits the weight of the errors that a check keeps. Further errors are not described.
+	maxErrors = 1000
+)
+
+// errOmitted replaces an error beyond maxErrors.
+var errOmitted = &jsonschema.ValidationError{}
+
+// meteredSchema applies a subschema within the budget.
+type meteredSchema struct {
+	owner *Schema
+	// rest has the keywords that the library checks. It is nil if there are none.
+	rest   *jsonschema.Schema
+	union  *taggedUnion
+	types  []string
+	format *jsonschema.Format
+	// requiredNames is the number of property names that rest lists as required or as dependencies.
+	requiredNames int
+	bounds        []numberBound
+	unique        bool
+	// enumStrings and others are the values that there may be; nil for all.
+	enumStrings map[string]bool
+	enumValues  []any
+	hasEnum     bool
+	// describeAllowed returns the fault for a value that is not one of them.
+	describeAllowed func() string
+	// properties are the names that keys must not resemble; see caseVariant.
+	properties propertyNames
+}
+
+// instrument replaces all subschemas by parts.
+func (s *Schema) instrument() *FieldError {
+	seen := map[*jsonschema.Schema]bool{s.root: true}
+	all := []*jsonschema.Schema{s.root}
+	for i := 0; i < len(all); i++ {
+		x := all[i]
+		if x.DynamicRef != nil || x.RecursiveRef != nil {
+			return &FieldError{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
+		}
+		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // the library shares its metaschemas between schemas
+			return &FieldError{"", "refers to " + clip(x.Location) + "; it can only refer to itself, such as #/$defs/name"}
+		}
+		s.tracksEvaluated = s.tracksEvaluated || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
+		for _, below := range childSchemas(reflect.ValueOf(x).Elem()) {
+			if !seen[below] {
+				seen[below] = true
+				all = append(all, below)
+			}
+		}
+	}
+	if hasCycle(all) {
+		return &FieldError{"", "has a $ref cycle that never descends into a property or an item"}
+	}
+	replacements := make([]*meteredSchema, len(all))
+	for i, x := range all { // newMeteredSchema reads other subschemas, so none is replaced yet
+		replacements[i] = s.newMeteredSchema(*x)
+	}
+	for i, x := range all {
+		*x = jsonschema.Schema{DraftVersion: x.DraftVersion, Location: x.Location, Extensions: []jsonschema.SchemaExt{replacements[i]}}
+	}
+	return nil
+}
+
+func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
+	p := &meteredSchema{owner: s, format: x.Format, unique: x.UniqueItems, enumStrings: map[string]bool{}}
+	p.properties = propertyNamesOf(&x)
+	if x.Types != nil {
+		p.types = x.Types.ToStrings()
+	}
+	p.requiredNames = nameCost(slices.Collect(maps.Keys(x.DependentSchemas))) + nameCost(x.Required)
+	for name, names := range x.DependentRequired {
+		p.requiredNames += nameCost(names) + nameCost([]string{name})
+	}
+	for name, names := range x.Dependencies {
+		names, _ := names.([]string)
+		p.requiredNames += nameCost(names) + nameCost([]string{name})
+	}
+	p.bounds = slices.DeleteFunc([]numberBound{
+		{x.Minimum, -1, false, &kind.Minimum{Want: x.Minimum}},
+		{x.Maximum, 1, false, &kind.Maximum{Want: x.Maximum}},
+		{x.ExclusiveMinimum, -1, true, &kind.ExclusiveMinimum{Want: x.ExclusiveMinimum}},
+		{x.ExclusiveMaximum, 1, true, &kind.ExclusiveMaximum{Want: x.ExclusiveMaximum}},
+	}, func(b numberBound) bool { return b.limit == nil })
+	x.Minimum, x.Maximum, x.ExclusiveMinimum, x.ExclusiveMaximum = nil, nil, nil, nil
+	var values []any
+	if x.Enum != nil {
+		p.hasEnum, values = true, x.Enum.Values
+	}
+	if x.Const != nil {
+		p.hasEnum, values = true, []any{*x.Const}
+	}
+	for _, v := range values {
+		if text, ok := v.(string); ok {
+			p.enumStrings[text] = true
+		} else {
+			p.enumValues = append(p.enumValues, v)
+		}
+	}
+	p.describeAllowed = sync.OnceValue(func() string {
+		var words []any
+		for _, word := range slices.Sorted(maps.Keys(p.enumStrings)) {
+			words = append(words, word)
+		}
+		return describeEnum(append(words, p.enumValues...))
+	})
+	x.Types, x.Enum, x.Const, x.Format, x.UniqueItems = nil, nil, nil, nil, false
+	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
+	for field, v := range reflect.ValueOf(x).Fields() {
+		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
+			p.rest = &x
+		}
+	}
+	p.union = taggedUnionOf(&x)
+	return p
+}
+
+func nameCost(names []string) (steps int) {
+	for _, name := range names {
+		steps += 1 + len(name)/256
+	}
+	return steps
+}
+
+// childSchemas are the schemas that the fields of a schema hold.
+func childSchemas(v reflect.Value) (list []*jsonschema.Schema) {
+	if v.Type() == reflect.TypeFor[*jsonschema.Schema]() {
+		if x, _ := reflect.TypeAssert[*jsonschema.Schema](v); x != nil {
+			list = append(list, x)
+		}
+		return list
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if v.Type().Field(i).IsExported() {
+				list = append(list, childSchemas(v.Field(i))...)
+			}
+		}
+	case reflect.Interface:
+		if !v.IsNil() {
+			list = childSchemas(v.Elem())
+		}
+	case reflect.Slice:
+		for i := range v.Len() {
+			list = append(list, childSchemas(v.Index(i))...)
+		}
+	case reflect.Map:
+		for _, key := range v.MapKeys() {
+			list = append(list, childSchemas(v.MapIndex(key))...)
+		}
+	default: // other pointers lead to values, not to schemas
+	}
+	return list
+}
+
+func (s *Schema) spend(steps int) {
+	if !s.budget.Spend(steps) {
+		panic(budgetExhausted{})
+	}
+}
+
+// Validate implements jsonschema.SchemaExt.
+func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
+	s := p.owner
+	s.spend(1 + s.nesting/16)
+	switch v := v.(type) { // even for an empty subschema, the library copies a string and walks an object
+	case string:
+		s.spend(len(v) / 32)
+	case map[string]any:
+		s.spend(len(v) / 4)
+	}
+	if s.tracksEvaluated { // the library builds a set of the properties or items, twice
+		s.spend(8 * length(v))
+		object, _ := v.(map[string]any)
+		for key := range object {
+			s.spend(len(key) / 256)
+		}
+	}
+	if k := p.checkValue(v); k != nil {
+		p.report(ctx, k)
+		return
+	}
+	if items, ok := v.([]any); ok && p.unique {
+		if k := p.findDuplicateItems(items); k != nil {
+			p.report(ctx, k)
+		}
+	}
+	if n, ok := v.(json.Number); ok && len(p.bounds) > 0 {
+		p.checkBounds(ctx, n)
+	}
+	if p.rest == nil {
+		return
+	}
+	if s.nesting++; s.nesting > maxNesting {
+		panic(budgetExhausted{})
+	}
+	cost, before := p.cost(v), s.errorWeight
+	s.spend(cost)
+	// This is not reported as an error, because "not" and "if" would turn it into a success.
+	s.caseVariant = max(s.caseVariant, p.properties.caseVariant(v))
+	err := ctx.Validate(cmp.Or(p.union.narrow(v), p.rest), v, nil)
+	s.nesting--
+	if err != nil {
+		s.spend(2 + len(ctx.ValueLocation())/8)
+	}
+	switch {
+	case err == nil:
+		s.errorWeight = before // the errors of failed alternatives are garbage now
+	case before >= maxErrors:
+		ctx.AddErr(errOmitted)
+	default:
+		s.errorWeight += 1 + cost/100 // an error may list many names
+		ctx.AddErr(err)
+	}
+}
+
+func (p *meteredSchema) report(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) {
+	p.owner.spend(1 + len(ctx.ValueLocation())/8)
+	if p.owner.errorWeight >= maxErrors {
+		ctx.AddErr(errOmitted)
+		return
+	}
+	p.owner.errorWeight++
+	ctx.AddError(k)
+}
+
+// numberBound is a minimum or maximum.
+type numberBound struct {
+	limit *big.Rat
+	// outside is the result of comparing a number with limit if the number violates the bound.
+	outside   int
+	exclusive bool
+	kind      jsonschema.ErrorKind
+}
+
+func (p *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Number) {
+	var exact *big.Rat
+	whole, err := n.Int64()
+	for _, b := range p.bounds {
+		var order int
+		if err == nil && b.limit.IsInt() && b.limit.Num().IsInt64() {
+			p.owner.spend(1)
+			order = cmp.Compare(whole, b.limit.Num().Int64())
+		} else {
+			if exact == nil {
+				p.owner.spend(numberCost(n))
+				exact, _ = new(big.Rat).SetString(string(n)) // decode has checked it
+			}
+			p.owner.spend(2 + ratCost(b.limit) + ratCost(exact))
+			order = exact.Cmp(b.limit)
+		}
+		if order == b.outside || order == 0 && b.exclusive {
+			p.report(ctx, b.kind)
+		}
+	}
+}
+
+func ratCost(r *big.Rat) int { return (r.Num().BitLen() + r.Denom().BitLen()) / 64 }
+
+// checkValue checks type, const, enum and format.
+func (p *meteredSchema) checkValue(v any) jsonschema.ErrorKind {
+	if got := typeName(v); len(p.types) > 0 && !slices.Contains(p.types, got) && !(slices.Contains(p.types, "integer") && p.isInteger(v)) {
+		return &kind.Type{Got: got, Want: p.types}
+	}
+	text, isText := v.(string)
+	if p.hasEnum {
+		if p.owner.spend(len(text) / 256); !p.inEnum(v) {
+			return &kind.Format{Err: enumError{p}}
+		}
+	}
+	if p.format == nil || !isText {
+		return nil
+	}
+	var err error
+	if p.format.Name == "regex" {
+		_, err = pattern.Compile(text, p.owner.budget)
+		p.owner.spend(0)
+	} else {
+		p.owner.spend(5 + len(text)/2)
+		err = p.format.Validate(v)
+	}
+	if err != nil {
+		return &kind.Format{Err: formatError{p.format.Name}}
+	}
+	return nil
+}
+
+func typeName(v any) string {
+	switch v.(type) {
+	case bool:
+		return "boolean"
+	case json.Number:
+		return "number"
+	case string:
+		return "string"
+	case []any:
+		return "array"
+	case map[string]any:
+		return "object"
+	}
+	return "null"
+}
+
+func (p *meteredSchema) isInteger(v any) bool {
+	n, ok := v.(json.Number)
+	return ok && !strings.Contains(p.canonicalNumber(n), "/")
+}
+
+// canonicalNumber returns a text that is the same for equal numbers: an integer or a fraction.
+func (p *meteredSchema) canonicalNumber(n json.Number) string {
+	if n != "-0" && !strings.ContainsAny(string(n), ".eE") {
+		p.owner.spend(len(n) / 64)
+		return string(n)
+	}
+	p.owner.spend(numberCost(n))
+	r, _ := new(big.Rat).SetString(string(n)) // decode has checked it
+	return r.RatString()
+}
+
+func length(v any) int {
+	switch v := v.(type) {
+	case []any:
+		return len(v)
+	case map[string]any:
+		return len(v)
+	}
+	return 0
+}
+
+// cost returns the cost of applying rest to v, without that of its subschemas.
+func (p *meteredSchema) cost(v any) int {
+	x, steps := p.rest, 3
+	switch v := v.(type) {
+	case json.Number:
+		if x.MultipleOf != nil {
+			steps += 2*numberCost(v) + 8*ratCost(x.MultipleOf)
+		}
+	case string:
+		steps += len(v) / 32 // the library copies it
+		if re, ok := x.Pattern.(*pattern.Pattern); ok {
+			steps += re.MatchCost(len(v))
+		}
+	case []any:
+		steps += len(v) / 2
+	case map[string]any:
+		size := 0
+		for key := range v {
+			size += len(key) + 1
+			if len(p.properties.exact) > 0 && !p.properties.exact[key] { // caseVariant folds it
+				steps += 4 + min(len(key), 3*p.properties.longest)/3
+			}
+		}
+		steps += 2 + p.requiredNames + 2*len(v) + size/256
+		for re := range x.PatternProperties {
+			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
+		}
+	}
+	return steps
+}
+
+// findDuplicateItems returns the error for the first two equal items, or nil.
+func (p *meteredSchema) findDuplicateItems(items []any) jsonschema.ErrorKind {
+	seen := make(map[string]int)
+	var key []byte
+	for i, item := range items {
+		p.owner.spend(4)
+		key = p.appendKey(key[:0], item)
+		if first, ok := seen[string(key)]; ok {
+			return &kind.UniqueItems{Duplicates: [2]int{first, i}}
+		}
+		seen[string(key)] = i
+	}
+	return nil
+}
+
+// appendKey appends an encoding that is the same for two values only if they are equal.
+func (p *meteredSchema) appendKey(key []byte, v any) []byte {
+	p.owner.spend(2)
+	switch v := v.(type) {
+	case bool:
+		key = strconv.AppendBool(key, v)
+	case json.Number:
+		key = append(key, p.canonicalNumber(v)...)
+	case string:
+		p.owner.spend(len(v) / 32)
+		key = append(append(strconv.AppendInt(append(key, '"'), int64(len(v)), 10), ':'), v...)
+	case []any:
+		key = append(key, '[')
+		for _, x := range v {
+			key = p.appendKey(key, x)
+		}
+		key = append(key, ']')
+	case map[string]any:
+		p.owner.spend(5 + 3*len(v))
+		key = append(key, '{')
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			key = p.appendKey(p.appendKey(key, name), v[name])
+		}
+		key = append(key, '}')
+	}
+	return append(key, ',')
+}
+
+// inEnum reports whether a value is one of those that there may be.
+func (p *meteredSchema) inEnum(v any) bool {
+	if text, ok := v.(string); ok {
+		return p.enumStrings[text]
+	}
+	for _, x := range p.enumValues {
+		if p.equal(v, x) {
+			return true
+		}
+	}
+	return false
+}
+
+// equal compares two values; numbers by what they are, not by how they are written.
+func (p *meteredSchema) equal(a, b any) bool {
+	p.owner.spend(2)
+	switch a := a.(type) {
+	case json.Number:
+		b, ok := b.(json.Number)
+		return ok && (a == b || p.canonicalNumber(a) == p.canonicalNumber(b))
+	case []any:
+		b, ok := b.([]any)
+		if !ok || len(a) != len(b) {
+			return false
+		}
+		for i := range a {
+			if !p.equal(a[i], b[i]) {
+				return false
+			}
+		}
+		return true
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		if !ok || len(a) != len(b) {
+			return false
+		}
+		// Compare all properties, so that the cost does not depend on the order of the map.
+		equal := true
+		for key, y := range b {
+			p.owner.spend(1 + len(key)/256)
+			x, ok := a[key]
+			equal = ok && p.equal(x, y) && equal
+		}
+		return equal
+	case string:
+		p.owner.spend(len(a) / 256)
+		return a == b
+	default: // true, false or null
+		return a == b
+	}
+}
+
+// enumError is a value that is none of those that there may be, formatError one that has not
+// the format that it must have.
+type (
+	enumError   struct{ schema *meteredSchema }
+	formatError struct{ name string }
+)
+
+var errInvalidValue = errors.New("unfit") // only describeErrors looks at these errors
+
+func (enumError) Error() string   { return errInvalidValue.Error() }
+func (formatError) Error() string { return errInvalidValue.Error() }

@@ -1,0 +1,79 @@
+package selector
+
+import (
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// IndexKey is something that an agent is, such as the label env being prod. Agents that are kept by
+// their facts need not all be looked at to find those that a selector takes.
+type IndexKey struct {
+	// Field is "id", "name", "group" or, with a dot, "labels.env".
+	Field, Value string
+}
+
+const labelPrefix = "labels."
+
+// IndexKeys are true for every agent that the selector takes. There may be none.
+func (s *Selector) IndexKeys() []IndexKey {
+	if s == nil {
+		return nil
+	}
+	return s.indexKeys
+}
+
+// EachIndexKey calls f for each fact of an agent that a selector may name.
+func EachIndexKey(a *job.Agent, f func(IndexKey)) {
+	f(IndexKey{"id", a.ID})
+	f(IndexKey{"name", a.Name})
+	if a.Group != "" {
+		f(IndexKey{"group", a.Group})
+	}
+	for _, l := range a.AllLabels() {
+		f(IndexKey{labelPrefix + l.Key, l.Value})
+	}
+}
+
+// indexKey returns what the term says of every agent that it takes.
+func (t *term) indexKey() (f IndexKey, ok bool) {
+	if t.op != opEqual || len(t.values) != 1 || !t.values[0].isLiteral() {
+		return f, false
+	}
+	switch t.source {
+	case sourceID, sourceName, sourceGroup:
+		return IndexKey{builtinFields[t.source-sourceID], t.values[0].text}, t.values[0].text != ""
+	case sourceLabel:
+		return IndexKey{labelPrefix + t.name, t.values[0].text}, true
+	default:
+		return f, false
+	}
+}
+
+// indexKeysOf returns what an expression says of every agent for which it is true: comparisons that
+// are joined by nothing but &&.
+func indexKeysOf(e ast.Expr) []IndexKey {
+	if e.Kind() != ast.CallKind {
+		return nil
+	}
+	args := e.AsCall().Args()
+	switch e.AsCall().FunctionName() {
+	case operators.LogicalAnd:
+		return append(indexKeysOf(args[0]), indexKeysOf(args[1])...)
+	case operators.Equals:
+		for i, side := range args {
+			is, ok := stringLiteral(args[1-i])
+			if !ok || is == "" {
+				continue
+			}
+			if group, name := mapAccess(side); group == "labels" {
+				return []IndexKey{{labelPrefix + name, is}}
+			}
+			if side.Kind() == ast.IdentKind && (side.AsIdent() == "id" || side.AsIdent() == "name" || side.AsIdent() == "group") {
+				return []IndexKey{{side.AsIdent(), is}}
+			}
+		}
+	}
+	return nil
+}

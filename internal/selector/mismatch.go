@@ -1,0 +1,96 @@
+package selector
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// DescribeMismatches says in a clause why the selector doesn't take agents, those together that differ in the
+// same: "env is dev (web-1, web-2)". Of an expression it knows only the comparisons that are joined
+// by &&; it is "" when they all fit.
+func (s *Selector) DescribeMismatches(agents []Agent) string {
+	by := make(map[string][]string)
+	for _, a := range agents {
+		if s == nil {
+			return ""
+		}
+		if s.cel != nil {
+			if text := s.firstMismatch(a); text != "" {
+				by[text] = append(by[text], a.ID)
+			}
+			continue
+		}
+		for i := range s.terms {
+			if t := &s.terms[i]; !t.matches(a) {
+				text := t.describeActual(a)
+				by[text] = append(by[text], a.ID)
+				break
+			}
+		}
+	}
+	const most = 5
+	texts := slices.SortedFunc(maps.Keys(by), func(x, y string) int {
+		return cmp.Or(cmp.Compare(len(by[y]), len(by[x])), strings.Compare(x, y))
+	})
+	var parts []string
+	for _, text := range texts[:min(most, len(texts))] {
+		ids := by[text]
+		slices.Sort(ids)
+		more := ""
+		if len(ids) > most {
+			more = fmt.Sprintf(" and %d more", len(ids)-most)
+		}
+		parts = append(parts, fmt.Sprintf("%s (%s%s)", text, strings.Join(ids[:min(most, len(ids))], ", "), more))
+	}
+	if len(texts) > most {
+		parts = append(parts, fmt.Sprintf("%d other reasons", len(texts)-most))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// describeActual says what an agent has where the term asks for something else.
+func (t *term) describeActual(a Agent) string {
+	switch t.source {
+	case sourceQueue:
+		return "it takes from " + strings.Join(a.Queues, ", ")
+	case sourceType:
+		return "it handles other types"
+	case sourceGauge, sourceLabelOrGauge:
+		if g, ok := a.Gauges[t.name]; ok {
+			return fmt.Sprintf("%s is %g", t.name, g)
+		}
+	case sourceCapability:
+		if v, ok := t.stringValue(a.Agent); ok {
+			return "it handles " + t.name + " in version " + cmp.Or(v, "unknown")
+		}
+		return "it doesn't handle " + t.name
+	default:
+	}
+	name := t.name
+	if name == "" {
+		name = builtinFields[t.source-sourceID]
+	}
+	if v, ok := t.stringValue(a.Agent); ok {
+		return fmt.Sprintf("%s is %q", name, clip(v))
+	}
+	return name + " is not there"
+}
+
+// firstMismatch says which fact of an expression is not one of an agent; "" is none.
+func (s *Selector) firstMismatch(a Agent) string {
+	has := make(map[string]string)
+	EachIndexKey(a.Agent, func(f IndexKey) { has[f.Field] = f.Value })
+	for _, f := range s.indexKeys {
+		name := strings.TrimPrefix(f.Field, labelPrefix)
+		switch is, ok := has[f.Field]; {
+		case !ok:
+			return name + " is not there"
+		case is != f.Value:
+			return fmt.Sprintf("%s is %q", name, clip(is))
+		}
+	}
+	return ""
+}

@@ -1,0 +1,228 @@
+package updater
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+)
+
+// The files by which keeper and child speak, as the child has them.
+const (
+	stopFD    = 3
+	messageFD = 4
+)
+
+// childEnvVar tells the child that it is one, and which file is to be replaced.
+const childEnvVar = "ORRERY_KEPT"
+
+// Config says what is kept.
+type Config struct {
+	// Path is the program's file, Args are its arguments without its name.
+	Path string
+	Args []string
+	// ReadyTimeout is how long a new version has until it is ready. Zero means a minute.
+	ReadyTimeout time.Duration
+	// Log is told of updates. Nil means slog.Default().
+	Log *slog.Logger
+	// Stdout and Stderr are those of the child; nil means none.
+	Stdout, Stderr io.Writer
+}
+
+// NextPath is the file in which the keeper of a program expects its new version.
+func NextPath(path string) string { return path + ".next" }
+
+// RejectedPath is the last new version that was no good.
+func RejectedPath(path string) string { return path + ".refused" }
+
+// previousPath is the version before, while the new one is on trial.
+func previousPath(path string) string { return path + ".old" }
+
+// child is a running version.
+type child struct {
+	cmd      *exec.Cmd
+	stop     *os.File
+	messages chan string
+	exited   chan struct{}
+}
+
+// updater is what Run has to remember.
+type updater struct {
+	Config
+	*child
+	// pendingAction is what the child has asked for when it has ended: "update", "restart", or "" for nothing.
+	pendingAction string
+	// readyDeadline runs out when a new version has not said in time that it is ready; nil when none is on trial.
+	readyDeadline <-chan time.Time
+}
+
+// Run keeps the program running until it ends by itself, and returns its exit code. When ctx ends it
+// is told to stop. Should this process end before it, it ends at once.
+func Run(ctx context.Context, cfg Config) (code int, err error) {
+	cfg.ReadyTimeout, cfg.Log = cmp.Or(cfg.ReadyTimeout, time.Minute), cmp.Or(cfg.Log, slog.Default())
+	if _, err := os.Stat(previousPath(cfg.Path)); err == nil {
+		cfg.Log.Warn("the keeper before this one ended during a trial; the old version is put back", "path", cfg.Path)
+		if err := rollBack(cfg.Path); err != nil {
+			return 0, err
+		}
+	}
+	k := &updater{Config: cfg}
+	if k.child, err = cfg.start(); err != nil {
+		return 0, err
+	}
+	for done := ctx.Done(); ; {
+		select {
+		case word := <-k.messages:
+			k.handleMessage(word)
+		case <-done:
+			done = nil
+			k.requestStop()
+		case <-k.readyDeadline:
+			k.Log.Error("the new version is not ready in time", "path", k.Path)
+			kill(k.cmd.Process)
+			<-k.exited
+			err = k.startNextVersion(ctx.Err() != nil)
+		case <-k.exited:
+			if k.readyDeadline == nil && k.pendingAction == "" {
+				return k.cmd.ProcessState.ExitCode(), nil
+			}
+			err = k.startNextVersion(ctx.Err() != nil)
+		}
+		if err != nil || k.child == nil {
+			return 0, err
+		}
+	}
+}
+
+// handleMessage handles what the child says.
+func (k *updater) handleMessage(word string) {
+	switch {
+	case word == "ready" && k.readyDeadline != nil:
+		k.readyDeadline = nil
+		_ = os.Remove(previousPath(k.Path))
+		k.Log.Info("the new version runs", "path", k.Path)
+	case word == "update" && k.readyDeadline == nil:
+		k.pendingAction = word
+		k.requestStop()
+	case word == "restart":
+		k.pendingAction = cmp.Or(k.pendingAction, word) // it is ending by itself
+	}
+}
+
+func (c *child) requestStop() { _, _ = io.WriteString(c.stop, "stop\n") }
+
+// startNextVersion starts the version that follows the one that has ended: the new one, or the old one again. When
+// the keeper is stopping it starts none, and there is no child any more.
+func (k *updater) startNextVersion(stopping bool) (err error) {
+	if k.readyDeadline != nil {
+		k.readyDeadline = nil
+		k.Log.Error("the new version has ended; the old one is put back", "path", k.Path, "exit", k.cmd.ProcessState.String())
+		if err := rollBack(k.Path); err != nil {
+			return err
+		}
+	} else if !stopping && k.pendingAction == "update" {
+		if err := installNext(k.Path); err != nil {
+			k.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
+		} else {
+			k.readyDeadline = time.After(k.ReadyTimeout)
+		}
+	}
+	k.pendingAction = ""
+	if stopping {
+		k.child = nil
+		return nil
+	}
+	k.child, err = k.start()
+	if err != nil && k.readyDeadline != nil {
+		k.readyDeadline = nil
+		k.Log.Error("the new version cannot be started; the old one is put back", "path", k.Path, "error", err)
+		if err := rollBack(k.Path); err != nil {
+			return err
+		}
+		k.child, err = k.start()
+	}
+	return err
+}
+
+// rollBack puts the old version back in place, and remembers the new one as refused.
+func rollBack(path string) error {
+	_ = os.Remove(RejectedPath(path))
+	_ = os.Link(path, RejectedPath(path)) // it is there to be looked at, and not to be tried again
+	if err := os.Rename(previousPath(path), path); err != nil {
+		return fmt.Errorf("put the old version back: %w", err)
+	}
+	syncParent(path)
+	return nil
+}
+
+// installNext puts the new version in place, and keeps the old one beside it.
+func installNext(path string) error {
+	_ = os.Remove(previousPath(path))
+	if err := os.Link(path, previousPath(path)); err != nil {
+		return err
+	}
+	syncParent(path) // the rollback copy must be durable before the binary is replaced
+	if err := os.Rename(NextPath(path), path); err != nil {
+		return errors.Join(err, os.Remove(previousPath(path)))
+	}
+	syncParent(path)
+	return nil
+}
+
+// syncParent flushes the directory that contains path, where the file system supports it.
+func syncParent(path string) {
+	if dir, err := os.Open(filepath.Dir(path)); err == nil {
+		_ = dir.Sync()
+		_ = dir.Close()
+	}
+}
+
+// start starts the program.
+func (cfg *Config) start() (*child, error) {
+	stopped, stop, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	words, say, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, stopped.Close(), stop.Close())
+	}
+	defer stopped.Close()
+	defer say.Close()
+	c := &child{stop: stop, messages: make(chan string), exited: make(chan struct{})}
+	c.cmd = exec.Command(cfg.Path, cfg.Args...) //nolint:noctx // it is asked to end first
+	c.cmd.Env = append(os.Environ(), childEnvVar+"="+cfg.Path)
+	c.cmd.Stdout, c.cmd.Stderr, c.cmd.ExtraFiles = cfg.Stdout, cfg.Stderr, []*os.File{stopped, say}
+	c.cmd.SysProcAttr = newProcessGroup()
+	if err := c.cmd.Start(); err != nil {
+		return nil, errors.Join(err, stop.Close(), words.Close())
+	}
+	heard := make(chan struct{})
+	go func() {
+		defer close(heard)
+		for lines := bufio.NewScanner(words); lines.Scan(); {
+			select {
+			case c.messages <- lines.Text():
+			case <-c.exited:
+			}
+		}
+		_ = words.Close()
+	}()
+	go func() {
+		_ = c.cmd.Wait()
+		_ = stop.Close()
+		select {
+		case <-heard: // also its last word
+		case <-time.After(time.Second): // somebody else has the file
+		}
+		close(c.exited)
+	}()
+	return c, nil
+}
