@@ -141,7 +141,7 @@ func TestRestore(t *testing.T) {
 	if !bytes.Equal(c.restored, file) || filepath.Dir(c.path) != b.tempDir {
 		t.Errorf("%d bytes in %s", len(c.restored), c.path)
 	}
-	tempFiles(t, b.tempDir)
+	checkDirEmpty(t, b.tempDir)
 	post(target, "Repr-Digest", digestHeader(file)).wantStatus(200)
 	post(target, "Repr-Digest", "sha-512=:AA==:, "+digestHeader(file)).wantStatus(200)
 	b.post(target, string(file), "Content-Type", "").wantStatus(200) // curl -T
@@ -165,7 +165,7 @@ func TestRestore(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	tempFiles(t, b.tempDir)
+	checkDirEmpty(t, b.tempDir)
 }
 
 // TestRestoreRejectsConcurrentRestore and goes on when the client leaves.
@@ -196,7 +196,7 @@ func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 	if c.recordedCalls() != "restore" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	tempFiles(t, b.tempDir)
+	checkDirEmpty(t, b.tempDir)
 }
 
 func TestRestoreRejectsTruncatedBody(t *testing.T) {
@@ -226,7 +226,7 @@ func TestRestoreRejectsTruncatedBody(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	tempFiles(t, b.tempDir)
+	checkDirEmpty(t, b.tempDir)
 }
 
 func TestRestoreChecksDiskSpace(t *testing.T) {
@@ -244,7 +244,7 @@ func TestRestoreChecksDiskSpace(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	tempFiles(t, b.tempDir)
+	checkDirEmpty(t, b.tempDir)
 }
 
 func TestFormatBytes(t *testing.T) {
@@ -276,7 +276,7 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("the cluster received %s", c.recordedCalls())
 	}
-	tempFiles(t, b.tempDir)
+	checkDirEmpty(t, b.tempDir)
 }
 
 // stalledWriter blocks every write until its write deadline is moved into the past.

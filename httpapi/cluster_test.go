@@ -349,8 +349,8 @@ func TestReadsOnFollower(t *testing.T) {
 	}
 }
 
-// tempFiles fails the test when a folder isn't empty.
-func tempFiles(t *testing.T, dir string) {
+// checkDirEmpty fails the test when a folder isn't empty.
+func checkDirEmpty(t *testing.T, dir string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*"))
 	if err != nil || len(names) > 0 {
